@@ -9,11 +9,13 @@ directive_names = custom_target(
     '@INPUT@'])
 
 subdir('check')
+subdir('doctor')
 subdir('report')
 
 idem_command = executable('idem', [
     check_sources,
     directive_names,
+    doctor_sources,
     report_sources,
     'client/batch.c',
     'client/changes.c',
@@ -30,7 +32,7 @@ idem_command = executable('idem', [
     'commands/contract.c',
     'commands/copy.c',
     'commands/defaults.c',
-  'commands/doctor.c',
+    'commands/doctor.c',
     'commands/fetch_jwks.c',
     'commands/forget.c',
     'commands/get.c',
@@ -44,22 +46,6 @@ idem_command = executable('idem', [
     'commands/serve.c',
     'commands/stats.c',
     'commands/verify.c',
-    'doctor/doubts.c',
-    'doctor/dump.c',
-    'doctor/findings.c',
-    'doctor/lmdb.c',
-    'doctor/master.c',
-    'doctor/memory.c',
-    'doctor/nginx.c',
-    'doctor/open.c',
-    'doctor/postgres.c',
-    'doctor/redis.c',
-    'doctor/redis_cluster.c',
-    'doctor/redis_sentinel.c',
-    'doctor/report.c',
-    'doctor/scopes.c',
-    'doctor/store.c',
-    'doctor/tokens.c',
     'init/lmdb.c',
     'init/redis.c',
     'io/find_nginx.c',

@@ -7,7 +7,6 @@ fuzz_deps = core_deps + redis_deps + postgres_deps + [dependency('zlib'), depend
 
 command_parsers = []
 foreach name : [
-  'doctor/findings.c',
   'io/http_message.c', 'io/jwks_download.c', 'io/message.c', 'io/secrets.c', 'io/text.c',
   'serve/contract.c', 'serve/directive.c', 'serve/environment.c', 'serve/file.c', 'serve/options.c', 'serve/paths.c',
   'serve/print.c', 'serve/sources.c', 'serve/upstream.c', 'io/words.c',
@@ -17,6 +16,7 @@ endforeach
 
 # The parsers that no library has.  libFuzzer must see into the libraries, too, so it gets its own build of them.
 parsers = static_library('parsers', module_engine_sources, directive_names,
+  files('../../cli/doctor/findings.c'),
   files('../../cli/check/change.c', '../../cli/check/fields.c', '../../cli/check/request.c'),
   fuzzing ? command_parsers + idem_sources + token_sources : [],
   objects: fuzzing ? [] : command_parsers,
