@@ -67,13 +67,28 @@ idem_pin_hash_host(const struct idem_id *key, struct idem_bytes host, struct ide
 	return hash('N', key->b, host, ret_owner->b);
 }
 
-/* A route's name has only eight bytes. */
+/* LMDB's index spreads cells by the end of their ids, and has room for only 120 that end alike. */
+struct idem_id
+idem_pin_name_for_route(uint64_t path)
+{
+	const uint64_t name[] = {path, ~path};
+
+	return idem_pin_make_id((struct idem_bytes){name, sizeof name});
+}
+
+struct idem_id
+idem_pin_former_name_for_route(uint64_t path)
+{
+	return idem_pin_make_id((struct idem_bytes){&path, sizeof path});
+}
+
 bool
 idem_pin_is_of_route(const struct idem_id *pin)
 {
-	static const uint8_t zeros[IDEM_PIN_NAME_LEN - sizeof(uint64_t)];
+	uint64_t name[2];
 
-	return memcmp(pin->b + IDEM_ID_LEN - sizeof zeros, zeros, sizeof zeros) == 0;
+	memcpy(name, pin->b + IDEM_PIN_NAME_AT, sizeof name);
+	return name[1] == ~name[0] || name[1] == 0;
 }
 
 struct idem_cell

@@ -118,7 +118,7 @@ enum sim_fault {
 };
 
 #ifndef SIM_CELLS
-#define SIM_CELLS 5
+#define SIM_CELLS 6
 #endif
 
 struct sim_cell {

@@ -317,7 +317,7 @@ TEST_F(the_pin_of_a_route_stays_the_same)
 	prepare("POST /v2/orders/17/charges/ch_3Mt8a4?id=7", RANDOM_KEY);
 	add_field("Host", "shop.example");
 	execute(201);
-	assert_pin(PIN "7f42a9feedb955dd0000000000000000",
+	assert_pin(PIN "7f42a9feedb955dd80bd56011246aa22",
 	           "080000004be4efe7c0c42950bae7db3400000000000000000000000000000000");
 }
 

@@ -1,6 +1,7 @@
 """A pin lives as long as its key, and holds up no request that would not run twice."""
 import concurrent.futures
 import json
+import string
 import uuid
 
 import pytest
@@ -34,6 +35,14 @@ def test_rejected_requests_do_not_fill_a_store(guarded, key, tmp_path):
                       "location /401 { return 401; }", http=f"idempotency_store keys {store};")
     assert {send(gateway, str(uuid.uuid4()), target="/revoked") for _ in range(3000)} == {"401"}
     assert count_pins(store) == 0 and send(gateway, key) == "201"
+
+
+@pytest.mark.disk_only
+def test_the_pins_of_many_paths_leave_room_for_every_key(guarded, tmp_path):
+    gateway = guarded(LEVEL, http=f"idempotency_store keys lmdb:{tmp_path}/paths?size=8m&sync=process;")
+    paths = [f"/{shop}/{product}?status=201" for shop in string.ascii_lowercase for product in "abcdefghijklmnop"]
+    assert {send(gateway, str(uuid.uuid4()), target=path) for path in paths} == {"201"}
+    assert "is full" not in gateway.log()
 
 
 @pytest.mark.durable_only

@@ -76,7 +76,7 @@ def test_a_request_within_another_gateways_execution_keeps_its_id(guarded):
 @pytest.mark.parametrize("key, pin, content", [
     pytest.param(RANDOM_KEY, "548be37794e187dcf5d7e365060859ae", ALICE + "f075499e223707821efa915b21310885", id="caller"),
     pytest.param("k1", "c4494223ee7c78ea213aa4e6d8d9caed", "3e5760f97c2d7974f2fcd1dcf182c6959d897c29e438abf4548d9a04fd93b437", id="host"),
-    pytest.param("k1", "0f564863ca31e84d0000000000000000", "010000004547d49f55b7878417c0232609248ee2000000000000000000000000", id="route"),
+    pytest.param("k1", "0f564863ca31e84df0a9b79c35ce17b2", "010000004547d49f55b7878417c0232609248ee2000000000000000000000000", id="route"),
 ])
 def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
     gateway = guarded(LEVEL + "idempotency_namespace shop;")

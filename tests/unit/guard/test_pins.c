@@ -300,3 +300,26 @@ TEST(another_host_does_not_get_a_refusal_whose_pin_is_removed_while_it_reads)
 	assert_int_equal(idem_guard_status(stranger), IDEM_E_UNAVAILABLE);
 	end_with(stranger, IDEM_UNDECIDED);
 }
+
+TEST(the_settings_that_version_0_5_0_has_stored_for_a_route_count_until_it_has_a_newer_pin)
+{
+	WORLD(world);
+	struct idem_io old = {
+		.id = {IDEM_PIN_PREFIX "pppppppp"},
+		.write = idem_pin_make_cell(&(struct idem_tag){0}, &(struct idem_fingerprint){{1}}, 1000)};
+
+	assert_true(idem_pin_is_of_route(&old.id));
+	sim_swap_cell(&world.store, &old);
+	for (uint8_t earlier = 1; earlier <= 2; earlier++) {
+		struct idem_route_pin route = {.path = 0x7070707070707070, .settings = {{2}}};
+		struct host host = {0};
+		struct idem_guard *guard = make_guard(&world, 'a', &host);
+
+		idem_guard_set_route_pin(guard, &route);
+		assert_ok(idem_guard_begin(guard));
+		assert_true(route.had_earlier);
+		assert_int_equal(route.earlier.b[0], earlier);
+		assert_ok(idem_guard_release(guard));
+		end_with(guard, IDEM_EXECUTE);
+	}
+}
