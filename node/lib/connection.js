@@ -21,13 +21,14 @@ class Connection {
   constructor(socket) {
     this.socket = socket;
     const destroy = socket.destroy;
-    socket.destroy = (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
+    const destroyLater = (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
       const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
       if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return destroy.apply(socket, args);
       this.delayed ??= () => destroy.apply(socket, args);
       if (byClient) this.#hideEnd();
       return socket;
     };
+    socket.destroy = destroyLater; // Named first: see Tap in body.js.
     if (socket.readableEnded) this.#hideEnd();
     else socket.once("end", () => this.#hideEnd());
   }
@@ -47,7 +48,8 @@ class Connection {
 
   /** @param {Watcher} watcher */
   remove(watcher) {
-    this.watchers = this.watchers.filter((other) => other !== watcher);
+    if (this.watchers.at(-1) === watcher) this.watchers.pop();
+    else this.watchers = this.watchers.filter((other) => other !== watcher);
     if (this.watchers.length > 0) return;
     if (this.delayed) this.delayed();
     else if (this.socket.writableEnded) this.socket.destroySoon();

@@ -1,7 +1,6 @@
 // Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
 "use strict";
 const { OutgoingMessage } = require("node:http");
-const { isPromise } = require("node:util").types;
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { IdemError } = require("./report");
@@ -18,6 +17,9 @@ const { getState } = require("./state");
  * @property {object} [login] Where logins leave their user, if not in the first of those.
  * @property {string} [target] As the client sent it, if the request's has been changed.
  */
+
+/** @type {(value: any) => boolean} Awaiting any other value would cost a promise and a turn of the microtask queue. */
+const isThenable = (value) => typeof value?.then === "function";
 
 /** @param {object} request */
 function refuseSecondGuard(request) {
@@ -70,7 +72,7 @@ function findKey({ options, keyHeader }, req, { args }) {
   if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
   const toKey = (/** @type {unknown} */ value) => toName("the result of key()", value) || undefined;
   const key = options.key(...args);
-  return isPromise(key) ? key.then(toKey) : toKey(key);
+  return isThenable(key) ? Promise.resolve(key).then(toKey) : toKey(key);
 }
 
 /**
@@ -98,7 +100,8 @@ async function identify(settings, req, view, key, readBody) {
     label: undefined,
   };
   if (key === undefined) return identity;
-  identity.scope = toScope("the result of scope()", await options.scope?.(...args));
+  const scope = options.scope?.(...args);
+  identity.scope = toScope("the result of scope()", isThenable(scope) ? await scope : scope);
   if (identity.scope.name.length === 0) return identity;
   if (settings.needsUser && (!identity.scope.trust || options.formerScope))
     identity.user = findUser(view.login ?? args[0]);
@@ -113,8 +116,10 @@ async function identify(settings, req, view, key, readBody) {
     if (typeof identity.operation !== "string")
       throw new TypeError("idem: the option fingerprint must return a string");
   }
-  const body = await readBody(req, settings.maxBody);
-  return body && Object.assign(identity, { body });
+  let body = /** @type {any} */ (readBody(req, settings.maxBody));
+  if (isThenable(body)) body = await body;
+  identity.body = body;
+  return body && identity;
 }
 
 /**

@@ -149,7 +149,7 @@ async function guardRequest(engine, settings, req, res, framework) {
   } catch (error) {
     return framework.fail(toError(error));
   }
-  if (exchange) return follow(exchange, settings, req, res, framework);
+  if (exchange) return await follow(exchange, settings, req, res, framework);
   tellHandler(req.headers);
   res.once?.("finish", () => reportKeyless(engine, settings, req, framework, res.statusCode));
   return framework.run();

@@ -1,6 +1,7 @@
 // Converts between Node's responses, those that handlers return, and the engine's.
 "use strict";
 const { OutgoingMessage, STATUS_CODES } = require("node:http");
+const { isDeepStrictEqual } = require("node:util");
 const { isUint8Array } = require("node:util").types;
 const { warn } = require("./report");
 const { OUTCOMES } = require("./wire");
@@ -12,15 +13,44 @@ const { OUTCOMES } = require("./wire");
 /** @param {import("node:http").OutgoingHttpHeader | undefined} value */
 const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
 
+/** Returns the symbol of Node's private table of headers, if that still has the entries of the type Headers. */
+function findTableSymbol() {
+  const sample = /** @type {any} */ (new OutgoingMessage());
+  sample.setHeader("Name", "value");
+  return Object.getOwnPropertySymbols(sample).find((each) => isDeepStrictEqual(sample[each]?.name, ["Name", "value"]));
+}
+
+const TABLE = findTableSymbol();
+const { getHeader } = OutgoingMessage.prototype;
+
+/** @type {(res: any) => any} Reading the table is far cheaper than Node's methods. Other kinds of responses have none. */
+const findTable = (res) => (TABLE && res.getHeader === getHeader ? res[TABLE] : undefined);
+
+/** @type {(value?: import("node:http").OutgoingHttpHeader) => import("node:http").OutgoingHttpHeader} */
+const copyValue = (value) => (Array.isArray(value) ? value.slice() : (value ?? ""));
+
 /** @param {import("node:http").OutgoingMessage & { getRawHeaderNames?(): string[] }} res */
 function getHeaders(res) {
   /** @type {Headers} */
   const headers = new Map();
-  for (const name of res.getRawHeaderNames?.() ?? res.getHeaderNames()) {
-    const value = res.getHeader(name) ?? "";
-    headers.set(name.toLowerCase(), [name, Array.isArray(value) ? value.slice() : value]);
+  const table = findTable(res);
+  if (table !== undefined) {
+    for (const lower in table) headers.set(lower, [table[lower][0], copyValue(table[lower][1])]);
+    return headers;
   }
+  for (const name of res.getRawHeaderNames?.() ?? res.getHeaderNames())
+    headers.set(name.toLowerCase(), [name, copyValue(res.getHeader(name))]);
   return headers;
+}
+
+/** @type {(table: any, headers: Headers) => boolean} */
+function holdsExactly(table, headers) {
+  let count = 0;
+  for (const lower in table) {
+    if (table[lower][1] !== headers.get(lower)?.[1]) return false;
+    count++;
+  }
+  return count === headers.size;
 }
 
 /**
@@ -29,6 +59,8 @@ function getHeaders(res) {
  * @param {Headers} headers
  */
 function resetHeaders(res, headers) {
+  const table = findTable(res);
+  if (table && holdsExactly(table, headers)) return;
   for (const name of res.getHeaderNames()) if (!headers.has(name)) res.removeHeader(name);
   for (const [lower, [name, value]] of headers) if (res.getHeader(lower) !== value) res.setHeader(name, value);
 }
@@ -67,14 +99,17 @@ function mergeHeaders(res, headers) {
  * @param {Headers} earlier
  */
 function listFields(headers, earlier) {
+  /** @type {string[]} */
   const fields = [];
-  for (const [lower, [name, value]] of headers) {
+  // This form needs no iterators.
+  headers.forEach(({ 0: name, 1: value }, lower) => {
     const before = lower === "content-type" ? undefined : earlier.get(lower)?.[1];
-    if (before !== undefined && String(before) === String(value)) continue;
+    if (before !== undefined && String(before) === String(value)) return;
+    if (before === undefined && !Array.isArray(value)) return void fields.push(name, String(value));
     for (const line of toList(value)) {
       if (lower !== "set-cookie" || !toList(before).includes(line)) fields.push(name, String(line));
     }
-  }
+  });
   return fields;
 }
 

@@ -20,6 +20,8 @@ const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];
 const NONE = 0xffff_ffff;
 const BEYOND_LATIN1 = /[^\0-\xff]/;
+// Up to this length, a loop is cheaper than a call into Node.
+const SHORT_TEXT = 32;
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
@@ -83,9 +85,21 @@ class Writer {
       this.length += value.length;
     } else if (value !== "") {
       this.#reserve(3 * value.length);
-      this.length += this.buffer.write(value, this.length, encoding);
+      if (value.length <= SHORT_TEXT && this.#copyAscii(value)) this.length += value.length;
+      else this.length += this.buffer.write(value, this.length, encoding);
     }
     return this;
+  }
+
+  /** @param {string} text Returns false if it is not ASCII. */
+  #copyAscii(text) {
+    const { buffer, length } = this;
+    for (let i = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i);
+      if (code > 0x7f) return false;
+      buffer[length + i] = code;
+    }
+    return true;
   }
 
   /** Begins bytes, whose length close() fills in. */
@@ -164,6 +178,7 @@ class Reader {
     const ends = [];
     let length = 0;
     for (let left = 2 * this.number(); left > 0; left--) ends.push((length += this.number()));
+    if (ends.length === 0) return [];
     const text = this.text(length);
     return ends.map((end, i) => text.slice(i > 0 ? ends[i - 1] : 0, end));
   }
