@@ -112,7 +112,7 @@ reference:
 .PHONY: docs site
 docs:
 	@$(NEED) build
-	@$(COMPILE) cli/idem
+	@$(COMPILE) cli/idem scripts/docs/tables
 	@scripts/docs/generate.py $(BUILD)
 
 site:

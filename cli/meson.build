@@ -4,8 +4,12 @@ directive_names = custom_target(
   output: 'directive_names.h',
   capture: true,
   command: ['sed', '-nE',
+    '-e', '/#name/d',
     '-e', '/"idempotency_(admin|store|policy|status)"/d',
     '-e', '/^ *[{] ngx_string[(]"idempotency_/ { s//"/; s/[)].*/,/p }',
+    '-e', '$a #define OPTION(...)',
+    '-e', '$a #define SETTING(name, ...) #name,',
+    '-e', '$a #include "http/settings.def"',
     '@INPUT@'])
 
 subdir('check')

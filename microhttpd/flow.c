@@ -167,7 +167,7 @@ begin(const struct turn *turn)
 	idem_mhd_trouble(
 		request->mhd,
 		"Cannot use a store that another process has opened: call idem_open() after fork().");
-	if (exchange->route->rules.pass_store_errors)
+	if (exchange->route->settings.passes_store_errors)
 		request->step = IDEM_REPLY_PASS;
 	else
 		idem_exchange_refuse(exchange, IDEM_PROBLEM_STORE_UNAVAILABLE, NULL);

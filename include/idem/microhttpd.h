@@ -218,23 +218,41 @@ IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *set
  * Changes a setting that has no member above.  Call it before MHD_start_daemon().  The order does not matter,
  * except that local_store must precede defaults.  It keeps neither name nor value.
  *
- *   defaults          "0.4", "0.5" or "off" (the default): the defaults that a release recommends.  What you
- *                     set by name, and the members that you have changed, override them.
+ * These are the settings:
+ *
+ *   defaults          "off" or "0.4" or "0.5". Selects the defaults that a release recommends. Other
+ *                     settings override them. Default: "off".
+ *   anonymous         "share" or "refuse". With "refuse", a request with an empty scope gets scope-missing.
+ *                     Default: "share", and from 0.5 "refuse".
+ *   new_credential    "execute" or "refuse". What happens to a request with a random key that was already
+ *                     sent in another unverified scope. Default: "execute", and from 0.5 "refuse".
+ *   random_keys       "uuid" or "all". Which keys count as random. "uuid" means those that end in a UUID of
+ *                     version 4 or 7. Default: "uuid".
+ *   other_host        "replay" or "refuse". What happens to a key that is not random, and was first sent to
+ *                     another host. Default: "replay", and from 0.5 "refuse".
+ *   request_ids       "off" or "keep". With "keep", a doubt shows the ids in X-Request-Id and traceparent.
+ *                     Default: "off", and from 0.5 "keep".
+ *   doubt_caller      "off" or "on". A doubt shows its scope, if that is verified and repeats no credential
+ *                     of the request. Default: "off".
+ *   statuses          "gateway" or "0.1". Which lists decide a response's outcome: the nginx module's, or
+ *                     those of settings.outcomes. Default: "0.1", and from 0.4 "gateway".
+ *   redirects         "release" or "record". What a 307 or 308 to another resource does to the key.
+ *                     Default: "release", and from 0.5 "record".
+ *   local_store       "allow" or "refuse". Whether a store that replicas do not share may be used under
+ *                     Kubernetes. Default: "allow", and from 0.5 "refuse".
+ *   store_checks      "off" or "on". Warns if scope, key or fingerprint seem to have changed within the
+ *                     ttl, or if the store can lose keys. Default: "off", and from 0.5 "on".
+ *   doubt_status      "409" or "5xx". With "5xx", the request that leaves a doubt gets 502 or 504 instead
+ *                     of a 4xx. Default: "409", and from 0.4 "5xx".
+ *   resume            "off" or "on". Whether a replayed event stream begins after the client's
+ *                     Last-Event-ID. Default: "off", and from 0.4 "on".
+ *   session_cookies   "replay" or "hide". With "hide", only the first client gets a session's cookie.
+ *                     Default: "replay", and from 0.5 "hide".
+ *   replay_coding     "recorded" or "accepted". With "accepted", a compressed record is decoded for a
+ *                     client that does not accept its coding. Default: "recorded", and from 0.5 "accepted".
  *   silence           the codes of warnings that are not to be reported, with a space between them
- *   statuses          "0.1", the lists of settings.outcomes; from level 0.4 "gateway", the nginx module's
- *   doubt_status      "409"; from level 0.4 "5xx": a 4xx that leaves a doubt becomes 502 or 504
- *   resume            "off"; from level 0.4 "on": a replayed event stream begins after Last-Event-ID
- *   session_cookies   "replay"; from 0.5 "hide": only the first client gets a session's cookie
- *   anonymous         "share"; from 0.5 "refuse": an empty scope gets scope-missing
- *   new_credential    "execute"; from 0.5 "refuse": a random key runs in only one unverified scope
- *   random_keys       "uuid", those that end in one of version 4 or 7; or "all"
- *   other_host        "replay"; from 0.5 "refuse": other keys are replayed only to their first Host
- *   redirects         "release"; from 0.5 "record": what a 307 or 308 to another resource does
- *   replay_coding     "recorded"; from 0.5 "accepted": gzip is unpacked for a client that lacks it
- *   request_ids       "off"; from 0.5 "keep": a doubt shows the request's X-Request-Id and trace id
- *   doubt_caller      "off", or "on": a doubt shows its scope, if that is verified and no credential
- *   store_checks      "off"; from 0.5 "on": warn of changed settings, and of a store that can lose keys
- *   local_store       "allow"; from 0.5 "refuse": under Kubernetes, a memory store makes this call fail
+ *
+ * The members that you have changed also override a level.  If local_store refuses a store, this call fails.
  *
  * Level 0.5 also guards a PUT or DELETE that has a key, unless you have changed settings.methods.
  *

@@ -221,7 +221,7 @@ static ngx_msec_t
 ngx_http_idempotency_linger(ngx_http_idempotency_exec_t *ex)
 {
     if (!ex->conf->observe) {
-        return ex->conf->linger;
+        return ex->conf->settings.linger_ms;
     }
 
     if (ex->events) {
@@ -230,7 +230,8 @@ ngx_http_idempotency_linger(ngx_http_idempotency_exec_t *ex)
 
     return (ex->length == -1)
            ? NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER
-           : ngx_max(ex->conf->linger, NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER);
+           : ngx_max(ex->conf->settings.linger_ms,
+                     NGX_HTTP_IDEMPOTENCY_OBSERVED_LINGER);
 }
 
 
@@ -269,7 +270,7 @@ ngx_http_idempotency_client_timer(ngx_event_t *ev)
     }
 
     if (left <= 0 && ex->conf->observe) {
-        ex->cut_by_observing = (ex->conf->linger || !ex->events);
+        ex->cut_by_observing = (ex->conf->settings.linger_ms || !ex->events);
 
     } else if (left <= 0) {
         ngx_log_error(NGX_LOG_WARN, c->log, 0,

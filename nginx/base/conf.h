@@ -257,32 +257,26 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_http_idempotency_admin_t    *admin;    /* it sets status, too */
     ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
 
+    struct idem_settings             settings;
+
     ngx_http_idempotency_key_t      *key;
     ngx_http_idempotency_key_t      *former_key;      /* or NULL */
-    ngx_uint_t                       key_syntax;
     ngx_uint_t                       key_format;
     ngx_uint_t                       key_min;
     ngx_uint_t                       key_max;
 
-    ngx_flag_t                       required;
-    ngx_uint_t                       empty_is_absent;
     ngx_array_t                     *methods;
                                           /* ngx_http_idempotency_method_t */
     ngx_array_t                     *jsonrpc;  /* struct idem_bytes, or NULL */
 
     ngx_http_idempotency_key_t      *scope;
     ngx_uint_t                       scope_required;
-    ngx_uint_t                       refuses_anonymous;
-    ngx_uint_t                       pins_callers;
-    ngx_uint_t                       keys_are_random;
-    ngx_uint_t                       pins_hosts;
     ngx_http_idempotency_key_t      *fallback_scope;  /* or NULL */
     ngx_http_idempotency_key_t      *former_scope;    /* or NULL */
     ngx_uint_t                       scope_origin;    /* see scope/scope.h */
     ngx_uint_t                       former_origin;
     ngx_http_idempotency_loc_conf_t *scope_owner;  /* the location, or NULL */
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
-    ngx_uint_t                       only_access_tokens;
     ngx_flag_t                       token_off;    /* "off" is written here */
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
@@ -291,8 +285,6 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */
-    ngx_uint_t                       request_ids;
-    ngx_uint_t                       keeps_caller;
     ngx_http_complex_value_t        *sent_request_id;   /* NULL: the client's */
     ngx_http_complex_value_t        *sent_traceparent;  /* likewise */
     struct idem_body_rules          *body_rules;  /* as configured */
@@ -300,41 +292,19 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_uint_t                       unpacks;  /* for the fingerprint */
     ngx_uint_t                       compares_rounds;  /* it has requestState */
 
-    ngx_msec_t                       ttl;
     ngx_http_idempotency_first_sent_t  *first_sent;  /* or NULL */
-    ngx_msec_t                       lease;
-    ngx_msec_t                       late;
-    ngx_msec_t                       wait;
-    ngx_uint_t                       waiters;  /* for one key in one worker */
 
-    ngx_msec_t                       retry_after;
-    ngx_uint_t                       conflict_status;
-    ngx_uint_t                       doubt_is_5xx;
     ngx_array_t                     *retryable;   /* uint16_t; NULL: not set */
     ngx_array_t                     *unknown;
     ngx_array_t                     *correctable;
-    ngx_uint_t                       keeps_redirects;
     ngx_str_t                        login_pages;
-    ngx_uint_t                       has_own_lists;
     ngx_http_complex_value_t        *outcome;     /* NULL: none */
     ngx_array_t                      outcome_rules;
                                                /* struct idem_content_rule */
-    ngx_uint_t                       trusts_refusals;  /* REFUSED_STREAM */
     ngx_uint_t                       in_doubt;
     ngx_http_idempotency_target_t    ask;      /* of "ask=" */
-    ngx_uint_t                       needs_explicit_proof;
-    ngx_uint_t                       store_error_pass;
-    ngx_uint_t                       refuses_local_store;
-    ngx_uint_t                       checks_store;
 
-    size_t                           max_response;
-    ngx_flag_t                       stream;
-    ngx_msec_t                       linger;
-    ngx_flag_t                       resume;
-    ngx_flag_t                       clean_close;
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
-    ngx_uint_t                       hides_sessions;
-    ngx_uint_t                       decodes_replays;
     ngx_str_t                        trace_header;      /* empty: none */
     ngx_str_t                        docs_url;
 
@@ -370,7 +340,7 @@ struct ngx_http_idempotency_loc_conf_s {
 /* An id that includes the body is as secret as the body, so it needs none. */
 
 #define ngx_http_idempotency_refuses_anonymous(conf)                          \
-    ((conf)->refuses_anonymous && !(conf)->key_space_body)
+    ((conf)->settings.refuses_anonymous && !(conf)->key_space_body)
 
 #define ngx_http_idempotency_needs_caller(conf)                               \
     ((conf)->scope_required || (conf)->whoami                                 \

@@ -130,7 +130,7 @@ ngx_http_idempotency_warning_holds(ngx_http_idempotency_ctx_t *ctx,
         return conf->observe && ctx->has_id
                && ctx->request->headers_out.status < NGX_HTTP_BAD_REQUEST
                && idem_jwt_expires(ngx_http_idempotency_bytes(&ctx->scope))
-                  < ngx_time() + (time_t) (conf->ttl / 1000);
+                  < ngx_time() + (time_t) (conf->settings.ttl_ms / 1000);
 
     case IDEM_WARN_STORE_TOO_SMALL:
     case IDEM_WARN_STORE_FILLING:

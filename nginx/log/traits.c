@@ -65,7 +65,7 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     uploads = 0;
 
     is_random = has_id
-             && (ctx->conf->rules.keys_are_random
+             && (ctx->conf->settings.keys_are_random
                  || idem_http_is_random(ngx_http_idempotency_bytes(&ctx->key)));
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {

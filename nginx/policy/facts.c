@@ -98,7 +98,7 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     switch (code) {
 
     case IDEM_PROBLEM_KEY_MISSING:
-        return conf->required;
+        return conf->settings.required;
 
     case IDEM_PROBLEM_KEY_EXPIRED:
         return conf->first_sent != NULL;
@@ -107,7 +107,8 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
         return ngx_http_idempotency_needs_caller(conf);
 
     case IDEM_PROBLEM_CALLER_CHANGED:
-        return conf->rules.pins_callers || conf->rules.pins_hosts;
+        return conf->rules.settings->pins_callers
+               || conf->rules.settings->pins_hosts;
 
     case IDEM_PROBLEM_CALLER_UNAVAILABLE:
         return conf->whoami != NULL;

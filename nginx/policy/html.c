@@ -83,12 +83,12 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_policy_path(text, &method[i].prefix,
                                          ngx_http_idempotency_print_html);
         ngx_http_idempotency_print(text, "</code>%s",
-                                   method[i].optional && conf->required
+                                   method[i].optional && conf->settings.required
                                    ? " (key optional)" : "");
     }
 
     ngx_http_idempotency_print(text, " requests %s a key",
-                               conf->required ? "need" : "may have");
+                               conf->settings.required ? "need" : "may have");
 
     if (conf->key->nparts) {
         several = ngx_http_idempotency_policy_parts(text, conf->key);
@@ -108,9 +108,9 @@ ngx_http_idempotency_policy_who(ngx_http_idempotency_text_t *text,
                                conf->key_format != IDEM_KEY_ANY
                                ? "a UUID, " : "",
                                conf->key_min, conf->key_max,
-                               conf->key_syntax == IDEM_KEY_TEXT
+                               conf->settings.key_syntax == IDEM_KEY_TEXT
                                ? "" : "visible ASCII ",
-                               conf->key_syntax == IDEM_KEY_STRICT
+                               conf->settings.key_syntax == IDEM_KEY_STRICT
                                ? ", as an RFC 9651 String, within quotes"
                                : "");
 
@@ -180,18 +180,18 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, "<h2>What is kept</h2>\n<p>The first "
                                "request with a key is executed, and retries "
                                "get its response for ");
-    ngx_http_idempotency_policy_time(text, conf->ttl);
+    ngx_http_idempotency_policy_time(text, conf->settings.ttl_ms);
     ngx_http_idempotency_print(text, ", with <code>Idempotent-Replayed: true"
                                "</code>. After that, the key counts as new%s. If "
                                "the first request is still running, a retry "
                                "waits for up to ",
                                conf->first_sent
                                ? ", unless the request shows its age" : "");
-    ngx_http_idempotency_policy_time(text, conf->wait);
+    ngx_http_idempotency_policy_time(text, conf->settings.wait_ms);
     ngx_http_idempotency_print(text, ". Response bodies above %uz bytes are "
                                "not kept.</p>\n<ul>\n<li>Statuses after which "
                                "a retry is executed again: ",
-                               conf->max_response);
+                               (size_t) conf->settings.max_response);
     ngx_http_idempotency_policy_statuses(text, conf, IDEM_JUDGED_NOT_EXECUTED,
                                          1);
     ngx_http_idempotency_print(text, "%s.\n<li>Statuses after which a "
@@ -282,11 +282,13 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
                                    idem_problem_title(i),
                                    idem_problem_detail(i));
 
-        if (i == IDEM_PROBLEM_IN_PROGRESS && conf->late) {
+        if (i == IDEM_PROBLEM_IN_PROGRESS && conf->settings.late_ms) {
             ngx_http_idempotency_print(text, "A slow first request gets this "
                                        "error too, and may have status 504.\n");
 
-        } else if (i == IDEM_PROBLEM_OUTCOME_UNKNOWN && conf->doubt_is_5xx) {
+        } else if (i == IDEM_PROBLEM_OUTCOME_UNKNOWN
+                   && conf->settings.doubt_is_5xx)
+        {
             ngx_http_idempotency_print(text, "For the first request, the status "
                                        "may be 502 or 504.\n");
         }

@@ -63,17 +63,19 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text,
                                "},\"scope_required\":%s,"
                                "\"fingerprint\":{\"body\":\"%s\"},"
-                               "\"expires_after_seconds\":%M.%03M,"
-                               "\"wait_seconds\":%M.%03M,"
-                               "\"retry_after_seconds\":%M,",
+                               "\"expires_after_seconds\":%uL.%03uL,"
+                               "\"wait_seconds\":%uL.%03uL,"
+                               "\"retry_after_seconds\":%uL,",
                                ngx_http_idempotency_needs_caller(conf)
                                ? "true" : "false",
                                conf->body.mode == IDEM_BODY_JSON ? "json"
                                : conf->body.mode == IDEM_BODY_OFF ? "off"
                                : "raw",
-                               conf->ttl / 1000, conf->ttl % 1000,
-                               conf->wait / 1000, conf->wait % 1000,
-                               (conf->retry_after + 999) / 1000);
+                               conf->settings.ttl_ms / 1000,
+                               conf->settings.ttl_ms % 1000,
+                               conf->settings.wait_ms / 1000,
+                               conf->settings.wait_ms % 1000,
+                               (conf->settings.retry_after_ms + 999) / 1000);
 
     if (conf->jsonrpc) {
         ngx_http_idempotency_print(text, "\"jsonrpc_methods\":[");
@@ -105,8 +107,9 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                ? "retry"
                                : conf->in_doubt == IDEM_HTTP_DOUBT_ASK
                                ? "ask" : "reject",
-                               conf->store_error_pass ? "pass" : "fail",
-                               conf->max_response);
+                               conf->settings.passes_store_errors
+                               ? "pass" : "fail",
+                               (size_t) conf->settings.max_response);
 
     ngx_http_idempotency_policy_problems(text, conf, docs_url);
 
@@ -141,10 +144,10 @@ ngx_http_idempotency_policy_key(ngx_http_idempotency_text_t *text,
                                "\"required\":%s,\"syntax\":\"%s\","
                                "\"format\":\"%s\",\"min_length\":%ui,"
                                "\"max_length\":%ui",
-                               conf->required ? "true" : "false",
-                               conf->key_syntax == IDEM_KEY_STRICT
+                               conf->settings.required ? "true" : "false",
+                               conf->settings.key_syntax == IDEM_KEY_STRICT
                                ? "strict"
-                               : conf->key_syntax == IDEM_KEY_TEXT
+                               : conf->settings.key_syntax == IDEM_KEY_TEXT
                                ? "text" : "lenient",
                                conf->key_format != IDEM_KEY_ANY
                                ? "uuid" : "any",

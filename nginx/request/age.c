@@ -61,12 +61,13 @@ ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx)
     skew = ctx->conf->first_sent->skew;
 
     if (skew == NGX_CONF_UNSET_MSEC) {
-        skew = ngx_min(NGX_HTTP_IDEMPOTENCY_SKEW, ctx->conf->ttl / 4);
+        skew = ngx_min(NGX_HTTP_IDEMPOTENCY_SKEW,
+                       ctx->conf->settings.ttl_ms / 4);
     }
 
     ctx->age = idem_http_judge_age(ctx->first_sent,
                                    (uint64_t) now->sec * 1000 + now->msec,
-                                   ctx->conf->ttl, skew);
+                                   ctx->conf->settings.ttl_ms, skew);
 
     if (ctx->age != IDEM_HTTP_AGE_RECENT) {
         idem_guard_require_known(ctx->guard);

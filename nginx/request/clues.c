@@ -28,14 +28,14 @@ ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
 
     scope = ngx_http_idempotency_bytes(&ctx->scope);
 
-    if (ctx->conf->keeps_caller && ctx->trust == IDEM_TRUST_VERIFIED
+    if (ctx->conf->settings.keeps_caller && ctx->trust == IDEM_TRUST_VERIFIED
         && !ctx->refused
         && !ngx_http_idempotency_reveals_credential(ctx->request, scope))
     {
         clues->caller = scope;
     }
 
-    if (ctx->conf->request_ids == NGX_HTTP_IDEMPOTENCY_IDS_OFF) {
+    if (ctx->conf->settings.request_ids == NGX_HTTP_IDEMPOTENCY_IDS_OFF) {
         return NGX_OK;
     }
 
@@ -71,7 +71,7 @@ ngx_http_idempotency_find_ids(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    if (ctx->conf->request_ids == NGX_HTTP_IDEMPOTENCY_IDS_ADD
+    if (ctx->conf->settings.request_ids == NGX_HTTP_IDEMPOTENCY_IDS_ADD
         && !ctx->conf->observe && here->sent_request_id == NULL
         && ngx_http_idempotency_count_fields(r, &id_param) == 0)
     {

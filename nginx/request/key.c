@@ -189,7 +189,7 @@ ngx_http_idempotency_needs_key(ngx_http_request_t *r,
 
     method = ngx_http_idempotency_find_method(conf, &ctx->method, r);
 
-    return conf->required && !(method && method->optional);
+    return conf->settings.required && !(method && method->optional);
 }
 
 
@@ -313,8 +313,8 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
 static ngx_uint_t
 ngx_http_idempotency_refuses_no_id(ngx_http_idempotency_loc_conf_t *conf)
 {
-    return conf->key_space_body && !conf->required
-           && conf->key_syntax != IDEM_KEY_STRICT
+    return conf->key_space_body && !conf->settings.required
+           && conf->settings.key_syntax != IDEM_KEY_STRICT
            && conf->key_format == IDEM_KEY_ANY
            && conf->key_min == 1 && conf->key_max == IDEM_KEY_MAX;
 }
@@ -353,7 +353,7 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ctx->keyless |= !ngx_http_idempotency_needs_key(r, ctx->conf);
     ctx->lacks_key = 1;
 
-    if (!ctx->keyless && !ctx->conf->required) {
+    if (!ctx->keyless && !ctx->conf->settings.required) {
         return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
                    IDEM_PROBLEM_KEY_INVALID,
                    "A request that says when it was first sent needs a key.");

@@ -53,7 +53,7 @@ ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx)
 
         if (other->conf->store == ctx->conf->store
             && ngx_memcmp(other->id.b, ctx->id.b, IDEM_ID_LEN) == 0
-            && ++n == ctx->conf->waiters)
+            && ++n == ctx->conf->settings.waiters)
         {
             return NGX_BUSY;
         }

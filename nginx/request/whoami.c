@@ -134,7 +134,7 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
     /* this answer is no record, so the limit for records does not apply */
 
     *conf = *ctx->conf;
-    conf->max_response = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
+    conf->settings.max_response = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
 
     ctx->ask->conf = conf;
     ctx->whoami = ctx->ask->request;

@@ -119,7 +119,7 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
     }
 
     if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED && !is_explicit
-        && ask->conf->needs_explicit_proof)
+        && ask->conf->settings.needs_explicit_proof)
     {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
 

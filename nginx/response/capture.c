@@ -252,7 +252,7 @@ ngx_http_idempotency_peeked(ngx_http_request_t *r,
     if (ctx->peek->status == IDEM_OK && ctx->peek->cell.state == IDEM_STORED) {
         ex->superseded = 1;
         ex->end = NGX_HTTP_IDEMPOTENCY_CUT;
-        ex->linger_end = ngx_current_msec + ex->conf->linger;
+        ex->linger_end = ngx_current_msec + ex->conf->settings.linger_ms;
 
         /* the request lasts until the backend has ended */
 

@@ -64,7 +64,7 @@ ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
     ex->withheld->data = ex->ctx;
     ex->withheld->log = r->connection->log;
 
-    status = idem_content_new(type, coding, ex->conf->max_response,
+    status = idem_content_new(type, coding, ex->conf->settings.max_response,
                               &ex->content);
 
     ngx_http_idempotency_log_unread(ex, status);

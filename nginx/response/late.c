@@ -46,7 +46,7 @@ void
 ngx_http_idempotency_watch_timeouts(ngx_http_upstream_t *u,
     ngx_http_idempotency_exec_t *ex)
 {
-    if (ex->conf->late == 0) {
+    if (ex->conf->settings.late_ms == 0) {
         return;
     }
 
@@ -201,13 +201,14 @@ ngx_http_idempotency_begin_late(ngx_http_idempotency_exec_t *ex)
     ngx_http_idempotency_add(ex->conf->row,
                              NGX_HTTP_IDEMPOTENCY_CELL_LATE_RUNNING, 1);
 
-    ex->late_end = (ngx_current_msec + ex->conf->late) | 1;
+    ex->late_end = (ngx_current_msec + ex->conf->settings.late_ms) | 1;
 
     idem_id_text(&ex->ctx->id, id);
 
     ngx_log_error(NGX_LOG_ERR, log, 0,
                   "idempotency: upstream timed out for key %s, and gets %M ms "
-                  "more for a late response", id, ex->conf->late);
+                  "more for a late response", id,
+                  (ngx_msec_t) ex->conf->settings.late_ms);
 
     return NGX_OK;
 }

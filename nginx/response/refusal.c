@@ -135,7 +135,7 @@ ngx_http_idempotency_read_frames(ngx_http_request_t *r)
         {
             if (ngx_http_idempotency_is_refusal(frames)) {
                 ex->refused_try = frames->try;
-                ex->refusal_counts = ex->conf->trusts_refusals
+                ex->refusal_counts = ex->conf->settings.trusts_refusals
                             || frames->start[3] == NGX_HTTP_IDEMPOTENCY_GOAWAY;
             }
 

@@ -45,7 +45,7 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
         ngx_http_idempotency_note_live_try(&now);
 
         now.outcome = idem_judge(&ex->conf->rules.outcomes, e);
-        unproven = !ex->conf->clean_close
+        unproven = !ex->conf->settings.clean_close
                    && (now.said_unproven
                        || ngx_http_idempotency_ends_by_close(ex));
     }

@@ -24,7 +24,7 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
 
     /* an outer Idem would record the part, and a new call needs its result */
 
-    if (!ctx->conf->resume || ctx->relayed || ctx->conf->jsonrpc
+    if (!ctx->conf->settings.resumes || ctx->relayed || ctx->conf->jsonrpc
         || !ngx_http_idempotency_is_event_record(response))
     {
         return NGX_OK;
@@ -44,7 +44,8 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     coding = ngx_http_idempotency_recorded_field(response, "content-encoding");
 
     if (coding.len && !idem_ascii_is(coding, "identity")
-        && ngx_http_idempotency_unpack(r, ctx->conf->max_response, &body)
+        && ngx_http_idempotency_unpack(r, ctx->conf->settings.max_response,
+                                       &body)
            != NGX_OK)
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
@@ -74,7 +75,7 @@ ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
 {
     struct idem_bytes  coding;
 
-    if (!ctx->conf->decodes_replays || response->body.len == 0) {
+    if (!ctx->conf->settings.decodes_replays || response->body.len == 0) {
         return NGX_OK;
     }
 

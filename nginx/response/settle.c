@@ -88,7 +88,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
              ? ngx_http_idempotency_make_record(ex, &len) : NULL;
 
     if (record) {
-        ngx_http_idempotency_note_expiry(ctx, ex->conf->ttl);
+        ngx_http_idempotency_note_expiry(ctx, ex->conf->settings.ttl_ms);
 
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
                       ? NGX_HTTP_IDEMPOTENCY_EXECUTED

@@ -44,14 +44,14 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
     type.len = ngx_min(type.len, sizeof("text/event-stream") - 1);
 
     ex->events = (ex->upstreamed || ex->tries.handled)
-                 && (ex->conf->stream
+                 && (ex->conf->settings.streams
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 
     /* a client follows a redirect at its header, and must find its record */
 
     return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
            || (ex->conf->observe && (ex->upstreamed || ex->tries.handled)
-               && !(ex->conf->rules.keeps_redirects
+               && !(ex->conf->rules.settings->keeps_redirects
                     && idem_http_is_redirect(ex->request->headers_out.status)));
 }
 

@@ -55,7 +55,7 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         facts.scope = ngx_http_idempotency_bytes(&ctx->scope);
         facts.names_nobody = !ctx->fallback
                             && ngx_http_idempotency_scope_empty(r, conf->scope);
-        facts.kept_until = ngx_time() + (time_t) (conf->ttl / 1000);
+        facts.kept_until = ngx_time() + (time_t) (conf->settings.ttl_ms / 1000);
         facts.id_has_body = conf->key_space_body;
     }
 
@@ -153,7 +153,7 @@ ngx_http_idempotency_watch_changes(ngx_http_idempotency_ctx_t *ctx)
         .uri = &ctx->conf->store->parsed,
         .unwrapped = idem_store_unwrap(ctx->conf->store->env.store),
         .now = ngx_time(),
-        .ttl_ms = ctx->conf->ttl
+        .ttl_ms = ctx->conf->settings.ttl_ms
     };
 
     idem_detect_changes(&facts, &ctx->route_pin, &store);
@@ -167,7 +167,7 @@ ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
 {
     struct idem_facts  facts;
 
-    if (!ctx->conf->required) {
+    if (!ctx->conf->settings.required) {
         ngx_http_idempotency_watch_keys(ctx);
     }
 

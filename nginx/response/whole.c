@@ -129,11 +129,11 @@ ngx_http_idempotency_proven(ngx_http_idempotency_exec_t *ex)
     ngx_http_idempotency_json_t  json;
 
     if (ex->said_unproven) {
-        return ex->conf->clean_close;
+        return ex->conf->settings.clean_close;
     }
 
     if (!ex->upstreamed || ex->length != -1
-        || (ex->conf->clean_close && !ex->reset))
+        || (ex->conf->settings.clean_close && !ex->reset))
     {
         return 1;
     }

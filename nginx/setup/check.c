@@ -56,7 +56,9 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
         ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
     }
 
-    if (!conf->clean_close && !conf->silenced->has[IDEM_WARN_OLD_HTTP]) {
+    if (!conf->settings.clean_close
+        && !conf->silenced->has[IDEM_WARN_OLD_HTTP])
+    {
         ngx_http_idempotency_check_version(cf, clcf);
     }
 

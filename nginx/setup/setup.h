@@ -13,19 +13,6 @@
 #include "../policy/policy.h"
 
 
-typedef struct {
-    ngx_msec_t   min;
-    ngx_msec_t   max;
-    char        *allowed;
-} ngx_http_idempotency_time_range_t;
-
-
-typedef struct {
-    char        *name;
-    ngx_uint_t   value;
-} ngx_http_idempotency_choice_t;
-
-
 /* A module of nginx that passes requests on, and its directives. */
 typedef struct {
     char                 *module;
@@ -195,11 +182,7 @@ void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
 
 char *ngx_http_idempotency_read_target(ngx_conf_t *cf, ngx_str_t *value,
     size_t prefix, ngx_http_idempotency_target_t *target);
-char *ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
-char *ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
-char *ngx_http_idempotency_set_size(ngx_conf_t *cf, ngx_command_t *cmd,
+char *ngx_http_idempotency_set_setting(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_idempotency(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);

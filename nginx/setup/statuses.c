@@ -261,7 +261,7 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     rules = &conf->rules.outcomes;
     *rules = idem_judge_rules_default;
 
-    if (conf->has_own_lists) {
+    if (conf->settings.has_own_lists) {
 
         /* a status that one list is given leaves the default of the other */
 

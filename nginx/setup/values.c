@@ -4,110 +4,41 @@
  */
 
 #include "setup.h"
+#include "../../src/base/bytes.h"
 #include "../../src/http/redirect.h"
 
 
 static ngx_uint_t ngx_http_idempotency_is_taken(ngx_str_t *name);
 
 
-char *
-ngx_http_idempotency_set_choice(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
-{
-    char  *p = conf;
-
-    u_char                         *last, allowed[256];
-    ngx_str_t                      *value;
-    ngx_uint_t                     *np;
-    ngx_http_idempotency_choice_t  *choice;
-
-    np = (ngx_uint_t *) (p + cmd->offset);
-
-    if (*np != NGX_CONF_UNSET_UINT) {
-        return "is duplicate";
-    }
-
-    value = cf->args->elts;
-    last = allowed;
-
-    for (choice = cmd->post; choice->name; choice++) {
-
-        if (ngx_strcmp(value[1].data, choice->name) == 0) {
-            *np = choice->value;
-            return NGX_CONF_OK;
-        }
-
-        last = ngx_slprintf(last, allowed + sizeof(allowed) - 1, "%s\"%s\"",
-                            last == allowed ? "" : " or ", choice->name);
-    }
-
-    *last = '\0';
-
-    return ngx_http_idempotency_invalid(cf, &value[1], "it must be %s",
-                                        allowed);
-}
-
+/* cmd->post is the name of a row of settings.def. */
 
 char *
-ngx_http_idempotency_set_time(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+ngx_http_idempotency_set_setting(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
-    char  *p = conf;
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    ngx_int_t                           ms;
-    ngx_str_t                          *value;
-    ngx_msec_t                         *msp;
-    ngx_http_idempotency_time_range_t  *range = cmd->post;
+    char                        why[256];
+    ngx_str_t                  *value;
+    const struct idem_setting  *row;
 
-    msp = (ngx_msec_t *) (p + cmd->offset);
+    row = idem_setting_find(IDEM_HOST_MODULE, idem_bytes_of(cmd->post));
 
-    if (*msp != NGX_CONF_UNSET_MSEC) {
+    if (idem_setting_is_given(row, &lcf->settings)) {
         return "is duplicate";
     }
 
     value = cf->args->elts;
 
-    ms = ngx_http_idempotency_parse_time(&value[1]);
-
-    if (ms == NGX_ERROR
-        || (ngx_msec_t) ms < range->min
-        || (ngx_msec_t) ms > range->max)
+    if (idem_setting_read(row, ngx_http_idempotency_bytes(&value[1]),
+                          &lcf->settings))
     {
-        return ngx_http_idempotency_invalid(cf, &value[1], "it must be %s",
-                                            range->allowed);
+        return NGX_CONF_OK;
     }
 
-    *msp = (ngx_msec_t) ms;
+    idem_setting_explain(row, IDEM_HOST_MODULE, why, sizeof(why));
 
-    return NGX_CONF_OK;
-}
-
-
-char *
-ngx_http_idempotency_set_size(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
-{
-    char  *p = conf;
-
-    off_t       size;
-    size_t     *sp;
-    ngx_str_t  *value;
-
-    sp = (size_t *) (p + cmd->offset);
-
-    if (*sp != NGX_CONF_UNSET_SIZE) {
-        return "is duplicate";
-    }
-
-    value = cf->args->elts;
-
-    size = ngx_parse_offset(&value[1]);
-
-    if (size == NGX_ERROR || size > 512 * 1024 * 1024) {
-        return ngx_http_idempotency_invalid(cf, &value[1],
-                                            "it must be a size from 0 to 512m");
-    }
-
-    *sp = (size_t) size;
-
-    return NGX_CONF_OK;
+    return ngx_http_idempotency_invalid(cf, &value[1], "it %s", why);
 }
 
 
@@ -116,25 +47,17 @@ ngx_http_idempotency_set_stream(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
+    char       *rv;
     ngx_int_t   ms;
     ngx_str_t  *value, time;
 
-    if (lcf->stream != NGX_CONF_UNSET) {
-        return "is duplicate";
+    rv = ngx_http_idempotency_set_setting(cf, cmd, conf);
+
+    if (rv != NGX_CONF_OK || cf->args->nelts == 2) {
+        return rv;
     }
 
     value = cf->args->elts;
-
-    lcf->stream = (ngx_strcmp(value[1].data, "on") == 0);
-
-    if (!lcf->stream && ngx_strcmp(value[1].data, "auto") != 0) {
-        return ngx_http_idempotency_invalid(cf, &value[1],
-                                            "it must be \"auto\" or \"on\"");
-    }
-
-    if (cf->args->nelts == 2) {
-        return NGX_CONF_OK;
-    }
 
     ms = ngx_http_idempotency_after(&value[2], "linger=", &time)
          ? ngx_http_idempotency_parse_time(&time) : NGX_ERROR;
@@ -144,7 +67,7 @@ ngx_http_idempotency_set_stream(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                    "it must be \"linger=TIME\", with a time from 0 to 1d");
     }
 
-    lcf->linger = (ngx_msec_t) ms;
+    lcf->settings.linger_ms = ms;
 
     return NGX_CONF_OK;
 }

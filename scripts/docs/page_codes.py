@@ -3,29 +3,24 @@ import re
 from collections.abc import Iterator
 
 from markup import bullets, from_plain, paragraphs, sentence, table
-from source_text import STRING, CSource, find_rows
+from source_text import STRING, CSource
+from tables import Row
 
 FORMS = {"gateway": "Gateway and module", "node": "Node", "adapter": "Adapter", "embedded": "Node and adapter"}
 # These warnings come from locations that are not guarded.
 OF_PAGES = ("status-public", "admin-without-tls")
 
 
-def errors() -> dict[str, str]:
-    source = CSource("src/engine/problem.c")
-    array = source.array("problems")
-    rows = [(status, *map(source.string, texts)) for status, *texts in
-            find_rows(rf"{{(\d+),\s*({STRING}),\s*({STRING}),", array, array.count("[IDEM_PROBLEM_"))]
-    return {"codes": table(["code", "usual status", "title"], ([f"[`{name}`](#{name})", status, title] for status, name, title in rows))}
+def errors(problems: list[Row]) -> dict[str, str]:
+    rows = ([f"[`{row['name']}`](#{row['name']})", str(row["status"]), row["title"]] for row in problems)
+    return {"codes": table(["code", "usual status", "title"], rows)}
 
 
-def causes() -> dict[str, str]:
-    source = CSource("src/admin/causes.c", "src/engine/doubt.h")
-    array = source.array("causes")
+def causes(rows: list[Row]) -> dict[str, str]:
     entries = []
-    for row in find_rows(rf"{{({STRING}),\s*{{({STRING}),\s*({STRING}),\s*({STRING})}}}}", array, array.count("\n\t{")):
-        name, meaning, risk, cure = map(source.string, row)
-        entries += [f"## {name}N" if name.endswith("-") else f"## {name}", from_plain(meaning),
-                    bullets([f"**Before you resolve it:** {from_plain(risk)}", f"**Cure:** {from_plain(cure)}"])]
+    for row in rows:
+        entries += [f"## {row['name']}" + ("N" if row["name"].endswith("-") else ""), from_plain(row["meaning"]),
+                    bullets([f"**Before you resolve it:** {from_plain(row['risk'])}", f"**Cure:** {from_plain(row['cure'])}"])]
     return {"causes": paragraphs(*entries)}
 
 

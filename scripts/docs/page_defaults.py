@@ -1,89 +1,41 @@
-"""The blocks of defaults.md, from the table that all hosts read."""
-import dataclasses
-import re
+"""The blocks of defaults.md, from the table of settings."""
+from collections.abc import Iterable
 
 import page_node
-from markup import code, codes, paragraphs, table
-from source_text import STRING, CSource, find, find_rows, read
-
-# The adapter takes these from the options of idem_open(), or from a member of its settings.
-ADAPTER_MEMBERS = {
-    "methods": "settings.methods", "required": "settings.required", "fingerprint_body": "settings.body_rules",
-    "labels": "settings.label", "key_header": "settings.key_field", "wait": "settings.wait_ms",
-    "max_response": "settings.max_response", "max_body": "settings.max_request", "store_error": "settings.pass_store_errors",
-    "retry_after": "settings.retry_after_ms", "conflict_status": "settings.conflict_status",
-    "ttl": "options.ttl_ms", "lease": "options.lease_ms", "in_doubt": "options.retry_in_doubt",
-}
+from markup import code, codes, from_plain, paragraphs, table
+from tables import Setting, find_levels
 
 
-@dataclasses.dataclass
-class Default:
-    level: int
-    hosts: set[str]
-    name: str
-    value: str
+def show_levels(values: list[str]) -> list[str]:
+    """A value that its level has changed is bold."""
+    return [code(value) if value == before else f"**{code(value)}**" for before, value in zip([values[0], *values], values)]
 
 
-class Defaults:
-    def __init__(self) -> None:
-        self.source = CSource("src/http/defaults.c", "src/http/defaults.h")
-        self.levels = self.source.strings("idem_level_names")
-        array = self.source.array("idem_defaults")
-        rows = find_rows(rf'(?:USUAL\(|{{IDEM_LEVEL_(\w+),)([^,]+),\s*"(\w+)",\s*({STRING})', array,
-                         array.count("USUAL") + array.count("IDEM_LEVEL_"))
-        self.rows = [Default(self.levels.index(level.replace("_", ".") or "off"), self.expand(hosts), name, self.source.string(value))
-                     for level, hosts, name, value in rows]
-
-    def expand(self, expression: str) -> set[str]:
-        """Evaluates "A | B" or "A & ~B" of enum idem_host."""
-        hosts: set[str] = set()
-        for is_excluded, is_group, name in re.findall(r"(~?)IDEM_HOST(S?)_(\w+)", expression):
-            named = self.expand(find(rf"IDEM_HOSTS_{name} = (.*?),", self.source.text)[1]) if is_group else {name}
-            hosts = hosts - named if is_excluded else hosts | named
-        return hosts
-
-    def of_host(self, host: str) -> dict[str, list[str]]:
-        """Returns each setting's value at each level. Like idem_default_find(), it takes the last row that applies."""
-        values: dict[str, list[str]] = {}
-        for row in self.rows:
-            if host in row.hosts:
-                values.setdefault(row.name, [""] * len(self.levels))[row.level:] = [row.value] * (len(self.levels) - row.level)
-        return values
-
-    def describe(self, settings: dict[str, list[str]]) -> str:
-        """A value that its level has changed is bold."""
-        rows = ([name, *(code(value) if value == before else f"**{code(value)}**" for before, value in zip([values[0], *values], values))]
-                for name, values in sorted(settings.items()))
-        return table(["setting", "no level", *(f"level {level}" for level in self.levels[1:])], rows)
+def as_directive(setting: Setting, host: str) -> list[str]:
+    directive = {"linger": "stream", "labels": "label"}.get(setting.name, setting.name)
+    return [f"[`{setting.name}`](configure.md#idempotency_{directive})", *show_levels(setting.defaults[host])]
 
 
-def as_directives(settings: dict[str, list[str]]) -> dict[str, list[str]]:
-    directives = {"linger": "stream", "labels": "label"}
-    return {f"[`{name}`](configure.md#idempotency_{directives.get(name, name)})": values for name, values in settings.items()}
+def as_option(setting: Setting, host: str) -> list[str]:
+    values = [str(value == "on").lower() if setting.type == "flag" else value for value in setting.defaults[host]]
+    return [f"[`{setting.option}`](node-options.md#{'jobs' if host == 'job' else setting.option.lower()})", *show_levels(values)]
 
 
-def as_options(settings: dict[str, list[str]], options: list[page_node.Member], anchor: str = "") -> dict[str, list[str]]:
-    named = {}
-    for option in options:
-        values = settings.get(page_node.setting_name(option.name))
-        if values:
-            named[f"[`{option.name}`](node-options.md#{anchor or option.name.lower()})"] = [
-                str(value == "on").lower() if option.type == "boolean" else value for value in values]
-    return named
+def blocks(settings: list[Setting]) -> dict[str, str]:
+    def of(host: str) -> list[Setting]:
+        return [setting for setting in settings if setting.defaults.get(host) and setting.name != "defaults"]
 
+    def describe(rows: Iterable[list[str]], *more: str) -> str:
+        return table(["setting", "no level", *(f"level {level}" for level in find_levels(settings)[1:]), *more], sorted(rows))
 
-def blocks() -> dict[str, str]:
-    defaults = Defaults()
-    module, node = defaults.of_host("MODULE"), defaults.of_host("NODE")
-    options = page_node.read_members("Options")
     of_jobs = {"timeout", "trust", *page_node.read_job_options()}
-    adapter_names = {name: name for name in re.findall(r'{"(\w+)",[^{}]*is_for_adapter', read("src/host/settings.c"))} | ADAPTER_MEMBERS
-    fixed = (f"{name} {node[name][-1]}" for name in ("anonymous", "doubt_status", "resume", "session_cookies"))
+    fixed = (f"{each.name} {each.defaults['node'][-1]}" for each in of("node") if each.has_directive and not each.is_named_in("node"))
     return {
-        "module": defaults.describe(as_directives(module)),
-        "gateway": defaults.describe(as_directives({name: values for name, values in defaults.of_host("SERVE").items() if values != module.get(name)})),
-        "node": paragraphs(defaults.describe(as_options(node, options)),
+        "module": describe(([*as_directive(each, "module"), from_plain(each.text)] for each in of("module")), "meaning"),
+        "gateway": describe(as_directive(each, "serve") for each in of("serve") if each.defaults["serve"] != each.defaults["module"]),
+        "node": paragraphs(describe(as_option(each, "node") for each in of("node") if each.is_named_in("node") or each.option == "key"),
                            f"Some directives have no option in Node. The middleware behaves as the module does with {codes(fixed)}."),
-        "jobs": defaults.describe(as_options(defaults.of_host("JOB"), [option for option in options if option.name in of_jobs], "jobs")),
-        "adapter": defaults.describe({code(adapter_names[name]): values for name, values in defaults.of_host("ADAPTER").items() if name in adapter_names}),
+        "jobs": describe(as_option(each, "job") for each in of("job") if each.option in of_jobs),
+        "adapter": describe([code(each.in_adapter or each.name), *show_levels(each.defaults["adapter"])]
+                            for each in of("adapter") if each.is_named_in("adapter")),
     }

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from markup import bullets, code, from_plain, paragraphs
 from source_text import Mismatch, find, read
+from tables import Setting
 
 DECLARATIONS = "node/index.d.ts"
 COMMENT = r"/\*\*((?:(?!\*/).)*)\*/"
@@ -49,14 +50,14 @@ def setting_name(option: str) -> str:
     return "key_header" if option == "key" else re.sub(r"[A-Z]", r"_\g<0>", option).lower()
 
 
-def describe_option(option: Member) -> str:
+def describe_option(option: Member, settings: list[Setting]) -> str:
     if not option.text:
         raise Mismatch(f"the option {option.name} needs a comment in {DECLARATIONS}")
     name = setting_name(option.name)
-    limits = re.search(rf'{{"{name}",.*\.min = "(\w+)", \.max = "(\w+)"', read("src/host/settings.c"))
+    limits = "".join(f", from `{row.min}` to `{row.max}`" for row in settings if row.name == name and row.min)
     directive = f"idempotency_{name}"
     has_directive = f"### {directive}\n" in read("docs/configure.md") and "=>" not in option.type
-    return paragraphs(f"### {option.name}", code(option.type) + (f", from `{limits[1]}` to `{limits[2]}`" if limits else ""),
+    return paragraphs(f"### {option.name}", code(option.type) + limits,
                       option.text + (f" See also [`{directive}`](configure.md#{directive})." if has_directive else ""))
 
 
@@ -73,10 +74,10 @@ def list_members(owner: str) -> str:
                    for member in read_members(owner))
 
 
-def blocks() -> dict[str, str]:
+def blocks(settings: list[Setting]) -> dict[str, str]:
     shared = ", ".join(f"[`{name}`](#{name.lower()})" for name in read_job_options())
     return {
-        "Options": paragraphs(*map(describe_option, read_members("Options"))),
+        "Options": paragraphs(*(describe_option(option, settings) for option in read_members("Options"))),
         "Job": paragraphs(list_members("Job"), f"A job can also set {shared}.", read_comment("Job")),
         "Idem": bullets(describe_method(method) for method in read_members("Idem") if method.text),
         "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller")),

@@ -11,10 +11,7 @@
 	"stopped it."
 #define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
 
-static const struct {
-	const char *cause; /* with "-" at the end, the start of several */
-	struct idem_cause_advice advice;
-} causes[] = {
+const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_TIMEOUT,
          {"The backend did not answer in time.", STILL_RUNNING,
           "Set or raise idempotency_late, so that Idem records a late response."}},
@@ -86,6 +83,7 @@ static const struct {
 	{IDEM_CAUSE_UNRECORDED,
          {"A version before 0.4 left this doubt, and recorded no cause.", STILL_QUEUED,
           "See the \"is in doubt\" line of this key in the error log."}},
+	{0},
 };
 
 const struct idem_cause_advice *
@@ -95,11 +93,11 @@ idem_cause_explain(const char *cause)
 		"This version of Idem does not know this cause.", STILL_QUEUED,
 		"See the log of the gateway or program that left the doubt."};
 
-	for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
-		size_t len = strlen(causes[i].cause);
+	for (const struct idem_cause *row = idem_causes; row->name != NULL; row++) {
+		size_t len = strlen(row->name);
 
-		if (strncmp(cause, causes[i].cause, causes[i].cause[len - 1] == '-' ? len : len + 1) == 0)
-			return &causes[i].advice;
+		if (strncmp(cause, row->name, row->name[len - 1] == '-' ? len : len + 1) == 0)
+			return &row->advice;
 	}
 	return &unknown;
 }

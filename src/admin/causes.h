@@ -9,6 +9,14 @@ struct idem_cause_advice {
 	const char *cure;    /* how to get fewer such doubts */
 };
 
+struct idem_cause {
+	const char *name; /* with "-" at the end, the start of several */
+	struct idem_cause_advice advice;
+};
+
+/* The list ends with a NULL name. */
+extern const struct idem_cause idem_causes[];
+
 /* Returns the advice for any cause (engine/doubt.h), also for one that this version does not know. */
 const struct idem_cause_advice *idem_cause_explain(const char *cause);
 

@@ -235,7 +235,8 @@ take_base64(struct idem_admin_request *request, const char *text, size_t len,
 static bool
 check_response(struct idem_admin_request *request, struct idem_admin_answer *refusal)
 {
-	static const struct idem_http_rules rules = {.reads_grpc_status = true};
+	static const struct idem_settings none;
+	static const struct idem_http_rules rules = {.settings = &none, .reads_grpc_status = true};
 	const struct idem_response *response = &request->draft.response;
 
 	if (idem_draft_is_truncated(&request->draft))

@@ -112,17 +112,17 @@ void
 idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 {
 	struct idem_settings settings;
-	struct idem_bytes value;
-	const char *name;
 	char buf[24];
 
 	if (!read_options(options, &settings, out))
 		return;
 	idem_settings_complete(&settings);
 	idem_wire_write_bytes(out, idem_bytes_of(""));
-	for (size_t i = 0; (name = idem_settings_show(&settings, i, buf, &value)) != NULL; i++) {
-		idem_wire_write_bytes(out, idem_bytes_of(name));
-		idem_wire_write_bytes(out, value);
+	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++) {
+		if ((row->hosts & IDEM_HOSTS_NODE) == 0)
+			continue;
+		idem_wire_write_bytes(out, idem_bytes_of(row->name));
+		idem_wire_write_bytes(out, idem_setting_show(row, &settings, buf));
 	}
 }
 

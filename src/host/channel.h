@@ -12,7 +12,7 @@
  *   RESULT   enum idem_job_result, and the result as bytes; it stands for a job's RESPOND
  *
  *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
- *   options  a number that is 1 for a job, and fields with the names and values of settings.c
+ *   options  a number that is 1 for a job, and fields with the names and values of settings.def
  *   head     line, key, operation, label, user, the scope and the former one, fields
  *   scope    bytes, is_text, enum idem_trust_setting
  *

@@ -166,13 +166,16 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 	                           .body = record->body};
 	bool is_refusal = idem_cell_is_correctable(idem_guard_found(exchange->guard));
 	struct idem_http_rules rules = exchange->route->rules;
+	struct idem_settings unhidden;
 	struct idem_bytes charset, run = idem_http_begin_replay(record, &charset);
 	struct idem_field field;
 	size_t count = 0, skipped = 0;
 
 	if (exchange->stage == IDEM_STAGE_SETTLING) { /* this is the first client */
 		rules.hidden_count = 0;
-		rules.hides_sessions = false;
+		unhidden = *rules.settings;
+		unhidden.hides_sessions = false;
+		rules.settings = &unhidden;
 	} else {
 		fields[count++] = make_field("Idempotent-Replayed", "true");
 		idem_exchange_watch_replay(exchange, record->status);

@@ -47,21 +47,12 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 	settings = &route->settings;
 
 	route->rules = (struct idem_http_rules){
+		.settings = settings,
 		.key = IDEM_KEY_RULES_DEFAULT,
-		.key_required = settings->required,
 		.outcomes = choose_outcomes(settings),
-		.pins_callers = settings->pins_callers,
-		.pins_hosts = settings->pins_hosts,
-		.keys_are_random = settings->keys_are_random,
-		.keeps_redirects = settings->keeps_redirects,
 		.login_pages = settings->login_pages,
 		.in_doubt = choose_doubt_rule(settings),
-		.pass_store_errors = settings->passes_store_errors,
-		.conflict_status = settings->conflict_is_429 ? 429 : 409,
-		.doubt_is_5xx = settings->doubt_is_5xx,
-		.retry_after_ms = settings->retry_after_ms,
 		.hidden = route->hidden,
-		.hides_sessions = settings->hides_sessions,
 	};
 	if (settings->computes_key)
 		route->rules.key.syntax = IDEM_KEY_TEXT;

@@ -17,8 +17,9 @@ struct idem_http_answer
 idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_code code, bool may_have_run)
 {
 	struct idem_http_answer answer = {
-		.status =
-			code == IDEM_PROBLEM_IN_PROGRESS ? rules->conflict_status : idem_problem_status(code),
+		.status = code == IDEM_PROBLEM_IN_PROGRESS && rules->settings->conflict_is_429
+	                          ? 429
+	                          : idem_problem_status(code),
 		.outcome = idem_judgement_of_problem(code),
 		.invites_retry = code == IDEM_PROBLEM_IN_PROGRESS || code == IDEM_PROBLEM_STORE_UNAVAILABLE ||
 	                         code == IDEM_PROBLEM_TOKEN_KEY_UNKNOWN ||
@@ -51,7 +52,8 @@ idem_http_list_answer_fields(const struct idem_http_rules *rules, const struct i
 	}
 	if (answer->invites_retry) {
 		(void)snprintf(buf, SECONDS_LEN, "%" PRIu64,
-		               rules->retry_after_ms / 1000 + (rules->retry_after_ms % 1000 > 0));
+		               rules->settings->retry_after_ms / 1000 +
+		                       (rules->settings->retry_after_ms % 1000 > 0));
 		ret_fields[count++] = (struct idem_field){idem_bytes_of("Retry-After"), idem_bytes_of(buf)};
 	}
 	return count;

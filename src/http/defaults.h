@@ -1,5 +1,5 @@
 /*
- * The defaults of every host, at every level.  defaults.c has the table.
+ * The defaults of every host, at every level.  settings.def and defaults.c have the tables.
  *
  * Any thread may call these functions, and the texts that they return are static.
  */
@@ -30,6 +30,7 @@ enum idem_level {
 	IDEM_LEVEL_0_5,
 };
 
+#define IDEM_LEVEL_NAMES "off", "0.4", "0.5"
 #define IDEM_NEWEST_LEVEL "0.5"
 #define IDEM_LEVEL_LIST "0.4, 0.5" /* for messages */
 
@@ -39,7 +40,7 @@ extern const char *const idem_level_names[];
 struct idem_default {
 	enum idem_level level;
 	unsigned hosts;
-	const char *name;   /* a directive without "idempotency_", or an option of host/settings.c */
+	const char *name;   /* a directive without "idempotency_", or a row of settings.def */
 	const char *value;  /* words with one space between them */
 	const char *reason; /* why a level has it; "idem defaults" prints this */
 };

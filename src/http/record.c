@@ -47,7 +47,7 @@ idem_http_note_field(const struct idem_http_rules *rules, struct idem_field fiel
 bool
 idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
 {
-	return rules->keeps_redirects && (evidence->status == 307 || evidence->status == 308);
+	return rules->settings->keeps_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
 /* Services that were written for schema 2 may commit without finish(), so a missing record proves nothing. */
@@ -140,7 +140,7 @@ idem_http_is_session_cookie(struct idem_bytes set_cookie)
 bool
 idem_http_hides_session(const struct idem_http_rules *rules, struct idem_field field)
 {
-	return rules->hides_sessions && IS_NAMED(field.name, "Set-Cookie") &&
+	return rules->settings->hides_sessions && IS_NAMED(field.name, "Set-Cookie") &&
 	       idem_http_is_session_cookie(field.value);
 }
 

@@ -154,7 +154,8 @@ examine_cookies(const struct idem_facts *facts)
 		if (facts->id != NULL && !facts->names_nobody && !is_pinned_to_caller(facts) &&
 		    renews_scope(field.value, request_fields, facts->scope))
 			warn(facts, IDEM_WARN_COOKIE_RENEWED);
-		if (!facts->rules->hides_sessions && !idem_http_is_hidden(facts->rules, field.name) &&
+		if (!facts->rules->settings->hides_sessions &&
+		    !idem_http_is_hidden(facts->rules, field.name) &&
 		    idem_http_is_session_cookie(field.value))
 			warn(facts, IDEM_WARN_SESSION_REPLAYED);
 	}

@@ -1,7 +1,10 @@
 """Reads the sources: what the module and the engine can say."""
+import json
 import re
+import subprocess
 
 from fences import ROOT
+from machine import BUILD
 
 LITERAL = r'"(?:[^"\\]|\\.)*"'
 LITERALS = rf"{LITERAL}(?:\s*{LITERAL})*"
@@ -36,12 +39,18 @@ def log_lines():
     return sorted(lines)
 
 
+def table(name):
+    rows = map(json.loads, subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines())
+    return [row for row in rows if row["table"] == name]
+
+
 def directives():
     """Name and context of each entry in a table of commands."""
     entry = re.compile(r'\{ ngx_string\("(idempotency\w*)"\),\s*(NGX_HTTP_\w+)')
     contexts = {"NGX_HTTP_MAIN_CONF": "http", "NGX_HTTP_LOC_CONF": "location",
                 "NGX_HTTP_IDEMPOTENCY_ANYWHERE": "http, server, location"}
-    return {name: contexts[flags] for name, flags in entry.findall(module_source())}
+    plain = {"idempotency_" + row["name"]: "http, server, location" for row in table("settings") if row["has_directive"]}
+    return plain | {name: contexts[flags] for name, flags in entry.findall(module_source())}
 
 
 def metrics():
@@ -57,13 +66,14 @@ def variables():
 
 
 def results():
-    table = re.search(r"ngx_http_idempotency_results\[\w*\] = {(.*?)};", module_source(), re.S)[1]
-    return re.findall(r'"(\w+)"', table)[1:]  # "none" is no result
+    array = re.search(r"ngx_http_idempotency_results\[\w*\] = {(.*?)};", module_source(), re.S)[1]
+    return re.findall(r'"(\w+)"', array)[1:]  # "none" is no result
 
 
 def usual_defaults():
     """The module's defaults without a level, by the names of their directives."""
     rows = re.findall(r'USUAL\(IDEM_HOSTS_(?:ALL|HTTP|GATEWAY), "(\w+)", "([^"]+)"', engine_source("../http/defaults.c"))
+    rows += [(row["name"], row["defaults"]["module"][0]) for row in table("settings") if "module" in row["defaults"]]
     return {"idempotency_" + name: value for name, value in rows}
 
 

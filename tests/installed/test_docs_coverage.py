@@ -9,8 +9,8 @@ from fences import ROOT, anchors, fences, links, pages, prose, read
 from machine import BUILD, nginx_test
 
 CONFIGURE = "docs/configure.md"
-SECTION = re.compile(r"^### (idempotency\w*)\n\n`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
-DEFAULT = re.compile(r"^### (idempotency\w*)\n\n`[^`]*` Default: `([^`]*)`\.$", re.M)
+SECTION = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
+DEFAULT = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`[^`]*` Default: `([^`]*)`\.$", re.M)
 REFERENCE = [f"docs/{name}.md" for name in "admin-api causes commands configure defaults errors metrics node-options warnings".split()]
 # The programs, alerts and charts of released versions send their users to these pages.
 NAMED_BY_RELEASES = "backends callers contracts deploy embed helpers install node operate serve stores".split()

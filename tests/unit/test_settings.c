@@ -6,16 +6,22 @@
 #include "../../src/warnings/catalog.h"
 #include "test.h"
 
-TEST(each_default_of_an_embedded_host_is_a_valid_setting)
+TEST(each_default_is_a_valid_setting)
 {
 	struct idem_settings settings;
-	char why[IDEM_EXPECTED_SIZE];
 
-	idem_settings_init(&settings, IDEM_HOST_NODE);
-	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
-		if ((row->hosts & IDEM_HOSTS_EMBEDDED) != 0 &&
-		    !idem_settings_set(&settings, idem_bytes_of(row->name), idem_bytes_of(row->value), why))
-			fail_msg("%s %s", row->name, why);
+	for (unsigned host = 1; host <= IDEM_HOST_JOB; host *= 2) {
+		idem_settings_init(&settings, host);
+		for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
+			for (unsigned level = 0; (row->hosts & host) != 0 && idem_level_names[level] != NULL;
+			     level++) {
+				const char *value = idem_default_find(host, level, row->name);
+
+				assert_ptr_equal(idem_setting_find(host, idem_bytes_of(row->name)), row);
+				if (value != NULL && !idem_setting_read(row, idem_bytes_of(value), &settings))
+					fail_msg("%s %s", row->name, value);
+			}
+	}
 }
 
 TEST(what_a_level_changes_has_a_reason_and_a_default_without_the_level)

@@ -46,7 +46,8 @@ def test_what_is_printed_can_stand_in_its_place(guarded, key):
 def test_a_level_has_only_directives_that_it_can_set():
     table = pathlib.Path(ROOT, "nginx/setup/directives.c").read_text("utf-8")
     used = set(re.findall(r"^\w+", subprocess.check_output([IDEM, "defaults"], text=True), re.M))
-    assert used and used <= set(re.findall(r'ngx_string\("(\w+)"\),[^}]*offsetof', table))
+    plain = re.findall(r"^SETTING\((\w+)", pathlib.Path(ROOT, "src/http/settings.def").read_text("utf-8"), re.M)
+    assert used and used - {f"idempotency_{name}" for name in plain} <= set(re.findall(r'ngx_string\("(\w+)"\),[^}]*offsetof', table))
 
 
 def test_an_unknown_level_is_refused_with_the_known_ones(nginx):

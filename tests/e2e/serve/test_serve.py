@@ -74,8 +74,10 @@ def test_directives_are_set_with_and_without_their_prefix(serve, tally, key):
 
 
 def directives():
+    with open(os.path.join(ROOT, "src", "http", "settings.def"), encoding="ascii") as source:
+        plain = [f"idempotency_{name}" for name in re.findall(r"^SETTING\((\w+)", source.read(), re.M)]
     with open(os.path.join(ROOT, "nginx", "setup", "directives.c"), encoding="ascii") as source:
-        return re.findall(r'^    \{ ngx_string\("(idempotency\w*)"\)', source.read(), re.M)
+        return plain + re.findall(r'^    \{ ngx_string\("(idempotency\w*)"\)', source.read(), re.M)
 
 
 @pytest.mark.parametrize("name", directives())

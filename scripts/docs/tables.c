@@ -1,0 +1,105 @@
+/* Prints the tables from which the reference is made: one JSON object for each row, with the name of its
+ * table. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <jansson.h>
+
+#include <idem/problem.h>
+
+#include "src/admin/causes.h"
+#include "src/http/settings.h"
+
+static const char *const host_names[] = {"module", "serve", "adapter", "node", "job"}; /* by their bits */
+
+static void
+require(bool holds)
+{
+	if (holds)
+		return;
+	perror("cannot print the tables");
+	exit(EXIT_FAILURE);
+}
+
+static void
+print_row(const char *table, json_t *row)
+{
+	require(json_object_set_new(row, "table", json_string(table)) == 0 &&
+	        json_dumpf(row, stdout, 0) == 0 && putchar('\n') != EOF);
+	json_decref(row);
+}
+
+/* The words end with NULL, and may be NULL. */
+static json_t *
+list_words(const char *const *words)
+{
+	json_t *list = json_array();
+
+	for (; words != NULL && *words != NULL; words++)
+		require(json_array_append_new(list, json_string(*words)) == 0);
+	return list;
+}
+
+static json_t *
+list_hosts(unsigned hosts)
+{
+	json_t *list = json_array();
+
+	for (unsigned bit = 0; bit < sizeof host_names / sizeof *host_names; bit++)
+		if ((hosts >> bit & 1) != 0)
+			require(json_array_append_new(list, json_string(host_names[bit])) == 0);
+	return list;
+}
+
+/* Returns, for each of these hosts, the list of its defaults by level. */
+static json_t *
+list_defaults(unsigned hosts, const char *name)
+{
+	json_t *all = json_object();
+
+	for (unsigned bit = 0; bit < sizeof host_names / sizeof *host_names; bit++) {
+		const char *values[] = {IDEM_LEVEL_NAMES, NULL};
+
+		if ((hosts >> bit & 1) == 0)
+			continue;
+		for (unsigned level = 0; idem_level_names[level] != NULL; level++)
+			values[level] = idem_default_find(1U << bit, level, name);
+		require(json_object_set_new(all, host_names[bit], list_words(values)) == 0);
+	}
+	return all;
+}
+
+static void
+print_settings(void)
+{
+	static const char *const types[] = {
+		[IDEM_SETTING_FLAG] = "flag", [IDEM_SETTING_CHOICE] = "choice", [IDEM_SETTING_TIME] = "time",
+		[IDEM_SETTING_SIZE] = "size", [IDEM_SETTING_NUMBER] = "number", [IDEM_SETTING_TEXT] = "text",
+		[IDEM_SETTING_LIST] = "list",
+	};
+
+	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
+		print_row("settings",
+		          json_pack("{ss ss so ss? ss? so so ss? sb ss ss?}", "name", row->name, "type",
+		                    types[row->type], "words", list_words(row->words), "min", row->min, "max",
+		                    row->max, "defaults", list_defaults(row->hosts, row->name), "unnamed_in",
+		                    list_hosts(row->unnamed_in), "in_adapter", row->in_adapter,
+		                    "has_directive", row->has_directive, "text", row->text, "node_text",
+		                    row->node_text));
+}
+
+int
+main(void)
+{
+	print_settings();
+	for (unsigned code = 0; code < IDEM_PROBLEM_COUNT; code++)
+		print_row("problems",
+		          json_pack("{ss si ss}", "name", idem_problem_name(code), "status",
+		                    idem_problem_status(code), "title", idem_problem_title(code)));
+	for (const struct idem_cause *row = idem_causes; row->name != NULL; row++)
+		print_row("causes",
+		          json_pack("{ss ss ss ss}", "name", row->name, "meaning", row->advice.meaning,
+		                    "risk", row->advice.risk, "cure", row->advice.cure));
+	require(fflush(stdout) == 0);
+	return EXIT_SUCCESS;
+}
