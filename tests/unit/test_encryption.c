@@ -1,9 +1,13 @@
 /* Key files, and the encrypting store around a memory store that can answer late or never. */
 #define _GNU_SOURCE /* memmem() */
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <openssl/crypto.h>
+#include <openssl/rand.h>
 
+#include "../../src/engine/pin.h"
+#include "../../src/engine/rider.h"
 #include "../stores/tools/memory_world.h"
 #include "../stores/tools/shim.h"
 #include "test.h"
@@ -32,6 +36,17 @@ __wrap_malloc(size_t size)
 	return failing_malloc > 0 && --failing_malloc == 0 ? NULL : __real_malloc(size);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static enum { RANDOM_WORKS, RANDOM_REPEATS, RANDOM_FAILS } randomness;
+
+/* Replaces OpenSSL's function for the library. */
+int
+RAND_bytes(unsigned char *buf, int num)
+{
+	memset(buf, 7, (size_t)num);
+	return randomness == RANDOM_WORKS ? RAND_bytes_ex(NULL, buf, (size_t)num, 0)
+	                                  : randomness == RANDOM_REPEATS;
+}
 
 static void
 write_keys(const char *text, unsigned times)
@@ -67,6 +82,7 @@ set_up(void **state)
 	assert_ok(idem_poll_loop_new(&loop));
 	raw = memory_world_open(&world, loop);
 	store = NULL;
+	randomness = RANDOM_WORKS;
 	reopen(KEY_A);
 	return 0;
 }
@@ -226,6 +242,125 @@ TEST_F(no_changed_bit_gives_another_response)
 	}
 }
 
+/* ---- salts and nonces ---- */
+
+struct drawn {
+	uint8_t salt[12], nonce[12];
+};
+
+/* Writes a cell, checks that it decrypts, and returns what it was encrypted with. */
+static struct drawn
+draw_for(struct idem_io io)
+{
+	struct idem_response envelope;
+	struct idem_field field;
+	struct drawn drawn;
+
+	put(store, io);
+	io.write.state = IDEM_ABSENT; /* so that reading encrypts nothing */
+	assert_true(finds(io, io.write.payload));
+	run(raw, &io);
+	assert_ok(idem_response_decode(io.seen.payload, &envelope));
+	assert_true(idem_response_next(&envelope.trailer_run, &field));
+	memcpy(&drawn, field.value.data, sizeof drawn);
+	raw->ops->release(raw, &io);
+	return drawn;
+}
+
+TEST_F(a_derived_key_encrypts_1024_payloads_with_different_nonces)
+{
+	static struct drawn all[2 * 1024 + 1];
+
+	for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+		all[i] = draw_for(io_for(1, record));
+		for (size_t k = 0; k < i; k++) {
+			assert_true((memcmp(all[i].salt, all[k].salt, 12) == 0) == (i / 1024 == k / 1024));
+			assert_true(memcmp(all[i].nonce, all[k].nonce, 12) != 0);
+		}
+	}
+}
+
+static void
+assert_write_needs_randomness(void)
+{
+	struct idem_io io = io_for(1, record);
+
+	randomness = RANDOM_FAILS;
+	run(store, &io);
+	assert_int_equal(io.status, IDEM_E_RANDOM);
+	store->ops->release(store, &io);
+	randomness = RANDOM_WORKS;
+}
+
+TEST_F(a_failed_write_does_not_prolong_a_derived_key)
+{
+	struct idem_io io = io_for(1, record);
+	struct drawn last, next;
+
+	for (size_t i = 0; i < 1024; i++)
+		last = draw_for(io);
+	assert_write_needs_randomness();
+	next = draw_for(io);
+	assert_memory_not_equal(last.salt, next.salt, sizeof last.salt);
+}
+
+TEST_F(no_nonce_is_drawn_in_advance)
+{
+	(void)draw_for(io_for(1, record));
+	assert_write_needs_randomness();
+}
+
+TEST_F(a_forked_process_draws_other_nonces)
+{
+	struct drawn ours, theirs;
+	int ends[2];
+	pid_t child;
+
+	(void)draw_for(io_for(1, record));
+	assert_int_equal(pipe(ends), 0);
+	child = fork();
+	if (child == 0) {
+		theirs = draw_for(io_for(1, record));
+		_exit(write(ends[1], &theirs, sizeof theirs) != sizeof theirs);
+	}
+	assert_int_equal(close(ends[1]), 0);
+	assert_int_equal(read(ends[0], &theirs, sizeof theirs), sizeof theirs);
+	assert_int_equal(close(ends[0]), 0);
+	assert_int_equal(waitpid(child, NULL, 0), child);
+	ours = draw_for(io_for(1, record));
+	assert_memory_not_equal(ours.nonce, theirs.nonce, sizeof ours.nonce);
+}
+
+TEST_F(clones_with_the_same_random_numbers_give_other_cells_other_nonces)
+{
+	struct drawn first, other;
+
+	randomness = RANDOM_REPEATS;
+	first = draw_for(io_for(1, record));
+	assert_int_equal(first.salt[0], 7);
+	for (size_t half = 0; half < 2; half++) {
+		struct idem_io io = io_for(1, record);
+
+		io.id.b[half * IDEM_ID_LEN / 2] = 2;
+		reopen(KEY_A);
+		other = draw_for(io);
+		assert_memory_not_equal(first.nonce, other.nonce, sizeof first.nonce);
+	}
+}
+
+TEST_F(one_salt_under_two_keys_gives_two_derived_keys)
+{
+	uint8_t buf[256];
+	struct idem_bytes older;
+
+	randomness = RANDOM_REPEATS;
+	older = stored(buf);
+	reopen(KEY_B "\n" KEY_A);
+	(void)draw_for(io_for(1, record));
+	put(raw, io_for(1, older));
+	assert_true(finds(io_for(1, record), record));
+}
+
 /* ---- the store inside ---- */
 
 TEST_F(a_late_answer_is_decrypted_unless_it_is_cancelled)
@@ -244,6 +379,44 @@ TEST_F(a_late_answer_is_decrypted_unless_it_is_cancelled)
 	assert_int_equal(store->ops->cas(store, &io), IDEM_PENDING);
 	reopen(KEY_A); /* closes it while one is pending */
 	assert_int_not_equal(idem_poll_loop_run(loop, &answered, 2 * SHIM_LATE_MS), IDEM_OK);
+}
+
+static int
+confirm_any_rider(struct idem_store *base, struct idem_io *io)
+{
+	(void)base;
+	io->status = IDEM_OK;
+	io->applied = true;
+	if (idem_io_rider(io) != NULL)
+		idem_io_confirm_rider(io);
+	return IDEM_OK;
+}
+
+static void
+release_nothing(struct idem_store *base, struct idem_io *io)
+{
+	(void)base;
+	(void)io;
+}
+
+TEST_F(only_a_pin_rides_in_plain_text)
+{
+	static const struct idem_store_ops confirming = {.cas = confirm_any_rider,
+	                                                 .release = release_nothing};
+	const struct idem_store_ops *original = shim->base.ops;
+	const struct idem_rider riders[] = {{.id = {IDEM_PIN_PREFIX}}, {.id = {{2}}}};
+
+	for (size_t i = 0; i < 2; i++) {
+		struct idem_offer offer = {.io = io_for(1, record)};
+
+		offer.io.write.state = IDEM_LOCKED;
+		idem_offer_rider(&offer, &riders[i]);
+		shim->base.ops = &confirming;
+		run(store, &offer.io);
+		store->ops->release(store, &offer.io);
+		shim->base.ops = original;
+		assert_int_equal(offer.is_confirmed, i == 0);
+	}
 }
 
 TEST_F(nothing_is_written_without_memory_to_encrypt_it)

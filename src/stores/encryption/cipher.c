@@ -14,8 +14,8 @@
  * little-endian) and label.
  *
  * GCM allows 2^32 random nonces for one key (NIST SP 800-38D, section 8.3), which a busy gateway uses up in a
- * day.  So each payload has its own AES key: HMAC-SHA-256 of "idem record key" and the salt, under the key
- * from the file.  Salt and nonce are 192 random bits together, and no process has to count anything.
+ * day.  So the AES key is derived: HMAC-SHA-256 of "idem record key" and a random salt, under the key from
+ * the file.  A writer draws a new salt after SALT_USES payloads.
  */
 #include "cipher.h"
 
@@ -33,25 +33,52 @@
 #define PIECE_MAX ((size_t)8 << 20) /* the value of a field is shorter than 16 MB */
 #define PIECES_MAX (IDEM_PAYLOAD_MAX / PIECE_MAX)
 
+/*
+ * A derivation costs more than encrypting a small payload, so this many payloads share one.  Two of their
+ * random nonces are equal with a probability of 2^-77.  Summed over all salts, that stays within NIST's 2^-32
+ * for 2^55 payloads.  An AES key encrypts at most 2^36 blocks, even if all payloads have the largest size.
+ *
+ * A forked or cloned process inherits the salt and its count.  That is safe, because no nonce depends on the
+ * count, and it would take four million copies to reach GCM's limit.
+ */
+#define SALT_USES 1024
+#define SALT_LEN 12
+
 #define LITERAL(text) ((struct idem_bytes){text, sizeof(text) - 1})
+
+/* OpenSSL's context, which keeps the AES key that was derived last. */
+struct aes {
+	EVP_CIPHER_CTX *context;
+	const struct keyring_key *key; /* that it was derived from, or NULL if there is none */
+	uint8_t salt[SALT_LEN];
+};
 
 struct idem_cipher {
 	struct idem_keyring keyring;
 	EVP_MAC_CTX *hmac;
-	EVP_CIPHER_CTX *aes;
+	struct aes writer, reader; /* separate, so that a salt from the store is never used to encrypt */
+	unsigned salt_uses;        /* by the writer */
 };
 
 /* The value of the field "gcm". */
 struct gcm {
-	uint8_t salt[12], nonce[12], tag[16];
+	uint8_t salt[SALT_LEN], nonce[12], tag[16];
 };
 
 _Static_assert(sizeof(struct gcm) == 40, "it is stored as it is");
 
 /* As EVP_CipherInit_ex2() numbers them. */
-enum direction { DECRYPT = 0, ENCRYPT = 1 };
+enum direction { DECRYPT = 0, ENCRYPT = 1, SAME_DIRECTION = -1 };
 
 /* ---- OpenSSL ---- */
+
+static bool
+make_aes(struct aes *aes, enum direction direction)
+{
+	aes->context = EVP_CIPHER_CTX_new();
+	return aes->context != NULL &&
+	       EVP_CipherInit_ex2(aes->context, EVP_aes_256_gcm(), NULL, NULL, (int)direction, NULL) == 1;
+}
 
 static bool
 make_contexts(struct idem_cipher *cipher)
@@ -63,10 +90,8 @@ make_contexts(struct idem_cipher *cipher)
 
 	cipher->hmac = hmac != NULL ? EVP_MAC_CTX_new(hmac) : NULL;
 	EVP_MAC_free(hmac);
-	cipher->aes = EVP_CIPHER_CTX_new();
 	return cipher->hmac != NULL && EVP_MAC_CTX_set_params(cipher->hmac, params) == 1 &&
-	       cipher->aes != NULL &&
-	       EVP_CipherInit_ex2(cipher->aes, EVP_aes_256_gcm(), NULL, NULL, ENCRYPT, NULL) == 1;
+	       make_aes(&cipher->writer, ENCRYPT) && make_aes(&cipher->reader, DECRYPT);
 }
 
 int
@@ -91,41 +116,51 @@ idem_cipher_free(struct idem_cipher *cipher)
 	if (cipher == NULL)
 		return;
 	EVP_MAC_CTX_free(cipher->hmac);
-	EVP_CIPHER_CTX_free(cipher->aes);
+	EVP_CIPHER_CTX_free(cipher->writer.context);
+	EVP_CIPHER_CTX_free(cipher->reader.context);
 	OPENSSL_cleanse(cipher, sizeof *cipher);
 	free(cipher);
 }
 
-/* Derives the AES key of one payload, and starts GCM with it. */
 static bool
-start(struct idem_cipher *cipher, const struct keyring_key *key, const struct gcm *gcm,
-      enum direction direction)
+derive_key(EVP_MAC_CTX *hmac, struct aes *aes, const struct keyring_key *key, const uint8_t salt[SALT_LEN])
 {
 	static const unsigned char purpose[] = "idem record key";
-	EVP_MAC_CTX *hmac = cipher->hmac;
 	uint8_t derived[32];
 	size_t len;
 	bool ok = EVP_MAC_init(hmac, key->secret, sizeof key->secret, NULL) == 1 &&
 	          EVP_MAC_update(hmac, purpose, sizeof purpose - 1) == 1 &&
-	          EVP_MAC_update(hmac, gcm->salt, sizeof gcm->salt) == 1 &&
+	          EVP_MAC_update(hmac, salt, SALT_LEN) == 1 &&
 	          EVP_MAC_final(hmac, derived, &len, sizeof derived) == 1 &&
-	          EVP_CipherInit_ex2(cipher->aes, NULL, derived, gcm->nonce, (int)direction, NULL) == 1;
+	          EVP_CipherInit_ex2(aes->context, NULL, derived, NULL, SAME_DIRECTION, NULL) == 1;
 
 	OPENSSL_cleanse(derived, sizeof derived);
+	aes->key = ok ? key : NULL;
+	memcpy(aes->salt, salt, SALT_LEN);
 	return ok;
+}
+
+/* Starts GCM for one payload. */
+static bool
+start(EVP_MAC_CTX *hmac, struct aes *aes, const struct keyring_key *key, const struct gcm *gcm)
+{
+	bool has_key = aes->key == key && memcmp(aes->salt, gcm->salt, SALT_LEN) == 0;
+
+	return (has_key || derive_key(hmac, aes, key, gcm->salt)) &&
+	       EVP_CipherInit_ex2(aes->context, NULL, NULL, gcm->nonce, SAME_DIRECTION, NULL) == 1;
 }
 
 /* out gets in.len bytes; NULL: they are associated data. */
 static bool
-update(struct idem_cipher *cipher, struct idem_bytes in, uint8_t *out)
+update(struct aes *aes, struct idem_bytes in, uint8_t *out)
 {
 	int len;
 
-	return in.len == 0 || EVP_CipherUpdate(cipher->aes, out, &len, in.data, (int)in.len) == 1;
+	return in.len == 0 || EVP_CipherUpdate(aes->context, out, &len, in.data, (int)in.len) == 1;
 }
 
 static bool
-associate(struct idem_cipher *cipher, const struct idem_id *id, const struct idem_cell *cell,
+associate(struct aes *aes, const struct idem_id *id, const struct idem_cell *cell,
           const struct idem_response *envelope)
 {
 	/* One call of OpenSSL costs more than this copy. */
@@ -138,21 +173,45 @@ associate(struct idem_cipher *cipher, const struct idem_id *id, const struct ide
 	           {(uint8_t)cell->state, (uint8_t)envelope->status, (uint8_t)(envelope->status >> 8)}};
 
 	_Static_assert(sizeof fixed == IDEM_ID_LEN + IDEM_FINGERPRINT_LEN + 3, "it has no padding");
-	return update(cipher, (struct idem_bytes){&fixed, sizeof fixed}, NULL) &&
-	       update(cipher, envelope->label, NULL);
+	return update(aes, (struct idem_bytes){&fixed, sizeof fixed}, NULL) &&
+	       update(aes, envelope->label, NULL);
 }
 
 /* When it decrypts, false means that the tag is wrong. */
 static bool
-finish(struct idem_cipher *cipher)
+finish(struct aes *aes)
 {
 	uint8_t none[EVP_MAX_BLOCK_LENGTH]; /* GCM has no last block */
 	int len;
 
-	return EVP_CipherFinal_ex(cipher->aes, none, &len) == 1;
+	return EVP_CipherFinal_ex(aes->context, none, &len) == 1;
 }
 
 /* ---- encrypting ---- */
+
+/*
+ * Each nonce comes straight from OpenSSL, which reseeds after a fork.  It does not notice that a running
+ * machine was cloned, so the cell's id is mixed in: clones then differ unless they write the same cell.
+ */
+static bool
+choose_salt_and_nonce(struct idem_cipher *cipher, const struct idem_id *id, struct gcm *gcm)
+{
+	if (cipher->writer.key != NULL && cipher->salt_uses < SALT_USES) {
+		memcpy(gcm->salt, cipher->writer.salt, SALT_LEN);
+	} else {
+		cipher->writer.key = NULL; /* even if this payload fails */
+		cipher->salt_uses = 0;
+		if (idem_random(NULL, gcm->salt, SALT_LEN) != IDEM_OK)
+			return false;
+	}
+	cipher->salt_uses++;
+	if (idem_random(NULL, gcm->nonce, sizeof gcm->nonce) != IDEM_OK)
+		return false;
+	/* The two halves are the digests of the scope and of the key. */
+	for (size_t i = 0; i < sizeof gcm->nonce; i++)
+		gcm->nonce[i] ^= id->b[i] ^ id->b[IDEM_ID_LEN / 2 + i];
+	return true;
+}
 
 /* An envelope with what stays readable of a payload, which may be any bytes. */
 static struct idem_response
@@ -202,6 +261,7 @@ idem_cipher_encrypt(struct idem_cipher *cipher, const struct idem_id *id, const 
                     void **ret_payload, size_t *ret_len)
 {
 	const struct keyring_key *key = &cipher->keyring.keys[0];
+	struct aes *aes = &cipher->writer;
 	struct idem_response envelope;
 	struct gcm gcm;
 	uint8_t *ciphertext;
@@ -209,14 +269,13 @@ idem_cipher_encrypt(struct idem_cipher *cipher, const struct idem_id *id, const 
 
 	if (cell->payload.len > IDEM_PAYLOAD_MAX)
 		return IDEM_E_FULL;
-	if (idem_random(NULL, &gcm, offsetof(struct gcm, tag)) != IDEM_OK)
+	if (!choose_salt_and_nonce(cipher, id, &gcm))
 		return IDEM_E_RANDOM;
 	envelope = envelope_for(cell->payload, cipher->keyring.encrypt_labels);
 	ciphertext = malloc(cell->payload.len + 1); /* it may be empty */
-	if (ciphertext != NULL && start(cipher, key, &gcm, ENCRYPT) &&
-	    associate(cipher, id, cell, &envelope) && update(cipher, cell->payload, ciphertext) &&
-	    finish(cipher) &&
-	    EVP_CIPHER_CTX_ctrl(cipher->aes, EVP_CTRL_AEAD_GET_TAG, sizeof gcm.tag, gcm.tag) == 1)
+	if (ciphertext != NULL && start(cipher->hmac, aes, key, &gcm) &&
+	    associate(aes, id, cell, &envelope) && update(aes, cell->payload, ciphertext) && finish(aes) &&
+	    EVP_CIPHER_CTX_ctrl(aes->context, EVP_CTRL_AEAD_GET_TAG, sizeof gcm.tag, gcm.tag) == 1)
 		rc = encode(envelope, key, &gcm, (struct idem_bytes){ciphertext, cell->payload.len},
 		            ret_payload, ret_len);
 	free(ciphertext);
@@ -265,6 +324,7 @@ decrypt_trailers(struct idem_cipher *cipher, const struct keyring_key *key, cons
                  const struct idem_cell *cell, const struct idem_response *envelope, uint8_t *out,
                  size_t *ret_len)
 {
+	struct aes *aes = &cipher->reader;
 	struct idem_bytes run = envelope->trailer_run;
 	struct idem_field field;
 	struct gcm gcm;
@@ -273,13 +333,13 @@ decrypt_trailers(struct idem_cipher *cipher, const struct keyring_key *key, cons
 	if (!idem_response_next(&run, &field) || field.value.len != sizeof gcm)
 		return IDEM_E_CORRUPT;
 	memcpy(&gcm, field.value.data, sizeof gcm);
-	if (!start(cipher, key, &gcm, DECRYPT) || !associate(cipher, id, cell, envelope) ||
-	    EVP_CIPHER_CTX_ctrl(cipher->aes, EVP_CTRL_AEAD_SET_TAG, sizeof gcm.tag, gcm.tag) != 1)
+	if (!start(cipher->hmac, aes, key, &gcm) || !associate(aes, id, cell, envelope) ||
+	    EVP_CIPHER_CTX_ctrl(aes->context, EVP_CTRL_AEAD_SET_TAG, sizeof gcm.tag, gcm.tag) != 1)
 		return IDEM_E_NOMEM;
 	for (; idem_response_next(&run, &field); len += field.value.len)
-		if (!update(cipher, field.value, out + len))
+		if (!update(aes, field.value, out + len))
 			return IDEM_E_NOMEM;
-	if (!finish(cipher))
+	if (!finish(aes))
 		return IDEM_E_CORRUPT;
 	*ret_len = len;
 	return IDEM_OK;

@@ -5,6 +5,8 @@
 
 #include <idem/key.h>
 
+#include "../../engine/pin.h"
+#include "../../engine/rider.h"
 #include "../report.h"
 #include "cipher.h"
 
@@ -12,10 +14,10 @@ enum trouble { TROUBLE_NO_KEY, TROUBLE_CHANGED, TROUBLE_NOMEM };
 
 /* One cas() on the inner store.  It lives until the caller's io is released or cancelled. */
 struct swap {
-	struct idem_io io; /* first, see inner_done() */
+	struct idem_offer offer; /* first, see inner_done() */
 	struct idem_io *outer;
 	struct encrypting_store *store;
-	void *encrypted, *decrypted; /* the payloads of io.write and outer->seen, or NULL */
+	void *encrypted, *decrypted; /* the payloads of offer.io.write and outer->seen, or NULL */
 	bool finished;
 	LIST_ENTRY(swap) link;
 };
@@ -40,19 +42,20 @@ store_of(struct idem_store *base)
 
 /*
  * Locks are encrypted too, even without a label: "idem resolve" learns from a key in doubt that its response
- * must be encrypted.  A payload that is encrypted already is being copied without its key.
+ * must be encrypted.  A payload that is encrypted already is being copied without its key.  All pins have
+ * the same payload, so they have nothing to hide.
  */
 static int
 encrypt_write(struct swap *swap)
 {
-	struct idem_cell *write = &swap->io.write;
+	struct idem_cell *write = &swap->offer.io.write;
 	size_t len;
 	int rc;
 
-	if (write->state == IDEM_ABSENT || swap->store->decrypt_only ||
+	if (write->state == IDEM_ABSENT || swap->store->decrypt_only || idem_id_is_pin(&swap->offer.io.id) ||
 	    idem_payload_key_name(write->payload) != NULL)
 		return IDEM_OK;
-	rc = idem_cipher_encrypt(swap->store->cipher, &swap->io.id, write, &swap->encrypted, &len);
+	rc = idem_cipher_encrypt(swap->store->cipher, &swap->offer.io.id, write, &swap->encrypted, &len);
 	if (rc == IDEM_OK)
 		write->payload = (struct idem_bytes){swap->encrypted, len};
 	return rc;
@@ -87,12 +90,12 @@ decrypt_seen(struct swap *swap)
 {
 	struct idem_cell *seen = &swap->outer->seen;
 	size_t len;
-	int rc = idem_cipher_decrypt(swap->store->cipher, &swap->io.id, seen, &swap->decrypted, &len);
+	int rc = idem_cipher_decrypt(swap->store->cipher, &swap->offer.io.id, seen, &swap->decrypted, &len);
 
 	if (rc == IDEM_OK)
 		seen->payload = (struct idem_bytes){len > 0 ? swap->decrypted : NULL, len};
 	else if (rc != IDEM_E_INVALID && seen->state == IDEM_STORED)
-		report_undecrypted(&swap->store->reporter, &swap->io, rc);
+		report_undecrypted(&swap->store->reporter, &swap->offer.io, rc);
 }
 
 /* ---- swaps ---- */
@@ -105,9 +108,11 @@ take_result(struct swap *swap)
 	swap->finished = true;
 	free(swap->encrypted);
 	swap->encrypted = NULL;
-	outer->status = swap->io.status;
-	outer->applied = swap->io.applied;
-	outer->seen = swap->io.seen;
+	outer->status = swap->offer.io.status;
+	outer->applied = swap->offer.io.applied;
+	outer->seen = swap->offer.io.seen;
+	if (swap->offer.is_confirmed)
+		idem_io_confirm_rider(outer);
 	if (outer->status == IDEM_OK && !outer->applied)
 		decrypt_seen(swap);
 }
@@ -135,17 +140,18 @@ static int
 encrypting_cas(struct idem_store *base, struct idem_io *io)
 {
 	struct encrypting_store *store = store_of(base);
+	const struct idem_rider *rider = idem_io_rider(io);
 	struct swap *swap = malloc(sizeof *swap);
 	int rc;
 
 	if (swap == NULL)
 		return refuse(io, IDEM_E_NOMEM);
 	*swap = (struct swap){
-		.io = {.id = io->id,
-	               .expect = io->expect,
-	               .write = io->write,
-	               .want_payload = io->want_payload,
-	               .done = inner_done},
+		.offer.io = {.id = io->id,
+	                     .expect = io->expect,
+	                     .write = io->write,
+	                     .want_payload = io->want_payload,
+	                     .done = inner_done},
 		.outer = io,
 		.store = store,
 	};
@@ -154,9 +160,12 @@ encrypting_cas(struct idem_store *base, struct idem_io *io)
 		free(swap);
 		return refuse(io, rc);
 	}
+	/* Any other rider would have to be encrypted, and has no room for that. */
+	if (rider != NULL && idem_id_is_pin(&rider->id))
+		idem_offer_rider(&swap->offer, rider);
 	io->store_data = swap;
 	LIST_INSERT_HEAD(&store->swaps, swap, link);
-	rc = store->inner->ops->cas(store->inner, &swap->io);
+	rc = store->inner->ops->cas(store->inner, &swap->offer.io);
 	if (rc != IDEM_PENDING)
 		take_result(swap);
 	return rc;
@@ -168,9 +177,9 @@ end_swap(struct swap *swap)
 	struct idem_store *inner = swap->store->inner;
 
 	if (swap->finished)
-		inner->ops->release(inner, &swap->io);
+		inner->ops->release(inner, &swap->offer.io);
 	else
-		inner->ops->cancel(inner, &swap->io);
+		inner->ops->cancel(inner, &swap->offer.io);
 	LIST_REMOVE(swap, link);
 	free(swap->encrypted);
 	free(swap->decrypted);
