@@ -121,9 +121,12 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'sync_doubts'), "
 		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_one'), "
 		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
-		"AND p.proname IN ('swap_fast', 'swap_one') AND NOT has_function_privilege(p.oid, "
-		"'EXECUTE')), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'update_doubts') "
+		"AND p.proname IN ('swap_fast', 'swap_one', 'swap_many', 'claim_one') "
+		"AND NOT has_function_privilege(p.oid, 'EXECUTE')), "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = "
+	        "'update_doubts'), "
+		"(SELECT count(DISTINCT p.proname) = 2 FROM pg_proc p WHERE p.pronamespace = n.oid "
+		"AND p.proname IN ('swap_many', 'claim_one')) "
 		"FROM pg_namespace n WHERE n.nspname = '%s'",
 		server->schema);
 	result = postgres_server_ask(server, statement);
@@ -134,7 +137,8 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		server->extras = (PQgetvalue(result, 0, 1)[0] == 't' ? EXTRA_SWAP_FAST : 0) |
 		                 (PQgetvalue(result, 0, 2)[0] == 't' ? EXTRA_SYNC_DOUBTS : 0) |
 		                 (PQgetvalue(result, 0, 3)[0] == 't' ? EXTRA_SWAP_ONE : 0) |
-		                 (PQgetvalue(result, 0, 5)[0] == 't' ? EXTRA_UPDATE_DOUBTS : 0);
+		                 (PQgetvalue(result, 0, 5)[0] == 't' ? EXTRA_UPDATE_DOUBTS : 0) |
+		                 (PQgetvalue(result, 0, 6)[0] == 't' ? EXTRA_RIDERS : 0);
 		server->is_fast_path_denied = PQgetvalue(result, 0, 4)[0] == 't';
 	}
 	PQclear(result);
@@ -150,6 +154,10 @@ postgres_server_advise_fast_path(const struct postgres_server *server)
 	if (!(server->extras & EXTRA_SWAP_ONE))
 		return "the schema has an older fast path: idem init STORE --fast-path halves the server's "
 		       "work at low load, with the schema's owner in STORE";
+	if (!(server->extras & EXTRA_RIDERS))
+		return "the schema has an older fast path: idem init STORE --fast-path lets a key and its "
+		       "pin "
+		       "share one commit, with the schema's owner in STORE";
 	if (server->is_fast_path_denied)
 		return "this role may not use the whole fast path: idem init STORE --role ROLE grants it, "
 		       "with the schema's owner in STORE";

@@ -12,16 +12,17 @@
 extern const int postgres_schema_version, postgres_oldest_schema_version;
 
 /*
- * The optional parts of a schema, as bits.  The fast path of Idem 0.3 has only swap_fast(), and the index of
- * 0.4.0 lacks update_doubts().
+ * The optional parts of a schema, as bits.  The fast path of Idem 0.3 has only swap_fast(), and up to 0.5 it
+ * takes no riders.  The index of 0.4.0 lacks update_doubts().
  */
 enum {
 	EXTRA_SWAP_FAST = 1,
 	EXTRA_SWAP_ONE = 2,
 	EXTRA_SYNC_DOUBTS = 4,
 	EXTRA_UPDATE_DOUBTS = 8,
+	EXTRA_RIDERS = 16, /* swap_many() and claim_one() */
 	EXTRA_DOUBT_INDEX = EXTRA_SYNC_DOUBTS | EXTRA_UPDATE_DOUBTS,
-	EXTRA_FAST_PATH = EXTRA_SWAP_FAST | EXTRA_SWAP_ONE,
+	EXTRA_FAST_PATH = EXTRA_SWAP_FAST | EXTRA_SWAP_ONE | EXTRA_RIDERS,
 	EXTRAS_ALL = EXTRA_FAST_PATH | EXTRA_DOUBT_INDEX,
 };
 

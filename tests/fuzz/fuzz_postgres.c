@@ -71,7 +71,10 @@ has_int4(const PGresult *result, int row, int field, char number)
 static void
 read_as_swaps(const PGresult *result, bool fast)
 {
-	struct batch batch = {.store = &store, .link.shared = &store.shared, .count = SWAPS, .fast = fast};
+	struct batch batch = {.store = &store,
+	                      .link.shared = &store.shared,
+	                      .count = SWAPS,
+	                      .function = fast ? FUNCTION_SWAP_MANY : FUNCTION_SWAP};
 	struct idem_io ios[SWAPS] = {0};
 
 	for (size_t i = 0; i < SWAPS; i++) {
@@ -86,7 +89,8 @@ read_as_swaps(const PGresult *result, bool fast)
 
 		for (int row = 0; ios[i].applied && row < PQntuples(result); row++)
 			own_rows += has_int4(result, row, FIELD_NUMBER, (char)(i + 1)) &&
-			            has_int4(result, row, FIELD_OUTCOME, OUTCOME_APPLIED);
+			            (has_int4(result, row, FIELD_OUTCOME, OUTCOME_APPLIED) ||
+			             has_int4(result, row, FIELD_OUTCOME, OUTCOME_APPLIED_WITH_RIDER));
 		require(ends[i] == 1 && own_rows == ios[i].applied && (fast || !swaps[i].declined));
 		require(ios[i].seen.lease_ms <= INT64_MAX && ios[i].seen.retain_ms <= INT64_MAX);
 	}

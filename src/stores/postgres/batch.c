@@ -2,8 +2,9 @@
  * Sends the waiting compare-and-swaps as one statement when a connection is free.  They share one round trip
  * and one commit, so batches grow with the load.
  *
- * If the schema has the fast path, the common steps form batches of their own for swap_fast().  Such a
- * batch goes to swap_one() if it has only one step.
+ * If the schema has the fast path, the common steps form batches of their own for swap_many(), which also
+ * writes the riders of claims.  A batch of one step goes to swap_one(), or with a rider to claim_one().  An
+ * older fast path has swap_fast() for batches, and takes no riders.
  *
  * A step skips a locked row, and the gateway repeats it later, so that other keys do not wait.  Inserts have
  * a fixed order and cannot deadlock.
@@ -20,6 +21,7 @@
 
 #include <idem/key.h>
 
+#include "../../engine/rider.h"
 #include "../rules.h"
 #include "internal.h"
 
@@ -31,7 +33,7 @@
 
 #define MS_MAX UINT64_C(999999999999999) /* 31 thousand years */
 
-enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE, OUTCOME_LOCKED };
+enum { OUTCOME_REFUSED, OUTCOME_APPLIED, OUTCOME_TOO_LATE, OUTCOME_LOCKED, OUTCOME_APPLIED_WITH_RIDER };
 
 static statement_ended handle_swaps;
 
@@ -53,6 +55,8 @@ static const struct {
 	[COLUMN_WANT] = {OID_BOOL, OID_BOOL_ARRAY},
 	[COLUMN_WAIT] = {OID_BOOL, OID_BOOL_ARRAY},
 	[COLUMN_NOT_AFTER] = {OID_TIMESTAMPTZ, OID_TIMESTAMPTZ_ARRAY},
+	[COLUMN_RIDER] = {OID_BYTEA, OID_BYTEA_ARRAY},
+	[COLUMN_RIDER_RETAIN] = {OID_INT8, OID_INT8_ARRAY},
 };
 
 static int64_t
@@ -93,19 +97,67 @@ put_call(struct batch *batch, const struct call *call)
 		idem_postgres_column_put_null(&columns[COLUMN_NOT_AFTER]);
 }
 
-/* Returns true for a call that swap_fast() may accept: a new cell without a waiter, or a response. */
+/* Returns the call's rider, or NULL.  The SQL functions assume the attempt and the lease of a pin. */
+static const struct idem_rider *
+find_rider(const struct call *call)
+{
+	const struct idem_rider *rider = idem_io_rider(call->io);
+
+	if (rider == NULL || rider->cell.attempt != 1 || rider->cell.lease_ms != 0)
+		return NULL;
+	return rider;
+}
+
+/* One value holds most of a rider, because a replay pays for each parameter too.  rider may be NULL. */
+static void
+put_rider(struct column *columns, const struct idem_rider *rider)
+{
+	struct packed_rider {
+		struct idem_id id;
+		struct idem_tag tag;
+		struct idem_fingerprint fingerprint;
+		uint8_t payload[IDEM_RIDER_PAYLOAD_MAX];
+	} packed;
+
+	_Static_assert(offsetof(struct packed_rider, payload) == 80, "swap_many() describes these bytes");
+	if (rider == NULL) {
+		idem_postgres_column_put_null(&columns[COLUMN_RIDER]);
+		idem_postgres_column_put_null(&columns[COLUMN_RIDER_RETAIN]);
+		return;
+	}
+	packed = (struct packed_rider){rider->id, rider->cell.tag, rider->cell.fingerprint, {0}};
+	if (rider->cell.payload.len > 0)
+		memcpy(packed.payload, rider->cell.payload.data, rider->cell.payload.len);
+	idem_postgres_column_put(&columns[COLUMN_RIDER], &packed,
+	                         offsetof(struct packed_rider, payload) + rider->cell.payload.len);
+	idem_postgres_column_put_int8(&columns[COLUMN_RIDER_RETAIN], clamp_ms(rider->cell.retain_ms));
+}
+
+/* Returns true for a call that the fast path may accept: a new cell without a waiter, or a response. */
 static bool
 is_fast(const struct call *call)
 {
 	const struct swap *swap = (const struct swap *)call;
 	const struct idem_io *io = call->io;
 
-	if (!((const struct postgres_shared *)call->core)->survey.has_fast_path || swap->declined ||
-	    swap->alone)
+	if (((const struct postgres_shared *)call->core)->survey.last_usable == FUNCTION_SWAP ||
+	    swap->declined || swap->alone)
 		return false;
 	if (!idem_tag_is_zero(&io->expect))
 		return io->write.state == IDEM_STORED;
 	return io->write.state != IDEM_ABSENT && idem_server_store_find_watchers(call->core, &io->id) == NULL;
+}
+
+static enum function
+choose_fast_function(const struct batch *batch)
+{
+	enum function last_usable = batch->store->shared.survey.last_usable;
+
+	if (batch->count == 1 && last_usable >= FUNCTION_CLAIM_ONE && find_rider(batch->calls[0]) != NULL)
+		return FUNCTION_CLAIM_ONE;
+	if (batch->count == 1 && last_usable >= FUNCTION_SWAP_ONE)
+		return FUNCTION_SWAP_ONE;
+	return last_usable >= FUNCTION_SWAP_MANY ? FUNCTION_SWAP_MANY : FUNCTION_SWAP_FAST;
 }
 
 /* Moves the first waiting call into the batch, then as many later ones of its kind as fit, in order. */
@@ -114,28 +166,30 @@ gather_calls(struct batch *batch)
 {
 	struct server_store *core = &batch->store->shared.core;
 	struct call *next = TAILQ_FIRST(&core->waiting);
+	bool fast = is_fast(next);
+	bool takes_riders = fast && batch->store->shared.survey.last_usable >= FUNCTION_SWAP_MANY;
 
 	for (size_t i = 0; i < COLUMNS; i++)
 		idem_postgres_column_begin(&batch->columns[i], types[i].element);
 	batch->count = 0;
-	batch->fast = is_fast(next);
 	while (batch->count < BATCH_MAX && next != NULL && next->scan == NULL) {
 		struct call *call = next;
 		bool alone = ((const struct swap *)call)->alone;
 		size_t len = call->io->write.payload.len;
 
 		next = TAILQ_NEXT(call, in_queue);
-		if (is_fast(call) != batch->fast)
+		if (is_fast(call) != fast)
 			continue;
 		if (batch->count > 0 && (alone || batch->columns[COLUMN_PAYLOAD].len + len > BATCH_BYTES))
 			break;
 		idem_server_store_leave_queue(call);
 		batch->calls[batch->count++] = call;
 		put_call(batch, call);
+		put_rider(batch->columns, takes_riders ? find_rider(call) : NULL);
 		if (alone)
 			break;
 	}
-	batch->scalar = batch->fast && batch->count == 1 && batch->store->shared.survey.has_swap_one;
+	batch->function = fast ? choose_fast_function(batch) : FUNCTION_SWAP;
 }
 
 static bool
@@ -157,7 +211,7 @@ has_all_columns(const struct batch *batch)
 	"CASE WHEN pg_catalog.set_config('client_min_messages','warning',true) IS NOT NULL "                 \
 	"AND pg_catalog.set_config('synchronous_commit',CASE WHEN pg_catalog.current_setting("               \
 	"'synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply' ELSE 'on' END,"     \
-	"true) IS NOT NULL THEN $14 END"
+	"true) IS NOT NULL THEN $16 END"
 
 /*
  * Each answer tells the schema's version, so the first claim after an upgrade follows the new one.  Unlike a
@@ -165,14 +219,21 @@ has_all_columns(const struct batch *batch)
  */
 #define SELECT_FROM_SCHEMA "SELECT *, pg_catalog.to_regclass('\"%1$s\".leases') IS NOT NULL FROM \"%1$s\""
 
-static const char *
-choose_statement(const struct batch *batch)
+static const char *const statements[] = {
+	[FUNCTION_SWAP] = SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")",
+	[FUNCTION_SWAP_FAST] =
+		SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")",
+	[FUNCTION_SWAP_ONE] = "SELECT \"%s\".swap_one($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$16)",
+	[FUNCTION_SWAP_MANY] =
+		SELECT_FROM_SCHEMA ".swap_many($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$14,$15," PATIENCE ")",
+	[FUNCTION_CLAIM_ONE] = "SELECT \"%s\".claim_one($1,$2,$4,$6,$7,$8,$9,$10,$11,$13,$14,$15,$16)",
+};
+
+/* Tells whether the batch's function takes single values instead of arrays, and returns a composite value. */
+static bool
+is_scalar(const struct batch *batch)
 {
-	if (batch->scalar)
-		return "SELECT \"%s\".swap_one($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$14)";
-	if (batch->fast)
-		return SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")";
-	return SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")";
+	return batch->function == FUNCTION_SWAP_ONE || batch->function == FUNCTION_CLAIM_ONE;
 }
 
 static int
@@ -184,13 +245,13 @@ send_statement(struct batch *batch)
 	if (!has_all_columns(batch))
 		return IDEM_E_NOMEM;
 	for (size_t i = 0; i < COLUMNS; i++)
-		parameters[i] = batch->scalar
+		parameters[i] = is_scalar(batch)
 		                        ? idem_postgres_column_get_only(&batch->columns[i], types[i].element)
 		                        : (struct parameter){types[i].array, batch->columns[i].data,
 		                                             batch->columns[i].len};
 	idem_postgres_put_int4(patience, (uint32_t)batch->store->shared.core.options.timeout_ms);
 	parameters[COLUMNS] = (struct parameter){OID_INT4, patience, sizeof patience};
-	return idem_postgres_send(&batch->link, handle_swaps, choose_statement(batch), COLUMNS + 1,
+	return idem_postgres_send(&batch->link, handle_swaps, statements[batch->function], COLUMNS + 1,
 	                          parameters);
 }
 
@@ -341,7 +402,10 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 		outcome = -1;
 	switch (outcome) {
 	case OUTCOME_APPLIED:
+	case OUTCOME_APPLIED_WITH_RIDER:
 		call->io->applied = true;
+		if (outcome == OUTCOME_APPLIED_WITH_RIDER && find_rider(call) != NULL)
+			idem_io_confirm_rider(call->io);
 		if (call->io->write.state == IDEM_STORED)
 			idem_postgres_survey_note_record(shared, &call->io->id, &call->io->write,
 			                                 call->io->write.retain_ms);
@@ -371,7 +435,8 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 static bool
 find_rows(const struct batch *batch, const PGresult *result, int rows[BATCH_MAX])
 {
-	if (PQnfields(result) != SWAP_FIELDS || (!batch->fast && PQntuples(result) != (int)batch->count))
+	if (PQnfields(result) != SWAP_FIELDS ||
+	    (batch->function == FUNCTION_SWAP && PQntuples(result) != (int)batch->count))
 		return false;
 	for (size_t i = 0; i < batch->count; i++)
 		rows[i] = -1;
@@ -415,7 +480,8 @@ settle_scalar(struct batch *batch, const PGresult *result)
 
 	if (rows == NULL) {
 		finish_all(batch, IDEM_E_INDOUBT);
-		idem_postgres_fail(&batch->link, "out of memory, or swap_one() returned an invalid result");
+		idem_postgres_fail(&batch->link,
+		                   "out of memory, or the fast path returned an invalid result");
 		return;
 	}
 	settle_batch(batch, rows);
@@ -476,19 +542,17 @@ handle_error(struct batch *batch, const PGresult *result)
 		return;
 	}
 	trouble = classify_error(result);
-	if (batch->fast && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
+	if (batch->function != FUNCTION_SWAP && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
 		/* If more than this function is gone, swap() will report it. */
-		if (batch->scalar)
-			shared->survey.has_swap_one = false;
-		else
-			shared->survey.has_fast_path = false;
+		if (shared->survey.last_usable >= batch->function)
+			shared->survey.last_usable = batch->function - 1;
 		requeue_all(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}
 	idem_postgres_explain(shared, result, why, sizeof why);
 	idem_report(&shared->core.reporter, trouble, "%s: %s", batch->link.base.server, why);
 	/* One call, or the fast path, may be the cause, so each call is repeated alone with swap(). */
-	if (trouble == TROUBLE_STATEMENT && (batch->count > 1 || batch->fast))
+	if (trouble == TROUBLE_STATEMENT && (batch->count > 1 || batch->function != FUNCTION_SWAP))
 		requeue_all(batch, true, IDEM_E_UNAVAILABLE);
 	else
 		finish_all(batch, trouble == TROUBLE_FULL ? IDEM_E_FULL : IDEM_E_UNAVAILABLE);
@@ -503,7 +567,7 @@ handle_swaps(struct link *link, enum ending ending, const PGresult *result)
 
 	switch (ending) {
 	case ENDED_DONE:
-		if (batch->scalar)
+		if (is_scalar(batch))
 			settle_scalar(batch, result);
 		else
 			settle_batch(batch, result);

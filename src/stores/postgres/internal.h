@@ -6,7 +6,7 @@
  *   uri.c            parses the URI
  *   columns.c        writes array parameters, and reads the fields of results
  *   cell.c           reads a cell from a row
- *   composite.c      expands the answer of swap_one() into a row
+ *   composite.c      expands the answer of swap_one() or claim_one() into a row
  *   login.c          logs in at one host, and identifies its server
  *   connect.c        connects to the newest primary, on threads
  *   statement.c      sends a statement over a link, and tells how it ended
@@ -160,11 +160,21 @@ struct witness {
 /* A store keeps the witness that the last survey found, and the newest one since. */
 enum { WITNESS_FOUND, WITNESS_NEWEST, WITNESSES };
 
+/* The functions that run compare-and-swaps, in the order of the schema.  All but swap() are its fast path. */
+enum function {
+	FUNCTION_SWAP,
+	FUNCTION_SWAP_FAST,
+	FUNCTION_SWAP_ONE,
+	FUNCTION_SWAP_MANY,
+	FUNCTION_CLAIM_ONE
+};
+
 struct survey {
 	struct witness witnesses[WITNESSES];
 	int64_t started_us, table_file; /* when the server was started, and the file of the cells */
 	uint64_t next_ms;
-	bool has_fast_path, has_swap_one, has_index;
+	enum function last_usable; /* the role may call this one, and all before it */
+	bool has_index;
 	bool has_index_steps; /* update_doubts() and page_doubts(), which Idem 0.4.0 did not install */
 };
 
@@ -361,6 +371,8 @@ enum {
 	COLUMN_WANT,
 	COLUMN_WAIT,
 	COLUMN_NOT_AFTER,
+	COLUMN_RIDER,
+	COLUMN_RIDER_RETAIN,
 	COLUMNS
 };
 
@@ -379,9 +391,8 @@ struct batch {
 	struct call *page; /* the page of a scan, while its statement runs */
 	struct call *calls[BATCH_MAX];
 	size_t count;
-	bool fast;        /* they were sent to the fast path */
-	bool scalar;      /* the only call was sent to swap_one() */
-	uint64_t used_ms; /* when it was opened, or last took calls */
+	enum function function; /* that they were sent to */
+	uint64_t used_ms;       /* when it was opened, or last took calls */
 	struct column columns[COLUMNS];
 };
 

@@ -53,7 +53,7 @@ int
 idem_postgres_send(struct link *link, statement_ended *ended, const char *text, int count,
                    const struct parameter *parameters)
 {
-	char whole[2048];
+	char whole[4096]; /* the survey needs over half of it, if the schema's name is long */
 	Oid types[COLUMNS + 1];
 	const char *values[COLUMNS + 1];
 	int lengths[COLUMNS + 1], formats[COLUMNS + 1];

@@ -23,6 +23,8 @@ enum {
 	HAS_INDEX,
 	HAS_SWAP_ONE,
 	HAS_INDEX_STEPS,
+	HAS_SWAP_MANY,
+	HAS_CLAIM_ONE,
 	INDEX_BYTES,
 	FIELDS
 };
@@ -39,6 +41,8 @@ static const char statement[] =
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".sync_doubts'), 'EXECUTE'), "
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_one'), 'EXECUTE'), "
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), 'EXECUTE'), "
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_many'), 'EXECUTE'), "
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".claim_one'), 'EXECUTE'), "
 	/* Only if check_index() needs it: this waits for a lock on the table, as during VACUUM FULL. */
 	"CASE WHEN pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), "
 	"'EXECUTE') IS NOT TRUE "
@@ -131,6 +135,20 @@ check_index(struct postgres_shared *shared, const PGresult *result)
 		idem_postgres_is_true(result, 0, HAS_INDEX) && (shared->survey.has_index_steps || is_small);
 }
 
+static enum function
+find_last_usable(const PGresult *result)
+{
+	if (!idem_postgres_is_true(result, 0, HAS_FAST_PATH))
+		return FUNCTION_SWAP;
+	if (!idem_postgres_is_true(result, 0, HAS_SWAP_ONE))
+		return FUNCTION_SWAP_FAST;
+	if (!idem_postgres_is_true(result, 0, HAS_SWAP_MANY))
+		return FUNCTION_SWAP_ONE;
+	if (!idem_postgres_is_true(result, 0, HAS_CLAIM_ONE))
+		return FUNCTION_SWAP_MANY;
+	return FUNCTION_CLAIM_ONE;
+}
+
 /* Acts on the server's answer.  Returns false if that has ended the link's connection. */
 static bool
 apply_answer(struct link *link, const PGresult *result)
@@ -147,8 +165,7 @@ apply_answer(struct link *link, const PGresult *result)
 		idem_postgres_fail(link, why);
 		return false;
 	}
-	link->shared->survey.has_fast_path = idem_postgres_is_true(result, 0, HAS_FAST_PATH);
-	link->shared->survey.has_swap_one = idem_postgres_is_true(result, 0, HAS_SWAP_ONE);
+	link->shared->survey.last_usable = find_last_usable(result);
 	check_index(link->shared, result);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);

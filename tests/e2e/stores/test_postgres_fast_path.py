@@ -15,6 +15,8 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
 VERSIONS = pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.repeated), 3])
+BATCHES = pytest.mark.parametrize("function", ["swap_fast", "swap_many"])
+ALL = "idem.swap_fast, idem.swap_one, idem.swap_many, idem.claim_one"
 
 
 @pytest.fixture
@@ -74,17 +76,19 @@ def every_step(version):
 def call(function, where="true"):
     arrays = (f"ARRAY(SELECT {name} FROM steps WHERE {where} ORDER BY number)"
               for name in ARRAYS if name != "wait" or function.endswith(".swap"))
-    return f"{function}({', '.join(arrays)}, 1000)"
+    no_riders = "NULL, NULL, " * function.endswith(".swap_many")
+    return f"{function}({', '.join(arrays)}, {no_riders}1000)"
 
 
 @VERSIONS
-def test_the_fast_path_does_what_swap_does_or_nothing(server, version):
+@BATCHES
+def test_the_fast_path_does_what_swap_does_or_nothing(server, version, function):
     for schema in "ab":
         server.need(schema, version=version)
         idem("init", "--fast-path", server.uri(schema, "owner"))
     server.sql(every_step(version))
     server.sql(f"""CREATE TABLE expected AS SELECT number, {ANSWER} FROM {call('a.swap')};
-        CREATE TABLE fast AS SELECT number, {ANSWER} FROM {call('b.swap_fast')};
+        CREATE TABLE fast AS SELECT number, {ANSWER} FROM {call('b.' + function)};
         SELECT FROM {call('b.swap', 'number NOT IN (SELECT number FROM fast)')}""")
     assert server.sql("TABLE fast EXCEPT ALL TABLE expected") == ""
     columns = "key, state, tag, fingerprint, attempt, lease_ms, retain_ms, expires - written, look_at > now(), waited, payload"
@@ -136,6 +140,21 @@ def test_swap_one_does_what_swap_fast_does(server, version):
     assert server.sql("SELECT DISTINCT is_version_3 FROM b.answers") == "ft"[version == 3]
 
 
+@VERSIONS
+def test_claim_one_answers_as_swap_one_does(server, version):
+    for schema in "ab":
+        server.need(schema, version=version)
+        idem("init", "--fast-path", server.uri(schema, "owner"))
+    server.sql(every_step(version))
+    cell = "s.attempt, s.lease_ms, s.retain_ms, s.fingerprint, s.payload, s.want, s.not_after"
+    expected, found = (server.sql(f"""SELECT {ANSWER}, is_version_3 FROM (
+            SELECT f.* FROM steps s, {function} f WHERE s.expect IS NULL AND s.state = 'locked' ORDER BY s.number) answers""") for function in [
+        f"a.swap_one(s.scope, s.key, NULL, s.tag, s.state, {cell}, 1000)",
+        f"b.claim_one(s.scope, s.key, s.tag, {cell}, {FOREIGN} || s.key || s.tag || s.fingerprint, 5, 1000)"])
+    assert found == re.sub("(?m)^1", "4", expected)
+    assert server.sql(f"SELECT count(*) FROM b.cells WHERE scope = {FOREIGN}") == "4"
+
+
 def test_swap_one_makes_its_commit_durable_and_declines_an_old_snapshot(server):
     server.need("idem")
     claim = f"SELECT count(outcome) FROM idem.swap_one({NEW}, {NEW}, NULL, {CLAIMED}, 'locked', 1, 5, 6, sha256(''), '', true, NULL, 1000)"
@@ -161,31 +180,32 @@ def test_a_claim_that_has_waited_past_its_deadline_is_undone(server, function, f
     assert server.sql("SELECT count(*) FROM idem.cells") == "0"
 
 
-def test_of_several_steps_for_one_key_one_is_written(server):
+@BATCHES
+def test_of_several_steps_for_one_key_one_is_written(server, function):
     server.need("idem")
     server.sql(f"""CREATE TABLE steps AS SELECT number, {NEW} AS scope, {NEW} AS key, NULL::bytea AS expect, {CLAIMED} AS tag,
         'locked' AS state, 1::bigint AS attempt, 60000::bigint AS lease_ms, 60000::bigint AS retain_ms, sha256('') AS fingerprint,
         ''::bytea AS payload, true AS want, NULL::timestamptz AS not_after FROM generate_series(1, 3) AS number""")
-    written = f"SELECT count(*) FROM {call('idem.swap_fast')} WHERE outcome = 1"
+    written = f"SELECT count(*) FROM {call('idem.' + function)} WHERE outcome = 1"
     assert server.sql(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {written}; COMMIT") == "0"  # it could overlook a lease
     assert server.sql(written) == "1"
     server.sql(f"UPDATE steps SET expect = tag, tag = {NEW}, state = 'stored'")
     assert server.sql(written) == "1"
 
 
-def fast_calls(server, names="swap_fast|swap_one"):
+def fast_calls(server, names="swap_fast|swap_one|swap_many|claim_one"):
     return int(server.sql(f"SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname ~ '{names}'"))
 
 
 def all_else(server):
     return server.sql("""SELECT oid, xmin, pg_get_functiondef(oid), proacl FROM pg_proc
-        WHERE pronamespace = 'idem'::regnamespace AND proname NOT IN ('swap_fast', 'swap_one') ORDER BY oid""")
+        WHERE pronamespace = 'idem'::regnamespace AND proname NOT IN ('swap_fast', 'swap_one', 'swap_many', 'claim_one') ORDER BY oid""")
 
 
 @VERSIONS
 def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version):
     server.need("idem", version=version)
-    server.sql("DROP FUNCTION IF EXISTS idem.swap_fast, idem.swap_one")
+    server.sql(f"DROP FUNCTION IF EXISTS {ALL}")
     before, owner = all_else(server), server.uri("idem", "owner")
     assert "lacks the optional fast path: idem init STORE --fast-path" in idem("doctor", server.uri("idem"), code=None)
     gateways = [guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;") for _ in range(2)]
@@ -197,17 +217,17 @@ def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version
     wait_until(lambda: fast_calls(server) > 100, 30)
     idem("init", "--upgrade", owner)
     load.go_on()
-    server.sql("DROP FUNCTION idem.swap_fast, idem.swap_one")
+    server.sql(f"DROP FUNCTION {ALL}")
     load.go_on()
     load.end(tally)
-    assert load.refused == 0 and not any(re.search("swap_(fast|one)", gateway.log()) for gateway in gateways)
+    assert load.refused == 0 and not any(re.search("swap_(fast|one|many)|claim_one", gateway.log()) for gateway in gateways)
 
 
 @pytest.mark.parametrize("by", ["upgrade", "printed", "psql"])
 def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
     server.sql("CREATE ROLE maker; CREATE ROLE later; GRANT CREATE ON DATABASE postgres TO maker")
     server.psql("-v", "gateway=gateway", "-v", "service=service", "-c", "SET ROLE maker", "-f", SCHEMA)
-    server.sql("DROP FUNCTION idem.swap_fast, idem.swap_one")
+    server.sql(f"DROP FUNCTION {ALL}")
     owner = server.uri("idem", "owner")
     if by == "upgrade":
         idem("init", "--upgrade", owner)
@@ -216,9 +236,8 @@ def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
     else:
         server.psql("-1", "-f", SCHEMA.replace("schema.sql", "postgres-fast.sql"))
     idem("init", "--role", "later", owner)
-    fast, one, swap = (server.sql(f"SELECT proowner::regrole, proacl FROM pg_proc WHERE proname = '{name}'")
-                       for name in ("swap_fast", "swap_one", "swap"))
-    assert fast == one == swap == "maker|{maker=X/maker,gateway=X/maker,later=X/maker}"
+    for name in ("swap", "swap_fast", "swap_one", "swap_many", "claim_one"):
+        assert server.sql(f"SELECT proowner::regrole, proacl FROM pg_proc WHERE proname = '{name}'") == "maker|{maker=X/maker,gateway=X/maker,later=X/maker}"
 
 
 def test_a_role_that_an_older_idem_has_granted_does_without_it(guarded, server, key):

@@ -199,6 +199,51 @@ done(struct idem_io *io)
 	(void)io;
 }
 
+/* Sends claims with riders in one batch, and returns the status of the last. */
+static int
+offer_claims(struct server_scene *scene, const struct request *request, size_t count)
+{
+	struct idem_store *store = scene->actor.store;
+	struct idem_offer offers[2];
+
+	for (size_t i = 0; i < count; i++) {
+		struct idem_io *io = &offers[i].io;
+
+		offers[i] = actor_make_offer(request, i);
+		io->done = done;
+		idem_offer_rider(&offers[i], &offers[i].rider);
+		if (store->ops->cas(store, io) == IDEM_PENDING)
+			io->status = IDEM_PENDING;
+	}
+	for (size_t i = 0; i < count; i++) {
+		do
+			scene_run(scene, 10);
+		while (offers[i].io.status == IDEM_PENDING);
+		store->ops->release(store, &offers[i].io);
+	}
+	return offers[count - 1].io.status;
+}
+
+TEST(a_claim_with_a_rider_reads_no_response_without_the_standby)
+{
+	struct server_scene scene;
+	struct request request;
+	struct claim claim;
+	int status;
+
+	begin(&scene);
+	request = scene_key(&scene);
+	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
+	(void)actor_complete(&scene.actor, &request, &claim, bytes_of("paid"));
+	for (size_t count = 1; count <= 2; count++) {
+		lose_standby(&scene);
+		while ((status = offer_claims(&scene, &request, count)) == IDEM_E_UNAVAILABLE)
+			; /* it is not connected yet */
+		assert_int_equal(status, IDEM_E_INDOUBT);
+	}
+	end(&scene);
+}
+
 static void
 ask(struct server_scene *scene, struct idem_io *io)
 {
