@@ -32,28 +32,6 @@ hash_both(struct idem_bytes base, struct idem_bytes reference)
 	return (idem_target_hash(base, reference) & WHOLE_BITS) | (end << 24 & END_BITS);
 }
 
-void
-idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target, const struct idem_fingerprint *twin)
-{
-	guard->has_twin = twin != NULL;
-	if (twin != NULL)
-		guard->twin = *twin;
-	guard->target = target;
-}
-
-void
-idem_guard_set_site(struct idem_guard *guard, bool is_https, struct idem_bytes host)
-{
-	guard->is_https = is_https;
-	guard->site_host = host;
-}
-
-void
-idem_guard_mark_bodiless(struct idem_guard *guard)
-{
-	guard->is_bodiless = true;
-}
-
 static uint64_t
 hash_own(const struct idem_guard *guard)
 {

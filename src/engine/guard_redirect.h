@@ -11,19 +11,6 @@
 #include <idem/guard.h>
 
 /*
- * Gives the guard its request's target, before begin().  It must stay valid until the guard is freed.  twin
- * is NULL, or a fingerprint that counts like a former one; it is copied.
- */
-void idem_guard_set_target(struct idem_guard *guard, struct idem_bytes target,
-                           const struct idem_fingerprint *twin);
-
-/* Likewise for the scheme and the host that the client has used.  The host has no port. */
-void idem_guard_set_site(struct idem_guard *guard, bool is_https, struct idem_bytes host);
-
-/* Says that the request has no body, before begin(). */
-void idem_guard_mark_bodiless(struct idem_guard *guard);
-
-/*
  * Notes the Location of the redirect that the execution has answered.  False: it is the request's own
  * resource, and nothing is noted.
  */

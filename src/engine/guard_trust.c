@@ -13,13 +13,6 @@ static const uint8_t verified_mark[IDEM_TAG_TRUST_LEN] = {'v', 'e', 'r', 0};
 static const uint8_t unverified_mark[IDEM_TAG_TRUST_LEN] = {'u', 'n', 'v', 0};
 #define ORIGIN_MARK 0xa7 /* before the origin's number */
 
-void
-idem_guard_set_origin(struct idem_guard *guard, enum idem_origin own, enum idem_origin former)
-{
-	guard->origin = own;
-	guard->former_id.origin = former;
-}
-
 /* Of the tags of versions before 0.5, three in 2^16 seem to have one. */
 static enum idem_origin
 read_origin(const struct idem_tag *tag)

@@ -21,7 +21,4 @@ enum idem_origin {
 	IDEM_ORIGIN_COMPUTED, /* neither can be seen */
 };
 
-/* Call it before begin().  A cell of another origin is treated as in idem_guard_set_trust(). */
-void idem_guard_set_origin(struct idem_guard *guard, enum idem_origin own, enum idem_origin former);
-
 #endif

@@ -23,8 +23,8 @@ reveals_credential(const struct idem_head *head)
 	return idem_http_reveals_target(head->scope.bytes, head->line);
 }
 
-bool
-idem_exchange_set_clues(struct idem_exchange *exchange)
+struct idem_clues
+idem_exchange_find_clues(const struct idem_exchange *exchange)
 {
 	const struct idem_settings *settings = &exchange->route->settings;
 	const struct idem_head *head = &exchange->head;
@@ -38,5 +38,5 @@ idem_exchange_set_clues(struct idem_exchange *exchange)
 	}
 	if (settings->keeps_caller && exchange->caller.is_verified && !reveals_credential(head))
 		clues.caller = head->scope.bytes;
-	return idem_guard_set_clues(exchange->guard, &clues);
+	return clues;
 }

@@ -2,6 +2,7 @@
 #ifndef IDEM_HOST_EXCHANGE_H
 #define IDEM_HOST_EXCHANGE_H
 
+#include "../engine/clues.h"
 #include "../http/fields.h"
 #include "driver.h"
 
@@ -51,8 +52,8 @@ bool idem_job_may_take_over(const struct idem_exchange *exchange);
 
 /* ---- clues.c ---- */
 
-/* False: out of memory. */
-bool idem_exchange_set_clues(struct idem_exchange *exchange) IDEM_MUST_CHECK;
+/* The result points into the exchange. */
+struct idem_clues idem_exchange_find_clues(const struct idem_exchange *exchange);
 
 /* ---- scope.c ---- */
 

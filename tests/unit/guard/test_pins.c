@@ -1,7 +1,6 @@
 /* Pins let one of several scopes execute a request, and keep a record from another host, under any faults. */
 #include "../../../src/base/bytes.h"
-#include "../../../src/engine/guard_redirect.h"
-#include "../../../src/engine/pin.h"
+#include "../../../src/engine/guard_setup.h"
 #include "world.h"
 
 #define SENDERS 3
@@ -35,14 +34,16 @@ send_request(struct race *race, unsigned number)
 	static const char *const hosts[SENDERS] = {"a.example", "b.example", "c.example"};
 	struct sender *sender = &race->senders[number];
 	bool by_host = race->kind == IDEM_PIN_HOST;
-	struct idem_guard_request request = {.id = *make_id((char)(by_host ? 'a' : 'a' + number)),
-	                                     .policy = race->world.policy};
+	const struct idem_guard_setup setup = {
+		.request = {.id = *make_id((char)(by_host ? 'a' : 'a' + number)),
+	                    .policy = race->world.policy},
+		.pin = race->kind,
+		.pin_text = idem_bytes_of(by_host ? hosts[number] : "key"),
+		.route_pin = number == SENDERS - 1 ? &sender->route : NULL,
+	};
 
-	assert_ok(idem_guard_new(&race->world.env, &request, &events, &sender->host, &sender->guard));
-	idem_guard_set_pin(sender->guard, race->kind, idem_bytes_of(by_host ? hosts[number] : "key"));
 	sender->route = (struct idem_route_pin){0};
-	if (number == SENDERS - 1)
-		idem_guard_set_route_pin(sender->guard, &sender->route);
+	assert_ok(idem_guard_set_up(&race->world.env, &setup, &events, &sender->host, &sender->guard));
 	assert_true(idem_guard_begin(sender->guard) >= IDEM_OK);
 }
 
@@ -150,15 +151,19 @@ static struct idem_guard *
 begin(struct world *world, char scope, char request, const char *host_name)
 {
 	static struct host host;
-	struct idem_guard_request wanted = {
-		.id = *make_id(scope), .policy = world->policy, .fingerprint = {{(uint8_t)request}}};
 	const struct idem_fingerprint twin = {{request == 'a' ? 'b' : 'a'}};
+	const struct idem_guard_setup setup = {
+		.request = {.id = *make_id(scope),
+	                    .policy = world->policy,
+	                    .fingerprint = {{(uint8_t)request}}},
+		.target = bytes_of("/"),
+		.twin = &twin,
+		.pin = host_name != NULL ? IDEM_PIN_HOST : IDEM_PIN_CALLER,
+		.pin_text = bytes_of(host_name != NULL ? host_name : "key"),
+	};
 	struct idem_guard *guard;
 
-	assert_ok(idem_guard_new(&world->env, &wanted, &events, &host, &guard));
-	idem_guard_set_target(guard, bytes_of("/"), &twin);
-	idem_guard_set_pin(guard, host_name != NULL ? IDEM_PIN_HOST : IDEM_PIN_CALLER,
-	                   bytes_of(host_name != NULL ? host_name : "key"));
+	assert_ok(idem_guard_set_up(&world->env, &setup, &events, &host, &guard));
 	assert_true(idem_guard_begin(guard) >= IDEM_OK);
 	return guard;
 }
@@ -313,9 +318,10 @@ TEST(the_settings_that_version_0_5_0_has_stored_for_a_route_count_until_it_has_a
 	for (uint8_t earlier = 1; earlier <= 2; earlier++) {
 		struct idem_route_pin route = {.path = 0x7070707070707070, .settings = {{2}}};
 		struct host host = {0};
-		struct idem_guard *guard = make_guard(&world, 'a', &host);
+		const struct idem_guard_setup setup = {.request.policy = world.policy, .route_pin = &route};
+		struct idem_guard *guard;
 
-		idem_guard_set_route_pin(guard, &route);
+		assert_ok(idem_guard_set_up(&world.env, &setup, &events, &host, &guard));
 		assert_ok(idem_guard_begin(guard));
 		assert_true(route.had_earlier);
 		assert_int_equal(route.earlier.b[0], earlier);
