@@ -7,8 +7,6 @@
 #include "response.h"
 
 
-static enum idem_judgement ngx_http_idempotency_ask_not_found(
-    ngx_http_idempotency_exec_t *ask);
 static ngx_uint_t ngx_http_idempotency_ask_location_doubts(
     ngx_http_idempotency_exec_t *ask);
 static ngx_uint_t ngx_http_idempotency_ask_redirected(ngx_http_request_t *r);
@@ -52,9 +50,8 @@ ngx_http_idempotency_ask_header(ngx_http_request_t *r,
 #endif
         || status != r->upstream->headers_in.status_n
         || (status == NGX_HTTP_NOT_FOUND
-            ? ngx_http_idempotency_ask_redirected(r)
-            : status / 100 != 2 || status == NGX_HTTP_PARTIAL_CONTENT
-              || ngx_http_idempotency_ask_status(r) != NGX_OK))
+            && ngx_http_idempotency_ask_redirected(r))
+        || ngx_http_idempotency_ask_status(r) != NGX_OK)
     {
         ask->end = NGX_HTTP_IDEMPOTENCY_CUT;
         return NGX_OK;
@@ -87,11 +84,11 @@ ngx_http_idempotency_ask_body(ngx_http_request_t *r,
 void
 ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 {
-    ngx_uint_t            is_explicit;
-    ngx_http_upstream_t  *u;
+    ngx_http_upstream_t   *u;
+    enum idem_http_found   found;
 
     u = ask->request->upstream;
-    is_explicit = 0;
+    found = IDEM_HTTP_FOUND_DOUBT;
 
     ask->evidence.sent = 1;
 
@@ -103,11 +100,8 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
             ask->evidence.configured = IDEM_JUDGED_UNKNOWN;
         }
 
-        is_explicit = (ask->evidence.said == IDEM_JUDGED_NOT_EXECUTED);
-
-        if (u->headers_in.status_n == NGX_HTTP_NOT_FOUND) {
-            ask->evidence.said = ngx_http_idempotency_ask_not_found(ask);
-        }
+        found = idem_http_judge_answer(&ask->conf->rules,
+                                       u->headers_in.status_n, &ask->evidence);
     }
 
     ngx_http_idempotency_judge(ask);
@@ -118,7 +112,8 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
         ask->outcome = IDEM_JUDGED_UNKNOWN;
     }
 
-    if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED && !is_explicit
+    if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED
+        && found != IDEM_HTTP_FOUND_DENIAL
         && ask->conf->settings.needs_explicit_proof)
     {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
@@ -130,36 +125,6 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
                       "\"" IDEM_OUTCOME_FIELD ": not-executed\"",
                       (ngx_uint_t) ask->evidence.status, &ask->conf->ask.path);
     }
-}
-
-
-/*
- * A 404 means "never executed", unless the backend contradicts that, or the
- * configuration calls it "unknown".  Its "executed" is meant for the guarded
- * route, where that is the default for 404.
- */
-
-static enum idem_judgement
-ngx_http_idempotency_ask_not_found(ngx_http_idempotency_exec_t *ask)
-{
-    enum idem_judgement    outcome;
-    struct idem_evidence  *e;
-
-    e = &ask->evidence;
-
-    if (e->said == IDEM_JUDGED_EXECUTED) {
-        return IDEM_JUDGED_UNKNOWN;
-    }
-
-    outcome = (e->said != IDEM_JUDGED_NONE) ? e->said : e->configured;
-
-    if (outcome == IDEM_JUDGED_NONE || outcome == IDEM_JUDGED_EXECUTED) {
-        outcome = ngx_http_idempotency_status_means(ask->conf,
-                                                    NGX_HTTP_NOT_FOUND);
-    }
-
-    return (outcome == IDEM_JUDGED_UNKNOWN) ? IDEM_JUDGED_UNKNOWN
-                                            : IDEM_JUDGED_NOT_EXECUTED;
 }
 
 
@@ -235,37 +200,28 @@ ngx_http_idempotency_ask_redirected(ngx_http_request_t *r)
 static ngx_int_t
 ngx_http_idempotency_ask_status(ngx_http_request_t *r)
 {
-    ngx_int_t         status;
-    ngx_uint_t        n;
-    ngx_table_elt_t  *h;
+    ngx_uint_t          n, status;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   value = { NULL, 0 };
 
     n = 0;
-    status = NGX_ERROR;
 
     ngx_http_idempotency_each_field(h, &r->headers_out.headers) {
 
-        if (h->hash == 0
-            || !ngx_http_idempotency_key_is(h->key,
-                                            "Idempotency-Status"))
-        {
-            continue;
+        if (h->hash && ngx_http_idempotency_key_is(h->key, IDEM_STATUS_FIELD)) {
+            h->hash = 0;
+            value = ngx_http_idempotency_bytes(&h->value);
+            n++;
         }
-
-        h->hash = 0;
-        status = (h->value.len == 3)
-                 ? ngx_atoi(h->value.data, 3) : NGX_ERROR;
-        n++;
     }
 
-    if (n == 0) {
-        return NGX_OK;
-    }
+    status = idem_http_read_answer_status(r->headers_out.status, n, value);
 
-    if (n > 1 || status < NGX_HTTP_OK || status > 599) {
+    if (status == 0) {
         return NGX_ERROR;
     }
 
-    if ((ngx_uint_t) status != r->headers_out.status) {
+    if (status != r->headers_out.status) {
         r->headers_out.status = status;
         ngx_str_null(&r->headers_out.status_line);
     }

@@ -1,0 +1,61 @@
+/* What a backend's answer to a question about a key proves, by the gateway's rule. */
+#include "rules.h"
+
+static unsigned
+parse_status(struct idem_bytes value)
+{
+	const char *digits = value.data;
+	unsigned status = 0;
+
+	if (value.len != 3)
+		return 0;
+	for (size_t i = 0; i < value.len; i++) {
+		if (digits[i] < '0' || digits[i] > '9')
+			return 0;
+		status = 10 * status + (unsigned)(digits[i] - '0');
+	}
+	return status >= 200 && status <= 599 ? status : 0;
+}
+
+unsigned
+idem_http_read_answer_status(unsigned status, size_t lines, struct idem_bytes value)
+{
+	if (status == 404)
+		return status;
+	if (status / 100 != 2 || status == 206 || lines > 1)
+		return 0;
+	return lines == 0 ? status : parse_status(value);
+}
+
+/*
+ * A 404 means "never executed", unless the backend contradicts that, or the configuration calls it "unknown".
+ * The configuration's "executed" is meant for the guarded route, where that is the default for 404.
+ */
+static enum idem_judgement
+judge_not_found(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
+{
+	static const struct idem_evidence bare = {
+		.sent = true, .answered = true, .whole = true, .status = 404};
+	enum idem_judgement outcome =
+		evidence->said != IDEM_JUDGED_NONE ? evidence->said : evidence->configured;
+
+	if (evidence->said == IDEM_JUDGED_EXECUTED)
+		return IDEM_JUDGED_UNKNOWN;
+	if (outcome == IDEM_JUDGED_NONE || outcome == IDEM_JUDGED_EXECUTED)
+		outcome = idem_judge(&rules->outcomes, &bare);
+	return outcome == IDEM_JUDGED_UNKNOWN ? IDEM_JUDGED_UNKNOWN : IDEM_JUDGED_NOT_EXECUTED;
+}
+
+enum idem_http_found
+idem_http_judge_answer(const struct idem_http_rules *rules, unsigned status, struct idem_evidence *evidence)
+{
+	bool is_explicit = evidence->said == IDEM_JUDGED_NOT_EXECUTED;
+	enum idem_judgement outcome;
+
+	if (status == 404)
+		evidence->said = judge_not_found(rules, evidence);
+	outcome = idem_judge(&rules->outcomes, evidence);
+	if (outcome == IDEM_JUDGED_NOT_EXECUTED)
+		return is_explicit ? IDEM_HTTP_FOUND_DENIAL : IDEM_HTTP_FOUND_NOTHING;
+	return idem_http_is_kept(outcome) ? IDEM_HTTP_FOUND_RESPONSE : IDEM_HTTP_FOUND_DOUBT;
+}
