@@ -5,39 +5,23 @@
 
 
 #include "response.h"
+#include "../../src/formats/gzip.h"
+#include "../../src/formats/outline.h"
 
-#include <zlib.h>
 
-
-/* JSON that is nested more deeply is not followed. */
-#define NGX_HTTP_IDEMPOTENCY_JSON_DEPTH  512
-
-/* Nor is JSON that unpacks to more bytes. */
+/* JSON that unpacks to more bytes is not followed. */
 #define NGX_HTTP_IDEMPOTENCY_UNPACKED_MAX  (16 * 1024 * 1024)
-
-
-/* What of a JSON text was read so far. */
-typedef struct {
-    ngx_uint_t                       depth;
-    const char                      *rest;       /* of a literal, or NULL */
-    unsigned                         begun:1;
-    unsigned                         nested:1;   /* an object or an array */
-    unsigned                         string:1;   /* within one */
-    unsigned                         escaped:1;
-    unsigned                         ended:1;
-    unsigned                         wrong:1;
-    u_char                           closing[NGX_HTTP_IDEMPOTENCY_JSON_DEPTH];
-} ngx_http_idempotency_json_t;
 
 
 static ngx_uint_t ngx_http_idempotency_is_fastcgi(ngx_http_upstream_t *u);
 static ngx_uint_t ngx_http_idempotency_is_json(ngx_http_request_t *r);
-static void ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
+static ngx_uint_t ngx_http_idempotency_unpack_json(struct idem_outline *json,
     ngx_chain_t *in);
-static void ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
-    ngx_chain_t *in);
-static void ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json,
-    u_char ch);
+static int ngx_http_idempotency_take_json(void *data, struct idem_bytes piece);
+
+
+#define ngx_http_idempotency_copied(cl)                                       \
+    (struct idem_bytes) { (cl)->buf->start, (cl)->buf->last - (cl)->buf->start }
 
 
 /*
@@ -124,9 +108,10 @@ ngx_http_idempotency_ends_by_close(ngx_http_idempotency_exec_t *ex)
 ngx_uint_t
 ngx_http_idempotency_proven(ngx_http_idempotency_exec_t *ex)
 {
-    ngx_uint_t                   fastcgi;
-    ngx_table_elt_t             *coding;
-    ngx_http_idempotency_json_t  json;
+    ngx_uint_t            fastcgi;
+    ngx_chain_t          *cl;
+    ngx_table_elt_t      *coding;
+    struct idem_outline   json;
 
     if (ex->said_unproven) {
         return ex->conf->settings.clean_close;
@@ -150,20 +135,24 @@ ngx_http_idempotency_proven(ngx_http_idempotency_exec_t *ex)
         return fastcgi;
     }
 
-    ngx_memzero(&json, sizeof(ngx_http_idempotency_json_t));
+    ngx_memzero(&json, sizeof(struct idem_outline));
 
     coding = ex->coding;
 
     if (coding == NULL || coding->value.len == 0
         || ngx_http_idempotency_key_is(coding->value, "identity"))
     {
-        ngx_http_idempotency_read_json(&json, ex->copy);
+        for (cl = ex->copy; cl; cl = cl->next) {
+            (void) idem_outline_add(&json, ngx_http_idempotency_copied(cl));
+        }
 
     } else if (ngx_http_idempotency_key_is(coding->value, "gzip")
                || ngx_http_idempotency_key_is(coding->value, "x-gzip")
                || ngx_http_idempotency_key_is(coding->value, "deflate"))
     {
-        ngx_http_idempotency_unpack_json(&json, ex->copy);
+        if (!ngx_http_idempotency_unpack_json(&json, ex->copy)) {
+            return 0;
+        }
 
     } else {
         return fastcgi;
@@ -171,8 +160,7 @@ ngx_http_idempotency_proven(ngx_http_idempotency_exec_t *ex)
 
     /* half of a number is a number */
 
-    return !json.wrong && json.depth == 0 && !json.string && json.begun
-           && json.rest == NULL && (json.nested || fastcgi);
+    return idem_outline_is_whole(&json) && (json.is_nested || fastcgi);
 }
 
 
@@ -212,159 +200,38 @@ ngx_http_idempotency_is_json(ngx_http_request_t *r)
 }
 
 
-static void
-ngx_http_idempotency_read_json(ngx_http_idempotency_json_t *json,
-    ngx_chain_t *in)
-{
-    u_char  *p;
-
-    for ( /* void */ ; in; in = in->next) {
-
-        for (p = in->buf->start; p < in->buf->last && !json->wrong; p++) {
-            ngx_http_idempotency_json_byte(json, *p);
-        }
-    }
-}
-
-
 /* PHP ends its gzip stream properly after an uncaught exception, too. */
 
-static void
-ngx_http_idempotency_unpack_json(ngx_http_idempotency_json_t *json,
-    ngx_chain_t *in)
+static ngx_uint_t
+ngx_http_idempotency_unpack_json(struct idem_outline *json, ngx_chain_t *in)
 {
-    int        rc;
-    u_char    *p, text[4096];
-    z_stream   z;
+    int                    rc;
+    ngx_uint_t             ended;
+    struct idem_unpacker  *unpacker;
 
-    ngx_memzero(&z, sizeof(z_stream));
+    unpacker = NULL;
 
-    /* 32: "gzip" or "deflate", as the stream's header says */
+    rc = idem_unpacker_new((struct idem_bytes) { NULL, 0 }, &unpacker);
 
-    rc = inflateInit2(&z, MAX_WBITS + 32);
-
-    while (rc == Z_OK && !json->wrong
-           && z.total_out <= NGX_HTTP_IDEMPOTENCY_UNPACKED_MAX)
-    {
-        for ( /* void */ ; in && z.avail_in == 0; in = in->next) {
-            z.next_in = in->buf->start;
-            z.avail_in = in->buf->last - in->buf->start;
-        }
-
-        z.next_out = text;
-        z.avail_out = sizeof(text);
-
-        rc = inflate(&z, Z_NO_FLUSH);
-
-        for (p = text; p < z.next_out && !json->wrong; p++) {
-            ngx_http_idempotency_json_byte(json, *p);
-        }
+    for ( /* void */ ; in && rc == IDEM_OK; in = in->next) {
+        rc = idem_unpacker_add(unpacker, ngx_http_idempotency_copied(in),
+                               ngx_http_idempotency_take_json, json);
     }
 
-    json->wrong |= (rc != Z_STREAM_END || z.avail_in > 0);
+    ended = (rc == IDEM_OK && idem_unpacker_has_ended(unpacker));
 
-    (void) inflateEnd(&z);
+    idem_unpacker_free(unpacker);
+
+    return ended;
 }
 
 
-/*
- * Enough of the grammar to tell a text that ends from one that is broken off,
- * or has something else behind it, as an error message.
- */
-
-static void
-ngx_http_idempotency_json_byte(ngx_http_idempotency_json_t *json, u_char ch)
+static int
+ngx_http_idempotency_take_json(void *data, struct idem_bytes piece)
 {
-    if (json->rest) {
-        json->wrong = (ch != (u_char) *json->rest);
-        json->rest = json->rest[1] ? json->rest + 1 : NULL;
-        return;
-    }
+    struct idem_outline *json = data;
 
-    if (ch == 0xef && !json->begun) {
-        json->rest = "\xbb\xbf";  /* a byte order mark */
-        return;
-    }
-
-    if (json->string) {
-
-        if (json->escaped) {
-            json->escaped = 0;
-
-        } else if (ch == '\\') {
-            json->escaped = 1;
-
-        } else if (ch == '"') {
-            json->string = 0;
-            json->ended = (json->depth == 0);
-        }
-
-        return;
-    }
-
-    if (ch == ' ' || ch == '\t' || ch == '\n' || ch == '\r') {
-        return;
-    }
-
-    if (json->ended) {
-        json->wrong = 1;
-        return;
-    }
-
-    switch (ch) {
-
-    case '"':
-        json->string = 1;
-        break;
-
-    case '{':
-    case '[':
-
-        if (json->depth == NGX_HTTP_IDEMPOTENCY_JSON_DEPTH) {
-            json->wrong = 1;
-            return;
-        }
-
-        json->closing[json->depth++] = (ch == '{') ? '}' : ']';
-        json->nested = 1;
-        break;
-
-    case '}':
-    case ']':
-
-        if (json->depth == 0 || json->closing[json->depth - 1] != ch) {
-            json->wrong = 1;
-            return;
-        }
-
-        json->depth--;
-        json->ended = (json->depth == 0);
-        break;
-
-    case ',':
-    case ':':
-        json->wrong = (json->depth == 0);
-        break;
-
-    case 't':
-        json->rest = "rue";
-        break;
-
-    case 'f':
-        json->rest = "alse";
-        break;
-
-    case 'n':
-        json->rest = "ull";
-        break;
-
-    default:
-
-        /* numbers */
-
-        json->wrong = !((ch >= '0' && ch <= '9') || ch == 'e'
-                        || ch == '-' || ch == '+' || ch == '.' || ch == 'E');
-    }
-
-    json->begun = 1;
+    return (json->len <= NGX_HTTP_IDEMPOTENCY_UNPACKED_MAX
+            && idem_outline_add(json, piece))
+           ? IDEM_OK : IDEM_E_INVALID;
 }

@@ -5,22 +5,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ZLIB_CONST
-#include <zlib.h>
-
 #include "../base/ascii.h"
 #include "../base/grow.h"
 #include "../formats/events.h"
+#include "../formats/gzip.h"
 #include "../formats/pointer.h"
 #include "rpc.h"
 
 struct idem_content {
 	int status;
 	size_t max, received, unpacked;
-	bool is_stream, is_packed;
+	bool is_stream;
 	enum idem_rpc rpc;
-	z_stream zlib;
-	int zlib_status;
+	struct idem_unpacker *unpacker; /* or NULL */
 
 	char *text; /* the body, or the next event's data and its unfinished line; it ends in NUL */
 	size_t len, cap;
@@ -42,14 +39,13 @@ idem_content_new(struct idem_bytes type, struct idem_bytes coding, size_t max,
 	if (!is_packed && coding.len > 0 && !idem_ascii_is(coding, "identity"))
 		return IDEM_E_INVALID;
 	content = calloc(1, sizeof *content);
-	/* 32 accepts the headers of both codings. */
-	if (content == NULL || (is_packed && inflateInit2(&content->zlib, MAX_WBITS + 32) != Z_OK)) {
+	if (content == NULL ||
+	    (is_packed && idem_unpacker_new((struct idem_bytes){0}, &content->unpacker) != IDEM_OK)) {
 		free(content);
 		return IDEM_E_NOMEM;
 	}
 	content->max = max < INT_MAX / 2 ? max : INT_MAX / 2;
 	content->is_stream = idem_ascii_is_type(type, "text/event-stream");
-	content->is_packed = is_packed;
 	content->rpc = idem_rpc_of_type(type);
 	*ret_content = content;
 	return IDEM_OK;
@@ -68,8 +64,7 @@ idem_content_free(struct idem_content *content)
 {
 	if (content == NULL)
 		return;
-	if (content->is_packed)
-		(void)inflateEnd(&content->zlib);
+	idem_unpacker_free(content->unpacker);
 	forget_last(content);
 	free(content->text);
 	free(content);
@@ -151,40 +146,21 @@ add_lines(struct idem_content *content, const char *p, size_t len)
 	}
 }
 
-static void
-add_unpacked(struct idem_content *content, const char *p, size_t len)
+static int
+add_unpacked(void *data, struct idem_bytes piece)
 {
-	content->unpacked += len;
+	struct idem_content *content = data;
+
+	content->unpacked += piece.len;
 	if (content->unpacked > content->max)
-		content->status = IDEM_E_FULL;
-	if (content->status != IDEM_OK || len == 0)
-		return;
+		return IDEM_E_FULL;
+	if (piece.len == 0)
+		return IDEM_OK;
 	if (content->is_stream)
-		add_lines(content, p, len);
+		add_lines(content, piece.data, piece.len);
 	else
-		append(content, p, len);
-}
-
-static void
-unpack(struct idem_content *content, struct idem_bytes piece)
-{
-	z_stream *zlib = &content->zlib;
-	char text[4096];
-	int rc = content->zlib_status;
-
-	zlib->next_in = piece.data;
-	zlib->avail_in = (uInt)piece.len;
-	while (content->status == IDEM_OK && (zlib->avail_in > 0 || (zlib->avail_out == 0 && rc == Z_OK))) {
-		zlib->next_out = (Bytef *)text;
-		zlib->avail_out = sizeof text;
-		/* RFC 1952, section 2.2: a file is a series of members. */
-		rc = rc == Z_STREAM_END ? inflateReset(zlib) : inflate(zlib, Z_SYNC_FLUSH);
-		zlib->next_out = NULL;
-		add_unpacked(content, text, sizeof text - zlib->avail_out);
-		if (rc != Z_OK && rc != Z_STREAM_END && rc != Z_BUF_ERROR)
-			content->status = rc == Z_MEM_ERROR ? IDEM_E_NOMEM : IDEM_E_INVALID;
-	}
-	content->zlib_status = rc;
+		append(content, piece.data, piece.len);
+	return content->status;
 }
 
 void
@@ -195,17 +171,17 @@ idem_content_add(struct idem_content *content, struct idem_bytes piece)
 	if (content->status != IDEM_OK || piece.len == 0)
 		return;
 	content->received += piece.len;
-	if (content->is_packed)
-		unpack(content, piece);
+	if (content->unpacker != NULL)
+		content->status = idem_unpacker_add(content->unpacker, piece, add_unpacked, content);
 	else
-		add_unpacked(content, piece.data, piece.len);
+		content->status = add_unpacked(content, piece);
 }
 
 int
 idem_content_end(struct idem_content *content, bool is_proven, struct idem_evidence *evidence)
 {
-	if (content->status == IDEM_OK && content->is_packed && content->received > 0 &&
-	    content->zlib_status != Z_STREAM_END)
+	if (content->status == IDEM_OK && content->unpacker != NULL && content->received > 0 &&
+	    !idem_unpacker_has_ended(content->unpacker))
 		content->status = IDEM_E_INVALID;
 	if (content->status != IDEM_OK)
 		return content->status;

@@ -57,6 +57,35 @@ idem_unpacker_read(struct idem_unpacker *unpacker, void *buffer, size_t size, si
 	return IDEM_OK;
 }
 
+int
+idem_unpacker_add(struct idem_unpacker *unpacker, struct idem_bytes packed, idem_unpacker_take *take,
+                  void *data)
+{
+	z_stream *stream = &unpacker->stream;
+	int rc = packed.len <= UINT_MAX ? IDEM_OK : IDEM_E_INVALID, status = unpacker->status;
+	Bytef text[4096];
+
+	stream->next_in = packed.data;
+	stream->avail_in = (uInt)packed.len;
+	while (rc == IDEM_OK && (stream->avail_in > 0 || (stream->avail_out == 0 && status == Z_OK))) {
+		stream->next_out = text;
+		stream->avail_out = sizeof text;
+		status = status == Z_STREAM_END ? inflateReset(stream) : inflate(stream, Z_SYNC_FLUSH);
+		stream->next_out = NULL;
+		rc = take(data, (struct idem_bytes){text, sizeof text - stream->avail_out});
+		if (status != Z_OK && status != Z_STREAM_END && status != Z_BUF_ERROR)
+			rc = status == Z_MEM_ERROR ? IDEM_E_NOMEM : IDEM_E_INVALID;
+	}
+	unpacker->status = status;
+	return rc;
+}
+
+bool
+idem_unpacker_has_ended(const struct idem_unpacker *unpacker)
+{
+	return unpacker->status == Z_STREAM_END;
+}
+
 void
 idem_unpacker_free(struct idem_unpacker *unpacker)
 {

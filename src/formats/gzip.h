@@ -21,6 +21,19 @@ int idem_unpacker_new(struct idem_bytes packed, struct idem_unpacker **ret_unpac
 int idem_unpacker_read(struct idem_unpacker *unpacker, void *buffer, size_t size,
                        size_t *ret_len) IDEM_MUST_CHECK;
 
+/* Takes a piece of the unpacked bytes.  Any other result than IDEM_OK ends the unpacking. */
+typedef int idem_unpacker_take(void *data, struct idem_bytes piece);
+
+/*
+ * Instead of read(), for packed bytes that arrive in pieces, after new() without any.  Returns IDEM_OK, the
+ * error of take(), or one of read().
+ */
+int idem_unpacker_add(struct idem_unpacker *unpacker, struct idem_bytes packed, idem_unpacker_take *take,
+                      void *data) IDEM_MUST_CHECK;
+
+/* Tells whether the pieces so far are a complete stream. */
+bool idem_unpacker_has_ended(const struct idem_unpacker *unpacker);
+
 /* Accepts NULL. */
 void idem_unpacker_free(struct idem_unpacker *unpacker);
 

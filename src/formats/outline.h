@@ -1,0 +1,31 @@
+/*
+ * Follows the outline of a JSON text piece by piece, in constant memory.  That is enough of the grammar to
+ * tell a text that ends from one that is broken off, or is followed by something else, such as an error
+ * message.
+ */
+#ifndef IDEM_FORMATS_OUTLINE_H
+#define IDEM_FORMATS_OUTLINE_H
+
+#include <idem/types.h>
+
+/* A text that is nested more deeply counts as wrong. */
+#define IDEM_OUTLINE_DEPTH_MAX 512
+
+/* It starts as all zero. */
+struct idem_outline {
+	size_t len;     /* of the text so far */
+	bool is_nested; /* the text is an object or an array */
+
+	size_t depth;
+	const char *rest; /* of a literal, or NULL */
+	bool has_begun, is_in_string, is_escaped, has_ended, is_wrong;
+	char closing[IDEM_OUTLINE_DEPTH_MAX];
+};
+
+/* False: the text is no JSON, whatever follows. */
+bool idem_outline_add(struct idem_outline *outline, struct idem_bytes piece);
+
+/* Tells whether the pieces so far are one whole text.  Half of a number is one, too. */
+bool idem_outline_is_whole(const struct idem_outline *outline);
+
+#endif
