@@ -19,7 +19,7 @@
 
 struct plugin {
 	const char *store, *file, *package;
-	const void *table; /* once it is loaded, which it stays */
+	const struct idem_plugin *table; /* once it is loaded, which it stays */
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -53,7 +53,7 @@ static int
 load(struct plugin *plugin, char *why, size_t cap)
 {
 	char path[PATH_MAX];
-	const void *table = NULL;
+	const struct idem_plugin *table = NULL;
 	void *handle;
 
 	if (!find(plugin->file, path, sizeof path))
@@ -70,19 +70,19 @@ load(struct plugin *plugin, char *why, size_t cap)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
 		                "%s: reinstall the package %s and its dependencies", dlerror(),
 		                plugin->package);
-	if (strcmp(*(const char *const *)table, IDEM_VERSION) != 0)
+	if (strcmp(table->version, IDEM_VERSION) != 0)
 		return idem_say(
 			why, cap, IDEM_E_VERSION,
 			"%s has version %s, but libidem has %s: install the matching version of the package "
 			"%s",
-			path, *(const char *const *)table, IDEM_VERSION, plugin->package);
+			path, table->version, IDEM_VERSION, plugin->package);
 	plugin->table = table;
 	return IDEM_OK;
 }
 
 /* IDEM_OK: *ret_table is what the plugin exports. */
 static int
-use(struct plugin *plugin, const void **ret_table, char *why, size_t cap)
+use(struct plugin *plugin, const struct idem_plugin **ret_table, char *why, size_t cap)
 {
 	int rc = IDEM_OK;
 
@@ -95,10 +95,10 @@ use(struct plugin *plugin, const void **ret_table, char *why, size_t cap)
 }
 
 /* NULL: it was never loaded, and so no store of its kind is open. */
-static const void *
+static const struct idem_plugin *
 loaded(const struct plugin *plugin)
 {
-	const void *table;
+	const struct idem_plugin *table;
 
 	(void)pthread_mutex_lock(&lock);
 	table = plugin->table;
@@ -114,26 +114,25 @@ int
 idem_redis_open(const struct idem_redis_options *options, struct idem_store **ret_store, char *why,
                 size_t cap)
 {
-	const void *table;
+	const struct idem_plugin *table;
 	int rc = use(&redis, &table, why, cap);
 
-	return rc == IDEM_OK ? ((const struct idem_redis_plugin *)table)->open(options, ret_store, why, cap)
-	                     : rc;
+	return rc == IDEM_OK ? table->redis_open(options, ret_store, why, cap) : rc;
 }
 
 int
 idem_redis_check(const struct idem_redis_options *options, char *why, size_t cap)
 {
-	const void *table;
+	const struct idem_plugin *table;
 	int rc = use(&redis, &table, why, cap);
 
-	return rc == IDEM_OK ? ((const struct idem_redis_plugin *)table)->check(options, why, cap) : rc;
+	return rc == IDEM_OK ? table->redis_check(options, why, cap) : rc;
 }
 
 bool
 idem_redis_is_volatile(struct idem_store *store)
 {
-	const struct idem_redis_plugin *table = loaded(&redis);
+	const struct idem_plugin *table = loaded(&redis);
 
 	return table != NULL && table->is_volatile(store);
 }
@@ -141,9 +140,9 @@ idem_redis_is_volatile(struct idem_store *store)
 int
 idem_redis_usage(struct idem_store *store, struct idem_redis_usage *ret_usage)
 {
-	const struct idem_redis_plugin *table = loaded(&redis);
+	const struct idem_plugin *table = loaded(&redis);
 
-	return table != NULL ? table->usage(store, ret_usage) : IDEM_E_INVALID;
+	return table != NULL ? table->redis_usage(store, ret_usage) : IDEM_E_INVALID;
 }
 
 /* ---- PostgreSQL ---- */
@@ -154,35 +153,33 @@ int
 idem_postgres_open(const struct idem_postgres_options *options, struct idem_store **ret_store, char *why,
                    size_t cap)
 {
-	const void *table;
+	const struct idem_plugin *table;
 	int rc = use(&postgres, &table, why, cap);
 
-	return rc == IDEM_OK
-	               ? ((const struct idem_postgres_plugin *)table)->open(options, ret_store, why, cap)
-	               : rc;
+	return rc == IDEM_OK ? table->postgres_open(options, ret_store, why, cap) : rc;
 }
 
 int
 idem_postgres_check(const struct idem_postgres_options *options, char *why, size_t cap)
 {
-	const void *table;
+	const struct idem_plugin *table;
 	int rc = use(&postgres, &table, why, cap);
 
-	return rc == IDEM_OK ? ((const struct idem_postgres_plugin *)table)->check(options, why, cap) : rc;
+	return rc == IDEM_OK ? table->postgres_check(options, why, cap) : rc;
 }
 
 int
 idem_postgres_usage(struct idem_store *store, struct idem_postgres_usage *ret_usage)
 {
-	const struct idem_postgres_plugin *table = loaded(&postgres);
+	const struct idem_plugin *table = loaded(&postgres);
 
-	return table != NULL ? table->usage(store, ret_usage) : IDEM_E_INVALID;
+	return table != NULL ? table->postgres_usage(store, ret_usage) : IDEM_E_INVALID;
 }
 
 unsigned
 idem_postgres_schema_version(struct idem_store *store)
 {
-	const struct idem_postgres_plugin *table = loaded(&postgres);
+	const struct idem_plugin *table = loaded(&postgres);
 
 	return table != NULL ? table->schema_version(store) : 0;
 }
@@ -191,12 +188,10 @@ int
 idem_postgres_finish_in_transaction(struct pg_conn *conn, const char *schema, const struct idem_claim *claim,
                                     const struct idem_response *response, char *why, size_t cap)
 {
-	const void *table;
+	const struct idem_plugin *table;
 	int rc = use(&postgres, &table, why, cap);
 
-	return rc == IDEM_OK ? ((const struct idem_postgres_plugin *)table)
-	                               ->finish_in_transaction(conn, schema, claim, response, why, cap)
-	                     : rc;
+	return rc == IDEM_OK ? table->finish_in_transaction(conn, schema, claim, response, why, cap) : rc;
 }
 
 /* ---- both ---- */
@@ -205,8 +200,8 @@ int
 idem_store_observe(struct idem_store *store,
                    void (*observe)(void *data, enum idem_condition condition, uint64_t value), void *data)
 {
-	const struct idem_redis_plugin *of_redis = loaded(&redis);
-	const struct idem_postgres_plugin *of_postgres = loaded(&postgres);
+	const struct idem_plugin *of_redis = loaded(&redis);
+	const struct idem_plugin *of_postgres = loaded(&postgres);
 
 	/* Each knows its own stores. */
 	if (of_redis != NULL && of_redis->observe(store, observe, data) == IDEM_OK)

@@ -13,26 +13,21 @@
 
 #include "stores/redis/persistence.h"
 
-struct idem_redis_plugin {
-	const char *version; /* first in each of them */
-	int (*open)(const struct idem_redis_options *options, struct idem_store **ret_store, char *why,
-	            size_t cap);
-	int (*check)(const struct idem_redis_options *options, char *why, size_t cap);
-	int (*usage)(struct idem_store *store, struct idem_redis_usage *ret_usage);
-	__typeof__(idem_redis_is_volatile) *is_volatile;
+/* Each plugin fills in the members of its store. */
+struct idem_plugin {
+	const char *version; /* stays the first member */
 	__typeof__(idem_store_observe) *observe;
-};
 
-struct idem_postgres_plugin {
-	const char *version;
-	int (*open)(const struct idem_postgres_options *options, struct idem_store **ret_store, char *why,
-	            size_t cap);
-	int (*check)(const struct idem_postgres_options *options, char *why, size_t cap);
-	int (*usage)(struct idem_store *store, struct idem_postgres_usage *ret_usage);
+	__typeof__(idem_redis_open) *redis_open;
+	__typeof__(idem_redis_check) *redis_check;
+	__typeof__(idem_redis_usage) *redis_usage;
+	__typeof__(idem_redis_is_volatile) *is_volatile;
+
+	__typeof__(idem_postgres_open) *postgres_open;
+	__typeof__(idem_postgres_check) *postgres_check;
+	__typeof__(idem_postgres_usage) *postgres_usage;
 	__typeof__(idem_postgres_schema_version) *schema_version;
-	__typeof__(idem_store_observe) *observe;
-	int (*finish_in_transaction)(struct pg_conn *conn, const char *schema, const struct idem_claim *claim,
-	                             const struct idem_response *response, char *why, size_t cap);
+	__typeof__(idem_postgres_finish_in_transaction) *finish_in_transaction;
 };
 
 #endif
