@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "io/pool.h"
 
 static volatile sig_atomic_t caught;
@@ -38,10 +39,7 @@ clock_interrupted(void)
 uint64_t
 clock_ms(void)
 {
-	struct timespec now = {0};
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_MONOTONIC);
 }
 
 const char *

@@ -7,22 +7,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "io/message.h"
 #include "io/show.h"
 
 #define ON_TERMINAL_MS 200
 #define ELSEWHERE_MS 10000
 #define BAR_LEN 24
-
-static uint64_t
-clock_ms(void)
-{
-	struct timespec now = {0};
-
-	(void)clock_gettime(CLOCK_MONOTONIC,
-	                    &now); /* it cannot fail: the clock is there, and so is the room */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 bool
 progress_is_watched(void)
@@ -34,7 +25,7 @@ void
 progress_begin(struct progress *progress, const char *what, uint64_t total)
 {
 	*progress = (struct progress){.what = what, .total = total, .terminal = progress_is_watched()};
-	progress->started_ms = progress->shown_ms = clock_ms();
+	progress->started_ms = progress->shown_ms = idem_clock_ms(CLOCK_MONOTONIC);
 }
 
 /* ", 3 min left", once there is something to judge by. */
@@ -65,7 +56,7 @@ show_bar(const struct progress *progress, uint64_t done)
 void
 progress_show(struct progress *progress, uint64_t done)
 {
-	uint64_t now_ms = clock_ms(), elapsed_ms = now_ms - progress->started_ms, rate;
+	uint64_t now_ms = idem_clock_ms(CLOCK_MONOTONIC), elapsed_ms = now_ms - progress->started_ms, rate;
 	char left[TIME_TEXT_LEN + 16], of[32] = "";
 
 	if (now_ms - progress->shown_ms < (progress->terminal ? ON_TERMINAL_MS : ELSEWHERE_MS))

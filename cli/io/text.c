@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/grow.h"
 #include "io/message.h"
 
@@ -43,7 +44,7 @@ read_file(const char *name, size_t max, const char *too_long, size_t *ret_len)
 size_t
 byte_order_mark_len(const char *text, size_t len)
 {
-	return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	return idem_byte_order_mark_len(text, len);
 }
 
 bool

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "io/message.h"
 #include "serve/serve.h"
 
@@ -40,10 +41,7 @@ struct followed {
 uint64_t
 serve_now_ms(void)
 {
-	struct timespec now = {0};
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_MONOTONIC);
 }
 
 /* ---- the file ---- */

@@ -6,6 +6,7 @@
 
 #include <openssl/evp.h>
 
+#include "../base/bytes.h"
 #include "../formats/percent.h"
 #include "../http/rules.h"
 #include "name.h"
@@ -115,7 +116,7 @@ static bool
 load_json(struct idem_admin_request *request, struct idem_bytes body, size_t flags,
           struct idem_admin_answer *refusal)
 {
-	size_t mark = body.len >= 3 && memcmp(body.data, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t mark = idem_byte_order_mark_len(body.data, body.len);
 	json_error_t error;
 
 	if (body.len == 0)

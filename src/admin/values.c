@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "../base/clock.h"
 #include "../base/units.h"
 
 bool
@@ -73,10 +74,7 @@ idem_read_hex(const char *text, uint8_t *bytes, size_t max, size_t *ret_len)
 uint64_t
 idem_unix_ms(void)
 {
-	struct timespec now = {0};
-
-	(void)clock_gettime(CLOCK_REALTIME, &now); /* this clock always exists */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_REALTIME);
 }
 
 void

@@ -77,4 +77,11 @@ idem_bytes_trim(struct idem_bytes bytes)
 	return bytes;
 }
 
+/* Returns the length of the byte order mark with which some editors begin a text in UTF-8, or 0. */
+static inline size_t
+idem_byte_order_mark_len(const void *text, size_t len)
+{
+	return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+}
+
 #endif

@@ -7,6 +7,8 @@
 
 #include <idem/types.h>
 
+#include "../base/bytes.h"
+
 /* Removes the prefix from *text.  False: it has none. */
 static inline bool
 idem_events_skip(struct idem_bytes *text, const char *prefix)
@@ -23,7 +25,7 @@ idem_events_skip(struct idem_bytes *text, const char *prefix)
 static inline struct idem_bytes
 idem_events_begin(struct idem_bytes stream)
 {
-	(void)idem_events_skip(&stream, "\xef\xbb\xbf");
+	(void)idem_bytes_take(&stream, idem_byte_order_mark_len(stream.data, stream.len));
 	return stream;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../base/bytes.h"
 #include "../base/grow.h"
 
 #define NONE UINT32_MAX
@@ -248,8 +249,7 @@ idem_json_read(char *text, size_t len, struct idem_json *ret_json)
 	struct reader reader = {.json.text = text, .p = text, .open = NONE};
 	bool ok;
 
-	if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
-		reader.p += 3; /* a byte order mark */
+	reader.p += idem_byte_order_mark_len(text, len);
 	ok = len < NONE && len < SIZE_MAX / 64 && read_value(&reader);
 	while (ok && reader.open != NONE)
 		ok = read_on(&reader);

@@ -8,6 +8,7 @@
 
 #include <idem/loop.h>
 
+#include "../base/clock.h"
 #include "../base/grow.h"
 
 /* What a timer's host area holds: its place in a pairing heap, which needs no allocation. */
@@ -43,11 +44,8 @@ entry_of(struct idem_timer *timer)
 static uint64_t
 poll_now_ms(struct idem_loop *loop)
 {
-	struct timespec now;
-
 	(void)loop;
-	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_MONOTONIC);
 }
 
 /* ---- timers ---- */

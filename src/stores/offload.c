@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "../base/clock.h"
 #include "../base/container.h"
 #include "thread.h"
 
@@ -42,15 +43,6 @@ static atomic_int forking; /* threads in fork(2) that have stopped waiting */
 static _Atomic uint64_t newest_work_ms;
 static int handler_error;
 
-static uint64_t
-now_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static void
 sleep_briefly(void)
 {
@@ -60,11 +52,11 @@ sleep_briefly(void)
 static void
 before_exit(void)
 {
-	uint64_t until_ms = now_ms() + EXIT_WAIT_MAX_MS;
+	uint64_t until_ms = idem_clock_ms(CLOCK_MONOTONIC) + EXIT_WAIT_MAX_MS;
 
 	/* Set before the check, so that a thread that resumes after the check sees it. */
 	atomic_store(&exiting, true);
-	while (atomic_load(&running) > 0 && now_ms() < until_ms)
+	while (atomic_load(&running) > 0 && idem_clock_ms(CLOCK_MONOTONIC) < until_ms)
 		sleep_briefly();
 }
 
@@ -72,13 +64,13 @@ before_exit(void)
 static void
 before_fork(void)
 {
-	uint64_t until_ms = now_ms() + WAIT_MAX_MS;
+	uint64_t until_ms = idem_clock_ms(CLOCK_MONOTONIC) + WAIT_MAX_MS;
 
 	for (;;) {
 		/* Set before the check, so that a thread that starts after the check sees it. */
 		atomic_fetch_add(&forking, 1);
-		if (atomic_load(&working) == 0 || now_ms() >= until_ms ||
-		    now_ms() >= atomic_load(&newest_work_ms) + WAIT_MAX_MS)
+		if (atomic_load(&working) == 0 || idem_clock_ms(CLOCK_MONOTONIC) >= until_ms ||
+		    idem_clock_ms(CLOCK_MONOTONIC) >= atomic_load(&newest_work_ms) + WAIT_MAX_MS)
 			return;
 		atomic_fetch_sub(&forking, 1);
 		sleep_briefly();
@@ -128,7 +120,7 @@ idem_offload_watch_exit(void)
 static void
 count_thread(void)
 {
-	atomic_store(&newest_work_ms, now_ms());
+	atomic_store(&newest_work_ms, idem_clock_ms(CLOCK_MONOTONIC));
 	atomic_fetch_add(&working, 1);
 	atomic_fetch_add(&running, 1);
 }

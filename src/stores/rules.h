@@ -2,6 +2,7 @@
 #ifndef IDEM_STORES_RULES_H
 #define IDEM_STORES_RULES_H
 
+#include <stdlib.h>
 #include <string.h>
 
 #include <idem/store.h>
@@ -44,6 +45,15 @@ static inline bool
 idem_rule_is_claim(const struct idem_io *io)
 {
 	return io->write.state == IDEM_LOCKED && !idem_tag_same_owner(&io->write.tag, &io->expect);
+}
+
+/* The release() of a store that keeps a copy of the payload, or NULL, in a finished io's store_data. */
+static inline void
+idem_release_payload(struct idem_store *store, struct idem_io *io)
+{
+	(void)store;
+	free(io->store_data);
+	io->store_data = NULL;
 }
 
 #endif

@@ -10,6 +10,7 @@
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
 
+#include "../base/bytes.h"
 #include "../base/grow.h"
 #include "jwk.h"
 
@@ -258,8 +259,7 @@ idem_keyset_parse(struct idem_bytes text, char why[IDEM_KEYSET_MESSAGE_LEN], str
 
 	if (text.len > IDEM_KEYSET_MAX_BYTES)
 		return refuse(why, "it must have at most 256 kB");
-	if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
-		text = (struct idem_bytes){(const char *)text.data + 3, text.len - 3};
+	(void)idem_bytes_take(&text, idem_byte_order_mark_len(text.data, text.len));
 	set = calloc(1, sizeof *set);
 	if (set != NULL && (set->text = calloc(1, text.len + 1)) != NULL) {
 		set->text_len = text.len;

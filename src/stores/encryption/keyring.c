@@ -12,11 +12,11 @@
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
 
+#include "../../base/bytes.h"
 #include "../address.h"
 #include "../report.h"
 
 #define FILE_MAX 65536
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define HOW_TO_MAKE "generate a key with \"openssl rand -hex 32\""
 
 /* ---- one line ---- */
@@ -109,8 +109,7 @@ parse(struct idem_keyring *keyring, const char *text, size_t len, char *why, siz
 	const char *end = text + len;
 	int rc = IDEM_OK;
 
-	if (len >= strlen(BYTE_ORDER_MARK) && memcmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-		text += strlen(BYTE_ORDER_MARK);
+	text += idem_byte_order_mark_len(text, len);
 	if (memchr(text, '\0', (size_t)(end - text)) != NULL)
 		return idem_say(why, cap, IDEM_E_INVALID, "it is not text in ASCII or UTF-8: " HOW_TO_MAKE);
 	for (unsigned number = 1; text < end && rc == IDEM_OK; number++) {

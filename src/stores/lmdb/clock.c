@@ -10,16 +10,14 @@
 #include <string.h>
 #include <time.h>
 
+#include "../../base/clock.h"
 #include "layout.h"
 
 /* A new store: any beginning will do, and this one can be read. */
 static uint64_t
 date_ms(void)
 {
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_REALTIME);
 }
 
 uint64_t

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "../../base/container.h"
+#include "../rules.h"
 #include "gateway.h"
 #include "team.h"
 
@@ -157,14 +158,6 @@ lmdb_cancel(struct idem_store *base, struct idem_io *io)
 	(void)pthread_mutex_unlock(&store->env->lock);
 	if (was_queued)
 		idem_lmdb_op_free(op);
-}
-
-static void
-lmdb_release(struct idem_store *base, struct idem_io *io)
-{
-	(void)base;
-	free(io->store_data);
-	io->store_data = NULL;
 }
 
 /* ---- answers ---- */
@@ -321,7 +314,7 @@ static const struct idem_store_ops lmdb_ops = {
 	.name = "lmdb",
 	.cas = lmdb_cas,
 	.cancel = lmdb_cancel,
-	.release = lmdb_release,
+	.release = idem_release_payload,
 	.watch = lmdb_watch,
 	.unwatch = lmdb_unwatch,
 	.close = lmdb_close,

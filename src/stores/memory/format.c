@@ -7,6 +7,7 @@
 
 #include <idem/guard.h>
 
+#include "../../base/clock.h"
 #include "layout.h"
 
 static uint64_t
@@ -40,24 +41,15 @@ idem_memory_plan(size_t len, struct region *plan)
 #define HUGE_PAGES_MS 500
 #define HUGE_PAGES_AT_ONCE 32
 
-static uint64_t
-clock_ms(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 /* For these nobody has to allow them first.  Where there are none, all is as it was. */
 void
 idem_memory_use_huge_pages(void *region, size_t len)
 {
 	const size_t step = HUGE_PAGES_AT_ONCE * IDEM_MEMORY_HUGE_PAGE;
-	uint64_t until_ms = clock_ms() + HUGE_PAGES_MS;
+	uint64_t until_ms = idem_clock_ms(CLOCK_MONOTONIC) + HUGE_PAGES_MS;
 
 	len -= len % IDEM_MEMORY_HUGE_PAGE;
-	for (size_t at = 0; at < len && clock_ms() < until_ms; at += step)
+	for (size_t at = 0; at < len && idem_clock_ms(CLOCK_MONOTONIC) < until_ms; at += step)
 		if (madvise((char *)region + at, len - at < step ? len - at : step, MADV_COLLAPSE) == -1 &&
 		    (errno == EINVAL || errno == ENOMEM)) /* others may have more luck in the next part */
 			break;

@@ -37,6 +37,7 @@
 
 #include <idem/memory.h>
 
+#include "../../base/clock.h"
 #include "../wake.h"
 
 #define IDEM_MEMORY_MAGIC "idem-mem"
@@ -173,13 +174,10 @@ void idem_memory_point(void);
 static inline uint64_t
 idem_memory_read_clock(const struct memory_store *store)
 {
-	struct timespec now;
-
 	if (store->options.clock_ms != NULL)
 		return store->options.clock_ms(store->options.clock_data);
 	/* The coarse clock lags a few milliseconds, equally in all processes, and is four times as fast. */
-	(void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now); /* cannot fail for this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_MONOTONIC_COARSE);
 }
 
 static inline union block *

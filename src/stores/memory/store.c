@@ -245,14 +245,6 @@ memory_cas(struct idem_store *base, struct idem_io *io)
 }
 
 static void
-memory_release(struct idem_store *base, struct idem_io *io)
-{
-	(void)base;
-	free(io->store_data);
-	io->store_data = NULL;
-}
-
-static void
 memory_prefetch(struct idem_store *base, const struct idem_id *id)
 {
 	struct memory_store *store = (struct memory_store *)base;
@@ -290,7 +282,7 @@ memory_close(struct idem_store *base)
 static const struct idem_store_ops memory_ops = {
 	.name = "memory",
 	.cas = memory_cas,
-	.release = memory_release,
+	.release = idem_release_payload,
 	.prefetch = memory_prefetch,
 	.watch = memory_watch,
 	.unwatch = memory_unwatch,

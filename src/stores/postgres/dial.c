@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "../../base/clock.h"
 #include "internal.h"
 
 /* The default of connect_timeout, and its minimum. */
@@ -24,10 +25,7 @@ const char *const idem_postgres_parts[PARTS] = {"host", "hostaddr", "port"};
 uint64_t
 idem_postgres_read_clock_ms(void)
 {
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return idem_clock_ms(CLOCK_MONOTONIC);
 }
 
 const PQconninfoOption *

@@ -141,14 +141,6 @@ idem_server_store_finish(struct call *call, int status)
 	free(call);
 }
 
-void
-idem_server_store_release(struct idem_store *store, struct idem_io *io)
-{
-	(void)store;
-	free(io->store_data);
-	io->store_data = NULL;
-}
-
 /* ---- deadlines ---- */
 
 /*

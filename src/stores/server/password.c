@@ -7,17 +7,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../../base/bytes.h"
 #include "../report.h"
-
-/* Some editors on Windows begin a file with these bytes. */
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 /* Reads the file's only line into password.  Returns NULL, or what is wrong with the file. */
 static const char *
 read_line(int fd, char password[PASSWORD_MAX])
 {
 	struct stat about;
-	size_t len = 0, mark_len = strlen(BYTE_ORDER_MARK);
+	size_t len = 0, mark_len;
 	ssize_t n;
 
 	if (fstat(fd, &about) != 0)
@@ -31,10 +29,9 @@ read_line(int fd, char password[PASSWORD_MAX])
 	}
 	if (len == PASSWORD_MAX)
 		return "it is too long for a password";
-	if (len >= mark_len && memcmp(password, BYTE_ORDER_MARK, mark_len) == 0) {
-		len -= mark_len;
-		memmove(password, password + mark_len, len);
-	}
+	mark_len = idem_byte_order_mark_len(password, len);
+	len -= mark_len;
+	memmove(password, password + mark_len, len);
 	while (len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r'))
 		len--;
 	password[len] = '\0';

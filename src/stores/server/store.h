@@ -29,6 +29,7 @@
 
 #include "../../base/container.h"
 #include "../report.h"
+#include "../rules.h"
 #include "index.h"
 #include "resolve.h"
 
@@ -151,7 +152,6 @@ int idem_server_store_open(const struct protocol *protocol, const struct server_
 /* These implement the operations of idem/store.h. */
 int idem_server_store_cas(struct idem_store *store, struct idem_io *io);
 void idem_server_store_cancel(struct idem_store *store, struct idem_io *io);
-void idem_server_store_release(struct idem_store *store, struct idem_io *io);
 int idem_server_store_watch(struct idem_store *store, struct idem_watch *watch);
 void idem_server_store_unwatch(struct idem_store *store, struct idem_watch *watch);
 void idem_server_store_close(struct idem_store *store);
@@ -161,7 +161,7 @@ void idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *s
 #define SERVER_STORE_OPS(kind)                                                                               \
 	{                                                                                                    \
 		.name = (kind), .cas = idem_server_store_cas, .cancel = idem_server_store_cancel,            \
-		.release = idem_server_store_release, .watch = idem_server_store_watch,                      \
+		.release = idem_release_payload, .watch = idem_server_store_watch,                           \
 		.unwatch = idem_server_store_unwatch, .close = idem_server_store_close,                      \
 		.scan = idem_server_store_scan, .scan_cancel = idem_server_store_scan_cancel                 \
 	}

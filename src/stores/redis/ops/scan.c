@@ -139,7 +139,7 @@ finish_script_lookup(struct idem_io *io)
 		report_unreadable(page->base.scan, &io->id, io->status);
 	else if (io->status != IDEM_OK)
 		page->status = io->status;
-	idem_server_store_release(&page->base.core->base, io);
+	idem_release_payload(&page->base.core->base, io);
 	count_down(page);
 }
 
@@ -548,7 +548,7 @@ finish_first_lookup(struct idem_io *io)
 	int rc = io->status;
 
 	lookup->pending = false;
-	idem_server_store_release(&page->base.core->base, io);
+	idem_release_payload(&page->base.core->base, io);
 	if (rc == IDEM_OK && page->mode == SCAN_DOUBTS)
 		rc = read_index(page);
 	else if (rc == IDEM_OK)
