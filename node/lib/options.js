@@ -83,6 +83,7 @@ const TYPES = {
   foreignErrors: TEXT,
   inDoubt: TEXT,
   askProof: TEXT,
+  askRule: TEXT,
   transaction: FLAG,
   storeError: TEXT,
   localStore: TEXT,

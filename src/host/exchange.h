@@ -50,6 +50,12 @@ bool idem_job_has_transaction(const struct idem_route *route);
 /* Tells whether a job in a transaction has found a doubt that it may run again. */
 bool idem_job_may_take_over(const struct idem_exchange *exchange);
 
+/* ---- ask.c ---- */
+
+/* Also makes the answer's records, and gives it the status that it stands for. */
+enum idem_http_found idem_exchange_judge_answer(struct idem_exchange *exchange,
+                                                struct idem_recording *answer);
+
 /* ---- clues.c ---- */
 
 /* The result points into the exchange. */

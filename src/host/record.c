@@ -21,8 +21,13 @@ encode(struct idem_exchange *exchange, struct idem_response *response)
 }
 
 static bool
-is_recorded(const struct idem_http_rules *rules, struct idem_field field)
+is_recorded(const struct idem_exchange *exchange, struct idem_field field)
 {
+	const struct idem_http_rules *rules = &exchange->route->rules;
+
+	if (exchange->stage == IDEM_STAGE_ASKING && rules->settings->asks_like_gateway &&
+	    IS_NAMED(field.name, IDEM_STATUS_FIELD))
+		return false;
 	return !idem_http_is_hidden(rules, field.name) && !idem_http_hides_session(rules, field) &&
 	       !idem_response_field_left_out(field.name);
 }
@@ -43,7 +48,7 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	if (fields == NULL)
 		return;
 	for (size_t i = 0; i < recording->fields.count; i++)
-		if (is_recorded(&exchange->route->rules, recording->fields.all[i]) &&
+		if (is_recorded(exchange, recording->fields.all[i]) &&
 		    (recording->has_valid_fields || idem_http_is_valid_field(recording->fields.all[i])))
 			fields[response.field_count++] = recording->fields.all[i];
 	if (keeps_body)

@@ -1,0 +1,69 @@
+/* Judges the response that a program's ask() has returned, by the setting ask_rule. */
+#include "exchange.h"
+
+static struct idem_evidence
+read_answer(struct idem_exchange *exchange, const struct idem_recording *answer)
+{
+	struct idem_evidence evidence;
+
+	idem_exchange_read_response(exchange, answer);
+	evidence = exchange->evidence;
+	evidence.sent = true;
+	return evidence;
+}
+
+static enum idem_http_found
+judge_like_gateway(struct idem_exchange *exchange, struct idem_recording *answer)
+{
+	unsigned own = answer->status, meant;
+	struct idem_evidence evidence;
+	size_t lines = 0;
+
+	for (size_t i = 0; i < answer->fields.count; i++)
+		lines += IS_NAMED(answer->fields.all[i].name, IDEM_STATUS_FIELD);
+	meant = idem_http_read_answer_status(own, lines, find_field(answer->fields, IDEM_STATUS_FIELD));
+	if (meant != 0 && meant != own) {
+		answer->status = meant;
+		answer->reason = (struct idem_bytes){0};
+	}
+	evidence = read_answer(exchange, answer);
+	if (meant == 0 || !evidence.whole)
+		return IDEM_HTTP_FOUND_DOUBT;
+	return idem_http_judge_answer(&exchange->route->rules, own, &evidence);
+}
+
+/* With any other status, the word may be about the question itself, as in the refusal of another Idem. */
+static bool
+denies_execution(const struct idem_evidence *evidence)
+{
+	return evidence->said == IDEM_JUDGED_NOT_EXECUTED && evidence->configured == IDEM_JUDGED_NONE &&
+	       (evidence->status / 100 == 2 || evidence->status == 404);
+}
+
+/*
+ * A response that would not be recorded from the handler, such as a 503, is usually an error of the system
+ * that was asked, and proves nothing about the attempt.
+ */
+static enum idem_http_found
+judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *answer)
+{
+	struct idem_evidence evidence = read_answer(exchange, answer);
+
+	if (denies_execution(&evidence))
+		return IDEM_HTTP_FOUND_DENIAL;
+	/* These are more often a failed lookup than the attempt's own response. */
+	if (exchange->route->settings.needs_explicit_proof && evidence.configured == IDEM_JUDGED_NONE &&
+	    (evidence.status == 404 || evidence.status >= 500))
+		evidence.configured = IDEM_JUDGED_UNKNOWN;
+	if (!idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence)))
+		return IDEM_HTTP_FOUND_DOUBT;
+	return IDEM_HTTP_FOUND_RESPONSE;
+}
+
+enum idem_http_found
+idem_exchange_judge_answer(struct idem_exchange *exchange, struct idem_recording *answer)
+{
+	if (exchange->route->settings.asks_like_gateway)
+		return judge_like_gateway(exchange, answer);
+	return judge_like_handler(exchange, answer);
+}
