@@ -52,6 +52,7 @@ module_sources = files(
   'gateway/module.c',
   'gateway/options.c',
   'gateway/ready.c',
+  'gateway/route.c',
   'gateway/state.c',
   'gateway/upstream.c',
   'log/body.c',

@@ -29,6 +29,8 @@ typedef struct {
     ngx_array_t                   *headers;   /* ngx_str_t */
     ngx_array_t                   *trusted;   /* ngx_cidr_t */
 
+    ngx_array_t                   *routes;    /* "idem_serve_route" */
+
     ngx_uint_t                     readyz;    /* "idem_serve_ready" is used */
 
     /* a worker's own */
@@ -70,6 +72,12 @@ char *ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd,
 char *ngx_http_idem_serve_set_ready(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 void ngx_http_idem_serve_start_probe(ngx_cycle_t *cycle);
+
+/* route.c */
+
+char *ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+ngx_int_t ngx_http_idem_serve_choose_route(ngx_http_request_t *r);
 
 /* state.c */
 

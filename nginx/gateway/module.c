@@ -44,6 +44,13 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idem_serve_route"),
+      NGX_HTTP_LOC_CONF|NGX_CONF_TAKE23,
+      ngx_http_idem_serve_set_route,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      0,
+      NULL },
+
     { ngx_string("idem_serve_ready"),
       NGX_HTTP_LOC_CONF|NGX_CONF_NOARGS,
       ngx_http_idem_serve_set_ready,

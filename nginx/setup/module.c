@@ -5,6 +5,7 @@
 
 
 #include "setup.h"
+#include "../gateway/gateway.h"
 
 
 /* What some 40 requests have while their responses are held. */
@@ -154,6 +155,7 @@ ngx_http_idempotency_add_handlers(ngx_conf_t *cf)
         { NGX_HTTP_SERVER_REWRITE_PHASE, ngx_http_idempotency_after_redirect },
         { NGX_HTTP_REWRITE_PHASE, ngx_http_idempotency_expect_sets },
         { NGX_HTTP_REWRITE_PHASE, ngx_http_idempotency_after_redirect },
+        { NGX_HTTP_REWRITE_PHASE, ngx_http_idem_serve_choose_route },
         { NGX_HTTP_PREACCESS_PHASE, ngx_http_idempotency_before_access }
     };
 

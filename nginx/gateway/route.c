@@ -1,0 +1,181 @@
+
+/*
+ * "idem_serve_route METHOD[,METHOD] PATTERN [PREFIX]": sends the requests of a
+ * route to its named location.
+ *
+ * nginx chooses a location without the method, and only by the decoded path.
+ * So this chooses again, before any directive of that location has run.  The
+ * first route that matches wins.  With PREFIX, it takes only the requests that
+ * a location of that prefix would get.
+ */
+
+
+#include "gateway.h"
+#include "../../src/formats/route.h"
+
+
+typedef struct {
+    ngx_str_t   methods;
+    ngx_str_t   pattern;
+    ngx_str_t   prefix;
+    void      **srv_conf;
+    void      **loc_conf;
+} ngx_http_idem_serve_route_t;
+
+
+static ngx_uint_t ngx_http_idem_serve_has_method(ngx_str_t *methods,
+    ngx_str_t *method);
+static ngx_uint_t ngx_http_idem_serve_has_path(ngx_http_request_t *r,
+    ngx_http_idem_serve_route_t *route);
+
+
+char *
+ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
+{
+    ngx_http_idem_serve_conf_t *conf = data;
+
+    u_char                       *name;
+    ngx_str_t                    *value;
+    ngx_http_conf_ctx_t          *ctx;
+    ngx_http_core_loc_conf_t     *clcf;
+    ngx_http_idem_serve_route_t  *route;
+
+    ctx = cf->ctx;
+    value = cf->args->elts;
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (!clcf->named) {
+        return "must be in a named location";
+    }
+
+    if (conf->routes == NULL) {
+        conf->routes = ngx_array_create(cf->pool, 8, sizeof(*route));
+    }
+
+    route = conf->routes ? ngx_array_push(conf->routes) : NULL;
+    name = ngx_pnalloc(cf->pool, value[1].len + value[2].len + sizeof(" "));
+
+    if (route == NULL || name == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    route->methods = value[1];
+    route->pattern = value[2];
+    route->srv_conf = ctx->srv_conf;
+    route->loc_conf = ctx->loc_conf;
+
+    ngx_str_set(&route->prefix, "");
+
+    if (cf->args->nelts == 4) {
+        route->prefix = value[3];
+    }
+
+    /* logs, warnings and metrics show the name of the location */
+
+    ngx_sprintf(name, "%V %V%Z", &route->methods, &route->pattern);
+
+    clcf->name.data = name;
+    clcf->name.len = ngx_strlen(name);
+
+    return NGX_CONF_OK;
+}
+
+
+/* Must be the first handler of the rewrite phase. */
+
+ngx_int_t
+ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
+{
+    ngx_uint_t                    i;
+    ngx_http_core_loc_conf_t     *clcf;
+    ngx_http_idem_serve_conf_t   *conf;
+    ngx_http_idem_serve_route_t  *route;
+
+    conf = ngx_http_get_module_main_conf(r, ngx_http_idem_serve_module);
+    clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
+
+    if (conf->routes == NULL || r != r->main || clcf->named) {
+        return NGX_DECLINED;
+    }
+
+    route = conf->routes->elts;
+
+    for (i = 0; i < conf->routes->nelts; i++, route++) {
+
+        if (route->srv_conf == r->srv_conf
+            && ngx_http_idem_serve_has_method(&route->methods, &r->method_name)
+            && ngx_http_idem_serve_has_path(r, route))
+        {
+            r->loc_conf = route->loc_conf;
+            ngx_http_update_location_config(r);
+            break;
+        }
+    }
+
+    return NGX_DECLINED;
+}
+
+
+static ngx_uint_t
+ngx_http_idem_serve_has_method(ngx_str_t *methods, ngx_str_t *method)
+{
+    size_t  at, len;
+
+    for (at = 0; at < methods->len; at += len + 1) {
+        len = strcspn((char *) methods->data + at, ",");
+
+        if (len == method->len
+            && ngx_memcmp(methods->data + at, method->data, len) == 0)
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idem_serve_has_path(ngx_http_request_t *r,
+    ngx_http_idem_serve_route_t *route)
+{
+    char       *pattern;
+    size_t      fixed;
+    u_char     *query;
+    ngx_str_t   sent;
+
+    pattern = (char *) route->pattern.data;
+
+    if (r->uri.len < route->prefix.len
+        || ngx_memcmp(r->uri.data, route->prefix.data, route->prefix.len) != 0)
+    {
+        return 0;
+    }
+
+    if (idem_route_matches(pattern, ngx_http_idempotency_bytes(&r->uri), 0)) {
+        return 1;
+    }
+
+    /*
+     * A parameter may hold "%2F".  But if "..%2F" leads to another part of the
+     * API, the request must keep that part's access rules.
+     */
+
+    fixed = strcspn(pattern, "{:*");
+
+    if (r->internal
+        || r->uri.len < fixed
+        || ngx_strncasecmp(r->uri.data, route->pattern.data, fixed) != 0)
+    {
+        return 0;
+    }
+
+    sent = r->unparsed_uri;
+    query = ngx_strlchr(sent.data, sent.data + sent.len, '?');
+
+    if (query) {
+        sent.len = query - sent.data;
+    }
+
+    return idem_route_matches(pattern, ngx_http_idempotency_bytes(&sent), 1);
+}

@@ -1,0 +1,119 @@
+/* Matches a request's path with the pattern of a route. */
+#include "route.h"
+
+#include "percent.h"
+
+/* What is left of a path, or of one of its segments. */
+struct reader {
+	const char *at, *end;
+	bool is_encoded;
+};
+
+bool
+idem_route_next(const char **pattern, struct idem_route_segment *ret_segment)
+{
+	const char *start = *pattern + strspn(*pattern, "/"), *end = start + strcspn(start, "/");
+	const char *open = start + strcspn(start, "{/"), *close = open + strcspn(open, "}/");
+	struct idem_route_segment segment = {IDEM_ROUTE_PARAMETER, {start, 0}, {end, 0}};
+
+	if (start == end)
+		return false;
+	if (start[0] == '*') {
+		segment.kind = IDEM_ROUTE_REST;
+	} else if (close != end) {
+		segment.before.len = (size_t)(open - start);
+		segment.after = (struct idem_bytes){close + 1, (size_t)(end - close - 1)};
+	} else if (start[0] != ':') {
+		segment.kind = IDEM_ROUTE_TEXT;
+		segment.before.len = (size_t)(end - start);
+	}
+	*pattern = end;
+	*ret_segment = segment;
+	return true;
+}
+
+static char
+take_byte(struct reader *reader)
+{
+	if (reader->is_encoded)
+		return idem_percent_next(&reader->at, reader->end, 0);
+	return *reader->at++;
+}
+
+static bool
+take_text(struct reader *reader, struct idem_bytes text)
+{
+	const char *wanted = text.data;
+
+	for (size_t i = 0; i < text.len; i++)
+		if (reader->at == reader->end ||
+		    idem_ascii_lower(take_byte(reader)) != idem_ascii_lower(wanted[i]))
+			return false;
+	return true;
+}
+
+static bool
+is_at_separator(const struct reader *path)
+{
+	return *path->at == '/' || (*path->at == '\\' && !path->is_encoded);
+}
+
+/* The segment is empty at the end of the path. */
+static struct reader
+take_segment(struct reader *path)
+{
+	struct reader segment = *path;
+
+	while (path->at < path->end && is_at_separator(path))
+		path->at++;
+	segment.at = path->at;
+	while (path->at < path->end && !is_at_separator(path))
+		path->at++;
+	segment.end = path->at;
+	return segment;
+}
+
+/* Servlets ignore ";jsessionid=1".  Rails and Django REST framework take a final ".json" for the format. */
+static bool
+is_ignored(struct reader rest, bool is_last)
+{
+	return rest.at == rest.end || *rest.at == ';' || (is_last && *rest.at == '.');
+}
+
+static bool
+segment_matches(const struct idem_route_segment *wanted, struct reader segment, bool is_last)
+{
+	if (!take_text(&segment, wanted->before))
+		return false;
+	if (wanted->kind == IDEM_ROUTE_TEXT)
+		return is_ignored(segment, is_last);
+	while (segment.at < segment.end) {
+		struct reader rest;
+
+		(void)take_byte(&segment);
+		rest = segment;
+		if (take_text(&rest, wanted->after) && is_ignored(rest, is_last))
+			return true;
+	}
+	return false;
+}
+
+bool
+idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded)
+{
+	struct reader rest = {path.data, (const char *)path.data + path.len, is_encoded};
+	struct idem_route_segment wanted;
+
+	while (idem_route_next(&pattern, &wanted)) {
+		bool is_last = pattern[strspn(pattern, "/*")] == '\0';
+
+		if (wanted.kind == IDEM_ROUTE_REST)
+			return true;
+		if (!segment_matches(&wanted, take_segment(&rest), is_last))
+			return false;
+	}
+	while (rest.at < rest.end)
+		if (!is_ignored(take_segment(&rest), false))
+			return false;
+	return true;
+}
