@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "io/message.h"
+#include "io/nearest.h"
 #include "io/secrets.h"
 #include "runner/command.h"
 
@@ -48,16 +49,19 @@ help(FILE *out)
 static int
 run(const char *name, int argc, char **argv)
 {
+	struct nearest nearest = {.typed = name};
 	char whole[32];
 
 	for (size_t i = 0; i < GROUPS; i++)
-		for (const struct command *const *each = groups[i].commands; *each != NULL; each++)
+		for (const struct command *const *each = groups[i].commands; *each != NULL; each++) {
+			nearest_offer(&nearest, (*each)->name);
 			if (strcmp((*each)->name, name) == 0) {
 				(void)snprintf(whole, sizeof whole, "idem %s", name);
 				argv[0] = whole;
 				return command_run(*each, argc, argv);
 			}
-	say("unknown command \"%s\"; \"idem --help\" lists the commands", name);
+		}
+	say("unknown command \"%s\"%s; \"idem --help\" lists the commands", name, nearest.hint);
 	return EXIT_USAGE;
 }
 

@@ -331,10 +331,11 @@ add_contract_names(int key, const char *text, void *input)
 }
 
 const struct argp *
-check_argp(void)
+check_argp(char *const *argv)
 {
 	static const struct argp argp = {
 		.options = options_table, .parser = parse, .help_filter = add_contract_names};
 
+	(void)argv;
 	return &argp;
 }

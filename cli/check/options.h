@@ -24,6 +24,6 @@ struct check_options {
 };
 
 /* Its input is a zeroed struct check_options.  It hides credentials from mask.h and from the process list. */
-const struct argp *check_argp(void);
+const struct argp *check_argp(char *const *argv);
 
 #endif

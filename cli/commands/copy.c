@@ -10,7 +10,7 @@
 #include "stores/address.h"
 
 static struct {
-	const char *from, *to;
+	const char *from, *to, *config;
 	struct transfer_options transfer;
 	bool json;
 } options;
@@ -30,6 +30,13 @@ static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
 	(void)arguments;
+	if (options.config != NULL) {
+		if (options.from == NULL || options.to != NULL)
+			argp_error(state,
+			           "--config names the source, so give only the URI of the destination");
+		options.to = options.from;
+		options.from = read_store_of(options.config, state);
+	}
 	if (options.to == NULL)
 		argp_error(state, "missing argument: give the URIs of the source and the destination");
 	else if (strcmp(options.from, options.to) == 0)
@@ -165,6 +172,9 @@ const struct command command_copy = {
                      .flag = &options.transfer.replace},
                     {"timeout", 0, "TIME", "Wait at most TIME for a server (default: 5s)",
                      .take = take_timeout},
+                    {"config", 0, "FILE",
+                     "Copy from the store of the gateway that FILE configures, in the place of FROM",
+                     .text = &options.config},
                     {"json", 0, NULL, "Print the counts as one line of JSON", .flag = &options.json}},
 	.groups = {&filter_argp},
 	.take_argument = take_uri,

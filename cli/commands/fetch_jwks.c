@@ -63,8 +63,9 @@ static int
 run(struct context *context)
 {
 	struct jwks_download *download =
-		may_replace(options.path) ? jwks_download_start(options.url, options.ca_file, options.path)
-					  : NULL;
+		may_replace(options.path)
+			? jwks_download_start(options.url, NULL, options.ca_file, options.path)
+			: NULL;
 	enum jwks_result result = JWKS_PENDING;
 	char why[JWKS_WHY_LEN];
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "http/defaults.h"
 #include "runner/command.h"
 #include "serve/serve.h"
 #include "stores/address.h"
@@ -39,6 +40,8 @@ read_config(struct serve *serve)
 {
 	const char *other = getenv("IDEM_SERVE_CONFIG");
 
+	if (options.config == NULL && serve->upstreams.count == 0)
+		options.config = serve_find_config();
 	if (other == NULL || other[0] == '\0')
 		return options.config == NULL || serve_read_file(options.config, serve);
 	if (options.config == NULL || strcmp(options.config, other) == 0)
@@ -79,13 +82,39 @@ run(struct context *context)
 	return code;
 }
 
+static const struct argp *
+get_flags(char *const *argv)
+{
+	return serve_argp(argv, NULL);
+}
+
 const struct command command_serve = {
 	.name = "serve",
 	.summary = "run a gateway in front of an API",
-	.usage = "--upstream URL",
+	.usage = "[--upstream URL]",
+	.short_help = "Usage: idem serve [OPTION...]\n"
+		      "Runs a gateway that makes an HTTP API idempotent. Without an upstream it reads\n"
+		      "./idem.conf, which \"idem setup URL\" writes. Each option can be a line there.\n\n"
+		      "  -c, --config FILE        read this file instead\n"
+		      "  -u, --upstream URL       the API\n"
+		      "  --listen [ADDRESS:]PORT  where clients connect (default: 8080)\n"
+		      "  --defaults " IDEM_NEWEST_LEVEL "           use the recommended defaults\n"
+		      "  --caller 'KIND ...'      header NAME, cookie NAME, oidc ISSUER,\n"
+		      "                           whoami PATH POINTER or shared\n"
+		      "  --route 'METHOD PATH'    guard only these, as in 'POST /users/{id}/refunds'\n"
+		      "  --store URI              lmdb:DIRECTORY, redis://HOST or postgres://HOST/DB\n"
+		      "  --trusted-proxy CIDR     the balancer before the gateway\n"
+		      "  --ttl TIME               how long keys are kept (default: 24h)\n"
+		      "  --required off           let requests without a key pass\n"
+		      "  --observe                only log what a guard would do\n"
+		      "  --status ADDRESS:PORT    the status page, metrics and probes\n"
+		      "  --check                  validate the configuration and exit\n\n"
+		      "\"idem serve --help\" lists all options.\n",
 	.help = "Runs a gateway in front of an HTTP API. It executes the first request with each "
 		"Idempotency-Key, and replays the response to retries. The gateway is nginx with Idem's "
-		"module, and runs in the foreground.\v"
+		"module, and runs in the foreground. Without an upstream, it reads ./idem.conf.\v"
+		"Each of Idem's settings is an option too, such as --ttl 7d, --required off or --in-doubt "
+		"retry. docs/configure.md describes them.\n\n"
 		"Each option can also come from the environment: --upstream-host is "
 		"IDEM_SERVE_UPSTREAM_HOST, and IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. "
 		"Put several values on separate lines.\n\n"
@@ -104,7 +133,7 @@ const struct command command_serve = {
                     {"print-config", 0, NULL, "Print the nginx configuration and exit",
                      .flag = &options.print_config},
                     {"check", 0, NULL, "Validate the configuration and exit", .flag = &options.check}},
-	.own_group = serve_argp,
+	.own_group = get_flags,
 	.own_input = &options.serve,
 	.take_argument = take_argument,
 	.run = run,

@@ -23,7 +23,7 @@
 struct jwks_download {
 	CURLM *multi;
 	CURL *curl;
-	char *path;
+	char *path, *issuer;
 	bool tls;        /* it began with https://, and must stay so */
 	bool discovered; /* the URL is from a discovery document */
 	char error[CURL_ERROR_SIZE];
@@ -221,7 +221,7 @@ configure(struct jwks_download *download)
 }
 
 struct jwks_download *
-jwks_download_start(const char *url, const char *ca_file, const char *path)
+jwks_download_start(const char *url, const char *issuer, const char *ca_file, const char *path)
 {
 	struct jwks_download *download = calloc(1, sizeof *download);
 
@@ -230,7 +230,8 @@ jwks_download_start(const char *url, const char *ca_file, const char *path)
 		return NULL;
 	}
 	download->curl = libcurl_open(ca_file);
-	if (download->curl != NULL && set_text(&download->path, "%s", path)) {
+	if (download->curl != NULL && (path == NULL || set_text(&download->path, "%s", path)) &&
+	    (issuer == NULL || set_text(&download->issuer, "%s", issuer))) {
 		download->multi = curl_multi_init();
 		if (download->multi != NULL && configure(download) && request(download, url))
 			return download;
@@ -246,10 +247,16 @@ discover(struct jwks_download *download, const char *reason, char why[JWKS_WHY_L
 {
 	json_t *document = json_loadb(download->body, download->len, JSON_DECODE_INT_AS_REAL, NULL);
 	const char *url = json_string_value(json_object_get(document, "jwks_uri"));
+	const char *issuer = json_string_value(json_object_get(document, "issuer"));
 	enum jwks_result result = JWKS_PENDING;
 
 	if (url == NULL || download->discovered)
 		result = fail(why, "the response is not a usable key set: %s", reason);
+	else if (download->issuer != NULL && issuer != NULL && strcmp(issuer, download->issuer) != 0)
+		result = fail(why,
+		              "the issuer calls itself \"%s\", not \"%s\", so every token would be refused: "
+		              "write exactly that name after \"oidc\", minding any final slash",
+		              issuer, download->issuer);
 	else if (curl_multi_remove_handle(download->multi, download->curl) != CURLM_OK ||
 	         !request(download, url))
 		result = fail(why, "libcurl cannot request the document's jwks_uri");
@@ -278,7 +285,7 @@ finish(struct jwks_download *download, CURLcode code, char why[JWKS_WHY_LEN])
 		            download->discovered ? "its jwks_uri" : "the server", status);
 	if (idem_keyset_parse((struct idem_bytes){download->body, download->len}, reason, &set) != IDEM_OK)
 		return discover(download, reason, why);
-	result = install(download, set, why);
+	result = download->path != NULL ? install(download, set, why) : JWKS_UPDATED;
 	idem_keyset_free(set);
 	return result;
 }
@@ -298,6 +305,12 @@ jwks_download_step(struct jwks_download *download, int wait_ms, char why[JWKS_WH
 	return message == NULL ? JWKS_PENDING : finish(download, message->data.result, why);
 }
 
+struct idem_bytes
+jwks_download_text(const struct jwks_download *download)
+{
+	return (struct idem_bytes){download->body, download->len};
+}
+
 void
 jwks_download_free(struct jwks_download *download)
 {
@@ -308,5 +321,6 @@ jwks_download_free(struct jwks_download *download)
 	curl_easy_cleanup(download->curl);
 	(void)curl_multi_cleanup(download->multi);
 	free(download->path);
+	free(download->issuer);
 	free(download);
 }

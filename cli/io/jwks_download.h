@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+#include <idem/types.h>
+
 #define JWKS_TIMEOUT_S 10
 #define JWKS_WHY_LEN 1024
 
@@ -22,16 +24,21 @@ bool jwks_is_url(const char *text);
 void jwks_warn_of_plain_http(const char *url);
 
 /*
- * url is that of a key set, or of an OpenID discovery document that names one.  ca_file may be NULL.
- * Returns NULL after printing why.
+ * url is that of a key set, or of an OpenID discovery document that names one.  That document must be of this
+ * issuer, unless that is NULL.  ca_file may be NULL.  Without a path, no file is written. Returns NULL after
+ * printing why.
  */
-struct jwks_download *jwks_download_start(const char *url, const char *ca_file, const char *path);
+struct jwks_download *jwks_download_start(const char *url, const char *issuer, const char *ca_file,
+                                          const char *path);
 
 /*
  * Goes on, and waits at most wait_ms for the network.  A download ends within JWKS_TIMEOUT_S for each of its
  * one or two documents.  After any result but JWKS_PENDING it can only be freed.  why is set for JWKS_FAILED.
  */
 enum jwks_result jwks_download_step(struct jwks_download *download, int wait_ms, char why[JWKS_WHY_LEN]);
+
+/* Returns the text of the key set after JWKS_UPDATED.  The download owns it. */
+struct idem_bytes jwks_download_text(const struct jwks_download *download);
 
 /* Prints why a download has failed, and how old the file is. */
 void jwks_log_failure(const char *url, const char *path, const char *why);

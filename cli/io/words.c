@@ -38,6 +38,17 @@ words_have(const struct words *words, const char *text)
 	return false;
 }
 
+bool
+is_listed(const char *list, const char *word, size_t len)
+{
+	for (size_t each_len; *list != '\0'; list += each_len + strspn(list + each_len, " ,")) {
+		each_len = strcspn(list, " ,");
+		if (each_len == len && memcmp(list, word, len) == 0)
+			return true;
+	}
+	return false;
+}
+
 void
 words_free(struct words *words)
 {

@@ -21,6 +21,8 @@ struct lookup {
 /* False, said why: memory is short. */
 bool words_add(struct words *words, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool words_have(const struct words *words, const char *text);
+/* Tells whether the word is in a list that spaces or commas separate. */
+bool is_listed(const char *list, const char *word, size_t len);
 void words_free(struct words *words);
 /* Adds or replaces.  False, said why: memory is short. */
 bool lookup_set(struct lookup *lookup, const char *key, size_t len, const void *value);

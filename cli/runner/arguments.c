@@ -26,7 +26,8 @@ enum {
 	OPTION_CAUSE,
 	OPTION_BACKEND,
 	OPTION_SINCE,
-	OPTION_UNTIL
+	OPTION_UNTIL,
+	OPTION_CONFIG
 };
 
 /* ---- which store ---- */
@@ -73,6 +74,17 @@ take_gateways_store(struct arguments *arguments, const struct argp_state *state)
 	arguments->uri = gateway.store;
 }
 
+const char *
+read_store_of(const char *config, const struct argp_state *state)
+{
+	static struct serve gateway; /* the URI lives as long as the process */
+
+	if (!serve_load(&gateway, config) || !serve_choose_store(&gateway))
+		argp_failure(state, EXIT_USAGE, 0, "cannot take the store from %s", config);
+	serve_say_notes(&gateway);
+	return gateway.store;
+}
+
 /* Parses the store's URI.  --timeout overrides the timeout in it. */
 static void
 want_store(struct arguments *arguments, const char *how, const struct argp_state *state)
@@ -80,10 +92,20 @@ want_store(struct arguments *arguments, const char *how, const struct argp_state
 	struct store_uri *store = &arguments->store;
 	char why[REASON_MAX];
 
-	if (arguments->uri == NULL)
+	if (arguments->config != NULL && arguments->uri_given)
+		argp_error(state, "give either a store or --config");
+	if (arguments->config == NULL && arguments->uri == NULL)
 		take_gateways_store(arguments, state);
+	/* An empty URI is a script's mistake, and must not select another store. */
+	if (arguments->config == NULL && arguments->uri == NULL)
+		arguments->config = serve_find_config();
+	if (arguments->config != NULL)
+		arguments->uri = read_store_of(arguments->config, state);
 	if (arguments->uri == NULL || arguments->uri[0] == '\0')
-		argp_error(state, "no store given: %s, or set IDEM_STORE_URI", how);
+		argp_error(state,
+		           "no store given: %s, or set IDEM_STORE_URI; --config FILE takes the store of a "
+		           "gateway",
+		           how);
 	/* The command reports other faults, with another exit code.  To the doctor it may be a file's name.
 	 */
 	if (idem_uri_parse(arguments->uri, store, &arguments->fault) != IDEM_OK &&
@@ -116,6 +138,9 @@ parse_store(int key, char *argument, struct argp_state *state)
 	case 's':
 		take_store(arguments, argument, state);
 		return 0;
+	case OPTION_CONFIG:
+		arguments->config = argument;
+		return 0;
 	case OPTION_TIMEOUT:
 		take_timeout(argument, state);
 		return 0;
@@ -133,6 +158,8 @@ static const struct argp_option store_options[] = {
          "Use this store, as the gateways name it, with ?key_file=FILE if it is encrypted (default: "
          "$IDEM_STORE_URI)",
          1},
+	{"config", OPTION_CONFIG, "FILE", 0,
+         "Use the store of the gateway that FILE configures (default, if no store is given: ./idem.conf)", 1},
 	{"timeout", OPTION_TIMEOUT, "TIME", 0, "Wait at most TIME for a server (default: 5s)", 1},
 	{0},
 };
@@ -166,6 +193,19 @@ trim_scope(const char *text, size_t len)
 	while (len > mark && (text[len - 1] == '\n' || text[len - 1] == '\r'))
 		len--;
 	return (struct idem_bytes){text + mark, len - mark};
+}
+
+/* For "idem serve", -c names the configuration file. */
+static void
+take_scope_text(struct arguments *arguments, const char *text)
+{
+	const char *extension = strrchr(text, '.');
+
+	if (extension != NULL && strcmp(extension, ".conf") == 0)
+		say("here -c means --scope, so only the keys of a caller named \"%s\" are selected; to read "
+		    "that file, pass --config",
+		    text);
+	arguments->scope = text;
 }
 
 static bool
@@ -318,7 +358,7 @@ parse_key(int key, char *argument, struct argp_state *state)
 		state->child_inputs[0] = arguments;
 		return 0;
 	case 'c':
-		arguments->scope = argument;
+		take_scope_text(arguments, argument);
 		return 0;
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;
@@ -374,7 +414,7 @@ take_filter(const struct argp_option *option, int key, const char *text, struct 
 
 	while (option->doc != NULL && (option->name == NULL || option->key != key))
 		option++;
-	if (option->name == NULL)
+	if (option->doc == NULL)
 		return ARGP_ERR_UNKNOWN;
 	note_filter(arguments, key, option->name);
 	fault = idem_filter_set(&arguments->filter, option->name, text);
@@ -431,6 +471,7 @@ static const struct argp_option doubt_filter_options[] = {
          "as 15m",
          3},
 	{"until", OPTION_UNTIL, "WHEN", 0, "Select doubts that began at WHEN or earlier", 3},
+	{"c", OPTION_CAUSE, "CAUSE", OPTION_HIDDEN, NULL, 3}, /* stays short for --cause */
 	{0},
 };
 
@@ -443,7 +484,7 @@ parse_filter(int key, char *argument, struct argp_state *state)
 
 	switch (key) {
 	case 'c':
-		arguments->scope = argument;
+		take_scope_text(arguments, argument);
 		break;
 	case OPTION_SCOPE_FILE:
 		arguments->scope_file = argument;

@@ -12,6 +12,7 @@
 
 struct arguments {
 	const char *uri;        /* as it was given */
+	const char *config;     /* the gateway's file that has named the store, or NULL */
 	struct store_uri store; /* zeroed if the URI was refused */
 	struct uri_fault fault; /* then says why */
 	uint64_t timeout_ms;
@@ -34,6 +35,8 @@ extern const struct argp resolve_filter_argp; /* all but --scope and --prefix */
 
 /* Tells whether the store's URI was accepted, and says on stderr why not. */
 bool has_valid_store(const struct arguments *arguments);
+/* Returns the store of the gateway that this file configures.  Exits if the file is invalid. */
+const char *read_store_of(const char *config, const struct argp_state *state);
 /* Reads --timeout. */
 void take_timeout(const char *text, struct argp_state *state);
 /* KEY, or the key that the parts make.  False, said why. */

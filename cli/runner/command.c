@@ -2,6 +2,7 @@
 #include "runner/command.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/guard_redirect.h"
@@ -36,6 +37,16 @@ take_option(const struct command *command, int key, const char *text, struct arg
 	return ARGP_ERR_UNKNOWN;
 }
 
+static void
+print_help(const struct command *command, const struct argp_state *state)
+{
+	if (command->short_help == NULL)
+		argp_state_help(state, stdout, ARGP_HELP_STD_HELP);
+	else
+		(void)fputs(command->short_help, stdout);
+	exit(fflush(stdout) == 0 ? EXIT_DONE : EXIT_NO);
+}
+
 static error_t
 parse(int key, char *text, struct argp_state *state)
 {
@@ -47,6 +58,8 @@ parse(int key, char *text, struct argp_state *state)
 	else if (key == ARGP_KEY_INIT)
 		for (int i = 0; i < GROUPS_MAX && command->groups[i] != NULL; i++)
 			state->child_inputs[i] = &context->arguments;
+	else if (key == 'h')
+		print_help(command, state);
 	else if (key == ARGP_KEY_ARG && command->take_argument != NULL)
 		command->take_argument(text, state);
 	else if (key == ARGP_KEY_END && command->check != NULL)
@@ -62,21 +75,22 @@ bool
 command_parse(struct context *context)
 {
 	const struct command *command = context->command;
-	struct argp_option options[OPTIONS_MAX + 2] = {{.doc = "Options:", .group = OWN_GROUP}};
+	struct argp_option options[OPTIONS_MAX + 3] = {{.key = 'h', .flags = OPTION_HIDDEN},
+	                                               {.doc = "Options:", .group = OWN_GROUP}};
 	struct argp_child groups[GROUPS_MAX + 1] = {0};
 	const struct argp argp = {options, parse, command->usage, command->help, groups, NULL, NULL};
 
 	for (int i = 0; i < OPTIONS_MAX && command->options[i].name != NULL; i++) {
 		const struct command_option *own = &command->options[i];
 
-		options[i + 1] = (struct argp_option){own->name,  key_of(command, i),
+		options[i + 2] = (struct argp_option){own->name,  key_of(command, i),
 		                                      own->value, own->help == NULL ? OPTION_HIDDEN : 0,
 		                                      own->help,  0};
 	}
 	for (int i = 0; i < GROUPS_MAX; i++)
 		groups[i].argp = command->groups[i];
 	if (command->own_group != NULL)
-		groups[0].argp = command->own_group();
+		groups[0].argp = command->own_group(context->argv);
 	return argp_parse(&argp, context->argc, context->argv, 0, NULL, context) == 0;
 }
 

@@ -32,9 +32,10 @@ struct command_option {
 struct command {
 	const char *name, *summary; /* for idem --help */
 	const char *usage, *help;   /* what follows \v in help is printed below the options */
+	const char *short_help;     /* for -h; NULL: it prints what --help does */
 	struct command_option options[OPTIONS_MAX];
-	const struct argp *groups[GROUPS_MAX]; /* of arguments.h */
-	const struct argp *(*own_group)(void); /* or one of its own, with own_input */
+	const struct argp *groups[GROUPS_MAX];              /* of arguments.h */
+	const struct argp *(*own_group)(char *const *argv); /* or one of its own, with own_input */
 	void *own_input;
 	bool opens_store;
 

@@ -172,7 +172,6 @@ add_general(struct plan *plan)
 		"admin access_log=off",
 		"admin client_body_buffer_size=2m", /* keeps scopes and responses off the disk */
 		"http server_tokens=off",
-		"http client_max_body_size=64m",
 		"http large_client_header_buffers=4 32k",
 		"http ignore_invalid_headers=off", /* see nginx/gateway/headers.c */
 		"http keepalive_timeout=620s", /* a balancer should close first, and some wait for 600 s */
@@ -183,8 +182,9 @@ add_general(struct plan *plan)
 	return add_workers(plan) && add_option(plan, "http idempotency_defaults", serve->defaults, NULL) &&
 	       add_option(plan, "main worker_shutdown_timeout",
 	                  spell_for_nginx(serve->shutdown_timeout, (char[TIME_TEXT_LEN]){0}), NULL) &&
+	       add_option(plan, "http client_max_body_size", serve->max_body, "64m") &&
 	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) && add_idle_time(plan) &&
-	       (serve->tls_cert == NULL ||
+	       ((serve->tls_cert == NULL && serve->admin_tls == NULL) ||
 	        words_add(&plan->defaults, "http ssl_protocols=TLSv1.2 TLSv1.3")) &&
 	       add_environment(plan);
 }
@@ -280,6 +280,8 @@ plan_put_maps(FILE *out, const struct plan *plan)
 {
 	struct serve_server first = serve_server_of(plan->serve->upstreams.all[0]);
 
+	for (size_t i = 0; i < plan->serve->maps.count; i++)
+		(void)fprintf(out, "    %s\n", plan->serve->maps.all[i]);
 	/* No other upgrade: requests inside h2c would pass the guard unseen. */
 	if (!plan->upstream.grpc)
 		(void)fputs(

@@ -31,7 +31,9 @@ static void
 put_log(FILE *out, const struct plan *plan, const char *dir)
 {
 	struct stat st;
-	mode_t output = fstat(STDOUT_FILENO, &st) == 0 ? st.st_mode : 0;
+	const char *file = plan->serve->log_file;
+	int rc = file != NULL ? stat(file, &st) : fstat(STDOUT_FILENO, &st);
+	mode_t output = rc == 0 ? st.st_mode : 0;
 
 	if (plan->serve->log_secret_file != NULL)
 		put_directive(out, 1, "idempotency_log_secret", plan->serve->log_secret_file);
@@ -46,7 +48,12 @@ put_log(FILE *out, const struct plan *plan, const char *dir)
 		              strcmp(plan->serve->log_format, "short") == 0
 		                      ? ""
 		                      : " id=$idempotency_id \"$idempotency_label\"");
-	if (is_set_in_http(plan, "access_log"))
+	if (file != NULL) {
+		(void)fputs("    access_log ", out);
+		put_quoted(out, file, strlen(file));
+		(void)fputs(" requests;\n", out);
+	}
+	if (file != NULL || is_set_in_http(plan, "access_log"))
 		return;
 	/* nginx opens what it writes to, and a socket, as systemd's journal is one, cannot be opened. */
 	if (S_ISSOCK(output))
@@ -177,7 +184,13 @@ put_admin(FILE *out, const struct plan *plan)
 	if (!set_text(&parameter, "token_file=%s", plan->serve->admin_token_file))
 		return false;
 	(void)fputs("\n    server {\n", out);
-	put_directive(out, 2, "listen", plan->serve->admin);
+	(void)fputs("        listen ", out);
+	put_quoted(out, plan->serve->admin, strlen(plan->serve->admin));
+	(void)fputs(plan->serve->admin_tls != NULL ? " ssl;\n" : ";\n", out);
+	if (plan->serve->admin_tls != NULL) {
+		put_directive(out, 2, "ssl_certificate", plan->serve->admin_tls);
+		put_directive(out, 2, "ssl_certificate_key", plan->serve->admin_tls_key);
+	}
 	put_page_settings(out, plan, LEVEL_ADMIN);
 	(void)fputs("\n        location / {\n", out);
 	put_directive(out, 3, "idempotency_admin keys", parameter);

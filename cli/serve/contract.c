@@ -86,10 +86,12 @@ bool
 serve_is_contract(const char *option, const char *text)
 {
 	const char *name = serve_find_contract_name(text);
+	struct nearest nearest = {.typed = name};
 
 	if (strcmp(name, "off") == 0 || idem_contract_find(name) != NULL)
 		return true;
-	say("--%s: \"%s\" is not a contract, or a path and a contract; the contracts are %s", option, text,
-	    idem_contract_names);
+	nearest_offer(&nearest, idem_contract_names);
+	say("--%s: \"%s\" is not a contract, or a path and a contract%s; the contracts are %s", option, text,
+	    nearest.hint, idem_contract_names);
 	return false;
 }

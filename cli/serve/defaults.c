@@ -23,8 +23,10 @@ add_contracts(struct serve *serve)
 		const char *text = serve->contracts.all[i], *name = serve_find_contract_name(text);
 		char *set = NULL;
 
+		serve->place = serve_find_origin(serve, "contract", text);
 		good = set_text(&set, "%.*scontract=%s", (int)(name - text), text, name) &&
 		       serve_set_once(serve, "set", set);
+		serve->place = NULL;
 		free(set);
 	}
 	return good;
@@ -50,11 +52,20 @@ default_ca(void)
 }
 
 static bool
+guards_a_route(const struct serve *serve)
+{
+	for (size_t i = 0; i < serve->routes.count; i++)
+		if (!serve->sorted_routes[i].off)
+			return true;
+	return false;
+}
+
+static bool
 set_defaults(struct serve *serve)
 {
 	return (serve->listens.count > 0 || words_add(&serve->listens, "8080")) &&
-	       (serve->guards.count > 0 || words_add(&serve->guards, "/")) && serve_choose_store(serve) &&
-	       serve_choose_module(serve) && set_default_label(serve) &&
+	       (serve->guards.count > 0 || guards_a_route(serve) || words_add(&serve->guards, "/")) &&
+	       serve_choose_store(serve) && serve_choose_module(serve) && set_default_label(serve) &&
 	       set_default(&serve->observe, "off") && set_default(&serve->upstream_ca, default_ca()) &&
 	       set_default(&serve->drain_delay, "0") && set_default(&serve->log_format, "text") &&
 	       serve_choose_nginx(serve);
@@ -139,7 +150,7 @@ check_admin(const struct serve *serve)
 
 	if ((serve->admin == NULL) != (serve->admin_token_file == NULL)) {
 		say("the admin API needs both --admin and --admin-token-file; \"idem key\" makes a token");
-		return false;
+		return serve_blame(serve, serve->admin != NULL ? "admin" : "admin-token-file", NULL);
 	}
 	if (serve->admin == NULL)
 		return true;
@@ -148,7 +159,36 @@ check_admin(const struct serve *serve)
 		shared |= strcmp(port_of(serve->admin), port_of(serve->listens.all[i])) == 0;
 	if (shared)
 		say("--admin needs another port than --listen and --status");
-	return !shared;
+	return !shared || serve_blame(serve, "admin", NULL);
+}
+
+/* Leaves the files of the certificate and the key, or NULL for both. */
+static bool
+choose_admin_tls(struct serve *serve)
+{
+	bool on = serve->admin_tls != NULL && strcmp(serve->admin_tls, "on") == 0;
+	bool off = serve->admin_tls == NULL || strcmp(serve->admin_tls, "off") == 0;
+
+	if ((on || off) && serve->admin_tls_key != NULL) {
+		say("--admin-tls-key needs a certificate's file in --admin-tls");
+		return serve_blame(serve, "admin-tls-key", NULL);
+	}
+	if (off) {
+		free(serve->admin_tls);
+		serve->admin_tls = NULL;
+		return true;
+	}
+	if (serve->admin == NULL)
+		say("--admin-tls needs --admin");
+	else if (!on)
+		return set_default(&serve->admin_tls_key, serve->admin_tls);
+	else if (serve->tls_cert == NULL)
+		say("--admin-tls on needs --tls-cert; without that, give it a file with a certificate and "
+		    "its key");
+	else
+		return set_text(&serve->admin_tls, "%s", serve->tls_cert) &&
+		       set_default(&serve->admin_tls_key, serve->tls_key);
+	return serve_blame(serve, "admin-tls", NULL);
 }
 
 bool
@@ -159,16 +199,18 @@ serve_complete(struct serve *serve)
 	if (serve->upstreams.count == 0) {
 		serve_say_notes(serve); /* a misspelt variable may be the cause */
 		say("no upstream given: pass --upstream http://HOST:PORT, or set IDEM_SERVE_UPSTREAM; "
-		    "\"idem serve --help\" lists the options");
+		    "\"idem setup URL\" writes a configuration file");
 		return false;
 	}
 	if ((serve->tls_cert == NULL) != (serve->tls_key == NULL)) {
 		say("TLS needs both --tls-cert and --tls-key");
-		return false;
+		return serve_blame(serve, serve->tls_cert != NULL ? "tls-cert" : "tls-key", NULL);
 	}
-	return serve_read_upstreams(serve, &upstream) && serve_describe(serve) && add_contracts(serve) &&
+	if (!serve_read_upstreams(serve, &upstream))
+		return serve_blame(serve, "upstream", serve->upstreams.all[serve->upstreams.count - 1]);
+	return serve_describe(serve) && serve_translate(serve) && add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
-	       check_admin(serve) && serve_make_absolute(serve) && are_clean(serve) &&
-	       serve_replace_jwks_urls(serve) && serve_choose_user(serve) && serve_choose_http2(serve) &&
-	       serve_note_routes(serve);
+	       check_admin(serve) && choose_admin_tls(serve) && serve_make_absolute(serve) &&
+	       are_clean(serve) && serve_replace_jwks_urls(serve) && serve_choose_user(serve) &&
+	       (serve_choose_http2(serve) || serve_blame(serve, "http2", NULL)) && serve_note_routes(serve);
 }

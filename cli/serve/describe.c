@@ -75,6 +75,7 @@ put_option(FILE *out, const char *name, const char *value)
 bool
 serve_describe(struct serve *serve)
 {
+	char config[PATH_MAX];
 	size_t len;
 	FILE *out = open_memstream(&serve->description, &len);
 	bool good = true;
@@ -90,6 +91,8 @@ serve_describe(struct serve *serve)
 		for (size_t i = 0; good && i < values.count; i++)
 			good = put_option(out, setting->name, values.all[i]);
 	}
+	if (serve->has_api_words && realpath(serve->config, config) != NULL)
+		good = good && put_option(out, "config", config);
 	good = good && ferror(out) == 0;
 	return (fclose(out) == 0 && good) || out_of_memory();
 }

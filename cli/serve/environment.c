@@ -29,6 +29,22 @@ variable_of(const char *prefix, const struct setting *setting, const char *suffi
 	return variable;
 }
 
+/* Gets the options, and after them the plain settings.  Returns false after the last. */
+static bool
+get_setting(size_t number, struct setting *ret_setting)
+{
+	size_t options = 0;
+
+	while (serve_settings[options].name != NULL)
+		options++;
+	if (number < options)
+		*ret_setting = serve_settings[number];
+	else
+		*ret_setting = (struct setting){
+			.name = serve_plain_settings()[number - options], .value = "", .arity = MANY};
+	return ret_setting->name != NULL;
+}
+
 /* --store-file and --set-file: their variables are read as IDEM_SERVE_STORE and so on with "_FILE". */
 static bool
 is_file_option(const struct setting *setting)
@@ -74,29 +90,34 @@ read_variable(struct serve *serve, struct serve *said, const struct setting *set
 {
 	struct variable variable = variable_of(PREFIX, setting, file ? "_FILE" : "");
 	const char *value = variable.value;
+	bool good;
 
 	if (value == NULL)
 		return true;
 	if (value[strspn(value, " \t\r\n")] == '\0')
 		return take_empty(serve, setting, variable.name);
+	said->place = variable.name;
 	/* IDEM_SERVE_TLS_KEY_FILE is the key's file, and not a file with the name of that file. */
-	if (file && strstr(setting->value, "FILE") == NULL
-	            ? secrets_remember(value) && serve_set_from_file(said, setting->name, value)
-	            : set_values(said, setting, value))
-		return true;
-	say("the error is in %s", variable.name);
-	return false;
+	if (file && strstr(setting->value, "FILE") == NULL)
+		good = secrets_remember(value) && serve_set_from_file(said, setting->name, value);
+	else
+		good = set_values(said, setting, value);
+	said->place = NULL;
+	if (!good)
+		say("the error is in %s", variable.name);
+	return good;
 }
 
 bool
 serve_read_environment(struct serve *serve)
 {
 	struct serve said = {0};
+	struct setting setting;
 	bool good = true;
 
-	for (const struct setting *setting = serve_settings; good && setting->name != NULL; setting++)
-		good = is_file_option(setting) || (read_variable(serve, &said, setting, false) &&
-		                                   read_variable(serve, &said, setting, true));
+	for (size_t i = 0; good && get_setting(i, &setting); i++)
+		good = is_file_option(&setting) || (read_variable(serve, &said, &setting, false) &&
+		                                    read_variable(serve, &said, &setting, true));
 	good = good && serve_join(serve, &said, ENVIRONMENT);
 	serve_free(&said);
 	return good;
@@ -113,16 +134,25 @@ is_named(const char *entry, const char *name)
 }
 
 static bool
-is_known(const char *entry)
+note_if_unknown(struct serve *serve, const char *entry)
 {
-	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
-		struct variable plain = variable_of(PREFIX, setting, ""),
-				file = variable_of(PREFIX, setting, "_FILE");
+	struct variable given;
+	struct nearest nearest = {.typed = given.name + strlen(PREFIX)};
+	struct setting setting;
 
-		if (!is_file_option(setting) && (is_named(entry, plain.name) || is_named(entry, file.name)))
+	(void)snprintf(given.name, sizeof given.name, "%.*s", (int)strspn(entry, VARIABLE_LETTERS), entry);
+	for (size_t i = 0; get_setting(i, &setting); i++) {
+		struct variable plain = variable_of(PREFIX, &setting, ""),
+				file = variable_of(PREFIX, &setting, "_FILE");
+
+		if (!is_file_option(&setting) && (is_named(entry, plain.name) || is_named(entry, file.name)))
 			return true;
+		nearest_offer(&nearest, plain.name + strlen(PREFIX));
 	}
-	return is_named(entry, PREFIX "CONFIG");
+	return is_named(entry, PREFIX "CONFIG") ||
+	       words_add(&serve->notes,
+	                 "%s is ignored: unknown option%s; \"idem serve --help\" lists the options",
+	                 given.name, nearest.hint);
 }
 
 static bool
@@ -148,11 +178,8 @@ serve_note_environment(struct serve *serve)
 	bool good = note_store_uri(serve);
 
 	for (char **entry = environ; good && *entry != NULL; entry++)
-		if (strncmp(*entry, PREFIX, sizeof PREFIX - 1) == 0 && !is_known(*entry))
-			good = words_add(
-				&serve->notes,
-				"%.*s is ignored: unknown option; \"idem serve --help\" lists the options",
-				(int)strspn(*entry, VARIABLE_LETTERS), *entry);
+		if (strncmp(*entry, PREFIX, sizeof PREFIX - 1) == 0)
+			good = note_if_unknown(serve, *entry);
 	for (const struct setting *setting = serve_settings; good && setting->name != NULL; setting++) {
 		struct variable wrong = variable_of("IDEM_", setting, ""),
 				right = variable_of(PREFIX, setting, "");

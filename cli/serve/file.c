@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "io/message.h"
 #include "io/secrets.h"
@@ -43,24 +44,6 @@ trim(char *text)
 	while (end > text && strchr(" \r\n", end[-1]) != NULL)
 		*--end = '\0';
 	return text;
-}
-
-/* Of a value that is in quotes as a whole.  False: it is not. */
-static bool
-take_quotes(char *value)
-{
-	const char *end = value[0] == '"' || value[0] == '\'' ? serve_end_of_word(value) : NULL;
-	char *to = value;
-
-	if (end == NULL || *end != '\0')
-		return false;
-	for (const char *from = value + 1; from < end - 1; from++) {
-		if (*from == '\\' && strchr("\\\"'", from[1]) != NULL)
-			from++;
-		*to++ = *from;
-	}
-	*to = '\0';
-	return true;
 }
 
 /* What nginx would not take without quotes, and would be part of a path here. */
@@ -107,7 +90,9 @@ read_line(char *line, struct serve *serve)
 		if (!has_sign && *value == '=')
 			value += 1 + strspn(value + 1, " ");
 	}
-	quoted = take_quotes(value);
+	serve->has_api_words |= serve_is_plain_setting(name) || is_listed("caller route", name, strlen(name));
+	/* The quotes of a plain setting are for nginx. */
+	quoted = serve_is_plain_setting(name) || serve_take_quotes(value);
 	return secrets_remember(name) && secrets_remember(value) && serve_set_once(serve, name, value) &&
 	       (quoted || is_one_word(name, value));
 }
@@ -123,7 +108,7 @@ cannot_read(const char *name)
 static bool
 read_lines(FILE *file, const char *name, struct serve *serve)
 {
-	char *line = NULL;
+	char *line = NULL, *place = NULL;
 	size_t cap = 0;
 	ssize_t len;
 	bool good = true;
@@ -134,6 +119,8 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 		good = strlen(line) == (size_t)len;
 		if (!good)
 			say("the file contains a NUL byte: save it as UTF-8");
+		good = good && set_text(&place, "%s, line %u", name, number);
+		serve->place = place;
 		good = good && read_line(line + skipped, serve);
 		if (!good)
 			say("the error is in %s, line %u", name, number);
@@ -142,7 +129,67 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 		cannot_read(name);
 		good = false;
 	}
+	serve->place = NULL;
+	free(place);
 	free(line);
+	return good;
+}
+
+/* A path in the working directory comes first, because versions up to 0.5 looked only there. */
+static bool
+look_beside(const char *directory, char **path, bool always)
+{
+	char *beside = NULL;
+	bool good;
+
+	if (*path == NULL || **path == '/' || (!always && access(*path, F_OK) == 0))
+		return true;
+	good = set_text(&beside, "%s%s", directory, *path);
+	if (good && (always || access(beside, F_OK) == 0))
+		good = set_text(path, "%s", beside);
+	free(beside);
+	return good;
+}
+
+/* A store never moves, because its records would be hidden. */
+static bool
+note_relative_store(struct serve *serve, const char *store, const char *directory)
+{
+	struct stat here, there;
+
+	if (serve->store != NULL || store == NULL || strncmp(store, "lmdb:", 5) != 0 || store[5] == '/' ||
+	    stat(".", &here) == -1 || stat(directory, &there) == -1 ||
+	    (here.st_dev == there.st_dev && here.st_ino == there.st_ino))
+		return true;
+	return words_add(
+		&serve->notes,
+		"the directory of %s is ignored for its store, whose path begins in the working directory: "
+		"write an absolute path, or a start from elsewhere finds no keys",
+		serve->config);
+}
+
+/* Finds the files that the lines name beside the configuration file. */
+static bool
+resolve_paths(struct serve *serve, struct serve *said)
+{
+	char **const read[] = {&said->store_file,    &said->admin_token_file, &said->admin_tls,
+	                       &said->admin_tls_key, &said->tls_cert,         &said->tls_key,
+	                       &said->upstream_ca,   &said->jwks_ca,          &said->log_secret_file,
+	                       &said->module};
+	const char *slash = strrchr(serve->config, '/');
+	char *directory = NULL;
+	bool good;
+
+	if (slash == NULL)
+		return true;
+	good = set_text(&directory, "%.*s/", (int)(slash - serve->config), serve->config) &&
+	       look_beside(directory, &said->log_file, true) &&
+	       note_relative_store(serve, said->store, directory);
+	for (size_t i = 0; good && i < sizeof read / sizeof *read; i++)
+		good = look_beside(directory, read[i], false);
+	for (size_t i = 0; good && i < said->set_files.count; i++)
+		good = look_beside(directory, &said->set_files.all[i], false);
+	free(directory);
 	return good;
 }
 
@@ -163,8 +210,38 @@ serve_read_file(const char *name, struct serve *serve)
 		say("%s holds a password, and every user can read it: restrict it to the user of \"idem "
 		    "serve\"",
 		    name);
-	good = good && serve_join(serve, &said, name);
+	serve->has_api_words = said.has_api_words;
+	good = good && set_text(&serve->config, "%s", name) && resolve_paths(serve, &said) &&
+	       serve_join(serve, &said, name);
 	(void)fclose(file);
 	serve_free(&said);
 	return good;
+}
+
+/* It goes by how most lines end, so that a mistake in one of them is reported by the right parser. */
+bool
+serve_is_config(const char *name)
+{
+	struct stat st;
+	FILE *file = stat(name, &st) == 0 && S_ISREG(st.st_mode) ? fopen(name, "re") : NULL;
+	size_t cap = 0, ours = 0, theirs = 0;
+	char *line = NULL;
+
+	if (file == NULL)
+		return false;
+	while (getline(&line, &cap, file) != -1) {
+		char *text;
+
+		(void)cut_comment(line);
+		text = trim(line);
+		if (text[0] == '\0')
+			continue;
+		if (strchr(";{}", text[strlen(text) - 1]) != NULL && strncmp(text, "route ", 6) != 0)
+			theirs++;
+		else
+			ours++;
+	}
+	free(line);
+	(void)fclose(file);
+	return ours > theirs;
 }

@@ -80,17 +80,27 @@ replace_url(struct serve *serve, char **text, const char *value, bool quote)
 	return good;
 }
 
+static bool
+replace_in_sets(struct serve *serve, struct words *sets)
+{
+	for (size_t i = 0; i < sets->count; i++) {
+		struct directive directive = serve_parse_directive(sets->all[i]);
+
+		if (strcmp(directive.name, "idempotency_token") == 0 &&
+		    !replace_url(serve, &sets->all[i], directive.value, true))
+			return false;
+	}
+	return true;
+}
+
 bool
 serve_replace_jwks_urls(struct serve *serve)
 {
-	bool good = serve->token == NULL || replace_url(serve, &serve->token, serve->token, false);
+	bool good = (serve->token == NULL || replace_url(serve, &serve->token, serve->token, false)) &&
+	            replace_in_sets(serve, &serve->sets);
 
-	for (size_t i = 0; good && i < serve->sets.count; i++) {
-		struct directive directive = serve_parse_directive(serve->sets.all[i]);
-
-		if (strcmp(directive.name, "idempotency_token") == 0)
-			good = replace_url(serve, &serve->sets.all[i], directive.value, true);
-	}
+	for (size_t i = 0; good && i < serve->routes.count; i++)
+		good = replace_in_sets(serve, &serve->sorted_routes[i].sets);
 	if (!good || serve->jwks_urls.count > 0 ||
 	    (serve->jwks_dir == NULL && serve->jwks_ca == NULL && serve->jwks_refresh == NULL))
 		return good;
@@ -160,7 +170,9 @@ step(struct serve_jwks *one, const struct serve *serve, int wait_ms)
 	if (one->download == NULL && one->due_ms > serve_now_ms())
 		return;
 	if (one->download == NULL && (serve->jwks_dir == NULL || make_directory(serve->jwks_dir)))
-		one->download = jwks_download_start(one->url, serve->jwks_ca, one->path);
+		one->download = jwks_download_start(
+			one->url, lookup_get(&serve->issuer_of_url, one->url, strlen(one->url)),
+			serve->jwks_ca, one->path);
 	result = one->download != NULL ? jwks_download_step(one->download, wait_ms, why) : JWKS_FAILED;
 	if (result == JWKS_PENDING)
 		return;

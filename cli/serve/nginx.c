@@ -149,7 +149,8 @@ serve_make_absolute(struct serve *serve)
 	return make_absolute(&serve->tls_cert) && make_absolute(&serve->tls_key) &&
 	       make_absolute(&serve->upstream_ca) && make_absolute(&serve->module) &&
 	       make_absolute(&serve->jwks_dir) && make_absolute(&serve->admin_token_file) &&
-	       make_absolute(&serve->log_secret_file) &&
+	       make_absolute(&serve->log_secret_file) && make_absolute(&serve->log_file) &&
+	       make_absolute(&serve->admin_tls) && make_absolute(&serve->admin_tls_key) &&
 	       (serve->token == NULL || jwks_is_url(serve->token + strspn(serve->token, " \"'")) ||
 	        make_absolute(&serve->token));
 }

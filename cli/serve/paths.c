@@ -34,6 +34,10 @@ serve_remember_paths(const char *name, const char *value)
 {
 	struct directive set;
 
+	if (strstr(name, "caller") != NULL && strncmp(value, "whoami ", strlen("whoami ")) == 0)
+		name = "whoami";
+	if (strcmp(name, "route") == 0)
+		return secrets_remember_path(idem_bytes_of(value));
 	if (strcmp(name, "set") != 0)
 		return remember_url_path(name, value);
 	set = serve_parse_directive(value);

@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/grow.h"
+#include "formats/route.h"
 #include "io/message.h"
 #include "io/text.h"
 
@@ -11,6 +14,8 @@
 static size_t
 rank(const struct directive *directive)
 {
+	if (directive->of_route)
+		return SIZE_MAX;
 	if (directive->level == LEVEL_ROUTE)
 		return 4 + 2 * directive->path_len + directive->in_contract;
 	return (directive->level >= LEVEL_SERVER ? 2U : 0U) + !directive->is_default;
@@ -83,6 +88,81 @@ list_paths(struct plan *plan)
 	return good && add_path(plan, "/", 1, false);
 }
 
+static bool
+add_route_location(struct plan *plan, const struct route *line, const char *path)
+{
+	struct route_location *all =
+		idem_grow(plan->routes, &plan->route_capacity, plan->route_count + 1, sizeof *all);
+	const struct directive *next = lookup_get_prefix(&plan->first, path, strlen(path));
+	struct directive *own;
+
+	if (all == NULL)
+		return out_of_memory();
+	plan->routes = all;
+	own = calloc(line->sets.count, sizeof *own);
+	if (own == NULL)
+		return out_of_memory();
+	for (size_t i = line->sets.count; i > 0; i--) {
+		struct directive *each = &own[i - 1];
+
+		*each = serve_parse_directive(line->sets.all[i - 1]);
+		each->of_route = true;
+		each->path = path;
+		each->path_len = strlen(path);
+		each->next = next;
+		next = each;
+	}
+	all[plan->route_count++] =
+		(struct route_location){plan_get_line(plan, line, own), own, path != line->pattern};
+	return true;
+}
+
+/* Tells whether some requests of the route, but not all, may begin with the path. */
+static bool
+is_partly_below(const char *pattern, const char *path)
+{
+	size_t len = strlen(path), fixed = strcspn(pattern, "{:*");
+
+	if (strncmp(pattern, path, len) == 0)
+		return false;
+	return idem_route_matches(pattern, idem_bytes_of(path), false) ||
+	       strncasecmp(pattern, path, len) == 0 ||
+	       (pattern[fixed] != '\0' && strncasecmp(pattern, path, fixed) == 0);
+}
+
+static int
+compare_by_longest_path(const void *left, const void *right)
+{
+	const struct route_location *one = left, *other = right;
+
+	return (one->own->path_len < other->own->path_len) - (one->own->path_len > other->own->path_len);
+}
+
+static bool
+list_routes(struct plan *plan)
+{
+	for (size_t i = 0; i < plan->serve->routes.count; i++) {
+		const struct route *line = &plan->serve->sorted_routes[i];
+		const struct directive *usual =
+			lookup_get_prefix(&plan->first, line->pattern, strlen(line->pattern));
+		size_t first = plan->route_count;
+
+		for (size_t n = 0; n < plan->paths.count; n++) {
+			const char *path = plan->paths.all[n];
+
+			if (is_partly_below(line->pattern, path) &&
+			    lookup_get_prefix(&plan->first, path, strlen(path)) != usual &&
+			    !add_route_location(plan, line, path))
+				return false;
+		}
+		if (!add_route_location(plan, line, line->pattern))
+			return false;
+		qsort(plan->routes + first, plan->route_count - first - 1, sizeof *plan->routes,
+		      compare_by_longest_path);
+	}
+	return true;
+}
+
 bool
 plan_make(struct plan *plan, const struct serve *serve)
 {
@@ -100,7 +180,8 @@ plan_make(struct plan *plan, const struct serve *serve)
 	append(plan, &plan->defaults, true);
 	qsort(plan->all, plan->count, sizeof *plan->all, compare_directives);
 	plan->includes_sizes = plan_includes_sizes(plan);
-	return link_directives(plan) && lookup_add_words(&plan->guards, &serve->guards) && list_paths(plan);
+	return link_directives(plan) && lookup_add_words(&plan->guards, &serve->guards) && list_paths(plan) &&
+	       list_routes(plan);
 }
 
 void
@@ -112,6 +193,9 @@ plan_free(struct plan *plan)
 	lookup_free(&plan->first);
 	lookup_free(&plan->guards);
 	lookup_free(&plan->listed);
+	for (size_t i = 0; i < plan->route_count; i++)
+		free(plan->routes[i].own);
+	free(plan->routes);
 	free(plan->all);
 }
 

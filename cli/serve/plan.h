@@ -2,9 +2,9 @@
  * The directives of a gateway's configuration, and in which blocks they stand.
  *
  * The gateway's defaults, its options and each --set are all directives of one list.  The most specific one
- * wins: a longer path, then a shorter one, every guarded route, server, http, and last a default.  "contract
- * PATH" comes just before PATH.  Unlike in nginx, a block that sets one header or one rule keeps the others
- * that it inherits.
+ * wins: that of a "route" line, a longer path, then a shorter one, every guarded route, server, http, and
+ * last a default.  "contract PATH" comes just before PATH.  Unlike in nginx, a block that sets one header or
+ * one rule keeps the others that it inherits.
  */
 #ifndef IDEM_CLI_SERVE_PLAN_H
 #define IDEM_CLI_SERVE_PLAN_H
@@ -19,11 +19,13 @@ struct plan {
 	struct words defaults, options;
 	struct directive *all; /* the most specific first */
 	size_t count;
-	struct lookup first;  /* for each path, and for "", the first of its directives */
-	struct lookup guards; /* the paths of --guard */
-	struct words paths;   /* of the prefix locations */
-	struct lookup listed; /* the same paths */
-	bool includes_sizes;  /* an included file sets the size of a buffer */
+	struct lookup first;           /* for each path, and for "", the first of its directives */
+	struct lookup guards;          /* the paths of --guard */
+	struct words paths;            /* of the prefix locations */
+	struct lookup listed;          /* the same paths */
+	struct route_location *routes; /* in the order in which requests are matched */
+	size_t route_count, route_capacity;
+	bool includes_sizes; /* an included file sets the size of a buffer */
 };
 
 struct block {
@@ -35,6 +37,17 @@ struct block {
 	/* With its "next", all directives that may apply here, the most specific first. */
 	const struct directive *first;
 	const struct directive *contract; /* the one for its path, even if it is not guarded; or NULL */
+	const struct route *line;         /* the "route" line that it is for, or NULL */
+	/* Its caller= or its contract for webhooks replaces the caller of less specific places. */
+	enum { CALLER_INHERITED, CALLER_OF_CONTRACT, CALLER_OF_ROUTE } caller;
+};
+
+/* A "route" line has one location, and another for each path whose --set reaches only some of its requests.
+ */
+struct route_location {
+	struct block block;
+	struct directive *own;
+	bool is_partial;
 };
 
 /* block.c */
@@ -43,6 +56,8 @@ struct block {
 struct block plan_get_block(const struct plan *plan, enum level level);
 /* Describes the location of this path.  The path must outlive the block. */
 struct block plan_get_route(const struct plan *plan, const char *path, bool exact);
+/* Describes the location of a "route" line.  own: its directives, which lead on to those of the path. */
+struct block plan_get_line(const struct plan *plan, const struct route *line, const struct directive *own);
 /* Tells whether its path matches only whole segments: a contract for /hooks does not cover /hooks-admin. */
 bool plan_needs_boundary(const struct directive *directive);
 /* Tells whether the directive is set in the block, or in an enclosing one. */
@@ -78,7 +93,7 @@ bool plan_includes_sizes(const struct plan *plan);
 /* The buffer sizes that the operator has left out, chosen to fit those that are set. */
 void plan_put_buffers(FILE *out, const struct plan *plan, const struct block *block, int indent);
 
-/* routes.c */
+/* locations.c */
 
 /* How a route identifies its callers: the arguments of three directives, each NULL if it does not apply. */
 struct callers {

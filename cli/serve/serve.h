@@ -12,7 +12,20 @@
 #include <sys/types.h>
 
 #include "formats/path_secrets.h"
-#include "io/words.h"
+#include "serve/grammar.h"
+
+/* A value of an option, and where it was given.  A plain line counts as a "set". */
+struct origin {
+	const char *name;
+	char *value;
+	char *place; /* "idem.conf, line 3", the name of a variable, or COMMAND_LINE */
+};
+
+/* In their order of precedence. */
+struct origins {
+	struct origin *all;
+	size_t count, capacity;
+};
 
 /* How nginx is told of HTTP/2: not at all, beside the address, or by a directive. */
 enum http2_form { HTTP2_OFF, HTTP2_PARAMETER, HTTP2_DIRECTIVE };
@@ -22,13 +35,16 @@ struct serve {
 	struct words upstreams; /* http://HOST[:PORT][/PATH], https://..., http://unix:PATH */
 	struct words listens;   /* [ADDRESS:]PORT */
 	struct words guards;    /* prefixes of paths */
+	struct words routes;    /* see route_read() */
 	struct words sets;      /* [PLACE ]NAME=VALUE */
 	struct words contracts; /* [PATH ]NAME; serve_complete() copies them to the sets */
 	struct words trusted;   /* addresses and CIDRs of balancers */
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
 	char *store, *store_file, *status, *policy;
-	char *admin, *admin_token_file;
+	char *admin, *admin_token_file, *admin_tls, *admin_tls_key;
+	char *caller, *former_caller; /* see caller_read() */
+	char *max_body;
 	bool below_home; /* where the store is, because nobody said where */
 	char *scope;     /* see serve_read_scope(); NULL: it is among the sets, or the default */
 	char *token;     /* "FILE [PARAMETER=VALUE...]" */
@@ -45,8 +61,18 @@ struct serve {
 	char *workers, *user;
 	char *nginx, *module;
 	char *log_format; /* "text", "json", "short" */
-	char *log_secret_file;
+	char *log_file, *log_secret_file;
 	char *description; /* see serve_describe() */
+
+	char *config;       /* the file that was read */
+	bool has_api_words; /* that file has a line of grammar.h */
+	const char *place;  /* the origin of what is being read; NULL: the command line */
+	struct origins origins;
+
+	/* Set by serve_translate(). */
+	struct route *sorted_routes; /* as many as there are routes */
+	struct words maps, issuers;
+	struct lookup issuer_of_url; /* which of those a discovery document must name */
 };
 
 void serve_free(struct serve *serve);
@@ -55,6 +81,9 @@ void serve_free(struct serve *serve);
 
 /* A string, or a struct words.  The environment may separate the values of a LIST with commas. */
 enum arity { ONE, MANY, LIST };
+
+/* The groups of --help.  argp sorts 0 first, without a heading. */
+enum { HELP_BASICS = 1, HELP_CALLERS, HELP_BACKEND, HELP_TLS, HELP_PROCESS };
 
 struct setting {
 	const char *name;
@@ -75,13 +104,56 @@ void *serve_member(struct serve *serve, const struct setting *setting);
 /* False, said why: it has a control character. */
 bool serve_is_clean(const char *name, const char *text);
 
-struct argp;
-/* A group of options whose input is a struct serve. */
-const struct argp *serve_argp(void);
+/* Returns the option of this name, or NULL. */
+const struct setting *serve_find_setting(const char *name);
+/* Sets or adds a value.  Logs the cause and returns false if it is invalid. */
+bool serve_set(struct serve *serve, const struct setting *setting, const char *text);
+/* Offers the names of all options and plain settings. */
+void serve_offer_names(struct nearest *nearest);
 
 /* An option of a file, without its dashes.  False, said why: there is none of that name, its value is not
  * right, or it has another one already and takes only one. */
 bool serve_set_once(struct serve *serve, const char *name, const char *text);
+
+/* flags.c */
+
+struct argp;
+/* A group of options whose input is a struct serve, for these arguments.  shown lists the names for --help;
+ * NULL: all. */
+const struct argp *serve_argp(char *const *argv, const char *shown);
+
+/* origins.c */
+
+#define COMMAND_LINE "the command line"
+
+/* The name must be a constant.  False: out of memory. */
+bool serve_add_origin(struct serve *serve, const char *name, const char *value, const char *place);
+/* Returns where the option was given, with this value unless that is NULL; or NULL. */
+const char *serve_find_origin(const struct serve *serve, const char *name, const char *value);
+/* Logs that place after an error, and returns false. */
+bool serve_blame(const struct serve *serve, const char *name, const char *value);
+void serve_free_origins(struct origins *origins);
+
+/* blame.c */
+
+/* Logs what nginx says of the file config.  Tells whether it has named the origin of an error. */
+bool serve_relay_messages(const struct serve *serve, const char *config, FILE *messages);
+
+/* find.c */
+
+#define CONFIG_FILE "idem.conf"
+
+/* Tells whether ./idem.conf exists, and no other user can change it. */
+bool serve_has_safe_config(void);
+/* Returns $IDEM_SERVE_CONFIG, or that file, or NULL.  Logs that ./idem.conf is taken, or why not. */
+const char *serve_find_config(void);
+/* Reads the environment and the file, as a gateway would.  Logs the cause and returns false on failure. */
+bool serve_load(struct serve *serve, const char *file);
+
+/* translate.c */
+
+/* Reads the callers and routes.  Logs the cause and returns false on failure. */
+bool serve_translate(struct serve *serve);
 
 /* paths.c */
 
@@ -143,6 +215,8 @@ long serve_count_processors(void);
 
 /* Adds the options of a file, except those that *serve has already.  False, said why. */
 bool serve_read_file(const char *name, struct serve *serve);
+/* Tells such a file from an nginx.conf, and logs nothing. */
+bool serve_is_config(const char *name);
 
 /* directive.c */
 
@@ -160,6 +234,7 @@ enum level {
 
 /* "[PLACE ]NAME[=VALUE]"; path and value point into that text. */
 struct directive {
+	const char *text;
 	enum level level;
 	const char *path; /* of a route */
 	size_t path_len;  /* 0: every guarded route */
@@ -171,6 +246,7 @@ struct directive {
 
 	/* Set by plan.c. */
 	bool is_default;
+	bool of_route; /* it is a setting of a "route" line */
 	size_t number; /* in the order in which they were given */
 	const struct directive
 		*next; /* the next of the plan whose path is a prefix of this one's, or empty */
@@ -181,6 +257,10 @@ struct directive serve_parse_directive(const char *text);
 /* Where this word of a directive ends, as nginx reads it.  NULL: not at all, or it ends the directive, too.
  */
 const char *serve_end_of_word(const char *word);
+/* Removes the quotes around a whole value.  Tells whether it had any. */
+bool serve_take_quotes(char *value);
+/* Tells whether nginx takes the value as the arguments of one directive. */
+bool serve_is_one_directive(const char *value);
 /* Whether it is one directive, in a place where it can stand.  False, said why. */
 bool serve_is_directive(const char *text);
 /* Whether the directive can be given several times in a block, once for each first argument. */

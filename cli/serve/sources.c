@@ -96,7 +96,9 @@ serve_set_from_file(struct serve *serve, const char *name, const char *path)
 
 	if (good) {
 		text[len] = '\0'; /* read_file() refuses a file that fills its buffer */
+		serve->place = path;
 		good = set_from_lines(serve, name, path, text + byte_order_mark_len(text, len));
+		serve->place = NULL;
 	} else if (text != NULL) {
 		say("the file contains a NUL byte: save it as UTF-8");
 	}
@@ -242,6 +244,11 @@ serve_join(struct serve *serve, struct serve *said, const char *source)
 		if (to != &serve->sets &&
 		    !(setting->arity == ONE ? move_text(to, from) : move_words(to, from)))
 			good = note_overridden(serve, setting->name, source);
+	}
+	for (size_t i = 0; good && i < said->origins.count; i++) {
+		const struct origin *origin = &said->origins.all[i];
+
+		good = serve_add_origin(serve, origin->name, origin->value, origin->place);
 	}
 	return good;
 }

@@ -63,7 +63,7 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 		                           : "gets key-missing (400)") &&
 		       (optional == NULL ||
 		        set_text(text, "%s; with a key, also%s", *text, strchr(optional + 1, ' '))) &&
-		       (!needs_key || observed || route->contract != NULL ||
+		       (!needs_key || observed || route->line != NULL || route->contract != NULL ||
 		        plan_find(route, "idempotency_required") != NULL ||
 		        set_text(text, "%s; --set required=off lets it pass", *text));
 	}
@@ -92,6 +92,18 @@ say_route(struct summary *summary, const struct block *route)
 	free(path);
 	free(text);
 	free(around);
+	return good;
+}
+
+static bool
+say_line(struct summary *summary, const struct block *route)
+{
+	char *text = NULL;
+	bool good = describe_route(summary->plan, route, &text);
+
+	if (good && summary->routes++ < ROUTES_SHOWN)
+		say("%s: %s", route->guarded ? route->line->pattern : route->line->name, text);
+	free(text);
 	return good;
 }
 
@@ -145,6 +157,12 @@ say_callers(struct summary *summary, const struct block *route)
 
 	summary->observes |= observed;
 	summary->guards |= !observed;
+	if (route->line != NULL && route->caller == CALLER_INHERITED &&
+	    serve_is_for_webhooks(route->contract) &&
+	    (callers.token != NULL || (callers.scope != NULL && serve_split_scope(callers.scope).required)))
+		say("%s: webhooks are refused unless they sign in like other callers; add caller=shared to "
+		    "the route",
+		    route->line->name);
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
@@ -192,6 +210,10 @@ serve_say_summary(const struct serve *serve)
 
 		good = say_route(&summary, &route);
 	}
+	for (size_t i = 0; good && i < plan.route_count; i++)
+		good = plan.routes[i].is_partial || say_line(&summary, &plan.routes[i].block);
+	if (serve->guards.count == 0)
+		say("requests that match no route pass unguarded");
 	if (summary.routes > ROUTES_SHOWN)
 		say("--print-config shows the other routes (%zu)", summary.routes - ROUTES_SHOWN);
 	for (size_t i = 0; good && i < plan.paths.count; i++) {
@@ -199,6 +221,8 @@ serve_say_summary(const struct serve *serve)
 
 		good = !route.guarded || say_callers(&summary, &route);
 	}
+	for (size_t i = 0; good && i < plan.route_count; i++)
+		good = !plan.routes[i].block.guarded || say_callers(&summary, &plan.routes[i].block);
 	if (summary.observes)
 		say_next_step(&summary);
 	words_free(&summary.said);

@@ -98,7 +98,7 @@ def zsh():
             os.write(ours, b"\x15print end  of it\n")
             return set(re.findall(pattern, seen + read_until(lambda seen: "end of it" in seen), re.M))
 
-        os.write(ours, f"fpath=({CLI} $fpath); autoload -Uz compinit; compinit -u -D; PROMPT=; print it is  ready\n".encode())
+        os.write(ours, f"fpath=({CLI} $fpath); LISTMAX=0; autoload -Uz compinit; compinit -u -D; PROMPT=; print it is  ready\n".encode())
         read_until(lambda seen: "it is ready" in seen)
         yield offered
         process.kill()

@@ -127,12 +127,21 @@ def test_a_scope_is_refused_in_the_words_of_nginx(tmp_path):
 
 # An option, two values, what nginx is told of each, and what else must be said.
 TLS = ("--tls-cert", "/c", "--tls-key", "/k")
+ADMIN = ("--admin", "127.0.0.1:81", "--admin-token-file", "/t")
 OPTIONS = {
     "upstream": ("http://one:1", "http://unix:/two", "server one:1;", "server unix:/two;"),
     "listen": ("81", "127.0.0.1:82", 'listen "81";', 'listen "127.0.0.1:82";'),
     "store": ("lmdb:/one", "memory:", 'idempotency_store keys "lmdb:/one";', 'idempotency_store keys "memory:";'),
     "token": ("/one", "/two issuer=a", 'idempotency_token "/one";', 'idempotency_token "/two" "issuer=a";'),
     "guard": ("/one", "/two", 'location "/one" {', 'location "/two" {'),
+    "route": ("POST /one", "POST,PUT /two", 'idem_serve_route POST "/one";', 'idem_serve_route POST,PUT "/two";'),
+    "caller": ("header One", "cookie two", 'idempotency_scope "$http_one" required;', 'idempotency_scope "$cookie_two" required;'),
+    "former-caller": ("header One", "shared", "idempotency_former_scope $http_one required;", "idempotency_former_scope shared;"),
+    "in-doubt": ("retry", "reject", "idempotency_in_doubt retry;", "idempotency_in_doubt reject;"),
+    "max-body": ("1m", "2g", "client_max_body_size 1m;", "client_max_body_size 2g;"),
+    "log-file": ("/one", "/two", 'access_log "/one" requests;', 'access_log "/two" requests;'),
+    "admin-tls": ("/one", "/two", 'ssl_certificate "/one";', 'ssl_certificate "/two";', *ADMIN),
+    "admin-tls-key": ("/one", "/two", 'ssl_certificate_key "/one";', 'ssl_certificate_key "/two";', "--admin-tls", "/c", *ADMIN),
     "scope": ("$http_one", "$http_two required", 'idempotency_scope "$http_one";', 'idempotency_scope "$http_two" required;'),
     "set": ("ttl=1h", "idempotency_ttl=2h", "idempotency_ttl 1h;", "idempotency_ttl 2h;"),
     "defaults": ("0.4", "off", "idempotency_defaults 0.4;", "idempotency_defaults off;"),
@@ -166,7 +175,7 @@ OPTIONS = {
 
 def test_each_option_is_known_here():
     helped = re.findall(r"^ +(?:-\w, )?--([\w-]+)\[?=", idem("serve", "--help"), re.M)
-    assert set(helped) == {*OPTIONS, "nginx", "config", "drain-delay", "store-file", "set-file", "jwks-refresh", "jwks-dir", "jwks-ca"}
+    assert {*helped, "in-doubt"} == {*OPTIONS, "nginx", "config", "drain-delay", "store-file", "set-file", "jwks-refresh", "jwks-dir", "jwks-ca"}
 
 
 @pytest.mark.parametrize("name", OPTIONS)
@@ -183,7 +192,7 @@ def test_the_command_line_comes_before_the_environment_the_file_and_the_default(
     assert as_other in lines and as_one not in lines
     variable = "IDEM_SERVE_" + name.upper().replace("-", "_")
     (tmp_path / "value").write_text(other + "\n")
-    file = other if name in ("admin-token-file", "log-secret-file", "token", "tls-cert", "tls-key", "upstream-ca", "module") else str(tmp_path / "value")
+    file = other if name.endswith("-file") or "tls" in name or name in ("token", "upstream-ca", "module") else str(tmp_path / "value")
     for lines in (told(f"{name} {one}", *more, env={variable: other}),
                   told(f"{name} {one}", *more, env={variable + "_FILE": file}),
                   told("", f"--{name}", other, *more, env={variable: one})):

@@ -1,4 +1,4 @@
-/* The locations of the API's server: one for each --guard, and for each path that has a --set. */
+/* The locations of the API's server: one for each --route, each --guard, and each path that has a --set. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -58,6 +58,15 @@ unless_off(const struct directive *directive, const char *option)
 	return strcmp(directive->value, "off") != 0 ? directive->value : NULL;
 }
 
+/* Returns the options that identify callers, unless the route has replaced them. */
+static struct callers
+get_options(const struct serve *serve, const struct block *route)
+{
+	if (route->caller != CALLER_INHERITED)
+		return (struct callers){0};
+	return (struct callers){.scope = serve->scope, .token = serve->token, .whoami = serve->whoami};
+}
+
 struct callers
 plan_get_callers(const struct plan *plan, const struct block *route)
 {
@@ -65,16 +74,16 @@ plan_get_callers(const struct plan *plan, const struct block *route)
 	const struct directive *former = plan_find(route, "idempotency_former_scope");
 	const struct directive *token = plan_find(route, "idempotency_token");
 	bool webhooks = serve_is_for_webhooks(route->contract), asks;
-	struct callers callers = {.scope = scope != NULL ? scope->value : plan->serve->scope,
-	                          .token = unless_off(token, plan->serve->token)};
+	struct callers options = get_options(plan->serve, route);
+	struct callers callers = {.scope = scope != NULL ? scope->value : options.scope,
+	                          .token = unless_off(token, options.token)};
 
 	/* --whoami leaves out webhooks, and paths that identify their callers in another way. */
 	asks = (callers.scope != NULL && strstr(callers.scope, "idempotency_user") != NULL) ||
 	       (former != NULL && strstr(former->value, "idempotency_user") != NULL) ||
 	       (!webhooks && (scope == NULL || scope->path_len == 0) &&
 	        (unless_off(token, NULL) == NULL || token->path_len == 0));
-	callers.whoami =
-		unless_off(plan_find(route, "idempotency_whoami"), asks ? plan->serve->whoami : NULL);
+	callers.whoami = unless_off(plan_find(route, "idempotency_whoami"), asks ? options.whoami : NULL);
 	callers.by_default =
 		callers.scope == NULL && callers.token == NULL && callers.whoami == NULL && !webhooks;
 	return callers;
@@ -87,16 +96,16 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	const struct directive *guard = plan_find(route, "idempotency");
 	const struct directive *token = plan_find(route, "idempotency_token");
 	const struct directive *scope = plan_find(route, "idempotency_scope");
-	struct callers callers = plan_get_callers(plan, route);
+	struct callers callers = plan_get_callers(plan, route), options = get_options(serve, route);
 
 	if (guard == NULL)
 		(void)fprintf(out, "            idempotency keys%s;\n",
 		              strcmp(serve->observe, "on") == 0 ? " observe" : "");
 	/* An option and a --set without a path are equals, and nginx refuses to have both. */
-	if (serve->token != NULL && (token == NULL || token->path_len == 0))
-		put_token(out, serve->token);
-	if (serve->scope != NULL && (scope == NULL || scope->path_len == 0))
-		put_scope(out, serve->scope);
+	if (options.token != NULL && (token == NULL || token->path_len == 0))
+		put_token(out, options.token);
+	if (options.scope != NULL && (scope == NULL || scope->path_len == 0))
+		put_scope(out, options.scope);
 	else if (callers.by_default && plan_find(route, "idempotency_anonymous") == NULL &&
 	         strcmp(plan_find_default(route, "anonymous"), "refuse") == 0)
 		put_scope(out, "$http_authorization required");
@@ -127,11 +136,10 @@ open_location(FILE *out, const char *path, bool exact)
 }
 
 static void
-put_location(FILE *out, const struct plan *plan, const char *path, bool exact, struct block route)
+finish_location(FILE *out, const struct plan *plan, struct block route)
 {
 	const struct serve_upstream *upstream = &plan->upstream;
 
-	open_location(out, path, exact);
 	if (route.guarded)
 		put_guard(out, plan, &route);
 	plan_put(out, plan, &route);
@@ -145,6 +153,36 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
 			(void)fputs("            client_max_body_size 0;\n", out);
 	}
 	(void)fputs("        }\n", out);
+}
+
+static void
+put_location(FILE *out, const struct plan *plan, const char *path, bool exact, struct block route)
+{
+	open_location(out, path, exact);
+	finish_location(out, plan, route);
+}
+
+/* nginx/gateway/route.c sends requests there. */
+static bool
+put_route_location(FILE *out, const struct plan *plan, size_t number)
+{
+	const struct route_location *location = &plan->routes[number];
+	const struct route *line = location->block.line;
+
+	if (!line->off && !location->is_partial && !location->block.guarded) {
+		say("the route \"%s\" is below a path with idempotency=off: remove one of them", line->name);
+		return serve_blame(plan->serve, "route", line->text);
+	}
+	(void)fprintf(out, "\n        location @route%zu {\n            idem_serve_route %s ", number + 1,
+	              line->methods);
+	put_quoted(out, line->pattern, strlen(line->pattern));
+	if (location->is_partial) {
+		(void)fputc(' ', out);
+		put_quoted(out, location->block.path, strlen(location->block.path));
+	}
+	(void)fputs(";\n", out);
+	finish_location(out, plan, location->block);
+	return true;
 }
 
 bool
@@ -199,26 +237,58 @@ put_policy(FILE *out, const char *page, const char *path)
 	(void)fputs("        }\n", out);
 }
 
-/* The page describes the first guard.  A route with rules of its own has a page below it. */
+/* Lists the paths and patterns that have a page below that of --policy. */
+static bool
+list_policies(const struct plan *plan, struct words *paths)
+{
+	bool good = true;
+
+	for (size_t i = 0; good && i < plan->serve->routes.count; i++) {
+		const struct route *line = &plan->serve->sorted_routes[i];
+
+		good = line->off || words_have(paths, line->pattern) || words_add(paths, "%s", line->pattern);
+	}
+	for (size_t i = 1; good && i < plan->paths.count; i++) {
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
+
+		if (route.guarded && has_own_rules(&route) && !words_have(paths, route.path))
+			good = words_add(paths, "%s", route.path);
+	}
+	return good;
+}
+
+/* Returns the first guard, or else the pattern of the first guarded route. */
+static const char *
+find_first_guarded(const struct serve *serve)
+{
+	if (serve->guards.count > 0)
+		return serve->guards.all[0];
+	for (size_t i = 0; i < serve->routes.count; i++)
+		for (size_t n = 0; n < serve->routes.count; n++)
+			if (serve->sorted_routes[n].text == serve->routes.all[i] &&
+			    !serve->sorted_routes[n].off)
+				return serve->sorted_routes[n].pattern;
+	return "/";
+}
+
 static bool
 put_policies(FILE *out, const struct plan *plan)
 {
 	const char *policy = plan->serve->policy;
+	struct words paths = {0};
 	char *page = NULL;
-	bool good = true;
+	bool good;
 
 	if (policy == NULL)
 		return true;
-	put_policy(out, policy, plan->serve->guards.all[0]);
-	for (size_t i = 1; good && i < plan->paths.count; i++) {
-		struct block route = plan_get_route(plan, plan->paths.all[i], false);
-
-		if (!route.guarded || !has_own_rules(&route))
-			continue;
-		good = set_text(&page, "%s%s", policy, route.path + (policy[strlen(policy) - 1] == '/'));
-		if (good)
-			put_policy(out, page, route.path);
+	put_policy(out, policy, find_first_guarded(plan->serve));
+	good = list_policies(plan, &paths);
+	for (size_t i = 0; good && i < paths.count; i++) {
+		good = set_text(&page, "%s%s", policy, paths.all[i] + (policy[strlen(policy) - 1] == '/'));
+		if (good && strcmp(page, policy) != 0)
+			put_policy(out, page, paths.all[i]);
 	}
+	words_free(&paths);
 	free(page);
 	return good;
 }
@@ -248,8 +318,17 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 		say("%s is set for %.*s, which is not guarded: add --guard %s where you give the other "
 		    "guards",
 		    directive->name, len, directive->path, word);
+	(void)serve_blame(plan->serve, "set", directive->text);
 	free(word);
 	free(path);
+}
+
+static void
+mark_used(const struct block *route, bool *used)
+{
+	for (const struct directive *each = route->first; each != NULL; each = each->next)
+		if (!each->of_route)
+			used[each->number] |= plan_applies(each, route);
 }
 
 /* False, said why: the operator would believe that a path is guarded. */
@@ -263,9 +342,10 @@ all_have_effect(const struct plan *plan)
 	for (size_t i = 0; i < plan->paths.count; i++) {
 		struct block route = plan_get_route(plan, plan->paths.all[i], false);
 
-		for (const struct directive *each = route.first; each != NULL; each = each->next)
-			used[each->number] |= plan_applies(each, &route);
+		mark_used(&route, used);
 	}
+	for (size_t i = 0; i < plan->route_count; i++)
+		mark_used(&plan->routes[i].block, used);
 	for (const struct directive *each = plan->all; good && each < plan->all + plan->count; each++) {
 		good = each->path_len == 0 || used[each->number];
 		if (!good)
@@ -294,7 +374,7 @@ stays_guarded(const struct plan *plan, const char *guard)
 		say("--guard %s contradicts --set '%.*s idempotency=off': remove one, or add --set %s", guard,
 		    (int)own->path_len, own->path, cure);
 	free(cure);
-	return false;
+	return serve_blame(plan->serve, "guard", guard);
 }
 
 /* False, said why: nginx puts the path of a proxy_pass in place of the location's, which is longer here. */
@@ -328,5 +408,7 @@ plan_put_routes(FILE *out, const struct plan *plan)
 		put_location(out, plan, route.path, false, route);
 		good = keeps_its_path(&route) && put_without_slash(out, plan, &route);
 	}
+	for (size_t i = 0; good && i < plan->route_count; i++)
+		good = put_route_location(out, plan, i);
 	return good && put_policies(out, plan);
 }

@@ -1,0 +1,72 @@
+/*
+ * The lines that describe an API without nginx's words: plain settings, "caller" and "route".  Each is
+ * translated into values of --set.  A function that returns false has logged why, unless it "tells whether".
+ */
+#ifndef IDEM_CLI_SERVE_GRAMMAR_H
+#define IDEM_CLI_SERVE_GRAMMAR_H
+
+#include "io/nearest.h"
+#include "io/words.h"
+
+/* plain.c */
+
+#define PLAIN_SETTINGS_MAX 128
+
+/* Returns the names of the plain settings, such as "ttl" and "in-doubt", with NULL after the last. */
+const char *const *serve_plain_settings(void);
+/* Tells whether it is one of those names, with "-" or "_". */
+bool serve_is_plain_setting(const char *name);
+void plain_offer_names(struct nearest *nearest);
+/* Sets *set to "NAME=VALUE", as --set takes it. */
+bool plain_translate(const char *name, const char *value, char **set);
+/* Sets *variable to nginx's variable for a request header. */
+bool plain_name_header(const char *header, char **variable);
+/* Splits the text at spaces.  Removes the quotes around a word, or around what follows its "=". */
+bool plain_split(const char *text, struct words *words);
+
+/* caller.c */
+
+enum caller_kind { CALLER_HEADER, CALLER_COOKIE, CALLER_OIDC, CALLER_WHOAMI, CALLER_SHARED };
+
+/* A text that does not apply is NULL. */
+struct caller {
+	enum caller_kind kind;
+	struct words words; /* the kind, its arguments, and then its parameters */
+	const char *issuer; /* points into words */
+	char *keys;         /* the URL or the file of the issuer's keys */
+
+	/* The translation. */
+	char *scope, *token, *whoami; /* as the options of these names take them */
+	struct words claims;          /* each --set that the scope needs */
+	char *map;                    /* a block that the scope needs */
+	bool has_underscores;         /* in the name of a header */
+};
+
+/* Call caller_free() in either case. */
+bool caller_read(const char *text, struct caller *ret_caller);
+void caller_free(struct caller *caller);
+/* Returns the value of the first parameter that begins with this "NAME=", or NULL. */
+const char *caller_find(const struct caller *caller, const char *name);
+/* Adds the --set that finds the records of this caller after a change. */
+bool caller_add_former(const struct caller *caller, struct words *sets);
+
+/* route.c */
+
+struct route {
+	const char *text;
+	char *methods, *pattern; /* "POST,PUT" and "/users/{id}" */
+	char *name;              /* both, with a space */
+	char *caller, *former_caller;
+	struct words sets; /* NAME=VALUE */
+	bool off;
+};
+
+/* The text must outlive the route.  Call route_free() in either case. */
+bool route_read(const char *text, struct route *ret_route);
+void route_free(struct route *route);
+/* For qsort(3): the most specific first.  Routes are equal if their patterns match the same paths. */
+int route_compare(const void *left, const void *right);
+/* Tells whether the routes have a method in common. */
+bool route_shares_method(const struct route *one, const struct route *other);
+
+#endif

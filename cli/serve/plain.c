@@ -1,0 +1,161 @@
+/* Idem's settings as plain lines: "in-doubt retry" means "set in_doubt=retry". */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/ascii.h"
+#include "io/message.h"
+#include "io/text.h"
+#include "serve/serve.h"
+
+static const char *const all_names[] = {
+	"ask",
+#include "directive_names.h"
+};
+
+enum { NAMES = sizeof all_names / sizeof *all_names };
+
+_Static_assert(NAMES <= PLAIN_SETTINGS_MAX, "there must be room for each setting's flag");
+
+static void
+respell(const char *name, char from, char to, char out[NEAREST_WORD_MAX])
+{
+	(void)snprintf(out, NEAREST_WORD_MAX, "%s", name);
+	for (char *p = out; (p = strchr(p, from)) != NULL; p++)
+		*p = to;
+}
+
+const char *const *
+serve_plain_settings(void)
+{
+	static const char with_own_option[] = "contract defaults log_secret scope token whoami";
+	static char texts[NAMES][NEAREST_WORD_MAX];
+	static const char *names[NAMES + 1];
+	size_t count = 0;
+
+	if (names[0] != NULL)
+		return names;
+	for (size_t i = 0; i < NAMES; i++)
+		if (!is_listed(with_own_option, all_names[i], strlen(all_names[i]))) {
+			respell(all_names[i], '_', '-', texts[i]);
+			names[count++] = texts[i];
+		}
+	return names;
+}
+
+bool
+serve_is_plain_setting(const char *name)
+{
+	char dashed[NEAREST_WORD_MAX];
+
+	respell(name, '_', '-', dashed);
+	for (const char *const *each = serve_plain_settings(); *each != NULL; each++)
+		if (strcmp(*each, dashed) == 0)
+			return true;
+	return false;
+}
+
+void
+plain_offer_names(struct nearest *nearest)
+{
+	for (const char *const *each = serve_plain_settings(); *each != NULL; each++)
+		nearest_offer(nearest, *each);
+}
+
+bool
+plain_name_header(const char *header, char **variable)
+{
+	/* The text is not quoted, because it may have the header's value. */
+	if (header[0] == '\0' || header[strspn(header, VARIABLE_LETTERS "-")] != '\0') {
+		say("give only the name of a header, such as X-Api-Key: letters, digits, \"-\" and \"_\"");
+		return false;
+	}
+	if (!set_text(variable, "$http_%s", header))
+		return false;
+	for (char *p = *variable; *p != '\0'; p++)
+		*p = (char)(*p == '-' ? '_' : idem_ascii_lower(*p));
+	return true;
+}
+
+/* Word processors and chats replace quotes with characters that would become part of the value. */
+static bool
+is_curly_quote(const char *text)
+{
+	return strncmp(text, "\xe2\x80", 2) == 0 && (uint8_t)text[2] >= 0x98 && (uint8_t)text[2] <= 0x9f;
+}
+
+static bool
+refuse_curly_quote(void)
+{
+	say("the value has a typographic quote: type \" or ' instead");
+	return false;
+}
+
+/* Appends the value to *set, with a variable in the place of each "header NAME". */
+static bool
+append_with_headers(const char *value, char **set)
+{
+	char *word = NULL;
+	bool good = true, is_name = false;
+
+	for (size_t len; good && (*value != '\0' || is_name); value += len + strspn(value + len, " ")) {
+		len = strcspn(value, " ");
+		good = set_text(&word, "%.*s", (int)len, value) &&
+		       (!is_name || plain_name_header(word, &word));
+		is_name = good && strcmp(word, "header") == 0;
+		if (good && !is_name)
+			good = set_text(set, "%s%s%s", *set, word, value[len] != '\0' ? " " : "");
+	}
+	free(word);
+	return good;
+}
+
+bool
+plain_translate(const char *name, const char *value, char **set)
+{
+	char directive[NEAREST_WORD_MAX];
+
+	respell(name, '-', '_', directive);
+	if (value[strspn(value, " ")] == '\0') {
+		say("\"%s\" has no value", name);
+		return false;
+	}
+	if (is_curly_quote(value))
+		return refuse_curly_quote();
+	if (!serve_is_one_directive(value)) {
+		say("\"%s\": lines do not end with \";\", and a word with ; { } or # needs quotes", name);
+		return false;
+	}
+	if (strcmp(directive, "ask") == 0)
+		return set_text(set, "in_doubt=ask=%s", value);
+	if (!is_listed("key former_key fallback_scope", directive, strlen(directive)))
+		return set_text(set, "%s=%s", directive, value);
+	if (is_listed(value, "header", strlen("header")))
+		return set_text(set, "%s=", directive) && append_with_headers(value, set);
+	if (strpbrk(value, "$=") != NULL || strcmp(value, "off") == 0)
+		return set_text(set, "%s=%s", directive, value);
+	say("\"%s\" would be the same for every request: for a header, write \"%s header NAME\"", name, name);
+	return false;
+}
+
+bool
+plain_split(const char *text, struct words *words)
+{
+	for (text += strspn(text, " "); *text != '\0'; text += strspn(text, " ")) {
+		size_t name_len = strcspn(text, " =\"'");
+		const char *value = text[name_len] == '=' ? text + name_len + 1 : text;
+		bool quoted = *value == '"' || *value == '\'';
+		const char *end = quoted ? serve_end_of_word(value) : value + strcspn(value, " ");
+
+		if (is_curly_quote(value))
+			return refuse_curly_quote();
+		if (end == NULL) {
+			say("a quote is not closed, or no space follows it");
+			return false;
+		}
+		if (!words_add(words, "%.*s", (int)(end - text), text))
+			return false;
+		(void)serve_take_quotes(words->all[words->count - 1] + (value - text));
+		text = end;
+	}
+	return true;
+}

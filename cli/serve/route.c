@@ -1,0 +1,275 @@
+/* Reads "route METHOD[,METHOD] PATTERN [off] [NAME=VALUE...]". */
+#include "formats/route.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "io/text.h"
+#include "serve/serve.h"
+
+#define EXAMPLE "POST /users/{id}/refunds"
+
+static bool
+add_method(struct route *route, char *method)
+{
+	static const char known[] =
+		"POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK";
+	struct nearest nearest = {.typed = method};
+
+	for (char *p = method; *p != '\0'; p++)
+		*p = (char)toupper((unsigned char)*p);
+	if (!is_listed(known, method, strlen(method))) {
+		nearest_offer(&nearest, known);
+		say("route: \"%.*s\" is not a method that can be guarded%s, or a path that begins with /; an "
+		    "example is \"" EXAMPLE "\"",
+		    (int)strcspn(method, "/"), method, nearest.hint);
+		return false;
+	}
+	if (route->methods == NULL)
+		return set_text(&route->methods, "%s", method);
+	return set_text(&route->methods, "%s,%s", route->methods, method);
+}
+
+static bool
+add_methods(struct route *route, char *list)
+{
+	char *rest;
+
+	for (char *method = strtok_r(list, ",|", &rest); method != NULL; method = strtok_r(NULL, ",|", &rest))
+		if (!add_method(route, method))
+			return false;
+	return true;
+}
+
+/* Tells whether it is text, ":name", or text with one "{name}". */
+static bool
+is_segment(const char *segment, size_t len)
+{
+	const char *open = segment + strcspn(segment, "{}/"), *close;
+
+	if (segment[0] == ':')
+		return len > 1 && strspn(segment + 1, VARIABLE_LETTERS) == len - 1;
+	if (*open != '{')
+		return *open != '}' && strspn(segment, ".") < len;
+	close = open + 1 + strspn(open + 1, VARIABLE_LETTERS "-");
+	return *close == '}' && close + 1 + strcspn(close + 1, "{}/") == segment + len;
+}
+
+/* The syntax of other routers would be taken for text, and match nothing. */
+static const char *
+find_fault(const char *pattern)
+{
+	const char *star = strchr(pattern, '*');
+
+	if (strpbrk(pattern, "?#") != NULL)
+		return "a route has no query, and no optional part";
+	if (strchr(pattern, '%') != NULL)
+		return "write the characters themselves, without percent encoding";
+	if (strpbrk(pattern, ",;") != NULL || strstr(pattern, " /") != NULL)
+		return "give one path for each route, without \",\" or \";\"";
+	if (star != NULL && (star[-1] != '/' || star[1] != '\0'))
+		return "only a final /* stands for the rest of a path; write {name} for one segment";
+	if (strpbrk(pattern, "<>[]()^|\\\"") != NULL || strstr(pattern, "${") != NULL ||
+	    pattern[strlen(pattern) - 1] == '$')
+		return "write a parameter as {name} or :name";
+	for (const char *at = pattern; at[0] == '/' && at[1] != '\0'; at += 1 + strcspn(at + 1, "/"))
+		if (!is_segment(at + 1, strcspn(at + 1, "/")))
+			return "each segment must be text, :name, or text with one {name}";
+	return NULL;
+}
+
+static bool
+take_pattern(struct route *route, const char *pattern)
+{
+	const char *fault = find_fault(pattern);
+
+	if (fault == NULL)
+		return set_text(&route->pattern, "%s", pattern) &&
+		       set_text(&route->name, "%s %s", route->methods, pattern);
+	say("route: \"%s\" can never match: %s", pattern, fault);
+	return false;
+}
+
+static bool
+take_caller(char **place, const char *name, const char *value)
+{
+	struct caller caller;
+	bool good;
+
+	if (*place != NULL) {
+		say("route: %s= is given twice", name);
+		return false;
+	}
+	good = caller_read(value, &caller) && set_text(place, "%s", value);
+	caller_free(&caller);
+	return good;
+}
+
+static bool
+take_observe(struct route *route, const char *value)
+{
+	if (strcmp(value, "on") == 0)
+		return words_add(&route->sets, "idempotency=keys observe");
+	if (strcmp(value, "off") == 0)
+		return words_add(&route->sets, "idempotency=keys");
+	say("route: observe=%s is neither on nor off", value);
+	return false;
+}
+
+static bool
+refuse_setting(const char *name)
+{
+	struct nearest nearest = {.typed = name};
+
+	nearest_offer(&nearest, "caller contract defaults former-caller observe");
+	plain_offer_names(&nearest);
+	if (is_listed("scope token whoami", name, strlen(name)))
+		say("route: in the place of %s=, write for example caller=\"header X-Api-Key\"", name);
+	else
+		say("route: unknown setting \"%s\"%s; nginx's directives need a line \"set PATH NAME=VALUE\"",
+		    name, nearest.hint);
+	return false;
+}
+
+static bool
+take_setting(struct route *route, const char *name, const char *value)
+{
+	char *set = NULL;
+	bool good;
+
+	if (strcmp(name, "caller") == 0)
+		return take_caller(&route->caller, name, value);
+	if (strcmp(name, "former-caller") == 0)
+		return take_caller(&route->former_caller, name, value);
+	if (strcmp(name, "observe") == 0)
+		return take_observe(route, value);
+	if (strcmp(name, "methods") == 0) {
+		say("route: write the methods before the path; required=off makes the key optional");
+		return false;
+	}
+	if (strcmp(name, "contract") == 0) {
+		if (!serve_is_contract("route", value))
+			return false;
+	} else if (strcmp(name, "defaults") != 0 && !serve_is_plain_setting(name)) {
+		return refuse_setting(name);
+	}
+	good = plain_translate(name, value, &set) && words_add(&route->sets, "%s", set);
+	free(set);
+	return good;
+}
+
+static bool
+take_settings(struct route *route, char **words, size_t count)
+{
+	route->off = count == 1 && strcmp(words[0], "off") == 0;
+	if (route->off)
+		return words_add(&route->sets, "idempotency=off");
+	for (size_t i = 0; i < count; i++)
+		if (strchr(words[i], '=') == NULL) {
+			say("route: unexpected \"%s\": after the path, write either off or settings such as "
+			    "ttl=7d, "
+			    "and quote a value that has spaces",
+			    words[i]);
+			return false;
+		}
+	for (size_t i = 0; i < count; i++) {
+		const char *name = words[i];
+		size_t len = strcspn(name, "=");
+
+		words[i][len] = '\0';
+		if (!take_setting(route, name, name + len + 1))
+			return false;
+	}
+	if (!words_add(&route->sets, "methods=%s", route->methods))
+		return false;
+	for (char *p = route->sets.all[route->sets.count - 1]; (p = strchr(p, ',')) != NULL; p++)
+		*p = ' ';
+	return true;
+}
+
+static bool
+take_words(struct route *route, const struct words *words)
+{
+	size_t at = 0;
+
+	for (; at < words->count && words->all[at][0] != '/'; at++)
+		if (!add_methods(route, words->all[at]))
+			return false;
+	if (route->methods == NULL || at == words->count) {
+		say("route: give a method and then a path, as in \"" EXAMPLE "\"");
+		return false;
+	}
+	return take_pattern(route, words->all[at]) &&
+	       take_settings(route, words->all + at + 1, words->count - at - 1);
+}
+
+bool
+route_read(const char *text, struct route *ret_route)
+{
+	struct words words = {0};
+	bool good;
+
+	*ret_route = (struct route){.text = text};
+	good = plain_split(text, &words) && take_words(ret_route, &words);
+	words_free(&words);
+	return good;
+}
+
+void
+route_free(struct route *route)
+{
+	free(route->methods);
+	free(route->pattern);
+	free(route->name);
+	free(route->caller);
+	free(route->former_caller);
+	words_free(&route->sets);
+	*route = (struct route){0};
+}
+
+/* The longer text first. */
+static int
+compare_texts(struct idem_bytes one, struct idem_bytes other)
+{
+	if (one.len != other.len)
+		return one.len > other.len ? -1 : 1;
+	return strncasecmp(one.data, other.data, one.len);
+}
+
+int
+route_compare(const void *left, const void *right)
+{
+	const char *pattern = ((const struct route *)left)->pattern;
+	const char *other_pattern = ((const struct route *)right)->pattern;
+	int order = 0;
+
+	while (order == 0) {
+		struct idem_route_segment one, other;
+		bool has_one = idem_route_next(&pattern, &one),
+		     has_other = idem_route_next(&other_pattern, &other);
+
+		if (!has_one || !has_other)
+			return has_one - has_other;
+		order = (int)one.kind - (int)other.kind;
+		if (order == 0)
+			order = compare_texts(one.before, other.before);
+		if (order == 0)
+			order = compare_texts(one.after, other.after);
+	}
+	return order;
+}
+
+bool
+route_shares_method(const struct route *one, const struct route *other)
+{
+	for (const char *method = one->methods; *method != '\0'; method += strspn(method, ",")) {
+		size_t len = strcspn(method, ",");
+
+		if (is_listed(other->methods, method, len))
+			return true;
+		method += len;
+	}
+	return false;
+}

@@ -1,0 +1,223 @@
+"""idem.conf in the API's own words: plain settings, callers and routes."""
+import http.client
+import json
+import os
+import ssl
+import subprocess
+import uuid
+
+import pytest
+
+from harness.client import request
+from harness.idem import idem
+from harness.load import code
+from harness.ports import free_ports
+from harness.served import Served
+from harness.tokens import ISSUER, Signer, publish
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.disk_only
+
+ALICE = [("Authorization", "Bearer alice")]
+
+
+@pytest.fixture
+def serve(tmp_path, tally):
+    def start(text, **more):
+        (tmp_path / "idem.conf").write_text(f"upstream http://127.0.0.1:{tally.port}\n{text}\n")
+        return Served(tmp_path, "--config", str(tmp_path / "idem.conf"), "--defaults", "0.5", scope=None, **more)
+    return start
+
+
+def is_guarded(gateway, line):
+    method, target = line.split()
+    key = str(uuid.uuid4())
+    first, retry = (request(gateway, target, key, method=method, headers=ALICE) for _ in range(2))
+    assert (first.status, retry.status) == (200, 200), line
+    return retry.replayed
+
+
+def test_a_route_guards_each_spelling_of_its_path_and_nothing_else(serve, tmp_path):
+    guarded = ["POST /charges", "POST /charges/", "POST /CHARGES?a=/b", "POST /ch%61rges", "POST //charges", "POST /x/../charges",
+               "POST /charges.json", "POST /charges;jsessionid=1", "POST /users/7/refunds", "POST /Users/a%2Fb/refunds/?a=b",
+               "POST /users\\7\\refunds", "POST /users/a\\b/refunds", "PUT /carts/7", "DELETE /carts/7/", "POST /v2/jobs/a:b:cancel",
+               "POST /files", "POST /files/a/b", "POST /b%C3%BCcher", "PATCH /"]
+    others = ["PATCH /charges", "POST /charges2", "POST /charges/7", "POST /users/refunds", "POST /users/7/8/refunds", "POST /carts/7",
+              "PUT /carts", "POST /v2/jobs/7", "POST /files2", "POST /files/search", "POST /"]
+    with serve("route POST /charges\nroute POST /users/{id}/refunds/\nroute put, DELETE /carts/:id\nroute POST /v{n}/jobs/{id}:cancel\n"
+               "route POST /files/*\nroute POST /files/search off\nroute POST /bücher\nroute PATCH /\nlog-format json\nlog-file idem.log") as gateway:
+        assert [line for line in guarded + others if is_guarded(gateway, line)] == guarded
+        assert code(request(gateway, "/carts/7", method="PUT", headers=ALICE)) == "key-missing"
+        wait_until(lambda: "requests that match no route pass unguarded" in gateway.said())
+    assert json.loads((tmp_path / "idem.log").read_text().splitlines()[0])["route"] == "POST /charges"
+
+
+def test_the_most_specific_route_has_its_own_settings_beside_a_guard(serve):
+    with serve('guard /a\nttl 7d\npolicy /keys\nroute POST /a/{id} required=off ttl=1h\nroute POST /a/new retryable="401 418"\n'
+               "route PUT /a/{id} observe=on") as gateway:
+        assert [request(gateway, path, method=method, headers=ALICE).status
+                for method, path in (("POST", "/a/1"), ("POST", "/a/new"), ("PATCH", "/a/1"))] == [200, 400, 400]
+        assert is_guarded(gateway, "PATCH /a/1") and not is_guarded(gateway, "PUT /a/1")
+        policy = json.loads(request(gateway, "/keys/a/new", method="GET", body=None, headers=[("Accept", "application/json")]).body)
+        assert policy["expires_after_seconds"] == 7 * 86400 and "418" in str(policy["not_kept_statuses"])
+
+
+def test_an_exception_alone_leaves_the_rest_guarded(serve):
+    with serve("route POST /login off") as gateway:
+        assert is_guarded(gateway, "POST /orders") and not is_guarded(gateway, "POST /login")
+
+
+def test_a_route_keeps_the_access_rules_of_each_path(serve, tally):
+    with serve("route POST /users/{id}/refunds\nroute POST /old/pay\nset /users/root/ deny=all\nset /admin deny=all\nset /old deny=all") as gateway:
+        for path in ("/users/root/refunds", "/users/root%2Fx/refunds", "/users/..%2Fadmin/refunds", "/old/pay"):
+            assert request(gateway, path, "k", headers=ALICE).status == 403, path
+        assert tally.count() == 0 and is_guarded(gateway, "POST /users/7/refunds")
+
+
+def test_routes_and_callers_find_the_records_of_guards_and_scopes(serve, tally):
+    def send(gateway):
+        return [request(gateway, "/users/7/refunds", "k", headers=[("X-Api-Key", "a"), *ALICE]).replayed,
+                request(gateway, "/hooks", body=b'{"id":"evt_1"}').replayed]
+
+    routes = "route POST /users/{id}/refunds\nroute POST /hooks contract=stripe-webhooks\n"
+    with serve("guard /users\nguard /hooks\nset /users scope=$http_x_api_key required\ncontract /hooks stripe-webhooks") as gateway:
+        assert send(gateway) == [False, False]
+    for callers in ("caller header X-Api-Key", "caller header Authorization tenant=host\nformer-caller header X-Api-Key"):
+        with serve(routes + callers) as gateway:
+            assert send(gateway) == [True, True]
+    assert tally.count() == 2
+
+
+def test_each_kind_of_caller_tells_users_and_tenants_apart(serve, tmp_path):
+    signer = Signer()
+    oidc = f"oidc {ISSUER} audience=payments keys={publish(tmp_path / 'jwks.json', signer.jwk)}"
+
+    def token(**claims):
+        return {"Authorization": "Bearer " + signer.token(**claims)}
+
+    # A caller's first request, its retry, another caller, and a request that names nobody.
+    kinds = {
+        "header api_key": ({"api_key": "a"}, {"api_key": "a"}, {"api_key": "b"}, {}),
+        "header K tenant=T": ({"T": "x", "K": "y z"}, {"T": "x", "K": "y z"}, {"T": "x y", "K": "z"}, {"T": "x"}),
+        "cookie id": ({"Cookie": "id=a"}, {"Cookie": "x=1; id=a"}, {"Cookie": "id=b"}, {"Cookie": "x=1"}),
+        "cookie app.id tenant=host": ({"Cookie": "app.id=a"}, {"Cookie": "x=1; app.id=a; y=2"}, {"Cookie": "app.id=a", "Host": "b"},
+                                      {"Cookie": "myapp.id=a; app-id=a"}),
+        f"{oidc} tenant=claim:https://a/org": (*(token(**{"https://a/org": org}) for org in "xxy"), token(aud="other")),
+        "whoami /me?h=User:7 header=User tenant=T": ({"T": "x", "Cookie": "s=1"}, {"T": "x", "Cookie": "s=2"}, {"T": "y"}, None),
+        "shared tenant=host": ({}, token(), {"Host": "b"}, None),
+        "": (token(), token(), token(sub="bob"), {}),
+    }
+    routes = [f"route POST /{number}" + (f' caller="{caller}"' if caller else "") for number, caller in enumerate(kinds)]
+    with serve("\n".join([f"caller {oidc}", "fallback-scope header X-Key", "route POST /hooks contract=stripe-webhooks", *routes])) as gateway:
+        for number, (caller, (*known, nobody)) in enumerate(kinds.items()):
+            got = [request(gateway, f"/{number}", f"k{number}", headers=[*headers.items()]) for headers in known]
+            assert [(each.status, each.replayed) for each in got] == [(200, False), (200, True), (200, False)], caller
+            assert nobody is None or request(gateway, f"/{number}", "k", headers=[*nobody.items()]).status in (400, 401), caller
+        assert [request(gateway, "/hooks", body=b'{"id":"evt_1"}').replayed for _ in range(2)] == [False, True]
+
+
+def test_a_route_from_the_environment_asks_about_a_lost_response(serve, tally):
+    env = {"IDEM_SERVE_ROUTE": "POST,PUT /charges ask=/by-key\nPOST /refunds", "IDEM_SERVE_KEY": "header X-Op or header X-Job"}
+    with serve("", env=env) as gateway:
+        first, retry = (request(gateway, "/charges?drop=1", headers=[*ALICE, (name, "k")]) for name in ("X-Op", "X-Job"))
+    assert (first.status, retry.status, tally.count("/charges"), tally.count("/by-key")) == (502, 200, 1, 1)
+
+
+def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configuration(serve, tmp_path):
+    pem = subprocess.check_output("openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=a -addext subjectAltName=IP:127.0.0.1".split())
+    (tmp_path / "admin.pem").write_bytes(pem)
+    (tmp_path / "token").write_text(idem("key"))
+    port, = free_ports(1)
+    for lines in ("admin-tls admin.pem", "admin-tls on\ntls-cert admin.pem\ntls-key admin.pem"):
+        with serve(f"admin 127.0.0.1:{port}\nadmin-token-file token\n{lines}"):
+            client = http.client.HTTPSConnection("127.0.0.1", port, context=ssl.create_default_context(cafile=tmp_path / "admin.pem"))
+            client.request("GET", "/")
+            assert client.getresponse().status == 200
+            client.close()
+
+
+@pytest.mark.parametrize("line,said", [
+    ("ttl 7days", 'invalid value "7days"'),
+    ("set ttl=7days", 'invalid value "7days"'),
+    ("route POST /a ttl=7days", 'invalid value "7days"'),
+    ("ttl 1d\nttl 2d", "is duplicate"),
+    ("ttl 7d;", 'lines do not end with ";"'),
+    ("tll 7d", 'did you mean "ttl"?'),
+    ("set tll=7d", 'did you mean "ttl"?'),
+    ("route POST /a tll=7d", 'did you mean "ttl"?'),
+    ("idempotency_max_response 1m", 'did you mean "max-response"?'),
+    ("Listen: 80", 'did you mean "listen"?'),
+    ("in_doubt rerty", 'did you mean "retry"?'),
+    ("proxy_read_timeout 5s", 'write "set proxy_read_timeout=VALUE"'),
+    ("label $nonsense", 'unknown "nonsense" variable'),
+    ("key X-Request-Id", 'write "key header NAME"'),
+    ("store redis:/host", "redis"),
+    ("listen 99999", "invalid port"),
+    ("status 127.0.0.1:x", "invalid port"),
+    ("tls-key /none.key\ntls-cert none.pem", "cannot load certificate"),
+    ("tls-cert /none.pem", "TLS needs both"),
+    ("admin-tls on", "needs --admin"),
+    ("caller odic https://a", 'did you mean "oidc"?'),
+    ("caller oidc https://a audiance=b", 'did you mean "audience"?'),
+    ("caller oidc https://a audience=“b”", "typographic quote"),
+    ("caller oidc a keys=/none.json", "/none.json"),
+    ("caller header X-Api-Key: hunter2", "too many words"),
+    ("caller whoami /me id", "JSON Pointer"),
+    ("scope $host\ncaller shared", "both say who calls"),
+    ("route /a", "give a method"),
+    ("route PSOT /a", 'did you mean "POST"?'),
+    ("route POST /a/<int:id>", "{name} or :name"),
+    ("route POST /a/{id", "each segment"),
+    ("route POST /a/*/b", "only a final /*"),
+    ("route POST /a /b", 'unexpected "/b"'),
+    ("route POST /a contract=stripe-webhook", 'did you mean "stripe-webhooks"?'),
+    ("route POST /a/{id}\nroute PUT,POST /A/:name/", "match the same requests"),
+    ("set /a idempotency=off\nroute POST /a/b", "idempotency=off"),
+    ("route POST /a\ncontract /hooks stripe-webhooks", "not guarded"),
+])
+def test_an_error_names_its_line(tmp_path, line, said):
+    (tmp_path / "idem.conf").write_text(f"upstream http://unix:{tmp_path}/api\n{line}\nlisten unix:{tmp_path}/gateway\n")
+    store = () if line.startswith("store") else ("--store", "memory:?size=1m")
+    idem("serve", "--config", "idem.conf", "--check", *store, code=2, cwd=tmp_path)
+    assert said in idem.said and f"the error is in idem.conf, line {2 + line.count(chr(10))}\n" in idem.said
+    assert "nginx.conf" not in idem.said and "hunter2" not in idem.said
+
+
+def test_commands_take_the_store_from_the_file(tally, tmp_path):
+    (tmp_path / "idem.conf").write_text(f"upstream http://127.0.0.1:{tally.port}\nstore lmdb:{tmp_path}/keys\n")
+    with Served(tmp_path, run=("env", "-C", str(tmp_path)), own_store=False) as gateway:
+        request(gateway, "/lost?drop=1", "k", headers=ALICE)
+        assert "using ./idem.conf" in gateway.said()
+    assert "/lost" in idem("list", "--config", str(tmp_path / "idem.conf"), env={"IDEM_STORE_URI": "lmdb:/none"})
+    assert "/lost" in idem("list", cwd=tmp_path, code=None) and idem.said == "idem: using ./idem.conf\n"
+    assert "/lost" not in idem("list", "-c", "idem.conf", cwd=tmp_path, code=None) and "-c means --scope" in idem.said
+    idem("init", f"lmdb:{tmp_path}/other")
+    assert "/lost" not in idem("list", cwd=tmp_path, env={"IDEM_STORE_URI": f"lmdb:{tmp_path}/other"})
+    idem("purge", "--store", "", "--older", "0", "--yes", cwd=tmp_path, code=2)
+    assert "1 keys copied" in idem("copy", "--config", "idem.conf", f"lmdb:{tmp_path}/other", cwd=tmp_path)
+    assert str(tally.port) not in idem("serve", "-u", "http://a", "--print-config", cwd=tmp_path)
+
+
+@pytest.mark.parametrize("expose", [
+    lambda file: file.chmod(0o666),
+    lambda file: file.parent.chmod(0o777),
+    lambda file: file.symlink_to(file.rename(file.with_name("other"))),
+    pytest.param(lambda file: os.chown(file, 65534, -1), marks=pytest.mark.root),
+    pytest.param(lambda file: (os.chown(file, -1, 65534), file.chmod(0o664)), marks=pytest.mark.root),
+], ids=["file", "directory", "link", "owner", "group"])
+def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expose):
+    (tmp_path / "idem.conf").write_text("upstream http://a\n")
+    expose(tmp_path / "idem.conf")
+    for words in (("serve", "--print-config"), ("list",)):
+        idem(*words, cwd=tmp_path, code=2)
+        assert "./idem.conf is not read, because" in idem.said
+    idem("serve", "--print-config", "--config", "idem.conf", cwd=tmp_path)
+
+
+def test_h_helps_and_abbreviations_keep_their_meaning():
+    lines = idem("serve", "-h").splitlines()
+    assert len(lines) < 24 and max(map(len, lines)) < 80
+    assert idem("list", "-h") == idem("list", "--help")
+    printed = idem("serve", "-u", "http://a", "--m", "/m", "--o", "--log-f", "json", "--log-secret", "/s", "--ttl=7d", "--print-config")
+    for line in ('load_module "/m"', "keys observe", "escape=json", 'log_secret "/s"', "idempotency_ttl 7d"):
+        assert line in printed
