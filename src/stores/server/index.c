@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../../base/grow.h"
+#include "../../engine/pin.h"
 #include "../rules.h"
 #include "store.h"
 
@@ -142,7 +143,8 @@ idem_index_note_swap(struct server_store *core, const struct idem_io *io, int st
 {
 	struct doubt_index *index = &core->index;
 
-	if (index->role == INDEX_READER)
+	/* A pin is never a lock or a doubt. */
+	if (index->role == INDEX_READER || idem_id_is_pin(&io->id))
 		return;
 	if (status == IDEM_OK)
 		track_locks(core, io);
