@@ -305,7 +305,7 @@ def test_a_gateway_follows_its_name_and_reports_another_server(served, redis, na
 
 @pytest.mark.sweep
 def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(served, redis, name, key):
-    first, second = two_servers(redis, *QUICK)
+    first, second = two_servers(redis, *QUICK, *DURABLE)
     second.cli("REPLICAOF", first.host, str(first.port))
     wait_until(lambda: caught_up(first) == 1)
     gateway = served(f"redis://store.test:{first.port}")
