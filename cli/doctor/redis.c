@@ -7,6 +7,7 @@
 #include <openssl/x509.h>
 
 #include "doctor/redis.h"
+#include "stores/redis/health/health.h"
 
 #define VALUE_MAX INFO_VALUE_MAX
 /* Of a certificate. */
@@ -296,6 +297,77 @@ check_rights(struct findings *findings, const struct redis_uri *uri, struct redi
 	freeReplyObject(reply);
 }
 
+/* Returns why a gateway's first check for shards fails, or NULL. */
+static const char *
+sample_shards(const struct redis_uri *uri, struct redis_server *server, const char *info)
+{
+	char run_id[VALUE_MAX], first[NAME_MAX_LEN + 1], second[NAME_MAX_LEN + 1];
+	const char *const words[] = {"EVAL", SAMPLE_SCRIPT, "2", first, second, NULL};
+	bool is_same = idem_redis_info_text(info, "run_id", run_id);
+
+	for (unsigned sample = 0; is_same && sample < SHARD_SAMPLES; sample++) {
+		redisReply *reply;
+
+		idem_redis_sample_name(uri->prefix, sample, first);
+		idem_redis_sample_name(uri->prefix, sample + 1, second);
+		reply = redis_server_ask(server, words);
+		if (reply == NULL)
+			return server->why;
+		is_same = reply->type == REDIS_REPLY_STRING && strcmp(reply->str, run_id) == 0;
+		freeReplyObject(reply);
+	}
+	return is_same ? NULL : "the address leads to several servers";
+}
+
+static void
+check_batches(struct findings *findings, const struct redis_uri *uri, struct redis_server *server,
+              const char *info)
+{
+	const char *obstacle = idem_redis_batching_find_obstacle(uri, info);
+
+	if (obstacle == NULL)
+		obstacle = sample_shards(uri, server, info);
+	if (obstacle == NULL)
+		found_ok(findings, "keys are sent in batches");
+	else if (uri->batch == BATCH_ON)
+		found_warning(findings, "remove batch=on, which has no effect",
+		              "keys are sent one by one: %s", obstacle);
+	else
+		found_ok(findings, "keys are sent one by one: %s", obstacle);
+}
+
+/* See idem_redis_loads_all_transactions().  Only an administrator may ask for another user's permissions. */
+static void
+check_default_user(struct findings *findings, const struct redis_uri *uri, struct redis_server *server,
+                   const char *info)
+{
+	char name[NAME_MAX_LEN + 1];
+	const char *const may_set[] = {"ACL", "DRYRUN", "default", "SET", name, "", NULL};
+	const char *const may_select[] = {"ACL", "DRYRUN", "default", "SELECT", "1", NULL};
+	redisReply *reply;
+
+	if (!idem_redis_has_own_user(uri) || !idem_redis_info_is(info, "aof_enabled", "1") ||
+	    idem_redis_loads_all_transactions(info))
+		return;
+	idem_redis_sample_name(uri->prefix, 0, name);
+	reply = redis_server_ask(server, may_set);
+	if (reply != NULL && reply->type == REDIS_REPLY_STATUS && uri->database != 0) {
+		freeReplyObject(reply);
+		reply = redis_server_ask(server, may_select);
+	}
+	if (reply == NULL && uri->batch == BATCH_ON)
+		found_warning(
+			findings, "run idem doctor as an administrator of the server",
+			"batch=on needs a default user that may write the keys, which cannot be checked");
+	else if (reply != NULL && reply->type != REDIS_REPLY_STATUS)
+		found_warning(findings, "grant it +set +del +select and the store's keys; it can stay off",
+		              "the default user may not write the keys, so a restart can lose %s",
+		              uri->batch == BATCH_ON ? "all of them" : "some responses");
+	else if (reply != NULL)
+		found_ok(findings, "the default user may write the keys, as batch=on needs");
+	freeReplyObject(reply);
+}
+
 static void
 check_server(struct findings *findings, const struct redis_uri *uri, struct redis_server *server,
              enum redis_part part)
@@ -317,6 +389,9 @@ check_server(struct findings *findings, const struct redis_uri *uri, struct redi
 		check_room(findings, info->str);
 		check_disk(findings, server, info->str);
 		check_clock(findings, info->str);
+		check_default_user(findings, uri, server, info->str);
+		if (part == PART_MASTER)
+			check_batches(findings, uri, server, info->str);
 	}
 	check_rights(findings, uri, server);
 	check_certificate(findings, uri, server);

@@ -19,7 +19,8 @@
  * A cell is a string that redis-cli can show: a line of text (version, tag, state, fingerprint, attempt,
  * times in ms), then the payload.  Its name is PREFIX, then the scope and the key as 32 hexadecimal digits
  * each, with ":" between them.  The command that creates it also sets its time to live.  Each step is one
- * script on that one key, sent with EVALSHA, or with EVAL if the server does not have the script.
+ * script on that one key, sent with EVALSHA, or with EVAL if the server does not have the script.  A busy
+ * connection that is shown to reach a single server sends several steps as one script: see the option batch.
  *
  * Threads.  A store belongs to the thread of its loop.
  */
@@ -63,6 +64,9 @@ struct idem_redis_options {
 	 *   connections=N         1 to 16 for each open store and server; the default is 2
 	 *   evicting=warn|refuse  unless the policy is known to be noeviction, "refuse" refuses new keys
 	 *                         from 90 % of maxmemory on, or if INFO does not show the memory
+	 *   batch=auto|on|off     "off" never puts several keys into one script.  "auto", the default, does
+	 *                         where that is shown to be safe.  "on" also trusts that the server's default
+	 *                         user may write the keys, without which older servers lose them in a restart
 	 *   db=N, user=TEXT, password=TEXT
 	 *   password_file=FILE    an absolute path; its one line is read again for each connection
 	 *   sentinel_user=TEXT, sentinel_password=TEXT, sentinel_password_file=FILE

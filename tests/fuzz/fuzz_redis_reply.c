@@ -1,6 +1,6 @@
 /*
- * Redis' replies to a swap and to a scan.  Input: replies.  Each ends its swap exactly once, and only the
- * script's answer with the swap's own serial applies it.
+ * Redis' replies to a swap, a batch and a scan.  Input: replies.  Each ends its swap exactly once, and only
+ * the script's answer with the swap's own serial applies it.
  */
 #include "redis.h"
 
@@ -21,8 +21,10 @@ static char message[4096];
 #define idem_connection_fail(connection, why) (void)(connection)
 #define idem_report(reporter, kind, ...) ((void)(kind), (void)!snprintf(message, sizeof message, __VA_ARGS__))
 #define idem_recovered(reporter, kind, text) (void)(kind)
-#include "stores/redis/ops/reply.c" /* NOLINT(bugprone-suspicious-include) */
-#include "stores/redis/ops/scan.c"  /* NOLINT(bugprone-suspicious-include) */
+#define idem_redis_batching_suspend(node) (void)(node)
+#include "stores/redis/ops/batch_reply.c" /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/ops/reply.c"       /* NOLINT(bugprone-suspicious-include) */
+#include "stores/redis/ops/scan.c"        /* NOLINT(bugprone-suspicious-include) */
 
 static void
 take_for_swap(const redisReply *reply, struct redis_store *store)
@@ -47,6 +49,31 @@ take_for_swap(const redisReply *reply, struct redis_store *store)
 }
 
 static void
+take_for_batch(const redisReply *reply, struct redis_store *store)
+{
+	static struct link link;
+	struct idem_offer offers[3] = {0};
+	struct swap swaps[3];
+	struct batch *batch = malloc(sizeof *batch);
+	const redisReply *serial = reply->elements > 0 ? reply->element[0] : reply;
+
+	require(batch != NULL);
+	*batch = (struct batch){.link = &link, .serial = 7, .has_riders = true, .count = 3};
+	for (size_t i = 0; i < 3; i++) {
+		swaps[i] = (struct swap){.base = {.io = &offers[i].io, .core = &store->shared.core},
+		                         .store = store,
+		                         .sent_on = &link,
+		                         .serial = 7};
+		batch->swaps[i] = &swaps[i];
+	}
+	ends = 0;
+	idem_redis_batch_handle_reply(&batch->command, reply);
+	require(ends == 3);
+	for (size_t i = 0; i < 3; i++)
+		require(offers[i].io.applied ? serial->str[0] == '7' : !offers[i].is_confirmed);
+}
+
+static void
 take_for_scan(const redisReply *reply, struct redis_store *store)
 {
 	static const redisReply ttl = {.type = REDIS_REPLY_INTEGER, .integer = 1};
@@ -67,6 +94,7 @@ static void
 take(const redisReply *reply, void *store)
 {
 	take_for_swap(reply, store);
+	take_for_batch(reply, store);
 	take_for_scan(reply, store);
 }
 

@@ -67,6 +67,7 @@ test('late memory', programs['memory'], args: 'late', suite: 'stores', timeout: 
 foreach name : ['postgres', 'redis']
   test(name, programs['server'], args: name, suite: ['conformance', name], timeout: 300, priority: 10)
 endforeach
+test('redis in batches', programs['server'], args: 'redis-batches', suite: ['stores', 'redis'], timeout: 300, priority: 10)
 test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres'], timeout: 300, priority: 10)
 foreach variant : ['schema-2', 'no-fast-path', 'no-swap-one']
   test('pooled postgres ' + variant, programs['pooled_postgres'], args: variant,
@@ -143,6 +144,7 @@ store_tests = {
       '-Wl,--wrap=idem_lmdb_uptime_ms,--wrap=idem_lmdb_window_open']},
   },
   'redis': {
+    'batches': {'suite': of_redis, 'timeout': 120},
     'cells': {'suite': of_redis, 'timeout': 60},
     'cuts': {'suite': of_redis + 'sweep', 'priority': 10},
     'kills': counted,

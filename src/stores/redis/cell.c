@@ -86,6 +86,15 @@ idem_redis_cell_write(const struct idem_cell *cell, char *head)
 	put_number(head, RETAIN_AT, 15, at_most(cell->retain_ms));
 }
 
+size_t
+idem_redis_cell_write_start(const struct idem_tag *tag, char text[sizeof CELL_MAGIC + TAG_TEXT_LEN])
+{
+	memcpy(text, CELL_MAGIC, sizeof CELL_MAGIC);
+	idem_hex_write(tag->b, IDEM_TAG_LEN, text + TAG_AT);
+	text[TAG_AT + TAG_TEXT_LEN] = '\0';
+	return TAG_AT + TAG_TEXT_LEN;
+}
+
 /* ---- reading ---- */
 
 bool

@@ -5,7 +5,7 @@
  *
  *   uri.c      parses the URI
  *   info.c     reads INFO and errors
- *   script.c   the compare-and-swap, in Lua
+ *   script.c   the compare-and-swap, in Lua; batch_script.c does many at once
  *   cell.c     writes and reads a cell as text
  *   net/       one connection
  *   topology/  the servers, and which one has a cell
@@ -54,6 +54,7 @@ enum {
 	TROUBLE_EVICTED,
 	TROUBLE_UNCHECKED,
 	TROUBLE_SEED,
+	TROUBLE_BATCHES,
 	TROUBLES
 };
 
@@ -97,11 +98,25 @@ enum {
 	STEP_TOO_LATE = 2,
 	STEP_FOREIGN = 3,
 	STEP_NO_CAPACITY = 4,
-	STEP_CAPACITY_UNKNOWN = 5
+	STEP_CAPACITY_UNKNOWN = 5,
+	STEP_DECLINED = 6 /* only in a batch: the swap must be sent alone */
 };
 
 /* Fills in the texts and their digests.  IDEM_OK, or IDEM_E_NOMEM. */
 int idem_redis_scripts_make(struct script scripts[SCRIPTS]) IDEM_MUST_CHECK;
+
+/* Computes the digest by which EVALSHA names a script.  IDEM_OK, or IDEM_E_NOMEM. */
+int idem_redis_script_hash(const char *text, char sha[SHA_LEN + 1]) IDEM_MUST_CHECK;
+
+/* Answers the run_id of the server that runs it. */
+#define SAMPLE_SCRIPT "return string.match(redis.call('INFO', 'server'), 'run_id:(%C+)')"
+
+enum batch_kind { BATCH_CLAIMS, BATCH_RECORDS, BATCH_KINDS };
+
+#define BATCH_SCRIPT_MAX 2048
+
+/* Writes a batch's script.  Each run_id gives it another digest. */
+void idem_redis_batch_script_write(enum batch_kind kind, const char *run_id, char text[BATCH_SCRIPT_MAX]);
 
 /* Takes the name of a cell as its first argument, and answers what the user lacks, as in " +set +del"; or nil
  * if the server does not tell. */
@@ -127,6 +142,8 @@ bool idem_redis_cell_id(const char *prefix, const char *name, size_t len, struct
 uint64_t idem_redis_retain_ms(uint64_t retain_ms);
 /* Writes the cell's first line.  head has HEAD_LEN + 1 bytes. */
 void idem_redis_cell_write(const struct idem_cell *cell, char *head);
+/* Writes how a cell with this tag begins, and returns that length. */
+size_t idem_redis_cell_write_start(const struct idem_tag *tag, char text[sizeof CELL_MAGIC + TAG_TEXT_LEN]);
 /* Reads a cell without its payload.  ttl_ms is PTTL's reply.  IDEM_OK, IDEM_E_CORRUPT, IDEM_E_VERSION. */
 int idem_redis_cell_read(const char *head, size_t len, int64_t ttl_ms, struct idem_cell *ret) IDEM_MUST_CHECK;
 

@@ -1,5 +1,7 @@
 redis_sources = files(
+  'batch_script.c',
   'cell.c',
+  'health/batching.c',
   'health/capacity.c',
   'health/greeting.c',
   'health/identity.c',
@@ -12,6 +14,8 @@ redis_sources = files(
   'net/login.c',
   'net/stream.c',
   'net/wire.c',
+  'ops/batch.c',
+  'ops/batch_reply.c',
   'ops/index.c',
   'ops/mark.c',
   'ops/replicas.c',

@@ -38,9 +38,8 @@
  * is cut off after its first line unless the caller may see the payload.
  *
  * A cell is one string, and a step is one atomic Lua script.  A hash would need more memory and more
- * commands.  Commands are pipelined.  Several keys in one script would save about a third of Redis's time,
- * but a sharding proxy routes a script by its first key, and would write the other cells where no retry
- * looks.
+ * commands.  Commands are pipelined.  The step has one key, so it works in a cluster and behind a sharding
+ * proxy.  batch_script.c repeats its usual cases for several keys, and must change with it.
  *
  * Running requests may exceed maxmemory (allow-oom), because a claim promises room for its record.
  */
@@ -157,19 +156,25 @@ const char idem_redis_rights_script[] =
 	"end\n"
 	"return missing\n";
 
-static int
-hash(struct script *script, const char *text)
+int
+idem_redis_script_hash(const char *text, char sha[SHA_LEN + 1])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
 	unsigned len;
 
-	script->text = text;
 	/* SHA-1 is how EVALSHA names scripts, and no secret. */
 	if (EVP_Digest(text, strlen(text), digest, &len, EVP_sha1(), NULL) != 1)
 		return IDEM_E_NOMEM;
-	idem_hex_write(digest, SHA_LEN / 2, script->sha);
-	script->sha[SHA_LEN] = '\0';
+	idem_hex_write(digest, SHA_LEN / 2, sha);
+	sha[SHA_LEN] = '\0';
 	return IDEM_OK;
+}
+
+static int
+hash(struct script *script, const char *text)
+{
+	script->text = text;
+	return idem_redis_script_hash(text, script->sha);
 }
 
 int

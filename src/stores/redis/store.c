@@ -14,13 +14,21 @@ handle_link_up(struct connection *connection)
 	idem_redis_route_handle_node_up(node->topology);
 }
 
+/* Takes back the swaps that a link still holds after its connection has ended. */
+static void
+abandon_swaps(struct link *link)
+{
+	idem_redis_batches_close(link);
+	idem_redis_replicas_abandon(link);
+}
+
 static void
 handle_link_down(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	struct node *node = connection->user_data;
 
-	idem_redis_replicas_abandon(link);
+	abandon_swaps(link);
 	idem_redis_witnesses_doubt(node, "after a restart, a failover or a change of server");
 	idem_redis_route_refresh(node->topology);
 }
@@ -29,6 +37,7 @@ static bool
 prepare_write(struct link *link)
 {
 	idem_redis_share_close(link);
+	idem_redis_batches_close(link);
 	return idem_redis_replicas_await(link);
 }
 
@@ -47,7 +56,7 @@ static const struct node_user node_user = {
                   .down = handle_link_down},
 	.created = prepare_node,
 	.unmapped = idem_redis_swap_drop_redirects,
-	.link_closed = idem_redis_replicas_abandon,
+	.link_closed = abandon_swaps,
 	.closed = idem_redis_survey_reset_node,
 	.replaced = idem_redis_witnesses_doubt,
 };

@@ -296,6 +296,19 @@ take_evicting(struct parse *parse, const char *value)
 }
 
 static int
+take_batch(struct parse *parse, const char *value)
+{
+	static const char *const names[] = {[BATCH_AUTO] = "auto", [BATCH_ON] = "on", [BATCH_OFF] = "off"};
+
+	for (enum batch_option batch = BATCH_AUTO; batch <= BATCH_OFF; batch++)
+		if (strcmp(value, names[batch]) == 0) {
+			parse->uri->batch = batch;
+			return IDEM_OK;
+		}
+	return wrong(parse, "invalid batch", "it must be auto, on or off");
+}
+
+static int
 take_verify(struct parse *parse, const char *value)
 {
 	static const char *const names[] = {
@@ -361,6 +374,7 @@ take_option(struct parse *parse, char *text)
 		[REDIS_CERT] = {.text = &uri->cert},
 		[REDIS_KEY] = {.text = &uri->key},
 		[REDIS_EVICTING] = {.take = take_evicting},
+		[REDIS_BATCH] = {.take = take_batch},
 		[REDIS_PASSWORD_FILE] = {.text = &uri->login.password_file},
 		[REDIS_SENTINEL_PASSWORD_FILE] = {.text = &uri->sentinel_login.password_file},
 		[REDIS_SERVER_NAME] = {.text = &uri->server_name},
@@ -508,6 +522,12 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 	if (rc != IDEM_OK)
 		idem_redis_uri_free(uri);
 	return rc;
+}
+
+bool
+idem_redis_has_own_user(const struct redis_uri *uri)
+{
+	return uri->login.user != NULL && strcmp(uri->login.user, "default") != 0;
 }
 
 void

@@ -17,6 +17,8 @@ enum plan { PLAN_SINGLE, PLAN_SENTINEL, PLAN_CLUSTER };
 /* What is checked of a server's certificate: its authority and its name; only the first; nothing. */
 enum verify { VERIFY_FULL, VERIFY_CA, VERIFY_NONE };
 
+enum batch_option { BATCH_AUTO, BATCH_ON, BATCH_OFF };
+
 struct login {
 	const char *user, *password, *password_file; /* NULL: none */
 	const char *file_option;                     /* the name of that option, for messages */
@@ -36,6 +38,7 @@ struct redis_uri {
 	uint64_t wait_ms;
 	unsigned connections;
 	bool refuses_before_eviction;
+	enum batch_option batch;
 	const char *ca, *cert, *key, *server_name;
 	enum verify verify;
 	char *text; /* the block */
@@ -45,6 +48,8 @@ struct redis_uri {
 /* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
 int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
 void idem_redis_uri_free(struct redis_uri *uri);
+/* Tells whether the store logs in as another user than "default". */
+bool idem_redis_has_own_user(const struct redis_uri *uri);
 
 /* "host:port", as messages have it. */
 void idem_redis_address_text(const struct address *address, char *buf, size_t cap);

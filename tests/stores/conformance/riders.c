@@ -33,16 +33,27 @@ assert_written_if_confirmed(struct scene *scene, const struct idem_offer *claim)
 	look_end(scene, &io);
 }
 
+/* A new connection may need some round trips to learn what its server can do. */
+static void
+warm_up(struct scene *scene)
+{
+	for (int i = 0; i < 4; i++) {
+		struct request key = new_key(scene);
+
+		(void)win(scene, &key);
+	}
+}
+
 static void
 a_rider_is_written_only_with_its_claim_and_replaces_nothing(void **state)
 {
 	struct scene scene = scene_open(state);
-	struct request warm_up = new_key(&scene), one = new_key(&scene), other = new_key(&scene);
+	struct request one = new_key(&scene), other = new_key(&scene);
 	uint64_t pin = scene.fixture->next_key++;
 	struct idem_offer first = actor_make_offer(&one, pin), rival = actor_make_offer(&other, pin);
 	struct idem_offer duplicate = actor_make_offer(&one, scene.fixture->next_key++);
 
-	(void)win(&scene, &warm_up); /* a new connection may not know yet what its server can do */
+	warm_up(&scene);
 	offer(&scene, &first, true, true);
 	offer(&scene, &rival, true, false);
 	offer(&scene, &duplicate, false, false);
@@ -111,10 +122,10 @@ static void
 a_rider_expires_by_its_own_retention(void **state)
 {
 	struct scene scene = scene_open(state);
-	struct request warm_up = new_key(&scene), key = new_key(&scene);
+	struct request key = new_key(&scene);
 	struct idem_offer claim = actor_make_offer(&key, scene.fixture->next_key++);
 
-	(void)win(&scene, &warm_up);
+	warm_up(&scene);
 	claim.rider.cell.retain_ms = scene.fixture->unit_ms;
 	offer(&scene, &claim, true, true);
 	pass(&scene, 2);

@@ -31,7 +31,7 @@ complaints(struct conformance *fixture)
 	return world->reports > 0;
 }
 
-/* One of them, by its name. */
+/* One of them, by its name: postgres, redis or redis-batches. */
 int
 main(int argc, char **argv)
 {
@@ -48,7 +48,11 @@ main(int argc, char **argv)
 	};
 	int failed;
 
-	server_world_make(&world, strcmp(fixture.name, "redis") == 0);
+	server_world_make(&world, strcmp(fixture.name, "postgres") != 0);
+	fixture.takes_riders = strcmp(fixture.name, "redis-batches") == 0;
+	if (world.is_redis)
+		(void)snprintf(world.uri, sizeof world.uri, "unix:%s?%s", world.redis.socket,
+		               fixture.takes_riders ? "batch=on&connections=1" : "batch=off");
 	world.timeout_ms = TIMEOUT_MS;
 	failed = conformance_run(&fixture);
 	server_world_free(&world);

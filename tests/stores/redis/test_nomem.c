@@ -49,6 +49,26 @@ TEST(nobody_waits_for_ever_for_replicas)
 	redis_server_free(&other);
 }
 
+/* The check for shards goes along with a connection's first two swaps. */
+static void
+begin_batches(struct nomem *nomem)
+{
+	nomem_close(nomem);
+	nomem_open_and_claim(nomem);
+	nomem_complete(nomem);
+	nomem->request.id.b[0] ^= 0x80;
+}
+
+TEST(every_allocation_for_batches_may_fail)
+{
+	struct nomem *nomem = nomem_new(true, NULL, "&batch=on");
+
+	nomem_open(nomem);
+	nomem_fail_each(nomem, nomem_close, nomem_open_and_claim, 64);
+	nomem_fail_each(nomem, begin_batches, nomem_claim_and_complete, 8);
+	nomem_free(nomem);
+}
+
 static void
 assert_all_may_fail_at(struct nomem *nomem, const char *form, unsigned port)
 {

@@ -291,6 +291,7 @@ TEST(an_option_is_known_and_given_once)
 TEST(options_that_contradict_each_other_are_refused)
 {
 	assert_refused("redis://h?evicting=no", "invalid evicting");
+	assert_refused("redis://h?batch=no", "invalid batch");
 	assert_refused("redis://:p@h?password_file=/f", "password_file together with a password");
 	assert_refused("redis://h?password_file=swordfish", "password_file without an absolute path");
 	assert_refused("redis://h?sentinel_password_file=/f", "a sentinel_password");

@@ -97,6 +97,7 @@ read_info(struct link *link, const char *info)
 	idem_redis_survey_read(link->base.user_data, info, link->info.since_ms);
 	warn_of_replicas(link, info);
 	set_clock(link, info);
+	idem_redis_batching_reset(link, info);
 }
 
 /* ---- the commands ---- */

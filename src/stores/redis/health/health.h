@@ -7,6 +7,7 @@
  *   survey.c    runs these three checks every few seconds
  *   recheck.c   whether a new connection reaches the same server
  *   probe.c     whether a server can record responses
+ *   batching.c  whether a connection may send batches
  *   greeting.c  checks each new connection
  */
 #ifndef IDEM_STORES_REDIS_HEALTH_H
@@ -70,6 +71,24 @@ struct health {
  */
 int idem_redis_greet(struct link *link) IDEM_MUST_CHECK;
 int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
+
+/* ---- batching ---- */
+
+/* A check misses a shard with half of the keys once in 2^64 times, and one with a tenth once in 850. */
+#define SHARD_SAMPLES 64
+
+/* Makes up a cell's name from a number. */
+void idem_redis_sample_name(const char *prefix, uint64_t number, char name[NAME_MAX_LEN + 1]);
+/* Tells whether the server is known to load its append-only file without checking permissions. */
+bool idem_redis_loads_all_transactions(const char *info);
+/* Returns why the URI or the server's INFO rules batches out, or NULL if that depends on the samples. */
+const char *idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info);
+/* Starts over for a new connection, with the INFO of its greeting. */
+void idem_redis_batching_reset(struct link *link, const char *info);
+/* Tells whether a swap that suits a batch may join one.  It also sends what a check needs next. */
+bool idem_redis_batching_admit(struct link *link);
+/* Stops batches on each of the node's links, until it has passed another check. */
+void idem_redis_batching_suspend(struct node *node);
 
 /* ---- survey, identity ---- */
 

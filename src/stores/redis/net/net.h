@@ -76,6 +76,18 @@ enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED
 /* The size of a link's table of claims that duplicates can follow.  A collision displaces the older claim. */
 #define LEADERS 64
 
+enum batching_state { BATCHING_NEVER, BATCHING_UNCHECKED, BATCHING_SAMPLING, BATCHING_LOADING, BATCHING_ON };
+
+/* Whether a connection may send batches: see ../health/batching.c. */
+struct batching {
+	enum batching_state state;
+	bool was_on;
+	unsigned checks;  /* that have begun */
+	unsigned pending; /* replies to the latest check that are still to come */
+	uint64_t swaps;   /* that suited a batch, since that check began */
+	char shas[BATCH_KINDS][SHA_LEN + 1];
+};
+
 struct link {
 	struct connection base;
 	struct redis_shared *shared;
@@ -97,20 +109,22 @@ struct link {
 	size_t out_len, out_sent, out_cap;
 	struct command *first, **last;
 	size_t pending;
-	/* Only ops/ uses these two. */
+	/* Only ops/ uses these three. */
 	struct swap *unwaited; /* sent, but not yet followed by a WAIT */
 	struct swap *leaders[LEADERS];
+	struct draft *drafts; /* the open batches, in the order in which they will be sent */
 	uint64_t received_ms;
 	bool listens; /* all input goes to pushed() */
 	bool clock_known;
 	int64_t clock_ms;             /* the server's clock minus the loop's */
 	struct idem_offload *reading; /* of the password file, under way */
 	unsigned refusals;            /* refused logins in a row */
-	/* The rest, except for auth, belongs to the greeting and the probe in health/. */
+	/* The rest, except for auth, belongs to health/. */
 	bool is_replica, takes_claims; /* as the greeting and the probe found */
 	bool skips_info;               /* it greets with PING instead */
 	char run_id[INFO_VALUE_MAX];   /* the run_id in its greeting, or empty */
 	struct command auth, select, info, probe[3];
+	struct batching batching;
 };
 
 /* What all layers of a store share. */

@@ -5,6 +5,7 @@
  *   replicas.c  ends a swap, after WAIT if it needs replicas
  *   share.c     lets simultaneous duplicates share one swap
  *   reply.c     turns the reply into the caller's answer
+ *   batch.c     sends many swaps as one script; batch_reply.c splits the reply
  *   swap.c      sends a swap
  *   index.c     reads and writes the index of doubts
  *   scan.c      lists all cells, or those in the index
@@ -76,6 +77,31 @@ void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
 bool idem_redis_replicas_await(struct link *link);
 /* Ends the unwaited swaps of a link that is down, as not replicated. */
 void idem_redis_replicas_abandon(struct link *link);
+
+/* ---- batch ---- */
+
+/* More swaps would save little, and the server's other clients wait while a script runs. */
+#define BATCH_SWAPS 32
+
+/* Swaps that share one command, and its serial.  It lives until the reply has come or is lost. */
+struct batch {
+	struct command command;
+	struct link *link;
+	uint64_t serial;
+	bool has_riders;
+	size_t count;
+	struct swap *swaps[BATCH_SWAPS];
+};
+
+/* Adds a swap that needs none of the step's options to an open batch.  False: it must be sent alone. */
+bool idem_redis_batch_add(struct swap *swap, struct link *link);
+/* Sends the link's open batches, or dissolves them if it cannot.  It answers no caller. */
+void idem_redis_batches_close(struct link *link);
+/* Does that if one of them has the swap's cell, so that a release does not overtake its cancelled claim. */
+void idem_redis_batches_close_before(const struct swap *swap, struct link *link);
+/* Frees the batch, and queues its swaps to be sent alone. */
+void idem_redis_batch_dissolve(struct batch *batch);
+void idem_redis_batch_handle_reply(struct command *command, const redisReply *reply);
 
 /* ---- mark ---- */
 

@@ -129,8 +129,7 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 	if (link->clock_known && idem_rule_is_claim(io))
 		idem_redis_decimal(swap->base.until_ms + (uint64_t)link->clock_ms, words->until);
 	if (!idem_tag_is_zero(&io->expect)) {
-		memcpy(words->expect, CELL_MAGIC, sizeof CELL_MAGIC);
-		idem_hex_write(io->expect.b, IDEM_TAG_LEN, words->expect + strlen(CELL_MAGIC));
+		(void)idem_redis_cell_write_start(&io->expect, words->expect);
 		words->count = 9;
 	}
 	words->all[0] = idem_redis_make_word(swap->by_text ? "EVAL" : "EVALSHA");
@@ -147,7 +146,7 @@ write_words(const struct swap *swap, const struct link *link, struct words *word
 }
 
 static int
-send_on(struct swap *swap, struct link *link)
+send_alone(struct swap *swap, struct link *link)
 {
 	struct words words;
 	int rc = write_words(swap, link, &words);
@@ -167,6 +166,15 @@ send_on(struct swap *swap, struct link *link)
 		link->unwaited = swap;
 	}
 	return IDEM_OK;
+}
+
+static int
+send_on(struct swap *swap, struct link *link)
+{
+	if (swap->base.again == 1 && uses_defaults(swap) && idem_redis_batch_add(swap, link))
+		return IDEM_OK;
+	idem_redis_batches_close_before(swap, link);
+	return send_alone(swap, link);
 }
 
 static int

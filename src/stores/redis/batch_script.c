@@ -1,0 +1,91 @@
+/*
+ * The scripts of a batch (ops/batch.c): one for the usual claims, and one for the usual records.
+ *
+ * For each of its n swaps, a script does exactly what the step in script.c would do, or it declines the swap
+ * and leaves its cell alone.  No command after the first write can fail a script, because all use pcall().
+ *
+ *   claims   KEYS  n cells, then their n riders if the batch has riders
+ *            ARGV  a value for each key; the serial; the cells' retention; the deadline by the server's
+ *                  clock; the riders' retention if there are any
+ *   records  KEYS  n cells
+ *            ARGV  n values; the beginnings of the n expected cells; the serial; the retention
+ *
+ * The reply is the serial if every cell and rider was written.  Otherwise it is a list of the serial and four
+ * values for each exception: the swap's position from 1 on, and then what follows the serial in the step's
+ * reply, filled up with zeros.  A claim that is listed as applied was written without its rider.
+ *
+ * A call without arguments loads the script, and tells which server has done that.
+ */
+#include <stdio.h>
+
+#include "internal.h"
+
+/* A Lua function would be created anew by each call of the script. */
+#define LIST_EXCEPTION                                                                                       \
+	"  if outcome and reply then\n"                                                                      \
+	"    local at = #reply\n"                                                                            \
+	"    reply[at + 1], reply[at + 2], reply[at + 3], reply[at + 4] = i, outcome, text, ttl\n"           \
+	"  elseif outcome then\n"                                                                            \
+	"    reply = {serial, i, outcome, text, ttl}\n"                                                      \
+	"  end\n"
+
+/* After a megabyte of long responses, further ones are declined, because Lua holds them all at once. */
+static const char claims[] =
+	"local KEYS, ARGV, call, sub = KEYS, ARGV, redis.pcall, string.sub\n"
+	"local n, room, reply = #KEYS, 1048576\n"
+	"local serial, keep_ms, until_ms, rider_ms = ARGV[n + 1], ARGV[n + 2], ARGV[n + 3], ARGV[n + 4]\n"
+	"if not serial then " SAMPLE_SCRIPT " end\n"
+	"if rider_ms then n = n / 2 end\n"
+	"local time = redis.call('TIME')\n"
+	"local is_in_time = time[1] * 1000 + time[2] / 1000 <= until_ms + 0\n"
+	"for i = 1, n do\n"
+	"  local text, ttl, outcome = 0, 0\n"
+	"  local made = is_in_time and call('SET', KEYS[i], ARGV[i], 'PX', keep_ms, 'NX')\n"
+	"  if not (made and made.ok) then\n"
+	"    outcome, text, ttl = 0, call('GETRANGE', KEYS[i], '0', '1023'), call('PTTL', KEYS[i])\n"
+	"    if #text < 176 or sub(text, 1, 7) ~= 'idem/1 ' or type(ttl) ~= 'number'\n"
+	"        or (#text == 1024 and room < 0) then\n"
+	"      outcome, text, ttl = 6, 0, 0\n"
+	"    elseif sub(text, 48, 111) ~= sub(ARGV[i], 48, 111) then\n"
+	"      text = sub(text, 1, 176)\n"
+	"    elseif #text == 1024 then\n"
+	"      text = call('GETRANGE', KEYS[i], '0', '-1')\n"
+	"      room = room - #text\n"
+	"    end\n"
+	"  elseif rider_ms then\n"
+	"    made = call('SET', KEYS[n + i], ARGV[n + i], 'PX', rider_ms, 'NX')\n"
+	"    if not (made and made.ok) then outcome = 1 end\n"
+	"  end\n" LIST_EXCEPTION "end\n"
+	"return reply or serial\n";
+
+/* As in the step, a record may exceed maxmemory, and only the end of a marked claim is published. */
+static const char records[] =
+	"#!lua flags=allow-oom\n"
+	"local KEYS, ARGV, call, sub, byte = KEYS, ARGV, redis.pcall, string.sub, string.byte\n"
+	"local n, reply = #KEYS\n"
+	"local serial, keep_ms = ARGV[2 * n + 1], ARGV[2 * n + 2]\n"
+	"if not serial then " SAMPLE_SCRIPT " end\n"
+	"for i = 1, n do\n"
+	"  local text, ttl, outcome = 0, 0\n"
+	"  local head = call('GETRANGE', KEYS[i], '0', '151')\n"
+	"  if #head < 152 or sub(head, 1, 39) ~= ARGV[n + i]\n"
+	"      or not call('SET', KEYS[i], ARGV[i], 'PX', keep_ms).ok then\n"
+	"    outcome = 6\n"
+	"  elseif byte(head, 152) % 2 == 1 and sub(head, 41, 46) == 'locked' then\n"
+	"    local told = call('PUBLISH', KEYS[i], '')\n"
+	"    if type(told) == 'table' and told.err then outcome, text = 1, told.err end\n"
+	"  end\n" LIST_EXCEPTION "end\n"
+	"return reply or serial\n";
+
+#define SIGNATURE "-- for the server "
+
+_Static_assert(sizeof claims + sizeof SIGNATURE + INFO_VALUE_MAX <= BATCH_SCRIPT_MAX &&
+                       sizeof records <= sizeof claims,
+               "each script fits with any run_id");
+
+void
+idem_redis_batch_script_write(enum batch_kind kind, const char *run_id, char text[BATCH_SCRIPT_MAX])
+{
+	(void)snprintf(text, BATCH_SCRIPT_MAX, "%s" SIGNATURE "%s", kind == BATCH_CLAIMS ? claims : records,
+	               run_id);
+}

@@ -1,0 +1,232 @@
+/*
+ * Decides whether a connection may send batches (../ops/batch.c).  In any doubt, it may not.
+ *
+ * A sharding proxy routes a script by its first key, and would write the other cells where no retry looks.
+ * So the connection first sends samples: scripts with made-up names of cells, which only tell which server
+ * runs them.  All must reach the server of the greeting.  They write nothing, so a full server passes too.
+ *
+ * A proxy can gain a shard later.  So the scripts of a batch contain the server's run_id, and only a check
+ * that has passed loads them.  Any other server answers NOSCRIPT, which stops batches until the next check.
+ */
+#include <stdlib.h>
+
+#include "health.h"
+
+/*
+ * The first check begins after this many swaps, because it would not pay for a short-lived connection.  Each
+ * further one waits twice as long, so that a server which keeps failing is rarely asked.
+ */
+#define FIRST_CHECK_SWAPS 32
+#define DOUBLINGS_MAX 15
+
+/* ---- what rules batches out ---- */
+
+/*
+ * A script with several writes becomes a transaction in the append-only file.  Older servers load that with
+ * the permissions of the user "default", and drop its writes if that user may not make them
+ * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  Another user cannot see
+ * those permissions.  Valkey's redis_version is always 7.2.
+ */
+bool
+idem_redis_loads_all_transactions(const char *info)
+{
+	const char *version = idem_redis_info_field(info, "redis_version");
+	unsigned long major;
+	char *rest;
+
+	if (version == NULL)
+		return false;
+	major = strtoul(version, &rest, 10);
+	return major > 8 || (major == 8 && *rest == '.' && strtoul(rest + 1, NULL, 10) >= 6);
+}
+
+const char *
+idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info)
+{
+	char run_id[INFO_VALUE_MAX];
+
+	if (uri->batch == BATCH_OFF)
+		return "the URI has batch=off";
+	if (uri->plan == PLAN_CLUSTER)
+		return "the store is a cluster";
+	if (uri->wait_replicas > 0)
+		return "the URI has wait_replicas";
+	if (uri->refuses_before_eviction)
+		return "the URI has evicting=refuse";
+	if (!idem_redis_info_text(info, "run_id", run_id))
+		return "INFO does not show run_id";
+	if (uri->batch == BATCH_AUTO && idem_redis_has_own_user(uri) &&
+	    !idem_redis_loads_all_transactions(info))
+		return "for more speed, add batch=on to the URI, but only if the server's user \"default\" "
+		       "may write the keys too (docs/redis.md)";
+	return NULL;
+}
+
+void
+idem_redis_batching_reset(struct link *link, const char *info)
+{
+	/* A proxy may close the connection because of a check.  So only success shortens the wait again. */
+	unsigned checks = link->batching.state == BATCHING_ON ? 0 : link->batching.checks;
+
+	link->batching = (struct batching){.state = BATCHING_NEVER, .checks = checks};
+	if (idem_redis_batching_find_obstacle(&link->shared->uri, info) == NULL)
+		link->batching.state = BATCHING_UNCHECKED;
+}
+
+/* ---- the check ---- */
+
+/* A proxy may hash only a part of a name, so these have the form of real ones. */
+void
+idem_redis_sample_name(const char *prefix, uint64_t number, char name[NAME_MAX_LEN + 1])
+{
+	struct idem_id id;
+
+	for (size_t i = 0; i < IDEM_ID_LEN; i++) {
+		number = (number ^ (number >> 32)) * UINT64_C(0x9e3779b97f4a7c15) + 1;
+		id.b[i] = (uint8_t)(number >> 56);
+	}
+	(void)idem_redis_cell_name(prefix, &id, name);
+}
+
+struct question {
+	struct command command;
+	struct link *link;
+};
+
+static void handle_reply(struct command *command, const redisReply *reply);
+
+/* The second key makes a server that forbids keys of different slots say so now. */
+static bool
+ask(struct link *link, const char *script, unsigned sample)
+{
+	uint64_t number = (uint64_t)(link->batching.checks - 1) * SHARD_SAMPLES + sample;
+	char first[NAME_MAX_LEN + 1], second[NAME_MAX_LEN + 1];
+	struct idem_bytes words[5] = {{"EVAL", 4}, idem_redis_make_word(script), {"2", 1}};
+	struct question *question = malloc(sizeof *question);
+
+	if (question == NULL)
+		return false;
+	*question = (struct question){.command.replied = handle_reply, .link = link};
+	idem_redis_sample_name(link->shared->uri.prefix, number, first);
+	idem_redis_sample_name(link->shared->uri.prefix, number + 1, second);
+	words[3] = idem_redis_make_word(first);
+	words[4] = idem_redis_make_word(second);
+	if (idem_redis_send(link, &question->command, 5, words) != IDEM_OK) {
+		free(question);
+		return false;
+	}
+	link->batching.pending++;
+	return true;
+}
+
+static bool
+send_samples(struct link *link)
+{
+	for (unsigned sample = 0; sample < SHARD_SAMPLES; sample++)
+		if (!ask(link, SAMPLE_SCRIPT, sample))
+			return false;
+	return true;
+}
+
+/* They have the keys of the first sample, which are known to reach the right server. */
+static bool
+load_scripts(struct link *link)
+{
+	char text[BATCH_SCRIPT_MAX];
+
+	for (enum batch_kind kind = 0; kind < BATCH_KINDS; kind++) {
+		idem_redis_batch_script_write(kind, link->run_id, text);
+		if (idem_redis_script_hash(text, link->batching.shas[kind]) != IDEM_OK || !ask(link, text, 0))
+			return false;
+	}
+	return true;
+}
+
+static void
+give_up(struct link *link, const char *why)
+{
+	link->batching.state = BATCHING_NEVER;
+	if (link->batching.was_on)
+		idem_report(&link->shared->core.reporter, TROUBLE_BATCHES,
+		            "%s: keys are no longer sent in batches: %s", link->base.server, why);
+}
+
+/* Other errors, such as BUSY and NOREPLICAS, are about the server's state. */
+static bool
+is_lasting(const char *error)
+{
+	return strncmp(error, "ERR", 3) == 0 || strncmp(error, "CROSSSLOT", 9) == 0 ||
+	       idem_redis_is_denied(error);
+}
+
+static bool
+shows_own_server(const struct link *link, const redisReply *reply)
+{
+	return reply->type == REDIS_REPLY_STRING && strcmp(reply->str, link->run_id) == 0;
+}
+
+static void
+handle_reply(struct command *command, const redisReply *reply)
+{
+	struct question *question = CONTAINER_OF(command, struct question, command);
+	struct link *link = question->link;
+	struct batching *batching = &link->batching;
+
+	free(question);
+	batching->pending--;
+	if (reply == NULL || (batching->state != BATCHING_SAMPLING && batching->state != BATCHING_LOADING))
+		return;
+	if (reply->type == REDIS_REPLY_ERROR && is_lasting(reply->str)) {
+		give_up(link, reply->str);
+	} else if (reply->type == REDIS_REPLY_ERROR) {
+		batching->state = BATCHING_UNCHECKED;
+	} else if (!shows_own_server(link, reply)) {
+		give_up(link, "the connection now reaches another server; if a proxy has gained a shard, "
+		              "the latest keys can be executed again: set batch=off");
+	} else if (batching->pending == 0 && batching->state == BATCHING_LOADING) {
+		batching->state = BATCHING_ON;
+		batching->was_on = true;
+	}
+}
+
+static bool
+is_check_due(const struct link *link)
+{
+	const struct batching *batching = &link->batching;
+	unsigned doublings = batching->checks < DOUBLINGS_MAX ? batching->checks : DOUBLINGS_MAX;
+
+	if (batching->state != BATCHING_UNCHECKED || batching->pending > 0)
+		return false;
+	if (batching->checks == 0 && link->shared->uri.batch == BATCH_ON)
+		return true;
+	return batching->swaps >= (uint64_t)FIRST_CHECK_SWAPS << doublings;
+}
+
+/*
+ * A check's commands are only sent ahead of a swap.  So an idle store sends none, and none is left to time
+ * out if the host stops its loop between two calls.
+ */
+bool
+idem_redis_batching_admit(struct link *link)
+{
+	struct batching *batching = &link->batching;
+
+	batching->swaps++;
+	if (is_check_due(link)) {
+		batching->swaps = 0;
+		batching->checks++;
+		if (send_samples(link))
+			batching->state = BATCHING_SAMPLING;
+	} else if (batching->state == BATCHING_SAMPLING && batching->pending == 0) {
+		batching->state = load_scripts(link) ? BATCHING_LOADING : BATCHING_UNCHECKED;
+	}
+	return batching->state == BATCHING_ON;
+}
+
+void
+idem_redis_batching_suspend(struct node *node)
+{
+	for (size_t i = 0; i < node->shared->uri.connections; i++)
+		if (node->links[i].batching.state == BATCHING_ON)
+			node->links[i].batching.state = BATCHING_UNCHECKED;
+}
