@@ -65,9 +65,9 @@ ngx_http_idempotency_admin_read_token(ngx_conf_t *cf,
     }
 
     if (len < NGX_HTTP_IDEMPOTENCY_ADMIN_TOKEN_SHORT) {
-        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
-                           "the admin token in \"%V\" is short enough to be "
-                           "guessed: make one with \"idem key\"", path);
+        ngx_http_idempotency_warn_of_directive(cf, 0,
+                                               IDEM_WARN_ADMIN_TOKEN_SHORT,
+                                               "\n%V", path);
     }
 
     return NGX_CONF_OK;

@@ -237,6 +237,10 @@ void ngx_http_idempotency_print(ngx_http_idempotency_text_t *text,
     const char *fmt, ...);
 void ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
+void ngx_http_idempotency_print_member(ngx_http_idempotency_text_t *text,
+    char *member, const char *value);
+void ngx_http_idempotency_print_string(ngx_http_idempotency_text_t *text,
+    const char *value);
 void ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
     ngx_str_t *value);
 ngx_int_t ngx_http_idempotency_format(ngx_pool_t *pool, ngx_str_t *s,

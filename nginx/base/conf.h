@@ -34,6 +34,8 @@ typedef struct ngx_http_idempotency_verifier_s  ngx_http_idempotency_verifier_t;
 typedef struct ngx_http_idempotency_table_s  ngx_http_idempotency_table_t;
 typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
+typedef struct ngx_http_idempotency_warnings_s  ngx_http_idempotency_warnings_t;
+typedef struct ngx_http_idempotency_registry_s  ngx_http_idempotency_registry_t;
 typedef struct ngx_http_idempotency_shared_s  ngx_http_idempotency_shared_t;
 typedef struct ngx_http_idempotency_admin_s  ngx_http_idempotency_admin_t;
 typedef struct ngx_http_idempotency_keys_s  ngx_http_idempotency_keys_t;
@@ -66,7 +68,6 @@ typedef struct {
 
     /* a worker's own */
     ngx_uint_t                       works;    /* it has named somebody */
-    ngx_uint_t                       guest_logged;
     time_t                           failure_logged;
     time_t                           nobody_logged;
 } ngx_http_idempotency_whoami_t;
@@ -110,7 +111,7 @@ typedef struct {
     struct idem_keyring             *keyring;
 
     ngx_http_idempotency_row_t      *row;
-    struct idem_warning_set          silenced; /* by any of its locations */
+    ngx_http_idempotency_warnings_t *warnings;
 
     /* a worker's own */
     struct idem_guard_env            env;
@@ -125,7 +126,6 @@ typedef struct {
     int                              trouble;  /* that was logged last */
     time_t                           trouble_logged;
     ngx_str_t                        logged;   /* its name in the access log */
-    struct idem_warning_set          warned;
 } ngx_http_idempotency_store_t;
 
 
@@ -190,8 +190,7 @@ typedef struct {
 
     /* warnings about scopes */
     ngx_http_idempotency_watch_t    *watches;
-    ngx_shm_t                        said;
-    ngx_fd_t                         doctor;
+    ngx_http_idempotency_registry_t *registry;
     ngx_int_t                        host;     /* indices of variables */
     ngx_int_t                        server_name;
 

@@ -98,6 +98,35 @@ ngx_http_idempotency_print_json(ngx_http_idempotency_text_t *text,
 }
 
 
+/* A comma, and a member that is a string or null. */
+
+void
+ngx_http_idempotency_print_member(ngx_http_idempotency_text_t *text,
+    char *member, const char *value)
+{
+    ngx_http_idempotency_print(text, ",\"%s\":", member);
+    ngx_http_idempotency_print_string(text, value);
+}
+
+
+void
+ngx_http_idempotency_print_string(ngx_http_idempotency_text_t *text,
+    const char *value)
+{
+    ngx_str_t  s;
+
+    if (value == NULL) {
+        ngx_http_idempotency_print(text, "null");
+        return;
+    }
+
+    s.data = (u_char *) value;
+    s.len = ngx_strlen(value);
+
+    ngx_http_idempotency_print_json(text, &s);
+}
+
+
 void
 ngx_http_idempotency_print_html(ngx_http_idempotency_text_t *text,
     ngx_str_t *value)

@@ -8,6 +8,7 @@
 
 
 #include "shared.h"
+#include "warnings.h"
 #include "../../src/warnings/detect.h"
 
 
@@ -99,26 +100,13 @@ enum {
 };
 
 
-/* One warning about one location, in shared memory. */
-
-typedef struct {
-    ngx_atomic_t                     taken;    /* by the worker that gives it */
-    ngx_atomic_t                     given;    /* subject is complete */
-    char                             subject[IDEM_SUBJECT_SIZE];
-} ngx_http_idempotency_said_t;
-
-
 /* What was seen of the scopes of one guarded location. */
 
 struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_watch_t    *next;
-    ngx_str_t                        server;
     ngx_str_t                        location;
-    ngx_str_t                        shown;    /* that, without its secrets */
-    ngx_str_t                        key;      /* "idempotency_key" as written */
-    ngx_http_idempotency_said_t     *said;     /* one for each warning */
     ngx_http_idempotency_loc_conf_t *conf;
-    struct idem_warning_set         *silenced;
+    ngx_http_idempotency_warnings_t *warnings;
 
     /* a worker's own */
     struct idem_detector             detector;
@@ -149,24 +137,21 @@ void ngx_http_idempotency_store_condition(void *data,
 enum idem_eviction ngx_http_idempotency_store_eviction(
     ngx_http_idempotency_store_t *store);
 
-/* warnings.c */
+/* watches.c */
 
 ngx_int_t ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
-ngx_int_t ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
+ngx_int_t ngx_http_idempotency_prepare_watches(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_warn(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, enum idem_warning kind);
 void ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     ngx_http_idempotency_watch_t *watch, enum idem_warning kind,
     ngx_str_t *subject);
-void ngx_http_idempotency_withdraw(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, enum idem_warning kind);
-void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_main_conf_t *mcf);
 
 /* zone.c */
 
+void *ngx_http_idempotency_alloc_shared(ngx_conf_t *cf, size_t size);
 ngx_int_t ngx_http_idempotency_add_zone(ngx_conf_t *cf);
 ngx_http_idempotency_row_t *ngx_http_idempotency_add_row(ngx_conf_t *cf,
     ngx_str_t *store, ngx_str_t *zone);

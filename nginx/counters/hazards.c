@@ -13,7 +13,7 @@ static ngx_uint_t ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r);
 static ngx_str_t ngx_http_idempotency_value_in(ngx_list_t *list, char *name);
 static ngx_uint_t ngx_http_idempotency_comes_from(ngx_http_request_t *r,
     ngx_str_t *networks);
-static void ngx_http_idempotency_warn_of_page(ngx_http_request_t *r,
+static void ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r,
     enum idem_warning kind);
 
 
@@ -182,7 +182,7 @@ ngx_http_idempotency_watch_status(ngx_http_request_t *r)
     if (!ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback)
         && !ngx_http_idempotency_comes_from(r, ngx_http_idempotency_private))
     {
-        ngx_http_idempotency_warn_of_page(r, IDEM_WARN_STATUS_PUBLIC);
+        ngx_http_idempotency_warn_of_peer(r, IDEM_WARN_STATUS_PUBLIC);
     }
 }
 
@@ -195,7 +195,7 @@ ngx_http_idempotency_watch_admin(ngx_http_request_t *r)
     if (r->connection->ssl == NULL && r->http_version <= NGX_HTTP_VERSION_20
         && !ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback))
     {
-        ngx_http_idempotency_warn_of_page(r, IDEM_WARN_ADMIN_WITHOUT_TLS);
+        ngx_http_idempotency_warn_of_peer(r, IDEM_WARN_ADMIN_WITHOUT_TLS);
     }
 }
 
@@ -220,26 +220,22 @@ ngx_http_idempotency_comes_from(ngx_http_request_t *r, ngx_str_t *networks)
 }
 
 
-/* These locations are not guarded, so each worker warns once. */
-
 static void
-ngx_http_idempotency_warn_of_page(ngx_http_request_t *r, enum idem_warning kind)
+ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r, enum idem_warning kind)
 {
-    struct idem_bytes                 nothing = { NULL, 0 };
-    struct idem_wording               wording;
-    ngx_http_idempotency_loc_conf_t  *conf;
+    ngx_http_idempotency_loc_conf_t   *conf;
+    ngx_http_idempotency_main_conf_t  *mcf;
 
-    static ngx_uint_t  given[IDEM_WARN_COUNT];
+    ngx_http_idempotency_warning_t  warning = {
+        .kind = kind,
+        .subject = r->connection->addr_text,
+        .log = r->connection->log
+    };
 
     conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    if (conf->silenced->has[kind] || given[kind]++) {
-        return;
+    if (!conf->silenced->has[kind]) {
+        ngx_http_idempotency_raise(mcf->registry->gateway, &warning);
     }
-
-    idem_warning_word(kind, IDEM_HOST_MODULE, nothing, nothing, &wording);
-
-    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                  "idempotency: %s; %s [%s]",
-                  wording.cause, wording.cure, wording.code);
 }

@@ -1,12 +1,11 @@
 
 /*
- * Warnings about scopes and keys, each given once for a location and a
- * configuration.
+ * Raises warnings.  The error log, the access log, the status page, the metrics
+ * and "idem doctor" all get them from here.
  *
- * A warning goes to the error log and to the status page.  It is also appended,
- * as JSON, to a memfd that "idem doctor" finds among the master's descriptors:
- * an nginx need not have a status page, and logs are rotated.  A warning that is
- * withdrawn is appended once more, with that mark.
+ * For the doctor, a warning is appended as JSON to a memfd: an nginx need not
+ * have a status page, and logs are rotated.  A warning that is withdrawn is
+ * appended once more, with that mark.
  */
 
 
@@ -15,183 +14,108 @@
 #include "../../src/formats/path_secrets.h"
 
 
-/* Of the name of a location, and of its key's expression, so much is shown. */
-#define NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN  255
-
-
-/* What the workers share about one location. */
-
-typedef struct {
-    struct idem_route_signs      signs;
-    ngx_http_idempotency_said_t  said[IDEM_WARN_ROUTE_COUNT];
-} ngx_http_idempotency_findings_t;
-
-
-static void ngx_http_idempotency_describe_settings(
-    ngx_http_idempotency_loc_conf_t *conf, struct idem_detector *detector);
-static void ngx_http_idempotency_warnings_cleanup(void *data);
-static void ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch,
-    ngx_uint_t kind, struct idem_wording *wording);
-static void ngx_http_idempotency_tell_doctor(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, ngx_uint_t kind);
+static void ngx_http_idempotency_close_memfds(void *data);
+static void ngx_http_idempotency_keep_texts(ngx_http_idempotency_raised_t *raised,
+    ngx_http_idempotency_warning_t *warning);
+static void ngx_http_idempotency_copy_masked(ngx_str_t *text, char *buf,
+    size_t size);
+static void ngx_http_idempotency_log_warning(
+    ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_warning_t *warning);
+static void ngx_http_idempotency_tell_doctor(
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind);
 static void ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_watch_t *watch, ngx_uint_t kind);
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind,
+    ngx_uint_t only_listed);
 
 
-ngx_int_t
-ngx_http_idempotency_add_watch(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf)
+_Static_assert(IDEM_WARN_COUNT <= UCHAR_MAX, "a byte holds a warning's number");
+
+
+/* A doctor before 0.6 reads the second, and fails for each code in it. */
+
+static struct {
+    char        *name;
+    ngx_uint_t   only_listed;
+} ngx_http_idempotency_memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS] = {
+    { "idempotency-warnings", 0 },
+    { "idempotency-scopes", 1 }
+};
+
+
+ngx_http_idempotency_warnings_t *
+ngx_http_idempotency_add_warnings(ngx_conf_t *cf)
 {
-    ngx_uint_t                         i;
-    ngx_http_core_loc_conf_t          *clcf;
-    ngx_http_idempotency_watch_t      *watch;
+    ngx_http_idempotency_warnings_t   *set;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
-    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
-    /* "if" and "limit_except" share the very name of their location */
-
-    for (watch = clcf->noname ? mcf->watches : NULL; watch; watch = watch->next)
-    {
-        if (watch->location.data == clcf->name.data) {
-            conf->watch = watch;
-            return NGX_OK;
-        }
+    set = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_warnings_t));
+    if (set == NULL) {
+        return NULL;
     }
 
-    watch = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_watch_t));
-    if (watch == NULL) {
-        return NGX_ERROR;
-    }
+    ngx_str_set(&set->server, "");
+    ngx_str_set(&set->location, "");
+    ngx_str_set(&set->store, "");
 
-    for (i = 0; i < IDEM_WARN_COUNT; i++) {
-        conf->store->silenced.has[i] |= conf->silenced->has[i];
-    }
+    set->registry = mcf->registry;
+    set->next = mcf->registry->sets;
+    mcf->registry->sets = set;
 
-    watch->silenced = conf->silenced;
-    watch->server = conf->row->zone;
-    watch->key.data = conf->key->text.data;
-    watch->key.len = ngx_min(conf->key->text.len,
-                             NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
-    watch->location.data = clcf->name.len ? clcf->name.data : (u_char *) "";
-    watch->location.len = ngx_min(clcf->name.len,
-                                  NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN);
-
-    watch->shown.data = ngx_pstrdup(cf->pool, &watch->location);
-    if (watch->shown.data == NULL) {
-        return NGX_ERROR;
-    }
-
-    watch->shown.len = idem_path_mask((char *) watch->shown.data,
-                                      watch->location.len,
-                                      IDEM_PATH_CONFIGURED);
-
-    watch->conf = conf;
-    watch->next = mcf->watches;
-    mcf->watches = watch;
-    conf->watch = watch;
-
-    return NGX_OK;
+    return set;
 }
 
 
-static void
-ngx_http_idempotency_describe_settings(ngx_http_idempotency_loc_conf_t *conf,
-    struct idem_detector *detector)
-{
-    ngx_uint_t  i;
-
-    static ngx_str_t  nocase = ngx_string("nocase");
-    static ngx_str_t  body = ngx_string("body");
-
-    struct {
-        enum idem_identity   part;
-        ngx_str_t           *text;
-    } texts[] = {
-        { IDEM_IDENTITY_SCOPE, &conf->scope->value->value },
-        { IDEM_IDENTITY_SCOPE, conf->whoami ? &conf->whoami->name : NULL },
-        { IDEM_IDENTITY_KEY, &conf->key->text },
-        { IDEM_IDENTITY_KEY,
-          conf->key_format == IDEM_KEY_UUID_NOCASE ? &nocase : NULL },
-        { IDEM_IDENTITY_FINGERPRINT, &conf->fingerprint->value },
-        { IDEM_IDENTITY_NAMESPACE,
-          conf->key_space ? &conf->key_space->value : NULL },
-        { IDEM_IDENTITY_NAMESPACE, conf->key_space_body ? &body : NULL }
-    };
-
-    detector->host = IDEM_HOST_MODULE;
-    detector->has_former[IDEM_IDENTITY_SCOPE] = (conf->former_scope != NULL);
-    detector->has_former[IDEM_IDENTITY_KEY] = (conf->former_key != NULL);
-
-    idem_detector_add_body_mode(detector, conf->body.mode);
-
-    for (i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        if (texts[i].text) {
-            idem_detector_add_setting(detector, texts[i].part,
-                                     ngx_http_idempotency_bytes(texts[i].text));
-        }
-    }
-}
-
-
-/* No zone of nginx: a reload begins anew, for it may have mended the scope. */
+/* After a reload all sets are empty, because it may have cured them. */
 
 ngx_int_t
-ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
+ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf)
 {
+    size_t                            size;
+    ngx_fd_t                         *fd;
+    ngx_uint_t                        i;
     ngx_pool_cleanup_t               *cln;
-    struct idem_recent               *recent;
-    ngx_http_idempotency_watch_t     *watch;
-    ngx_http_idempotency_findings_t  *findings;
+    ngx_http_idempotency_raised_t    *raised;
+    ngx_http_idempotency_warnings_t  *set;
 
-    static ngx_str_t  host = ngx_string("host");
-    static ngx_str_t  server_name = ngx_string("server_name");
+    size = 0;
 
-    if (mcf->watches == NULL) {
-        return NGX_OK;
+    for (set = mcf->registry->sets; set; set = set->next) {
+        size += sizeof(*raised);
     }
 
-    mcf->host = ngx_http_get_variable_index(cf, &host);
-    mcf->server_name = ngx_http_get_variable_index(cf, &server_name);
-
-    mcf->said.size = sizeof(*recent);
-
-    for (watch = mcf->watches; watch; watch = watch->next) {
-        mcf->said.size += sizeof(*findings);
-    }
-
-    mcf->said.log = cf->log;
+    raised = ngx_http_idempotency_alloc_shared(cf, size);
     cln = ngx_pool_cleanup_add(cf->pool, 0);
 
-    if (mcf->host == NGX_ERROR || mcf->server_name == NGX_ERROR || cln == NULL
-        || ngx_shm_alloc(&mcf->said) != NGX_OK)
-    {
+    if (raised == NULL || cln == NULL) {
         return NGX_ERROR;
     }
 
-    recent = (struct idem_recent *) mcf->said.addr;
-    findings = (ngx_http_idempotency_findings_t *) (recent + 1);
-
-    for (watch = mcf->watches; watch; watch = watch->next, findings++) {
-        watch->said = findings->said;
-        watch->detector.signs = &findings->signs;
-        watch->detector.recent = recent;
-
-        ngx_http_idempotency_describe_settings(watch->conf, &watch->detector);
+    for (set = mcf->registry->sets; set; set = set->next) {
+        set->raised = raised++;
     }
 
-    cln->handler = ngx_http_idempotency_warnings_cleanup;
-    cln->data = mcf;
+    fd = mcf->registry->memfds;
 
-    /* cli/doctor/scopes.c knows this name */
+    cln->handler = ngx_http_idempotency_close_memfds;
+    cln->data = fd;
 
-    mcf->doctor = memfd_create("idempotency-scopes", MFD_CLOEXEC);
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
 
-    if (mcf->doctor == -1 || fcntl(mcf->doctor, F_SETFL, O_APPEND) == -1) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
-                      "idempotency: \"idem doctor\" will miss warnings");
+        if (mcf->watches == NULL) {
+            fd[i] = NGX_INVALID_FILE;
+            continue;
+        }
+
+        fd[i] = memfd_create(ngx_http_idempotency_memfds[i].name, MFD_CLOEXEC);
+
+        if (fd[i] == -1 || fcntl(fd[i], F_SETFL, O_APPEND) == -1) {
+            ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
+                          "idempotency: \"idem doctor\" will miss warnings");
+        }
     }
 
     return NGX_OK;
@@ -199,158 +123,265 @@ ngx_http_idempotency_prepare_warnings(ngx_conf_t *cf,
 
 
 static void
-ngx_http_idempotency_warnings_cleanup(void *data)
+ngx_http_idempotency_close_memfds(void *data)
 {
-    ngx_http_idempotency_main_conf_t  *mcf = data;
+    ngx_fd_t  *fd = data;
 
-    mcf->said.log = ngx_cycle->log;
-    ngx_shm_free(&mcf->said);
+    ngx_uint_t  i;
 
-    if (mcf->doctor != -1) {
-        (void) ngx_close_file(mcf->doctor);
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
+        if (fd[i] != NGX_INVALID_FILE) {
+            (void) ngx_close_file(fd[i]);
+        }
     }
 }
 
 
 void
-ngx_http_idempotency_warn(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, enum idem_warning kind)
+ngx_http_idempotency_raise(ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_warning_t *warning)
 {
-    static ngx_str_t  nothing = ngx_null_string;
+    ngx_uint_t         is_new;
+    enum idem_warning  kind;
 
-    ngx_http_idempotency_warn_about(r, watch, kind, &nothing);
-}
+    kind = warning->kind;
 
-
-void
-ngx_http_idempotency_warn_about(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, enum idem_warning kind,
-    ngx_str_t *subject)
-{
-    ngx_log_t                     log;
-    struct idem_wording           wording;
-    ngx_http_idempotency_said_t  *said;
-
-    said = &watch->said[kind];
-
-    if (said->taken || watch->silenced->has[kind]
-        || !ngx_atomic_cmp_set(&said->taken, 0, 1))
-    {
+    if (set->silenced.has[kind]) {
         return;
     }
 
-    idem_warning_copy_subject(ngx_http_idempotency_bytes(subject),
-                              said->subject);
+    /* reading first keeps the workers from writing to one cache line */
 
-    (void) ngx_atomic_fetch_add(&said->given, 1);
+    is_new = !set->raised->taken[kind]
+             && !atomic_exchange(&set->raised->taken[kind], true);
 
-    ngx_http_idempotency_word(watch, kind, &wording);
+    if (is_new) {
+        ngx_http_idempotency_keep_texts(set->raised, warning);
+        set->raised->holds[kind] = true;
+        ngx_http_idempotency_tell_doctor(set, kind);
+    }
 
-    /*
-     * An error, because a stock "error_log" shows nothing less.  Without the
-     * handler that adds the request line, which may hold the token.
-     */
+    if (warning->log
+        && (is_new || warning->at_start || idem_warnings[kind].recurs))
+    {
+        ngx_http_idempotency_log_warning(set, warning);
+    }
+}
 
-    log = *r->connection->log;
+
+/* The warning no longer holds.  It can be raised again. */
+
+void
+ngx_http_idempotency_withdraw(ngx_http_idempotency_warnings_t *set,
+    enum idem_warning kind)
+{
+    if (atomic_exchange(&set->raised->holds[kind], false)) {
+        ngx_http_idempotency_tell_doctor(set, kind);
+        set->raised->taken[kind] = false;
+    }
+}
+
+
+static void
+ngx_http_idempotency_keep_texts(ngx_http_idempotency_raised_t *raised,
+    ngx_http_idempotency_warning_t *warning)
+{
+    u_char                        *number;
+    ngx_http_idempotency_texts_t  *texts;
+
+    number = &raised->number[warning->kind];
+
+    if (*number == 0) {
+        *number = (u_char) ++raised->count;
+    }
+
+    if (*number > NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT) {
+        return;
+    }
+
+    texts = &raised->texts[*number - 1];
+
+    if (warning->at_start) {
+        ngx_http_idempotency_copy_masked(&warning->subject, texts->subject,
+                                         sizeof(texts->subject));
+
+    } else {
+        idem_warning_copy_subject(ngx_http_idempotency_bytes(&warning->subject),
+                                  texts->subject);
+    }
+
+    ngx_http_idempotency_copy_masked(&warning->detail, texts->detail,
+                                     sizeof(texts->detail));
+}
+
+
+/* The status page has no login, and a configured path can be a secret. */
+
+static void
+ngx_http_idempotency_copy_masked(ngx_str_t *text, char *buf, size_t size)
+{
+    size_t  len;
+
+    len = ngx_min(text->len, size - 1);
+
+    if (len) {
+        ngx_memcpy(buf, text->data, len);
+    }
+
+    buf[idem_path_mask(buf, len, IDEM_PATH_CONFIGURED)] = '\0';
+}
+
+
+ngx_http_idempotency_texts_t *
+ngx_http_idempotency_get_texts(ngx_http_idempotency_warnings_t *set,
+    enum idem_warning kind)
+{
+    ngx_uint_t  number;
+
+    static ngx_http_idempotency_texts_t  none;
+
+    number = set->raised->number[kind];
+
+    if (number == 0 || number > NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT) {
+        return &none;
+    }
+
+    return &set->raised->texts[number - 1];
+}
+
+
+static void
+ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_warning_t *warning)
+{
+    char                            subject[IDEM_SUBJECT_SIZE];
+    u_char                          text[NGX_MAX_ERROR_STR];
+    ngx_log_t                       log;
+    ngx_uint_t                      level;
+    struct idem_wording             words;
+    const struct idem_warning_row  *row;
+
+    struct idem_particulars  about = {
+        .subject = ngx_http_idempotency_bytes(&warning->subject),
+        .detail = ngx_http_idempotency_bytes(&warning->detail),
+        .location = ngx_http_idempotency_bytes(&set->location)
+    };
+
+    if (!warning->at_start) {
+        idem_warning_copy_subject(about.subject, subject);
+        about.subject = idem_bytes_of(subject);
+    }
+
+    row = &idem_warnings[warning->kind];
+    idem_warning_word_at(warning->kind, IDEM_HOST_MODULE, &about, &words);
+
+    *ngx_snprintf(text, sizeof(text) - 1, "%s%s%s", words.cause, words.joint,
+                  words.cure) = '\0';
+
+    /* a stock "error_log" shows nothing less than errors */
+
+    level = warning->at_start ? NGX_LOG_WARN : NGX_LOG_ERR;
+    log = *warning->log;
+
+    if (row->at_start) {
+        ngx_log_error(level, &log, 0, "%s [%s]%V", text, words.code,
+                      &warning->position);
+        return;
+    }
+
+    if (row->extent == IDEM_OF_STORE) {
+        ngx_log_error(level, &log, 0, "idempotency store \"%V\" %s [%s]",
+                      &set->store, text, words.code);
+        return;
+    }
+
+    if (row->extent == IDEM_OF_PROCESS || row->recurs) {
+        ngx_log_error(level, &log, 0, "idempotency: %s [%s]", text, words.code);
+        return;
+    }
+
+    /* the handler would add the request line, which may hold the token */
+
     log.handler = NULL;
 
-    if (kind >= IDEM_WARN_LISTED_COUNT) {
-        ngx_log_error(NGX_LOG_ERR, &log, 0,
-                      "idempotency: %s; %s, in location \"%V\" of server "
-                      "\"%V\" [%s]", wording.cause, wording.cure,
-                      &watch->shown, &watch->server, wording.code);
+    if (!row->is_listed) {
+        ngx_log_error(level, &log, 0,
+                      "idempotency: %s, in location \"%V\" of server \"%V\" "
+                      "[%s]", text, &set->location, &set->server, words.code);
         return;
     }
 
-    ngx_log_error(NGX_LOG_ERR, &log, 0,
-                  wording.is_about_scope
+    ngx_log_error(level, &log, 0,
+                  words.is_about_scope
                   ? "idempotency: the scope of location \"%V\" of server "
-                    "\"%V\" will not hold: %s; %s [%s]"
+                    "\"%V\" will not hold: %s [%s]"
                   : "idempotency: location \"%V\" of server \"%V\" can "
-                    "execute a request twice: %s; %s [%s]",
-                  &watch->shown, &watch->server,
-                  wording.cause, wording.cure, wording.code);
-
-    ngx_http_idempotency_tell_doctor(r, watch, kind);
-}
-
-
-/* The warning no longer holds.  It can be given again. */
-
-void
-ngx_http_idempotency_withdraw(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, enum idem_warning kind)
-{
-    ngx_http_idempotency_said_t  *said;
-
-    said = &watch->said[kind];
-
-    if (said->given && ngx_atomic_cmp_set(&said->given, 1, 0)) {
-        ngx_http_idempotency_tell_doctor(r, watch, kind);
-        said->taken = 0;
-    }
+                    "execute a request twice: %s [%s]",
+                  &set->location, &set->server, text, words.code);
 }
 
 
 static void
-ngx_http_idempotency_word(ngx_http_idempotency_watch_t *watch, ngx_uint_t kind,
-    struct idem_wording *wording)
+ngx_http_idempotency_tell_doctor(ngx_http_idempotency_warnings_t *set,
+    enum idem_warning kind)
 {
-    idem_warning_word(kind, IDEM_HOST_MODULE,
-                      idem_bytes_of(watch->said[kind].subject),
-                      ngx_http_idempotency_bytes(&watch->key), wording);
-}
+    ngx_fd_t                      fd;
+    ngx_uint_t                    i, only_listed;
+    ngx_pool_t                   *pool;
+    ngx_http_idempotency_text_t   text;
 
-
-static void
-ngx_http_idempotency_tell_doctor(ngx_http_request_t *r,
-    ngx_http_idempotency_watch_t *watch, ngx_uint_t kind)
-{
-    ngx_buf_t                         *b;
-    ngx_http_idempotency_text_t        text;
-    ngx_http_idempotency_main_conf_t  *mcf;
-
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-
-    /* one warning fits into one chunk, so one write() appends it whole */
-
-    text = (ngx_http_idempotency_text_t) { .pool = r->pool };
-    ngx_http_idempotency_json_warning(&text, watch, kind);
-
-    b = text.buf;
-
-    if (text.failed
-        || ngx_write_fd(mcf->doctor, b->pos, b->last - b->pos) != text.len)
-    {
-        ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
-                      "idempotency: \"idem doctor\" will miss warnings");
+    pool = ngx_create_pool(NGX_DEFAULT_POOL_SIZE, ngx_cycle->log);
+    if (pool == NULL) {
+        return;
     }
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
+        fd = set->registry->memfds[i];
+        only_listed = ngx_http_idempotency_memfds[i].only_listed;
+
+        if (fd == NGX_INVALID_FILE
+            || (only_listed && !idem_warnings[kind].is_listed))
+        {
+            continue;
+        }
+
+        /* one warning fits into one chunk, so one write() appends it whole */
+
+        text = (ngx_http_idempotency_text_t) { .pool = pool };
+        ngx_http_idempotency_json_warning(&text, set, kind, only_listed);
+
+        if (text.failed
+            || ngx_write_fd(fd, text.buf->pos, text.buf->last - text.buf->pos)
+               != text.len)
+        {
+            ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
+                          "idempotency: \"idem doctor\" will miss warnings");
+        }
+    }
+
+    ngx_destroy_pool(pool);
 }
 
 
-/* The elements of an array. */
+/* Prints the elements of "warnings", or those of "scope_warnings". */
 
 void
 ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_main_conf_t *mcf)
+    ngx_http_idempotency_main_conf_t *mcf, ngx_uint_t only_listed)
 {
-    ngx_uint_t                     kind, n;
-    ngx_http_idempotency_watch_t  *watch;
+    ngx_uint_t                        kind, n;
+    ngx_http_idempotency_warnings_t  *set;
 
     n = 0;
 
-    for (watch = mcf->watches; watch; watch = watch->next) {
+    for (set = mcf->registry->sets; set; set = set->next) {
+        for (kind = 0; set->raised->count && kind < IDEM_WARN_COUNT; kind++) {
 
-        for (kind = 0; kind < IDEM_WARN_LISTED_COUNT; kind++) {
-
-            if (watch->said[kind].given) {
-
-                /* the subject was written before "given", so read it after */
-
-                ngx_memory_barrier();
-
+            if (ngx_http_idempotency_holds(set, kind)
+                && (!only_listed || idem_warnings[kind].is_listed))
+            {
                 ngx_http_idempotency_print(text, n++ ? "," : "");
-                ngx_http_idempotency_json_warning(text, watch, kind);
+                ngx_http_idempotency_json_warning(text, set, kind, only_listed);
             }
         }
     }
@@ -359,25 +390,42 @@ ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
 
 static void
 ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_watch_t *watch, ngx_uint_t kind)
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind,
+    ngx_uint_t only_listed)
 {
-    ngx_str_t            cause, cure;
-    struct idem_wording  wording;
+    struct idem_wording             words;
+    struct idem_particulars         about;
+    ngx_http_idempotency_texts_t   *texts;
+    const struct idem_warning_row  *row;
 
-    ngx_http_idempotency_word(watch, kind, &wording);
+    row = &idem_warnings[kind];
+    texts = ngx_http_idempotency_get_texts(set, kind);
 
-    cause = (ngx_str_t) { ngx_strlen(wording.cause), (u_char *) wording.cause };
-    cure = (ngx_str_t) { ngx_strlen(wording.cure), (u_char *) wording.cure };
+    about.subject = idem_bytes_of(texts->subject);
+    about.detail = idem_bytes_of(texts->detail);
+    about.location = ngx_http_idempotency_bytes(&set->location);
+
+    idem_warning_word_at(kind, IDEM_HOST_MODULE, &about, &words);
 
     ngx_http_idempotency_print(text, "{\"code\":\"%s\",\"server\":",
-                               wording.code);
-    ngx_http_idempotency_print_json(text, &watch->server);
+                               words.code);
+    ngx_http_idempotency_print_json(text, &set->server);
     ngx_http_idempotency_print(text, ",\"location\":");
-    ngx_http_idempotency_print_json(text, &watch->shown);
-    ngx_http_idempotency_print(text, ",\"problem\":");
-    ngx_http_idempotency_print_json(text, &cause);
-    ngx_http_idempotency_print(text, ",\"cure\":");
-    ngx_http_idempotency_print_json(text, &cure);
-    ngx_http_idempotency_print(text, watch->said[kind].given
+    ngx_http_idempotency_print_json(text, &set->location);
+    ngx_http_idempotency_print_member(text, "problem", words.cause);
+    ngx_http_idempotency_print_member(text, "cure", words.cure);
+
+    if (!only_listed) {
+        ngx_http_idempotency_print(text, ",\"store\":");
+        ngx_http_idempotency_print_json(text, &set->store);
+        ngx_http_idempotency_print_member(text, "lead", words.lead);
+        ngx_http_idempotency_print(text,
+                               ",\"harm\":\"%s\",\"at_start\":%s,\"listed\":%s",
+                               idem_harm_names[row->harm],
+                               row->at_start ? "true" : "false",
+                               row->is_listed ? "true" : "false");
+    }
+
+    ngx_http_idempotency_print(text, ngx_http_idempotency_holds(set, kind)
                                      ? "}" : ",\"withdrawn\":true}");
 }

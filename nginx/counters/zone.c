@@ -51,6 +51,7 @@ struct ngx_http_idempotency_table_s {
 };
 
 
+static void ngx_http_idempotency_free_shared(void *data);
 static ngx_int_t ngx_http_idempotency_name_zone(ngx_conf_t *cf,
     ngx_str_t *server, ngx_str_t *zone);
 static ngx_int_t ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone,
@@ -447,4 +448,40 @@ ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row, ngx_uint_t cell)
     }
 
     return latest;
+}
+
+
+/* Returns zeroed memory for all workers.  Unlike a zone, a reload renews it. */
+
+void *
+ngx_http_idempotency_alloc_shared(ngx_conf_t *cf, size_t size)
+{
+    ngx_shm_t           *shm;
+    ngx_pool_cleanup_t  *cln;
+
+    cln = ngx_pool_cleanup_add(cf->pool, sizeof(ngx_shm_t));
+    if (cln == NULL) {
+        return NULL;
+    }
+
+    shm = cln->data;
+    *shm = (ngx_shm_t) { .size = size, .log = cf->log };
+
+    if (ngx_shm_alloc(shm) != NGX_OK) {
+        return NULL;
+    }
+
+    cln->handler = ngx_http_idempotency_free_shared;
+
+    return shm->addr;
+}
+
+
+static void
+ngx_http_idempotency_free_shared(void *data)
+{
+    ngx_shm_t  *shm = data;
+
+    shm->log = ngx_cycle->log;
+    ngx_shm_free(shm);
 }

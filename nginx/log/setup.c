@@ -11,11 +11,26 @@
 #include "../../src/stores/address.h"
 
 
-#define NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN  1024
+#define NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN  2048
+
+/* On a pipe, "idem serve" cuts a longer list. */
+#define NGX_HTTP_IDEMPOTENCY_WARNINGS_CUT  256
 
 
-static ngx_uint_t ngx_http_idempotency_warning_holds(
-    ngx_http_idempotency_ctx_t *ctx, ngx_uint_t kind);
+typedef struct {
+    enum idem_warning   kind;
+    const char         *subject;
+} ngx_http_idempotency_logged_warning_t;
+
+
+static ngx_uint_t ngx_http_idempotency_list_warnings(
+    ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_logged_warning_t *list);
+static ngx_uint_t ngx_http_idempotency_token_expires(
+    ngx_http_idempotency_ctx_t *ctx);
+static size_t ngx_http_idempotency_join_warnings(u_char *text,
+    ngx_http_idempotency_logged_warning_t *list, ngx_uint_t n,
+    ngx_uint_t with_subjects);
 
 
 ngx_int_t
@@ -70,79 +85,118 @@ ngx_http_idempotency_logged_store(ngx_http_request_t *r,
 }
 
 
-/* "CODE" or "CODE=SUBJECT" for each, with ";" between them. */
-
 ngx_int_t
 ngx_http_idempotency_logged_warnings(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    u_char      *p, text[NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN];
-    ngx_uint_t   kind;
-    const char  *subject;
+    u_char      text[NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN];
+    size_t      len;
+    ngx_uint_t  n;
 
-    p = text;
+    ngx_http_idempotency_main_conf_t       *mcf;
+    ngx_http_idempotency_logged_warning_t   list[3 * IDEM_WARN_COUNT + 1];
 
-    for (kind = 0; ctx && kind < IDEM_WARN_COUNT; kind++) {
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-        if (ctx->conf->silenced->has[kind]
-            || !ngx_http_idempotency_warning_holds(ctx, kind))
-        {
-            continue;
+    n = ngx_http_idempotency_list_warnings(mcf->registry->gateway, list);
+
+    if (ctx) {
+        n += ngx_http_idempotency_list_warnings(ctx->conf->watch->warnings,
+                                                list + n);
+        n += ngx_http_idempotency_list_warnings(ctx->conf->store->warnings,
+                                                list + n);
+
+        if (ngx_http_idempotency_token_expires(ctx)) {
+            list[n].kind = IDEM_WARN_TOKEN_EXPIRES;
+            list[n++].subject = "";
         }
-
-        atomic_thread_fence(memory_order_acquire);
-
-        subject = (kind < IDEM_WARN_ROUTE_COUNT)
-                  ? ctx->conf->watch->said[kind].subject : "";
-
-        p = ngx_slprintf(p, text + sizeof(text), "%s%s%s%s",
-                         p > text ? ";" : "", idem_warning_code(kind),
-                         subject[0] ? "=" : "", subject);
     }
 
-    if (p == text) {
+    if (n == 0) {
         return NGX_OK;
     }
 
-    return ngx_http_idempotency_format(r->pool, value, p - text, "%*s",
-                                       (size_t) (p - text), text);
+    len = ngx_http_idempotency_join_warnings(text, list, n, 1);
+
+    if (len > NGX_HTTP_IDEMPOTENCY_WARNINGS_CUT) {
+        len = ngx_http_idempotency_join_warnings(text, list, n, 0);
+    }
+
+    return ngx_http_idempotency_format(r->pool, value, len, "%*s", len, text);
 }
 
 
+/* Returns how many it has added to the list. */
+
 static ngx_uint_t
-ngx_http_idempotency_warning_holds(ngx_http_idempotency_ctx_t *ctx,
-    ngx_uint_t kind)
+ngx_http_idempotency_list_warnings(ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_logged_warning_t *list)
+{
+    ngx_uint_t  kind, n, count;
+
+    n = 0;
+    count = set->raised->count;
+
+    for (kind = 0; n < count && kind < IDEM_WARN_COUNT; kind++) {
+        if (ngx_http_idempotency_holds(set, kind)) {
+            list[n].kind = kind;
+            list[n++].subject =
+                             ngx_http_idempotency_get_texts(set, kind)->subject;
+        }
+    }
+
+    return n;
+}
+
+
+/* With a pin, the detector is silent until a retry has been refused. */
+
+static ngx_uint_t
+ngx_http_idempotency_token_expires(ngx_http_idempotency_ctx_t *ctx)
 {
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ctx->conf;
 
-    if (kind < IDEM_WARN_ROUTE_COUNT && conf->watch->said[kind].given) {
-        return 1;
+    return conf->observe && ctx->has_id
+           && !conf->silenced->has[IDEM_WARN_TOKEN_EXPIRES]
+           && !ngx_http_idempotency_holds(conf->watch->warnings,
+                                          IDEM_WARN_TOKEN_EXPIRES)
+           && ctx->request->headers_out.status < NGX_HTTP_BAD_REQUEST
+           && idem_jwt_expires(ngx_http_idempotency_bytes(&ctx->scope))
+              < ngx_time() + (time_t) (conf->settings.ttl_ms / 1000);
+}
+
+
+/* Writes "CODE" or "CODE=SUBJECT" with ";" between them, the worst first. */
+
+static size_t
+ngx_http_idempotency_join_warnings(u_char *text,
+    ngx_http_idempotency_logged_warning_t *list, ngx_uint_t n,
+    ngx_uint_t with_subjects)
+{
+    u_char      *p, *last;
+    ngx_uint_t   i, harm;
+
+    p = text;
+    last = text + NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN;
+
+    for (harm = IDEM_HARM_LEAK; harm <= IDEM_HARM_NOTE; harm++) {
+        for (i = 0; i < n; i++) {
+
+            if (idem_warnings[list[i].kind].harm != harm) {
+                continue;
+            }
+
+            p = ngx_slprintf(p, last, "%s%s", p > text ? ";" : "",
+                             idem_warning_code(list[i].kind));
+
+            if (with_subjects && list[i].subject[0]) {
+                p = ngx_slprintf(p, last, "=%*s", strcspn(list[i].subject, ";"),
+                                 list[i].subject);
+            }
+        }
     }
 
-    switch (kind) {
-
-    case IDEM_WARN_TOKEN_EXPIRES:
-
-        /* with a pin, the detector is silent until a retry has been refused */
-
-        return conf->observe && ctx->has_id
-               && ctx->request->headers_out.status < NGX_HTTP_BAD_REQUEST
-               && idem_jwt_expires(ngx_http_idempotency_bytes(&ctx->scope))
-                  < ngx_time() + (time_t) (conf->settings.ttl_ms / 1000);
-
-    case IDEM_WARN_STORE_TOO_SMALL:
-    case IDEM_WARN_STORE_FILLING:
-        return conf->store->warned.has[kind];
-
-    case IDEM_WARN_KEY_UNREADABLE:
-        return ctx->key_unreadable;
-
-    case IDEM_WARN_WHOAMI_GUEST:
-        return conf->whoami && conf->whoami->guest_logged;
-
-    default:
-        return 0;
-    }
+    return p - text;
 }

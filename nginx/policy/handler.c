@@ -150,10 +150,9 @@ ngx_http_idempotency_check_policies(ngx_conf_t *cf,
                                                  &policy[i]->prefix)
             == NULL)
         {
-            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                          "\"idempotency_policy\" of \"%V\" finds nothing "
-                          "guarded there, but perhaps in a location with a "
-                          "regular expression", &policy[i]->prefix);
+            ngx_http_idempotency_warn_of_block(cf, NULL,
+                                               IDEM_WARN_POLICY_EMPTY, "%V",
+                                               &policy[i]->prefix);
         }
     }
 }

@@ -23,6 +23,8 @@ static enum idem_key_fault ngx_http_idempotency_parse_part(
     ngx_str_t *value, struct idem_key *key);
 static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
+static void ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const char *sentence);
 static ngx_int_t ngx_http_idempotency_key_invalid(
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_finding_t *found, enum idem_key_fault fault);
@@ -359,22 +361,34 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
                    "A request that says when it was first sent needs a key.");
     }
 
-    if (ctx->keyless && found->detail
-        && !ctx->conf->silenced->has[IDEM_WARN_KEY_UNREADABLE])
-    {
-        ctx->key_unreadable = 1;
-
-        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: a request passes unguarded, because no key "
-                      "is read from %s: %s [key-unreadable]",
-                      ngx_http_idempotency_body_too_long(r)
-                      ? "a body above 1 MB" : "it", found->detail);
+    if (ctx->keyless && found->detail) {
+        ngx_http_idempotency_warn_unreadable(r, ctx, found->detail);
     }
 
     return ngx_http_idempotency_decline(found,
                                     ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
                                                  : NGX_HTTP_IDEMPOTENCY_MISSING,
                                     IDEM_PROBLEM_KEY_MISSING, found->detail);
+}
+
+
+static void
+ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, const char *sentence)
+{
+    u_char                          *p, text[NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE];
+    ngx_http_idempotency_warning_t   warning = { 0 };
+
+    p = ngx_snprintf(text, sizeof(text), "%s: %s",
+                     ngx_http_idempotency_body_too_long(r)
+                     ? "a body above 1 MB" : "it", sentence);
+
+    warning.kind = IDEM_WARN_KEY_UNREADABLE;
+    warning.detail.data = text;
+    warning.detail.len = p - text - (p[-1] == '.');
+    warning.log = r->connection->log;
+
+    ngx_http_idempotency_raise(ctx->conf->watch->warnings, &warning);
 }
 
 

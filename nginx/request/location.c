@@ -75,12 +75,8 @@ ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
     ngx_str_t                         method;
-    ngx_http_core_loc_conf_t         *clcf;
     ngx_http_idempotency_loc_conf_t  *conf;
 
-    static time_t  logged;
-
-    clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
     conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
     if (!ctx->conf->observe || conf->observe || !conf->store || !conf->own) {
@@ -89,15 +85,13 @@ ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
 
     method = ngx_http_idempotency_proxy_method(r);
 
-    if (ngx_http_idempotency_find_method(conf, &method, r)
-        && ngx_http_idempotency_log_due(&logged))
-    {
-        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: location \"%V\" does not enforce its "
-                      "guard, because an earlier location only observes; "
-                      "remove \"observe\" there, or set \"idempotency off\" "
-                      "there",
-                      &clcf->name);
+    if (ngx_http_idempotency_find_method(conf, &method, r)) {
+        ngx_http_idempotency_raise(ctx->conf->watch->warnings,
+                                   &(ngx_http_idempotency_warning_t) {
+                                       .kind = IDEM_WARN_NOT_ENFORCED,
+                                       .detail = conf->watch->location,
+                                       .log = r->connection->log
+                                   });
     }
 }
 

@@ -329,28 +329,29 @@ static void
 ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex)
 {
-    ngx_http_core_loc_conf_t  *clcf;
-
-    static time_t  logged;
+    u_char                           status[NGX_INT_T_LEN];
+    ngx_http_core_loc_conf_t        *clcf;
+    ngx_http_idempotency_warning_t   warning = { 0 };
 
     if (ex->failure == 0 || ex->failure == NGX_HTTP_NOT_FOUND) {
         return;
     }
 
     if (idem_http_judge_last_try(&ex->conf->rules, &ex->evidence)
-        != IDEM_JUDGED_EXECUTED
-        || !ngx_http_idempotency_log_due(&logged))
+        != IDEM_JUDGED_EXECUTED)
     {
         return;
     }
 
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
 
-    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                  "idempotency: location \"%V\" sends a request to a second "
-                  "backend after status %i, which counts as executed; remove "
-                  "that \"error_page\", or let it fetch a page with \"GET\"",
-                  &clcf->name, ex->failure);
+    warning.kind = IDEM_WARN_REQUEST_RESENT;
+    warning.subject.data = status;
+    warning.subject.len = ngx_sprintf(status, "%i", ex->failure) - status;
+    warning.detail = clcf->name;
+    warning.log = r->connection->log;
+
+    ngx_http_idempotency_raise(ex->conf->watch->warnings, &warning);
 }
 
 

@@ -30,6 +30,7 @@ static ngx_int_t ngx_http_idempotency_user_in_header(
     ngx_http_idempotency_exec_t *ask, ngx_str_t *user);
 static ngx_int_t ngx_http_idempotency_user_in_body(
     ngx_http_idempotency_exec_t *ask, ngx_str_t *user);
+static void ngx_http_idempotency_warn_of_guest(ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *user);
 static ngx_http_idempotency_cached_user_t *ngx_http_idempotency_cache_slot(
@@ -395,6 +396,23 @@ ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
 
 
 static void
+ngx_http_idempotency_warn_of_guest(ngx_http_idempotency_ctx_t *ctx)
+{
+    u_char                          text[NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE];
+    ngx_http_idempotency_warning_t  warning = { 0 };
+
+    warning.kind = IDEM_WARN_WHOAMI_GUEST;
+    warning.detail.data = text;
+    warning.detail.len = ngx_snprintf(text, sizeof(text), "%V\n%V",
+                                      &ctx->conf->whoami->target.path,
+                                      &ctx->conf->whoami->name) - text;
+    warning.log = ctx->request->connection->log;
+
+    ngx_http_idempotency_raise(ctx->conf->watch->warnings, &warning);
+}
+
+
+static void
 ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *user)
 {
@@ -414,20 +432,10 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     ctx->user = *user;
     whoami->works = 1;
 
-    if (!whoami->guest_logged
-        && !ctx->conf->silenced->has[IDEM_WARN_WHOAMI_GUEST]
-        && (ngx_http_idempotency_find_credential(ctx->request) == NULL
-            || ngx_http_idempotency_is_among(user, &guests)))
+    if (ngx_http_idempotency_find_credential(ctx->request) == NULL
+        || ngx_http_idempotency_is_among(user, &guests))
     {
-        whoami->guest_logged = 1;
-
-        ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
-                      "idempotency: whoami \"%V\" names a caller who may be a "
-                      "guest, by that name or for lack of a cookie, "
-                      "Authorization and API key; if all guests have "
-                      "one \"%V\", they can get each other's responses, so use "
-                      "one that guests lack [whoami-guest]",
-                      &whoami->target.path, &whoami->name);
+        ngx_http_idempotency_warn_of_guest(ctx);
     }
 
     slot = ngx_http_idempotency_cache_slot(ctx, &credentials);

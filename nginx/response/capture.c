@@ -96,9 +96,8 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
     } else if (ctx->deferred && !r->internal && r->method != NGX_HTTP_GET
                && r->headers_out.status < NGX_HTTP_SPECIAL_RESPONSE)
     {
-        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: a module has answered a request unguarded, "
-                      "in a location that seemed to serve only files");
+        ngx_http_idempotency_warn(r, ctx->conf->watch,
+                                  IDEM_WARN_ANSWERED_UNGUARDED);
     }
 
     ngx_http_idempotency_discard_own(&r->headers_out.headers, ctx);
@@ -176,9 +175,7 @@ ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
     ngx_str_t                          scheme;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    static ngx_uint_t  logged;
-
-    if (!conf->key_space_body || logged || r->headers_in.authorization == NULL
+    if (!conf->key_space_body || r->headers_in.authorization == NULL
         || r->headers_out.status >= NGX_HTTP_SPECIAL_RESPONSE)
     {
         return;
@@ -192,15 +189,7 @@ ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
     if (conf->scope == mcf->scope
         && ngx_http_idempotency_key_is(scheme, "Bearer "))
     {
-        logged = 1;
-
-        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: the scope of these events is their bearer "
-                      "token, so a redelivery with a new token is executed "
-                      "again; set \"idempotency_token\" or an "
-                      "\"idempotency_scope\" that names the sender, and keep "
-                      "$http_authorization as \"idempotency_former_scope\" "
-                      "for one ttl");
+        ngx_http_idempotency_warn(r, conf->watch, IDEM_WARN_SENDER_TOKEN);
     }
 }
 

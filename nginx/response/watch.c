@@ -195,9 +195,11 @@ ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
     if (ctx->has_id) {
 
         if (idem_detect_key(&watch->detector,
-                            watch->said[IDEM_WARN_KEY_NOT_FOUND].given))
+                            ngx_http_idempotency_holds(watch->warnings,
+                                                      IDEM_WARN_KEY_NOT_FOUND)))
         {
-            ngx_http_idempotency_withdraw(r, watch, IDEM_WARN_KEY_NOT_FOUND);
+            ngx_http_idempotency_withdraw(watch->warnings,
+                                          IDEM_WARN_KEY_NOT_FOUND);
         }
 
     } else if (ctx->lacks_key) {

@@ -11,12 +11,10 @@
 
 
 static void ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf, ngx_http_idempotency_upstream_t *type);
+    ngx_http_idempotency_upstream_t *type);
 static void ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
-    ngx_http_upstream_conf_t *ucf);
-static void ngx_http_idempotency_check_version(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf);
+    ngx_module_t *module, ngx_http_upstream_conf_t *ucf);
+static void ngx_http_idempotency_check_version(ngx_conf_t *cf);
 static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
 static void ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
     ngx_http_core_loc_conf_t *clcf);
@@ -45,21 +43,14 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
     }
 
     for (type = ngx_http_idempotency_upstreams; type->module; type++) {
-        ngx_http_idempotency_check_upstream(cf, clcf, type);
+        ngx_http_idempotency_check_upstream(cf, type);
     }
 
-    if (!conf->silenced->has[IDEM_WARN_SECOND_BACKEND]) {
-        ngx_http_idempotency_check_error_pages(cf, clcf);
-    }
+    ngx_http_idempotency_check_error_pages(cf, clcf);
+    ngx_http_idempotency_check_statuses(cf, conf);
 
-    if (!conf->silenced->has[IDEM_WARN_LISTS_COUPLED]) {
-        ngx_http_idempotency_check_statuses(cf, conf, &clcf->name);
-    }
-
-    if (!conf->settings.clean_close
-        && !conf->silenced->has[IDEM_WARN_OLD_HTTP])
-    {
-        ngx_http_idempotency_check_version(cf, clcf);
+    if (!conf->settings.clean_close) {
+        ngx_http_idempotency_check_version(cf);
     }
 
     return NGX_CONF_OK;
@@ -68,7 +59,7 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
 
 static void
 ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf, ngx_http_idempotency_upstream_t *type)
+    ngx_http_idempotency_upstream_t *type)
 {
     ngx_module_t              *module;
     ngx_http_upstream_conf_t  *ucf;
@@ -85,13 +76,12 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
         return;
     }
 
-    ngx_http_idempotency_check_keepalive(cf, clcf, module, ucf);
+    ngx_http_idempotency_check_keepalive(cf, module, ucf);
 
     if (ucf->next_upstream & NGX_HTTP_UPSTREAM_FT_NON_IDEMPOTENT) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "\"%s ... non_idempotent\" makes nginx itself send a "
-                      "request twice in guarded location \"%V\"",
-                      type->next_upstream, &clcf->name);
+        ngx_http_idempotency_warn_of_block(cf, NULL,
+                                           IDEM_WARN_UPSTREAM_RESENDS, "%s",
+                                           type->next_upstream);
     }
 }
 
@@ -103,8 +93,7 @@ ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
 
 static void
 ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf, ngx_module_t *module,
-    ngx_http_upstream_conf_t *ucf)
+    ngx_module_t *module, ngx_http_upstream_conf_t *ucf)
 {
     char           *kcf;
     ngx_module_t   *keepalive;
@@ -138,19 +127,14 @@ ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
     cmd = ngx_http_idempotency_command(keepalive, "keepalive_timeout");
 
     if (*(ngx_msec_t *) (kcf + cmd->offset) == 60000) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "upstream \"%V\" of guarded location \"%V\" keeps idle "
-                      "connections for 60s, the default; set its "
-                      "\"keepalive_timeout\" below the backend's idle time, "
-                      "or keys will end in doubt",
-                      &ucf->upstream->host, &clcf->name);
+        ngx_http_idempotency_warn_of_block(cf, NULL, IDEM_WARN_IDLE_TOO_LONG,
+                                           "%V", &ucf->upstream->host);
     }
 }
 
 
 static void
-ngx_http_idempotency_check_version(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf)
+ngx_http_idempotency_check_version(ngx_conf_t *cf)
 {
     ngx_uint_t                       *version;
     ngx_http_idempotency_upstream_t  *type;
@@ -165,12 +149,7 @@ ngx_http_idempotency_check_version(ngx_conf_t *cf,
                                            "proxy_http_version");
 
     if (*version == NGX_HTTP_VERSION_10) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "\"proxy_pass\" speaks HTTP/1.0 in guarded location "
-                      "\"%V\", so a body without a length may be truncated and "
-                      "is not recorded; set \"proxy_http_version 1.1\" "
-                      "[old-http]",
-                      &clcf->name);
+        ngx_http_idempotency_warn_of_block(cf, NULL, IDEM_WARN_OLD_HTTP, "");
     }
 }
 
@@ -206,11 +185,10 @@ ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
             && page[i].value.value.len
             && page[i].value.value.data[0] == '@')
         {
-            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                          "\"error_page %i ... %V\" may send a request to a "
-                          "second backend in guarded location \"%V\" "
-                          "[second-backend]",
-                          page[i].status, &page[i].value.value, &clcf->name);
+            ngx_http_idempotency_warn_of_block(cf, NULL,
+                                               IDEM_WARN_SECOND_BACKEND,
+                                               "%i\n%V", page[i].status,
+                                               &page[i].value.value);
             return;
         }
     }
@@ -241,10 +219,7 @@ ngx_http_idempotency_check_order(ngx_conf_t *cf)
             return;
         }
 
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "module \"%s\" may change a response before it is "
-                      "recorded, and each replay again, load "
-                      "\"ngx_http_idempotency_module\" after it",
-                      module[i]->name);
+        ngx_http_idempotency_warn_of_block(cf, NULL, IDEM_WARN_MODULE_ORDER,
+                                           "%s", module[i]->name);
     }
 }

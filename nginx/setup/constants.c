@@ -331,20 +331,14 @@ static void
 ngx_http_idempotency_warn_if_skipped(ngx_http_idempotency_constant_t *c,
     char *consequence)
 {
-    if (c->conf->silenced->has[IDEM_WARN_SET_SKIPPED]
-        || !ngx_http_idempotency_may_skip(c))
-    {
+    if (!ngx_http_idempotency_may_skip(c)) {
         return;
     }
 
-    ngx_log_error(NGX_LOG_WARN, c->cf->log, 0,
-                  "nginx skips or undoes \"set $%V\" for requests to guarded "
-                  "location \"%V\", so their scope or namespace lacks that "
-                  "constant; %s; write the constant itself there, and keep the "
-                  "old scope, without the variable, as "
-                  "\"idempotency_former_scope\" for one ttl [set-skipped]",
-                  &c->variables[c->set->index].name, &c->conf->core->name,
-                  consequence);
+    ngx_http_idempotency_warn_of_block(c->cf, c->conf,
+                                       IDEM_WARN_CONSTANT_SKIPPED, "%V\n%s",
+                                       &c->variables[c->set->index].name,
+                                       consequence);
 }
 
 

@@ -243,14 +243,11 @@ ngx_http_idempotency_check_contract(ngx_conf_t *cf,
     }
 
     if (lost.len) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "\"idempotency_fingerprint_body\" of guarded location "
-                      "\"%V\" replaces that of contract \"%s\", so a retry "
-                      "that changes what the contract ignores counts as "
-                      "another request; use \"json\" and add \"%V\"%s",
-                      &clcf->name, conf->contract->name,
-                      conf->body.only_count ? &all : &lost,
-                      conf->body.only_count ? " in the place of \"only=\"" : "");
+        ngx_http_idempotency_warn_of_block(cf, conf,
+                     IDEM_WARN_CONTRACT_REPLACED, "%s\n\"%V\"%s",
+                     conf->contract->name,
+                     conf->body.only_count ? &all : &lost,
+                     conf->body.only_count ? " in the place of \"only=\"" : "");
     }
 
     return NGX_OK;

@@ -56,7 +56,9 @@ ngx_http_idempotency_preconfiguration(ngx_conf_t *cf)
 {
     ngx_http_idempotency_find_doctor();
 
-    if (ngx_http_idempotency_add_variables(cf, 0) != NGX_OK) {
+    if (ngx_http_idempotency_create_registry(cf) != NGX_OK
+        || ngx_http_idempotency_add_variables(cf, 0) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
@@ -93,7 +95,7 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     ngx_http_idempotency_check_policies(cf, mcf);
 
     if (mcf->stores.nelts == 0) {
-        return NGX_OK;
+        return ngx_http_idempotency_raise_pending(cf, mcf);
     }
 
     if (ngx_http_idempotency_check_constants(cf) != NGX_OK) {
@@ -105,7 +107,8 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
 
     if (ngx_http_idempotency_check_resends(cf) != NGX_OK
         || ngx_http_idempotency_add_zone(cf) != NGX_OK
-        || ngx_http_idempotency_prepare_warnings(cf, mcf) != NGX_OK
+        || ngx_http_idempotency_prepare_watches(cf, mcf) != NGX_OK
+        || ngx_http_idempotency_raise_pending(cf, mcf) != NGX_OK
         || ngx_http_idempotency_add_handlers(cf) != NGX_OK)
     {
         return NGX_ERROR;

@@ -291,16 +291,8 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     if (here->location.len
         && ngx_http_idempotency_has_unchecked_user(cf, conf))
     {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "the scope of guarded location \"%V\" has $remote_user, "
-                      "so a client with a wrong password may get that user's "
-                      "responses; require \"auth_basic\" there without "
-                      "\"satisfy any\", or replace $remote_user with "
-                      "$http_authorization and keep the old scope as "
-                      "\"idempotency_former_scope\" for one ttl (old records "
-                      "stay exposed until you remove it), or add \"verified\" "
-                      "if nginx checks the password in another way",
-                      &here->location);
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_USER_UNCHECKED,
+                                           "");
         return;
     }
 
@@ -328,14 +320,9 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
             && ngx_http_idempotency_same_store(conf, other)
             && (checks || ngx_http_idempotency_verifies(other)))
         {
-            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                          "the scope of guarded location \"%V\" may or may not "
-                          "be chosen by clients, so it is not kept apart from "
-                          "that of location \"%V\"; add \"verified\" to it "
-                          "only if clients cannot choose its value, otherwise "
-                          "\"unverified\", and keep the old scope as "
-                          "\"idempotency_former_scope\" for one ttl",
-                          &here->location, &each[i].location);
+            ngx_http_idempotency_warn_of_block(cf, conf,
+                                               IDEM_WARN_TRUST_UNKNOWN, "%V",
+                                               &each[i].location);
             return;
         }
     }

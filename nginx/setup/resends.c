@@ -33,8 +33,7 @@ static ngx_uint_t ngx_http_idempotency_location_resends(
 static ngx_uint_t ngx_http_idempotency_passes_get(ngx_conf_t *cf,
     ngx_uint_t is_get);
 static void ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location,
-    ngx_array_t *pages);
+    ngx_http_idempotency_loc_conf_t *conf, ngx_array_t *pages);
 
 
 /* For each guarded location.  The targets may not have been merged yet. */
@@ -113,7 +112,6 @@ ngx_http_idempotency_check_resends(ngx_conf_t *cf)
 static ngx_int_t
 ngx_http_idempotency_check_pages(ngx_conf_t *cf)
 {
-    ngx_str_t                        *location;
     ngx_uint_t                        i, first;
     ngx_array_t                       found;
     ngx_http_err_page_t              *page, *copy;
@@ -121,8 +119,6 @@ ngx_http_idempotency_check_pages(ngx_conf_t *cf)
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_idempotency_module);
-    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
-    location = &clcf->name;
 
     if (!ngx_http_idempotency_find_backend(cf)) {
         return NGX_OK;
@@ -155,7 +151,7 @@ ngx_http_idempotency_check_pages(ngx_conf_t *cf)
         }
     }
 
-    ngx_http_idempotency_warn_of_resends(cf, conf, location, &found);
+    ngx_http_idempotency_warn_of_resends(cf, conf, &found);
 
     return NGX_OK;
 }
@@ -413,8 +409,7 @@ ngx_http_idempotency_passes_get(ngx_conf_t *cf, ngx_uint_t is_get)
 
 static void
 ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location,
-    ngx_array_t *pages)
+    ngx_http_idempotency_loc_conf_t *conf, ngx_array_t *pages)
 {
     u_char               *p, list[NGX_MAX_CONF_ERRSTR];
     ngx_uint_t            i, entry;
@@ -436,13 +431,9 @@ ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
     }
 
     for (i = 0; i < pages->nelts; i++) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "\"error_page %i ... %V\" may pass a request that counts "
-                      "as executed to a second backend in guarded location "
-                      "\"%V\"; remove it, or let it fetch a page with \"GET\"; "
-                      "if no backend has an effect before such a status, set "
-                      "\"idempotency_correctable%*s\"",
-                      page[i].status, &page[i].value.value, location,
-                      (size_t) (p - list), list);
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_PAGE_RESENDS,
+                                           "%i\n%V\n%*s", page[i].status,
+                                           &page[i].value.value,
+                                           (size_t) (p - list) - 1, list + 1);
     }
 }

@@ -19,6 +19,7 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
+    size_t      offset;
     ngx_str_t  *value;
 
     if (lcf->scope != NGX_CONF_UNSET_PTR) {
@@ -33,37 +34,26 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     lcf->scope_required = lcf->scope->required;
+    offset = offsetof(ngx_http_idempotency_loc_conf_t, scope);
 
     if (ngx_http_script_variables_count(&value[1]) == 0) {
-        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
-                           "constant value \"%V\" in \"idempotency_scope\" "
-                           "directive: all callers share their keys, so "
-                           "anyone who knows a key can get its response",
-                           &value[1]);
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_CONSTANT, "%V",
+                                               &value[1]);
 
     } else if ((lcf->scope_required || ngx_strstr(value[1].data, "required"))
                && ngx_http_idempotency_has_text(&value[1]))
     {
-        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
-                           "scope \"%V\" is never empty, so \"required\" "
-                           "refuses nobody; use a \"map\" that is empty for "
-                           "anonymous callers (docs/callers.md), with "
-                           "\"required\" as a second word; if its value "
-                           "differs, keep this as "
-                           "\"idempotency_former_scope\" for one ttl",
-                           &value[1]);
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_NEVER_EMPTY,
+                                               "%V", &value[1]);
     }
 
-    if (!ngx_http_idempotency_check_names(cf, cmd, &value[1])
+    if (!ngx_http_idempotency_check_names(cf, offset, &value[1])
         && ngx_http_idempotency_names_cookie(&value[1]))
     {
-        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
-                           "a cookie in \"idempotency_scope\" directive: when "
-                           "the backend renews it, a retry is executed again; "
-                           "take the account from \"auth_request\" or "
-                           "idempotency_whoami, and keep "
-                           "this as \"idempotency_former_scope\" for one ttl "
-                           "(docs/callers.md)");
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_HAS_COOKIE, "");
     }
 
     return NGX_CONF_OK;
@@ -94,7 +84,7 @@ ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf, ngx_command_t *cmd,
         p = ngx_http_idempotency_skip_variable(p, &name);
 
         if (!ngx_http_idempotency_is_place(&name)) {
-            (void) ngx_http_idempotency_check_names(cf, cmd, &value[1]);
+            (void) ngx_http_idempotency_check_names(cf, cmd->offset, &value[1]);
 
             lcf->fallback_scope = ngx_http_idempotency_read_scope(cf);
 

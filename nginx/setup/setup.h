@@ -106,7 +106,7 @@ char *ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,
 char *ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,
-    ngx_command_t *cmd, ngx_str_t *text);
+    size_t offset, ngx_str_t *text);
 char *ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_fingerprint_body(ngx_conf_t *cf,
@@ -176,7 +176,7 @@ char *ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf);
 void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location);
+    ngx_http_idempotency_loc_conf_t *conf);
 
 /* values.c */
 

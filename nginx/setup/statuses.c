@@ -322,20 +322,20 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
 
 void
 ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
+    ngx_http_idempotency_loc_conf_t *conf)
 {
+    ngx_uint_t  has_class;
+
     if (conf->retryable == NULL && conf->unknown
         && ngx_http_idempotency_status_means(conf, 503)
            == IDEM_JUDGED_NOT_EXECUTED)
     {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "status 503 releases its key in guarded location \"%V\" "
-                      "in spite of \"idempotency_unknown%s\", add 503 to "
-                      "that list or set \"idempotency_retryable\" "
-                      "[lists-coupled]", location,
-                      ngx_http_idempotency_listed(conf->unknown,
-                                                  IDEM_STATUS_CLASS + 5)
-                      ? " 5xx" : "");
+        has_class = ngx_http_idempotency_listed(conf->unknown,
+                                                IDEM_STATUS_CLASS + 5);
+
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_LISTS_COUPLED,
+                                           "\nidempotency_unknown%s",
+                                           has_class ? " 5xx" : "");
     }
 
     /* coupled lists refuse this, but level 0.5 was released without that */
@@ -344,11 +344,8 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
         && (ngx_http_idempotency_listed(conf->retryable, 502)
             || ngx_http_idempotency_listed(conf->retryable, 504)))
     {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "status 502 or 504 releases its key in guarded location "
-                      "\"%V\", although a proxy can send it after the work; "
-                      "remove it from \"idempotency_retryable\", or if it is "
-                      "meant, set \"idempotency_unknown\" too", location);
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_DOUBT_RELEASED,
+                                           "");
     }
 }
 

@@ -298,7 +298,6 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    char         codes[NGX_MAX_CONF_ERRSTR];
     ngx_str_t   *value;
     ngx_uint_t   i;
 
@@ -321,10 +320,7 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         if (!idem_warning_set_add(lcf->silenced, IDEM_HOST_MODULE,
                                   ngx_http_idempotency_bytes(&value[i])))
         {
-            idem_warning_list(IDEM_HOST_MODULE, codes, sizeof(codes));
-
-            return ngx_http_idempotency_invalid(cf, &value[i],
-                              "it must be \"none\" alone, or one of %s", codes);
+            return ngx_http_idempotency_unknown_code(cf, &value[i]);
         }
     }
 

@@ -31,8 +31,6 @@ static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_doubts_t *doubts);
-static void ngx_http_idempotency_json_text(ngx_http_idempotency_text_t *text,
-    char *member, const char *value);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts);
 static void ngx_http_idempotency_mask_label(ngx_str_t *label);
@@ -96,7 +94,10 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
     }
 
     ngx_http_idempotency_print(text, "],\"scope_warnings\":[");
-    ngx_http_idempotency_json_warnings(text, mcf);
+    ngx_http_idempotency_json_warnings(text, mcf, 1);
+
+    ngx_http_idempotency_print(text, "],\"warnings\":[");
+    ngx_http_idempotency_json_warnings(text, mcf, 0);
 
     ngx_http_idempotency_print(text, "]}\n");
 }
@@ -329,7 +330,7 @@ ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text,
                round->in_doubt ? ",\"expires_in\":%L" : ",\"expires_in\":null",
                ngx_http_idempotency_doubts_expire_in(round));
-    ngx_http_idempotency_json_text(text, "advice", doubts->advice);
+    ngx_http_idempotency_print_member(text, "advice", doubts->advice);
     ngx_http_idempotency_print(text, ",\"causes\":[");
 
     for (i = 0, n = 0; i < NGX_HTTP_IDEMPOTENCY_CAUSES; i++) {
@@ -343,32 +344,13 @@ ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
 
         ngx_http_idempotency_print(text, "%s{\"cause\":\"%s\",\"count\":%uL",
                                    n++ ? "," : "", cause->name, cause->count);
-        ngx_http_idempotency_json_text(text, "meaning", advice->meaning);
-        ngx_http_idempotency_json_text(text, "risk", advice->risk);
-        ngx_http_idempotency_json_text(text, "cure", advice->cure);
+        ngx_http_idempotency_print_member(text, "meaning", advice->meaning);
+        ngx_http_idempotency_print_member(text, "risk", advice->risk);
+        ngx_http_idempotency_print_member(text, "cure", advice->cure);
         ngx_http_idempotency_print(text, "}");
     }
 
     ngx_http_idempotency_print(text, "]}");
-}
-
-
-/* A comma, and a member that is a string or null. */
-
-static void
-ngx_http_idempotency_json_text(ngx_http_idempotency_text_t *text, char *member,
-    const char *value)
-{
-    ngx_str_t  s;
-
-    ngx_http_idempotency_print(text, ",\"%s\":%s", member, value ? "" : "null");
-
-    if (value) {
-        s.data = (u_char *) value;
-        s.len = ngx_strlen(value);
-
-        ngx_http_idempotency_print_json(text, &s);
-    }
 }
 
 
@@ -488,9 +470,9 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print_json(text, &label);
 
     if (key->lease_left == 0) {
-        ngx_http_idempotency_json_text(text, "cause", key->note.cause);
-        ngx_http_idempotency_json_text(text, "backend", key->note.backend);
-        ngx_http_idempotency_json_text(text, "gateway", key->note.gateway);
+        ngx_http_idempotency_print_member(text, "cause", key->note.cause);
+        ngx_http_idempotency_print_member(text, "backend", key->note.backend);
+        ngx_http_idempotency_print_member(text, "gateway", key->note.gateway);
     }
 
     ngx_http_idempotency_print(text, "}");

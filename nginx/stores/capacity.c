@@ -7,7 +7,6 @@
 
 
 #include "stores.h"
-#include "../../src/base/bytes.h"
 
 
 /* Microseconds of expiry, and then milliseconds of other work. */
@@ -181,30 +180,25 @@ ngx_http_idempotency_capacity(ngx_http_idempotency_store_t *store,
 }
 
 
-/* As errors, because a stock "error_log" shows nothing less. */
-
 static void
 ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
     struct idem_capacity *cap)
 {
-    char                 subject[IDEM_SUBJECT_SIZE];
-    enum idem_warning    kind;
-    struct idem_wording  wording;
+    char                            subject[IDEM_SUBJECT_SIZE];
+    ngx_http_idempotency_warning_t  warning = { .log = ngx_cycle->log };
+
+    if (!cap->is_filling) {
+        ngx_http_idempotency_withdraw(store->warnings, IDEM_WARN_STORE_FILLING);
+    }
 
     while (idem_capacity_take_warning(&store->row->shared->growth, cap,
-                                      ngx_current_msec, &kind, subject))
+                                      ngx_current_msec, &warning.kind, subject))
     {
-        if (store->silenced.has[kind]) {
-            continue;
-        }
+        warning.subject.data = (u_char *) subject;
+        warning.subject.len = ngx_strlen(subject);
+        warning.detail.data = (u_char *) cap->advice;
+        warning.detail.len = ngx_strlen(cap->advice);
 
-        store->warned.has[kind] = true;
-
-        idem_warning_word(kind, IDEM_HOST_MODULE, idem_bytes_of(subject),
-                          idem_bytes_of(cap->advice), &wording);
-
-        ngx_log_error(NGX_LOG_ERR, ngx_cycle->log, 0,
-                      "idempotency store \"%V\" %s; %s [%s]",
-                      &store->name, wording.cause, wording.cure, wording.code);
+        ngx_http_idempotency_raise(store->warnings, &warning);
     }
 }

@@ -51,10 +51,9 @@ ngx_http_idempotency_store_parse(ngx_conf_t *cf,
     }
 
     if (parsed->repeated) {
-        ngx_conf_log_error(NGX_LOG_WARN, cf, 0,
-                           "duplicate option \"%s\" in \"idempotency_store\" "
-                           "directive, the last one applies",
-                           parsed->repeated->name);
+        ngx_http_idempotency_warn_of_directive(cf, 0,
+                                               IDEM_WARN_OPTION_REPEATED, "%s",
+                                               parsed->repeated->name);
     }
 
     parsed->size = ngx_align(idem_uri_size(parsed), ngx_pagesize);

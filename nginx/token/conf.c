@@ -21,7 +21,7 @@ static ngx_http_idempotency_token_var_t *ngx_http_idempotency_add_token_var(
 static ngx_uint_t ngx_http_idempotency_scope_is_token(
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location);
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_meets_issuer(
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_verifier_t *other);
@@ -427,18 +427,11 @@ ngx_http_idempotency_merge_token(ngx_conf_t *cf,
     if (conf->verifier && conf->enable && clcf->name.len && !clcf->noname) {
 
         if (ngx_http_idempotency_scope_is_token(conf)) {
-            ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                          "the scope of guarded location \"%V\" is the token "
-                          "itself, so a retry with a new token is executed "
-                          "again; use \"idempotency_scope "
-                          "$idempotency_caller;\" with any other parts of the "
-                          "scope, such as $host, and keep the old scope as "
-                          "\"idempotency_former_scope\" for one ttl",
-                          &clcf->name);
+            ngx_http_idempotency_warn_of_block(cf, conf,
+                                               IDEM_WARN_SCOPE_IS_TOKEN, "");
         }
 
-        if (ngx_http_idempotency_check_issuer(cf, conf, &clcf->name) != NGX_OK)
-        {
+        if (ngx_http_idempotency_check_issuer(cf, conf) != NGX_OK) {
             return NGX_CONF_ERROR;
         }
     }
@@ -502,7 +495,7 @@ ngx_http_idempotency_scope_is_token(ngx_http_idempotency_loc_conf_t *conf)
 
 static ngx_int_t
 ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *location)
+    ngx_http_idempotency_loc_conf_t *conf)
 {
     char                               *cause;
     ngx_uint_t                          i, claims;
@@ -555,13 +548,8 @@ ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
     }
 
     if (cause) {
-        ngx_log_error(NGX_LOG_WARN, cf->log, 0,
-                      "the scope of guarded location \"%V\" is a claim, and "
-                      "%s, so callers of two issuers can get each other's "
-                      "responses; add $issuer to the scope, with "
-                      "\"idempotency_token_claim $issuer /iss;\", and keep the "
-                      "old one as \"idempotency_former_scope\" for one ttl",
-                      location, cause);
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_ISSUER_IGNORED,
+                                           "\n%s", cause);
     }
 
     return NGX_OK;

@@ -17,7 +17,7 @@ static void ngx_http_idempotency_keys_timer(ngx_event_t *ev);
 static void ngx_http_idempotency_adopt_keys(
     ngx_http_idempotency_key_file_t *file, ngx_log_t *log);
 static void ngx_http_idempotency_log_skipped(
-    ngx_http_idempotency_key_file_t *file, ngx_uint_t level, ngx_log_t *log);
+    ngx_http_idempotency_key_file_t *file, ngx_conf_t *cf);
 static ngx_int_t ngx_http_idempotency_load_keys(
     ngx_http_idempotency_key_file_t *file, ngx_str_t *text, ngx_log_t *log);
 static ngx_int_t ngx_http_idempotency_read_keys(ngx_fd_t fd, ngx_str_t *text,
@@ -119,7 +119,7 @@ ngx_http_idempotency_prepare_verifiers(ngx_conf_t *cf,
             return NGX_ERROR;
         }
 
-        ngx_http_idempotency_log_skipped(file[i], NGX_LOG_WARN, cf->log);
+        ngx_http_idempotency_log_skipped(file[i], cf);
         ngx_http_idempotency_open_key_report(file[i], cf->log);
     }
 
@@ -197,7 +197,7 @@ ngx_http_idempotency_refresh_keys(ngx_http_idempotency_key_file_t *file,
         /* as errors, because a stock "error_log" shows nothing less */
 
         if (ngx_http_idempotency_share_keys(file, &text)) {
-            ngx_http_idempotency_log_skipped(file, NGX_LOG_ERR, ngx_cycle->log);
+            ngx_http_idempotency_log_skipped(file, NULL);
         }
 
     } else {
@@ -252,11 +252,18 @@ ngx_http_idempotency_adopt_keys(ngx_http_idempotency_key_file_t *file,
 
 static void
 ngx_http_idempotency_log_skipped(ngx_http_idempotency_key_file_t *file,
-    ngx_uint_t level, ngx_log_t *log)
+    ngx_conf_t *cf)
 {
-    char        text[IDEM_KEYSET_MESSAGE_LEN];
-    size_t      i;
-    ngx_uint_t  own;
+    char                               text[IDEM_KEYSET_MESSAGE_LEN];
+    u_char                             detail[NGX_MAX_CONF_ERRSTR];
+    size_t                             i;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    ngx_http_idempotency_warning_t  warning = {
+        .kind = IDEM_WARN_SIGNING_KEY_SKIPPED,
+        .detail.data = detail,
+        .log = cf ? cf->log : ngx_cycle->log
+    };
 
     for (i = 0; i < file->keys->count; i++) {
 
@@ -266,11 +273,23 @@ ngx_http_idempotency_log_skipped(ngx_http_idempotency_key_file_t *file,
 
         idem_keyset_describe(file->keys, i, text);
 
-        own = file->keys->keys[i].for_encryption ? NGX_LOG_NOTICE : level;
+        warning.detail.len = ngx_snprintf(detail, sizeof(detail), "%V\n%s",
+                                          &file->path, text) - detail;
 
-        ngx_log_error(own, log, 0,
-                      "idempotency: a token key in \"%V\" is skipped: %s",
-                      &file->path, text);
+        if (file->keys->keys[i].for_encryption) {
+            ngx_log_error(NGX_LOG_NOTICE, warning.log, 0,
+                          "idempotency: a token key in \"%V\" is skipped: %s",
+                          &file->path, text);
+
+        } else if (cf) {
+            ngx_http_idempotency_warn_of_block(cf, NULL, warning.kind, "\n%V",
+                                               &warning.detail);
+
+        } else {
+            mcf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
+                                                   ngx_http_idempotency_module);
+            ngx_http_idempotency_raise(mcf->registry->gateway, &warning);
+        }
     }
 }
 

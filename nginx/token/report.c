@@ -12,8 +12,6 @@ static void ngx_http_idempotency_json_signing_key(
     ngx_http_idempotency_text_t *text, struct idem_keyset_key *key);
 static void ngx_http_idempotency_json_key_troubles(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_key_file_t *file);
-static void ngx_http_idempotency_json_string(ngx_http_idempotency_text_t *text,
-    char *before, const char *value);
 
 
 char  *ngx_http_idempotency_key_trouble_names[] = {
@@ -59,11 +57,11 @@ ngx_http_idempotency_json_signing_key(ngx_http_idempotency_text_t *text,
 
     idem_jose_show(key->id, id);
 
-    ngx_http_idempotency_json_string(text, "{\"kid\":",
-                                     key->id.data ? id : NULL);
-    ngx_http_idempotency_json_string(text, ",\"type\":",
-                                     key->skipped ? NULL : key->type);
-    ngx_http_idempotency_json_string(text, ",\"skipped\":", key->skipped);
+    ngx_http_idempotency_print(text, "{\"kid\":");
+    ngx_http_idempotency_print_string(text, key->id.data ? id : NULL);
+    ngx_http_idempotency_print_member(text, "type",
+                                      key->skipped ? NULL : key->type);
+    ngx_http_idempotency_print_member(text, "skipped", key->skipped);
     ngx_http_idempotency_print(text, "}");
 }
 
@@ -109,32 +107,14 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
 
         ngx_http_idempotency_print(text, "%s{\"cause\":\"%s\"", comma,
                                    ngx_http_idempotency_key_trouble_names[i]);
-        ngx_http_idempotency_json_string(text, ",\"problem\":",
-                                         (char *) problem);
-        ngx_http_idempotency_json_string(text, ",\"cure\":", cures[i]);
+        ngx_http_idempotency_print_member(text, "problem", (char *) problem);
+        ngx_http_idempotency_print_member(text, "cure", cures[i]);
         ngx_http_idempotency_print(text, "}");
 
         comma = ",";
     }
 
     ngx_http_idempotency_print(text, "]");
-}
-
-
-static void
-ngx_http_idempotency_json_string(ngx_http_idempotency_text_t *text,
-    char *before, const char *value)
-{
-    ngx_str_t  s;
-
-    ngx_http_idempotency_print(text, "%s%s", before, value ? "" : "null");
-
-    if (value) {
-        s.data = (u_char *) value;
-        s.len = ngx_strlen(value);
-
-        ngx_http_idempotency_print_json(text, &s);
-    }
 }
 
 

@@ -7,7 +7,7 @@
 #define _NGX_HTTP_IDEMPOTENCY_TOKEN_H_INCLUDED_
 
 
-#include "../base/base.h"
+#include "../counters/warnings.h"
 #include "../../src/tokens/jwt.h"
 
 

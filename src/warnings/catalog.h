@@ -1,109 +1,74 @@
-/* The warnings of all hosts.  Each has a stable code, a cause, and a cure in the words of each host. */
+/* The table of warnings, whose rows are in warnings.def. */
 #ifndef IDEM_WARNINGS_CATALOG_H
 #define IDEM_WARNINGS_CATALOG_H
 
 #include "../http/defaults.h"
 
 enum idem_warning {
-	/* Mistakes in a route's settings, which are reported once.  A gateway lists them on its status page.
-	 */
-	IDEM_WARN_NO_RECORD,
-	IDEM_WARN_TOKEN_EXPIRES,
-	IDEM_WARN_OFTEN_EMPTY,
-	IDEM_WARN_COOKIE_RENEWED,
-	IDEM_WARN_REQUEST_SIGNED,
-	IDEM_WARN_SCOPES_COLLIDE,
-	IDEM_WARN_HOST_IGNORED,
-	IDEM_WARN_CLAIM_IGNORED,
-	IDEM_WARN_TOKEN_DROPPED,
-	IDEM_WARN_TOKEN_READ_EARLY,
-	IDEM_WARN_SET_SKIPPED,
-	IDEM_WARN_KEY_NOT_FOUND,
-	IDEM_WARN_BODY_VARIES,
-	IDEM_WARN_CALLER_CHANGED,
-	IDEM_WARN_LISTED_COUNT,
-
-	/* Those that a gateway only logs. */
-	IDEM_WARN_SESSION_REPLAYED = IDEM_WARN_LISTED_COUNT,
-	IDEM_WARN_HEADER_IGNORED,
-	IDEM_WARN_SETTINGS_CHANGED,
-	IDEM_WARN_STORE_VOLATILE,
-	IDEM_WARN_STORE_ON_NETWORK,
-	IDEM_WARN_SCOPE_IS_ADDRESS,
-	IDEM_WARN_SCOPE_INCOMPLETE,
-	IDEM_WARN_JOB_SCOPE_SHARED,
-	IDEM_WARN_ISSUERS_MIXED,
-	IDEM_WARN_LABEL_SENSITIVE,
-	IDEM_WARN_CHECK_AFTER_GUARD,
-	IDEM_WARN_PROXY_RELEASED,
-	IDEM_WARN_CONFLICT_RECORDED,
-	IDEM_WARN_VALIDATION_RECORDED,
-	IDEM_WARN_ERRORS_REPLAYED,
-	IDEM_WARN_ASK_CONSTANT,
-	IDEM_WARN_DOUBT_RETRIED,
-	IDEM_WARN_LOGIN_REPEATS,
-	IDEM_WARN_MIRROR_UNGUARDED,
-	IDEM_WARN_CORS_MISSING,
-	IDEM_WARN_UPLOAD_BUFFERED,
-	IDEM_WARN_STATUS_PUBLIC,
-	IDEM_WARN_ADMIN_WITHOUT_TLS,
-	IDEM_WARN_REDIRECT_COMMITTED,
-	IDEM_WARN_REDIRECT_RECORDED,
-	IDEM_WARN_REDIRECT_LOOP,
-	IDEM_WARN_KEY_SHARED,
-	IDEM_WARN_KEY_UNRECOGNIZED,
-	IDEM_WARN_ROUTE_COUNT,
-
-	IDEM_WARN_STORE_TOO_SMALL = IDEM_WARN_ROUTE_COUNT,
-	IDEM_WARN_STORE_FILLING,
-
-	/* What happens to single requests inside a process.  A gateway has its log lines and metrics for
-	   these. */
-	IDEM_WARN_STORE,
-	IDEM_WARN_STORE_FULL,
-	IDEM_WARN_NOT_RECORDED,
-	IDEM_WARN_LEASE_LOST,
-	IDEM_WARN_IN_DOUBT,
-	IDEM_WARN_RETRY_IN_DOUBT,
-	IDEM_WARN_LATE,
-	IDEM_WARN_FOREIGN_ERROR,
-	IDEM_WARN_TOO_MANY_WAITERS,
-	IDEM_WARN_ASK_TIMEOUT,
-	IDEM_WARN_ASK_UNUSABLE,
-	IDEM_WARN_BEHIND_GATEWAY,
-	IDEM_WARN_OUTCOME_INVALID,
-	IDEM_WARN_RECORD_LIMITS,
-	IDEM_WARN_RECORD_DAMAGED,
-	IDEM_WARN_RECORD_ENCRYPTED,
-	IDEM_WARN_RECORD_ROUTED,
-
-	/* Node's package finds and words these itself. */
-	IDEM_WARN_MEMORY_STORE,
-	IDEM_WARN_WASM,
-	IDEM_WARN_STOPPED,
-	IDEM_WARN_NOT_GUARDED,
-	IDEM_WARN_NOT_SENT,
-	IDEM_WARN_NOT_DECODED,
-	IDEM_WARN_SENT_PAST,
-	IDEM_WARN_RESULT_NOT_KEPT,
-	IDEM_WARN_STEP_MISSING,
-	IDEM_WARN_RESULT_AFTER_RELEASE,
-	IDEM_WARN_RETRY_ON_FAILED,
-	IDEM_WARN_WRONG_FORM,
-	IDEM_WARN_COOKIES_UNSEEN,
-	IDEM_WARN_UPLOAD_BEFORE_GUARD,
-	IDEM_WARN_CLOSED_EARLY,
-	IDEM_WARN_RESOLVED,
-
-	/* So does the module. */
-	IDEM_WARN_KEY_UNREADABLE,
-	IDEM_WARN_WHOAMI_GUEST,
-	IDEM_WARN_SECOND_BACKEND,
-	IDEM_WARN_OLD_HTTP,
-	IDEM_WARN_LISTS_COUPLED,
-
+#define WARNING(name, ...) IDEM_WARN_##name,
+#include "warnings.def"
+#undef WARNING
 	IDEM_WARN_COUNT
 };
+
+#define IDEM_WARN_ROUTE_COUNT IDEM_WARN_COUNT
+
+/* What follows if a warning is ignored.  The worst is first. */
+enum idem_harm {
+	IDEM_HARM_LEAK = 1, /* somebody gets what is meant for another caller */
+	IDEM_HARM_REPEAT,   /* a request is executed twice */
+	IDEM_HARM_REFUSAL,  /* a good request is not executed, or does not get its response */
+	IDEM_HARM_NOTE,     /* perhaps nothing */
+};
+
+/* What a warning is about.  It is given once for each of these. */
+enum idem_extent {
+	IDEM_OF_ROUTE,
+	IDEM_OF_STORE,
+	IDEM_OF_PROCESS, /* with all its workers */
+	IDEM_OF_REQUEST,
+};
+
+extern const char *const idem_harm_names[], *const idem_extent_names[];
+
+struct idem_warning_row {
+	const char *name, *code;
+	enum idem_harm harm;
+	enum idem_extent extent;
+
+	/* Names with spaces between them: directives without "idempotency_", and options of "idem serve". */
+	const char *cured_by;
+
+	/* The rest is optional. */
+	bool at_start;         /* the configuration shows it, so each start finds it anew */
+	bool recurs;           /* a gateway logs it each time that it is raised */
+	bool is_listed;        /* in the status page's scope_warnings, which gets no new codes */
+	const char *node_code; /* if the Node package was released with another */
+
+	/*
+	 * The cause, the cures and the option can have {subject}, {location}, the newest {level}, and the lines of
+	 * a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
+	 */
+	const char *lead; /* what precedes the cause in a host without locations */
+	const char *cause;
+	const char *detail; /* for a reader who lacks the real one */
+	const char *option; /* of "idem serve", as "NAME VALUE", if that is the whole cure */
+
+	/* A host without a cure never gives the warning.  embedded is for both Node and the adapter. */
+	const char *gateway, *node, *adapter, *embedded;
+
+	/* These keep released log lines as they are: what precedes the cause, and what replaces "; " after it. */
+	const char *prefix, *joint;
+};
+
+extern const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT];
+
+/* Tells whether "idem report" withholds its "Ready" until the warning is cured or accepted. */
+static inline bool
+idem_warning_blocks(enum idem_warning warning)
+{
+	return idem_warnings[warning].harm != IDEM_HARM_NOTE;
+}
 
 struct idem_warning_set {
 	bool has[IDEM_WARN_COUNT];
@@ -112,18 +77,28 @@ struct idem_warning_set {
 /* The size of a subject that comes from a request, with its NUL. */
 #define IDEM_SUBJECT_SIZE 168
 
+/* What fills a row's placeholders.  Each may be empty. */
+struct idem_particulars {
+	struct idem_bytes subject, detail, location;
+};
+
 /* A warning as one host gives it. */
 struct idem_wording {
-	const char *code;
-	const char *lead;    /* what precedes the cause in a host without locations */
+	const char *code, *lead;
+	const char *joint;   /* between the cause and the cure, in a gateway's log */
 	bool is_about_scope; /* otherwise a listed warning is about requests that escape the guard */
-	char cause[640], cure[512];
+	char cause[1024], cure[1024], option[256];
 };
+
+/* Finds the first of the host's rows that has this code.  False: there is none. */
+bool idem_warning_find(enum idem_host host, struct idem_bytes code, enum idem_warning *ret_warning);
 
 /* Returns the code that a gateway gives the warning. */
 const char *idem_warning_code(enum idem_warning warning);
 
-/* Words a warning.  Its texts say what subject and detail stand for; both may be empty. */
+/* Both word a warning.  The second is for a host without locations. */
+void idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struct idem_particulars *about,
+                          struct idem_wording *ret_wording);
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);
 

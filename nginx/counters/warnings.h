@@ -1,0 +1,112 @@
+
+/*
+ * The warnings that hold for this configuration.  Each guarded location has a
+ * set of them, and so have each store and the whole gateway.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_WARNINGS_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_WARNINGS_H_INCLUDED_
+
+
+#include "../base/base.h"
+
+#include <stdatomic.h>
+
+
+/* Further warnings of one set still hold, but only the log has their texts. */
+#define NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT   16
+
+#define NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE  320
+
+/* cli/doctor/ finds them among the master's descriptors. */
+#define NGX_HTTP_IDEMPOTENCY_MEMFDS       2
+
+
+typedef struct {
+    char                             subject[IDEM_SUBJECT_SIZE];
+    char                             detail[NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE];
+} ngx_http_idempotency_texts_t;
+
+
+/* The part of a set that is in shared memory. */
+
+typedef struct {
+    atomic_uint                      count;    /* of kinds that were raised */
+    atomic_bool                      taken[IDEM_WARN_COUNT];  /* by a worker */
+    atomic_bool                      holds[IDEM_WARN_COUNT];  /* has texts */
+    u_char                           number[IDEM_WARN_COUNT]; /* from 1 */
+    ngx_http_idempotency_texts_t     texts[NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT];
+} ngx_http_idempotency_raised_t;
+
+
+struct ngx_http_idempotency_warnings_s {
+    ngx_http_idempotency_warnings_t *next;
+    ngx_http_idempotency_registry_t *registry;
+    ngx_http_idempotency_raised_t   *raised;
+    struct idem_warning_set          silenced;
+
+    /* those that do not apply are empty */
+    ngx_str_t                        server;
+    ngx_str_t                        location; /* without its secrets */
+    ngx_str_t                        store;
+};
+
+
+struct ngx_http_idempotency_registry_s {
+    ngx_http_idempotency_warnings_t *sets;
+    ngx_http_idempotency_warnings_t *gateway;
+    ngx_fd_t                         memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS];
+
+    /* see startup.c */
+    ngx_array_t                      pending;
+    ngx_uint_t                       failed;
+};
+
+
+/* What a detector has found.  All but the kind is optional. */
+
+typedef struct {
+    enum idem_warning                kind;
+    ngx_str_t                        subject;
+    ngx_str_t                        detail;
+
+    ngx_log_t                       *log;      /* NULL: it has been logged */
+    ngx_uint_t                       at_start;
+    ngx_str_t                        position; /* " in FILE:LINE" */
+} ngx_http_idempotency_warning_t;
+
+
+#define ngx_http_idempotency_holds(set, kind)  ((set)->raised->holds[kind])
+
+
+/* warnings.c */
+
+ngx_http_idempotency_warnings_t *ngx_http_idempotency_add_warnings(
+    ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_raise(ngx_http_idempotency_warnings_t *set,
+    ngx_http_idempotency_warning_t *warning);
+void ngx_http_idempotency_withdraw(ngx_http_idempotency_warnings_t *set,
+    enum idem_warning kind);
+ngx_http_idempotency_texts_t *ngx_http_idempotency_get_texts(
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind);
+void ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_main_conf_t *mcf, ngx_uint_t only_listed);
+
+/* startup.c */
+
+ngx_int_t ngx_http_idempotency_create_registry(ngx_conf_t *cf);
+void ngx_http_idempotency_warn_of_block(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf, enum idem_warning kind,
+    const char *fmt, ...);
+void ngx_http_idempotency_warn_of_directive(ngx_conf_t *cf, size_t offset,
+    enum idem_warning kind, const char *fmt, ...);
+char *ngx_http_idempotency_set_warning(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_unknown_code(ngx_conf_t *cf, ngx_str_t *code);
+ngx_int_t ngx_http_idempotency_raise_pending(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_WARNINGS_H_INCLUDED_ */
