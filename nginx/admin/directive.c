@@ -74,11 +74,11 @@ ngx_http_idempotency_merge_admin(ngx_conf_t *cf,
 
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
-    if (clcf->handler && clcf->handler != ngx_http_idempotency_admin_handler) {
-        ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "\"idempotency_admin\" stands beside another "
-                           "directive that answers in location \"%V\", it "
-                           "must have a location of its own", &admin->prefix);
+    if (clcf->handler
+        && ngx_http_idempotency_check_alone(cf, "idempotency_admin",
+                                            ngx_http_idempotency_admin_handler)
+           != NGX_CONF_OK)
+    {
         return NGX_CONF_ERROR;
     }
 

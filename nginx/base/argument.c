@@ -341,3 +341,26 @@ ngx_http_idempotency_parse_time(ngx_str_t *text)
             && ms <= NGX_MAX_INT_T_VALUE)
            ? (ngx_int_t) ms : NGX_ERROR;
 }
+
+
+/* Refuses a location in which another directive has replaced the handler. */
+
+char *
+ngx_http_idempotency_check_alone(ngx_conf_t *cf, char *directive,
+    ngx_http_handler_pt handler)
+{
+    ngx_http_core_loc_conf_t  *clcf;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (clcf->handler == handler) {
+        return NGX_CONF_OK;
+    }
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "\"%s\" stands beside another directive that answers "
+                       "in location \"%V\", it must have a location of its own",
+                       directive, &clcf->name);
+
+    return NGX_CONF_ERROR;
+}

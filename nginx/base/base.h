@@ -147,6 +147,8 @@ char *ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value,
     const char *fmt, ...);
 ngx_uint_t ngx_http_idempotency_after(ngx_str_t *word, char *prefix,
     ngx_str_t *rest);
+char *ngx_http_idempotency_check_alone(ngx_conf_t *cf, char *directive,
+    ngx_http_handler_pt handler);
 
 /* client.c */
 

@@ -89,25 +89,11 @@ ngx_http_idempotency_set_policy(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 }
 
 
-/* What answers in its place would be told of, and is none. */
-
 char *
 ngx_http_idempotency_check_policy(ngx_conf_t *cf)
 {
-    ngx_http_core_loc_conf_t  *clcf;
-
-    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
-
-    if (clcf->handler == ngx_http_idempotency_policy_handler) {
-        return NGX_CONF_OK;
-    }
-
-    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "\"idempotency_policy\" stands beside another "
-                       "directive that answers in location \"%V\", it must "
-                       "have a location of its own", &clcf->name);
-
-    return NGX_CONF_ERROR;
+    return ngx_http_idempotency_check_alone(cf, "idempotency_policy",
+                                           ngx_http_idempotency_policy_handler);
 }
 
 
