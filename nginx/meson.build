@@ -41,6 +41,7 @@ module_sources = files(
   'base/user.c',
   'counters/hazards.c',
   'counters/meter.c',
+  'counters/redirects.c',
   'counters/startup.c',
   'counters/warnings.c',
   'counters/watches.c',

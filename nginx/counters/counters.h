@@ -173,6 +173,14 @@ void ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr);
 void ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_status(ngx_http_request_t *r);
 void ngx_http_idempotency_watch_admin(ngx_http_request_t *r);
+ngx_uint_t ngx_http_idempotency_has_private_peer(ngx_http_request_t *r);
+void ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r,
+    enum idem_warning kind);
+
+/* redirects.c */
+
+void ngx_http_idempotency_note_ignored_https(ngx_http_request_t *r);
+void ngx_http_idempotency_watch_redirect(ngx_http_request_t *r);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_ */

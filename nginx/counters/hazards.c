@@ -13,8 +13,6 @@ static ngx_uint_t ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r);
 static ngx_str_t ngx_http_idempotency_value_in(ngx_list_t *list, char *name);
 static ngx_uint_t ngx_http_idempotency_comes_from(ngx_http_request_t *r,
     ngx_str_t *networks);
-static void ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r,
-    enum idem_warning kind);
 
 
 static ngx_str_t  ngx_http_idempotency_loopback[] = {
@@ -179,9 +177,7 @@ ngx_http_idempotency_watch_status(ngx_http_request_t *r)
         }
     }
 
-    if (!ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback)
-        && !ngx_http_idempotency_comes_from(r, ngx_http_idempotency_private))
-    {
+    if (!ngx_http_idempotency_has_private_peer(r)) {
         ngx_http_idempotency_warn_of_peer(r, IDEM_WARN_STATUS_PUBLIC);
     }
 }
@@ -197,6 +193,14 @@ ngx_http_idempotency_watch_admin(ngx_http_request_t *r)
     {
         ngx_http_idempotency_warn_of_peer(r, IDEM_WARN_ADMIN_WITHOUT_TLS);
     }
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_has_private_peer(ngx_http_request_t *r)
+{
+    return ngx_http_idempotency_comes_from(r, ngx_http_idempotency_loopback)
+           || ngx_http_idempotency_comes_from(r, ngx_http_idempotency_private);
 }
 
 
@@ -220,7 +224,7 @@ ngx_http_idempotency_comes_from(ngx_http_request_t *r, ngx_str_t *networks)
 }
 
 
-static void
+void
 ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r, enum idem_warning kind)
 {
     ngx_http_idempotency_loc_conf_t   *conf;

@@ -78,6 +78,7 @@ static void
 ngx_http_idempotency_describe_settings(ngx_http_idempotency_loc_conf_t *conf,
     struct idem_detector *detector)
 {
+    ngx_str_t   fallback = ngx_null_string;
     ngx_uint_t  i;
 
     static ngx_str_t  nocase = ngx_string("nocase");
@@ -102,6 +103,12 @@ ngx_http_idempotency_describe_settings(ngx_http_idempotency_loc_conf_t *conf,
     detector->has_former[IDEM_IDENTITY_SCOPE] = (conf->former_scope != NULL);
     detector->has_former[IDEM_IDENTITY_KEY] = (conf->former_key != NULL);
 
+    if (conf->verifier && conf->fallback_scope) {
+        fallback = conf->fallback_scope->text;
+    }
+
+    idem_detector_set_unverified(detector, conf->scope->unverified,
+                                 ngx_http_idempotency_bytes(&fallback));
     idem_detector_add_body_mode(detector, conf->body.mode);
 
     for (i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {

@@ -113,6 +113,16 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
+        /* where balancers are named, a public peer is a stranger */
+
+        if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Proto")
+            && ngx_http_idem_serve_begins(&h->value, "https")
+            && (conf->trusted == NULL
+                || (untrusted && ngx_http_idempotency_has_private_peer(r))))
+        {
+            ngx_http_idempotency_note_ignored_https(r);
+        }
+
         rc = (untrusted && ngx_http_idem_serve_is_forwarding(&h->key))
              ? NGX_DECLINED : ngx_http_idem_serve_check_alias(r, conf, h);
 

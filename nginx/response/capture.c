@@ -50,6 +50,9 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
 
     if (r != r->main) {
         ngx_http_idempotency_watch_subrequest(r);
+
+    } else if (r->headers_out.location) {
+        ngx_http_idempotency_watch_redirect(r);
     }
 
     if (ctx == NULL || r != r->main) {

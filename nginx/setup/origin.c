@@ -22,7 +22,7 @@ static ngx_uint_t ngx_http_idempotency_is_from_any_auth(ngx_array_t *all,
 static void ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     ngx_http_idempotency_verified_store_t *here);
 static ngx_uint_t ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf);
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_key_t *scope);
 static ngx_uint_t ngx_http_idempotency_checks(
     ngx_http_idempotency_loc_conf_t *conf);
 static ngx_uint_t ngx_http_idempotency_verifies(
@@ -286,10 +286,18 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 
     conf = here->conf;
 
+    if (here->location.len && conf->verifier && conf->fallback_scope
+        && ngx_http_idempotency_has_unchecked_user(cf, conf,
+                                                   conf->fallback_scope))
+    {
+        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_USER_UNCHECKED,
+                                           "\nfallback scope");
+    }
+
     /* instead of the warning below: its "verified" would only hide this leak */
 
     if (here->location.len
-        && ngx_http_idempotency_has_unchecked_user(cf, conf))
+        && ngx_http_idempotency_has_unchecked_user(cf, conf, conf->scope))
     {
         ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_USER_UNCHECKED,
                                            "");
@@ -333,20 +341,20 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 
 static ngx_uint_t
 ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,
-    ngx_http_idempotency_loc_conf_t *conf)
+    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_key_t *scope)
 {
     ngx_uint_t                 *index;
     ngx_http_variable_t        *v;
     ngx_http_core_main_conf_t  *cmcf;
 
-    if (conf->store == NULL || conf->password || conf->scope->verified) {
+    if (conf->store == NULL || conf->password || scope->verified) {
         return 0;
     }
 
     cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
     v = cmcf->variables.elts;
 
-    for (index = conf->scope->value->flushes;
+    for (index = scope->value->flushes;
          index && *index != (ngx_uint_t) -1;
          index++)
     {

@@ -12,6 +12,7 @@ static ngx_http_idempotency_key_t *ngx_http_idempotency_read_scope(
 static u_char *ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name);
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
 static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
+static ngx_uint_t ngx_http_idempotency_names_caller(ngx_str_t *expression);
 
 
 char *
@@ -41,6 +42,11 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                                                IDEM_WARN_SCOPE_CONSTANT, "%V",
                                                &value[1]);
 
+    } else if (!ngx_http_idempotency_names_caller(&value[1])) {
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_IS_PLACE, "%V",
+                                               &value[1]);
+
     } else if ((lcf->scope_required || ngx_strstr(value[1].data, "required"))
                && ngx_http_idempotency_has_text(&value[1]))
     {
@@ -66,8 +72,7 @@ ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf, ngx_command_t *cmd,
 {
     ngx_http_idempotency_loc_conf_t *lcf = conf;
 
-    u_char     *p;
-    ngx_str_t  *value, name;
+    ngx_str_t  *value;
 
     if (lcf->fallback_scope != NGX_CONF_UNSET_PTR) {
         return "is duplicate";
@@ -80,28 +85,23 @@ ngx_http_idempotency_set_fallback_scope(ngx_conf_t *cf, ngx_command_t *cmd,
         return NGX_CONF_OK;
     }
 
-    for (p = value[1].data; (p = (u_char *) ngx_strchr(p, '$')); /* void */) {
-        p = ngx_http_idempotency_skip_variable(p, &name);
-
-        if (!ngx_http_idempotency_is_place(&name)) {
-            (void) ngx_http_idempotency_check_names(cf, cmd->offset, &value[1]);
-
-            lcf->fallback_scope = ngx_http_idempotency_read_scope(cf);
-
-            if (lcf->fallback_scope == NULL) {
-                return NGX_CONF_ERROR;
-            }
-
-            lcf->fallback_scope->unverified = 1;
-
-            return NGX_CONF_OK;
-        }
+    if (!ngx_http_idempotency_names_caller(&value[1])) {
+        return ngx_http_idempotency_invalid(cf, &value[1],
+                   "it must be \"off\" or have a variable that names the "
+                   "caller, such as \"$http_x_api_key\": anonymous callers "
+                   "would share their keys");
     }
 
-    return ngx_http_idempotency_invalid(cf, &value[1],
-               "it must be \"off\" or have a variable that names the caller, "
-               "such as \"$http_x_api_key\": anonymous callers would share "
-               "their keys");
+    (void) ngx_http_idempotency_check_names(cf, cmd->offset, &value[1]);
+
+    lcf->fallback_scope = ngx_http_idempotency_read_scope(cf);
+    if (lcf->fallback_scope == NULL) {
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->fallback_scope->unverified = 1;
+
+    return NGX_CONF_OK;
 }
 
 
@@ -278,4 +278,26 @@ ngx_http_idempotency_names_cookie(ngx_str_t *text)
 
     return strcasestr(p, "$cookie_") || strcasestr(p, "${cookie_")
            || strcasestr(p, "$http_cookie") || strcasestr(p, "${http_cookie}");
+}
+
+
+/* Tells whether it has any variable other than those for a host or a path. */
+
+static ngx_uint_t
+ngx_http_idempotency_names_caller(ngx_str_t *expression)
+{
+    u_char     *p;
+    ngx_str_t   name;
+
+    p = expression->data;
+
+    while ((p = (u_char *) ngx_strchr(p, '$')) != NULL) {
+        p = ngx_http_idempotency_skip_variable(p, &name);
+
+        if (!ngx_http_idempotency_is_place(&name)) {
+            return 1;
+        }
+    }
+
+    return 0;
 }

@@ -19,6 +19,9 @@ static ngx_int_t ngx_http_idempotency_disjoint(ngx_conf_t *cf,
     ngx_array_t *set, char *name, struct idem_statuses *rule, char *other);
 static ngx_uint_t ngx_http_idempotency_listed(ngx_array_t *set,
     ngx_uint_t entry);
+static ngx_uint_t ngx_http_idempotency_always_releases(
+    ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t status);
 
 
 char *
@@ -324,7 +327,7 @@ void
 ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_uint_t  has_class;
+    ngx_uint_t  has_class, status;
 
     if (conf->retryable == NULL && conf->unknown
         && ngx_http_idempotency_status_means(conf, 503)
@@ -336,6 +339,15 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
         ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_LISTS_COUPLED,
                                            "\nidempotency_unknown%s",
                                            has_class ? " 5xx" : "");
+    }
+
+    for (status = 302; status <= 303; status++) {
+        if (ngx_http_idempotency_always_releases(conf, status)) {
+            ngx_http_idempotency_warn_of_block(cf, conf,
+                                               IDEM_WARN_REDIRECT_RELEASED,
+                                               "%ui", status);
+            break;
+        }
     }
 
     /* coupled lists refuse this, but level 0.5 was released without that */
@@ -436,4 +448,30 @@ ngx_http_idempotency_listed(ngx_array_t *set, ngx_uint_t entry)
     }
 
     return 0;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_always_releases(ngx_http_idempotency_loc_conf_t *conf,
+    ngx_uint_t status)
+{
+    ngx_uint_t                 i;
+    struct idem_content_rule  *rule;
+
+    /* a webhook's sender takes a redirect for a failure, as its contract does */
+
+    if (conf->key_space_body) {
+        return 0;
+    }
+
+    rule = conf->outcome_rules.elts;
+
+    for (i = 0; i < conf->outcome_rules.nelts; i++) {
+        if (rule[i].status == status && rule[i].condition_count == 0) {
+            return rule[i].outcome == IDEM_JUDGED_NOT_EXECUTED;
+        }
+    }
+
+    return ngx_http_idempotency_status_means(conf, status)
+           == IDEM_JUDGED_NOT_EXECUTED;
 }

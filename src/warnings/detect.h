@@ -49,6 +49,9 @@ struct idem_detector {
 	enum idem_host host;
 	bool has_former[IDEM_IDENTITY_COUNT]; /* so a change of that setting is prepared for */
 
+	/* Optional digests: of where a scope's function finds its result, and of which callers are unverified. */
+	uint32_t scope_origin, unverified;
+
 	uint32_t digests[IDEM_IDENTITY_COUNT];
 	size_t executions, empty_scopes;
 	char key_headers[IDEM_SUBJECT_SIZE]; /* the names that look like a key's */
@@ -138,6 +141,9 @@ void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outc
 /* Adds a text to the digest of a setting, while the route is configured. */
 void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
                                struct idem_bytes text);
+
+/* Sets which callers' scopes get the mark "unverified": all, or those of a fallback scope, which may be empty. */
+void idem_detector_set_unverified(struct idem_detector *detector, bool are_all, struct idem_bytes fallback);
 
 /* Adds how bodies count in the fingerprint. */
 void idem_detector_add_body_mode(struct idem_detector *detector, enum idem_body_mode mode);
