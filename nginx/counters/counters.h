@@ -170,6 +170,7 @@ ngx_msec_t ngx_http_idempotency_latest(ngx_http_idempotency_row_t *row,
 /* hazards.c */
 
 void ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr);
+void ngx_http_idempotency_watch_preflight(ngx_http_request_t *r);
 void ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_status(ngx_http_request_t *r);
 void ngx_http_idempotency_watch_admin(ngx_http_request_t *r);

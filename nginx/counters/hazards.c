@@ -6,6 +6,7 @@
 
 
 #include "counters.h"
+#include "../../src/base/bytes.h"
 
 
 static ngx_uint_t ngx_http_idempotency_repeats_request(ngx_http_request_t *sr);
@@ -13,6 +14,8 @@ static ngx_uint_t ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r);
 static ngx_str_t ngx_http_idempotency_value_in(ngx_list_t *list, char *name);
 static ngx_uint_t ngx_http_idempotency_comes_from(ngx_http_request_t *r,
     ngx_str_t *networks);
+static void ngx_http_idempotency_watch_origin(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_uint_t is_own_answer);
 
 
 static ngx_str_t  ngx_http_idempotency_loopback[] = {
@@ -103,13 +106,8 @@ ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx)
 
     r = ctx->request;
 
-    if (ctx->problem && r->header_sent && !ctx->relayed
-        && ngx_http_idempotency_is_cross_origin(r)
-        && ngx_http_idempotency_value_in(&r->headers_out.headers,
-                                        "Access-Control-Allow-Origin").len == 0)
-    {
-        ngx_http_idempotency_warn(r, ctx->conf->watch, IDEM_WARN_CORS_MISSING);
-    }
+    ngx_http_idempotency_watch_origin(r, ctx->conf->watch,
+                               ctx->problem && r->header_sent && !ctx->relayed);
 
     if (r->method == NGX_HTTP_PATCH && r->request_body && r->request_body->rest
         && r->upstream_states == NULL
@@ -118,6 +116,19 @@ ngx_http_idempotency_watch_client(ngx_http_idempotency_ctx_t *ctx)
     {
         ngx_http_idempotency_warn(r, ctx->conf->watch,
                                   IDEM_WARN_UPLOAD_BUFFERED);
+    }
+}
+
+
+void
+ngx_http_idempotency_watch_preflight(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    if (conf->watch) {
+        ngx_http_idempotency_watch_origin(r, conf->watch, 0);
     }
 }
 
@@ -241,5 +252,44 @@ ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r, enum idem_warning kind)
 
     if (!conf->silenced->has[kind]) {
         ngx_http_idempotency_raise(mcf->registry->gateway, &warning);
+    }
+}
+
+
+/* Only an origin that may read other responses should read Idem's answers. */
+
+static void
+ngx_http_idempotency_watch_origin(ngx_http_request_t *r,
+    ngx_http_idempotency_watch_t *watch, ngx_uint_t is_own_answer)
+{
+    uint64_t            about;
+    ngx_str_t           allowed;
+    ngx_table_elt_t    *h;
+    struct idem_bytes   origin = { NULL, 0 };
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+        if (ngx_http_idempotency_key_is(h->key, "Origin")) {
+            origin = ngx_http_idempotency_bytes(&h->value);
+        }
+    }
+
+    if (origin.len == 0) {
+        return;
+    }
+
+    about = idem_bytes_mix((uintptr_t) watch, origin);
+    allowed = ngx_http_idempotency_value_in(&r->headers_out.headers,
+                                            "Access-Control-Allow-Origin");
+
+    if (ngx_http_idempotency_key_is(allowed, "*")
+        || idem_bytes_equal(ngx_http_idempotency_bytes(&allowed), origin))
+    {
+        (void) idem_recent_replace(watch->detector.recent, about, origin);
+
+    } else if (is_own_answer && allowed.len == 0
+               && idem_recent_has(watch->detector.recent, about, origin)
+               && ngx_http_idempotency_is_cross_origin(r))
+    {
+        ngx_http_idempotency_warn(r, watch, IDEM_WARN_CORS_MISSING);
     }
 }

@@ -53,6 +53,9 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
 
     } else if (r->headers_out.location) {
         ngx_http_idempotency_watch_redirect(r);
+
+    } else if (r->method == NGX_HTTP_OPTIONS) {
+        ngx_http_idempotency_watch_preflight(r);
     }
 
     if (ctx == NULL || r != r->main) {

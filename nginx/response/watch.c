@@ -56,7 +56,6 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         facts.names_nobody = !ctx->fallback
                             && ngx_http_idempotency_scope_empty(r, conf->scope);
         facts.kept_until = ngx_time() + (time_t) (conf->settings.ttl_ms / 1000);
-        facts.id_has_body = conf->key_space_body;
     }
 
     if (facts.id_has_body && ctx->outer == NULL
@@ -137,6 +136,7 @@ ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
     }
 
     facts.guard = ctx->guard;
+    facts.rules = &ctx->conf->rules;
 
     ngx_http_idempotency_describe_caller(r, ctx, &facts);
     idem_detect_duplicate(&facts);
@@ -225,6 +225,7 @@ ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
     facts->host = ngx_http_idempotency_bytes(&ctx->host);
     facts->sender = ctx->sender;
     facts->fingerprint = &ctx->fingerprint;
+    facts->id_has_body = ctx->conf->key_space_body;
     facts->has_namespace = (ctx->conf->key_space != NULL);
 
     if (ctx->conf->verifier && !ctx->fallback

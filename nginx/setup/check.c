@@ -15,9 +15,6 @@ static void ngx_http_idempotency_check_upstream(ngx_conf_t *cf,
 static void ngx_http_idempotency_check_keepalive(ngx_conf_t *cf,
     ngx_module_t *module, ngx_http_upstream_conf_t *ucf);
 static void ngx_http_idempotency_check_version(ngx_conf_t *cf);
-static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
-static void ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf);
 
 
 char *
@@ -46,7 +43,6 @@ ngx_http_idempotency_check(ngx_conf_t *cf,
         ngx_http_idempotency_check_upstream(cf, type);
     }
 
-    ngx_http_idempotency_check_error_pages(cf, clcf);
     ngx_http_idempotency_check_statuses(cf, conf);
 
     if (!conf->settings.clean_close) {
@@ -150,47 +146,6 @@ ngx_http_idempotency_check_version(ngx_conf_t *cf)
 
     if (*version == NGX_HTTP_VERSION_10) {
         ngx_http_idempotency_warn_of_block(cf, NULL, IDEM_WARN_OLD_HTTP, "");
-    }
-}
-
-
-/* Of access control and limits: a caller whom they refuse has other keys. */
-
-static ngx_uint_t
-ngx_http_idempotency_may_pass(ngx_int_t status)
-{
-    return status == NGX_HTTP_SERVICE_UNAVAILABLE
-           || status == NGX_HTTP_UNAUTHORIZED
-           || status == NGX_HTTP_FORBIDDEN
-           || status == NGX_HTTP_TOO_MANY_REQUESTS;
-}
-
-
-static void
-ngx_http_idempotency_check_error_pages(ngx_conf_t *cf,
-    ngx_http_core_loc_conf_t *clcf)
-{
-    ngx_uint_t            i;
-    ngx_http_err_page_t  *page;
-
-    if (clcf->error_pages == NULL) {
-        return;
-    }
-
-    page = clcf->error_pages->elts;
-
-    for (i = 0; i < clcf->error_pages->nelts; i++) {
-
-        if (ngx_http_idempotency_may_pass(page[i].status)
-            && page[i].value.value.len
-            && page[i].value.value.data[0] == '@')
-        {
-            ngx_http_idempotency_warn_of_block(cf, NULL,
-                                               IDEM_WARN_SECOND_BACKEND,
-                                               "%i\n%V", page[i].status,
-                                               &page[i].value.value);
-            return;
-        }
     }
 }
 

@@ -34,6 +34,11 @@ static ngx_uint_t ngx_http_idempotency_passes_get(ngx_conf_t *cf,
     ngx_uint_t is_get);
 static void ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf, ngx_array_t *pages);
+static void ngx_http_idempotency_check_refusals(ngx_conf_t *cf);
+static ngx_uint_t ngx_http_idempotency_may_pass(ngx_int_t status);
+static ngx_uint_t ngx_http_idempotency_only_serves_page(
+    ngx_conf_t *cf, ngx_str_t *name);
+static void **ngx_http_idempotency_find_named(ngx_conf_t *cf, ngx_str_t *name);
 
 
 /* For each guarded location.  The targets may not have been merged yet. */
@@ -42,16 +47,7 @@ ngx_int_t
 ngx_http_idempotency_note_intercepts(ngx_conf_t *cf)
 {
     ngx_http_conf_ctx_t               *ctx;
-    ngx_http_upstream_conf_t          *ucf;
     ngx_http_idempotency_main_conf_t  *mcf;
-
-    ucf = ngx_http_idempotency_upstream_conf(cf);
-
-    if (ucf ? !ucf->intercept_errors
-            : ngx_http_idempotency_try_files_fallback(cf) == NULL)
-    {
-        return NGX_OK;
-    }
 
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
 
@@ -99,6 +95,8 @@ ngx_http_idempotency_check_resends(ngx_conf_t *cf)
 
     for (i = 0; mcf->intercepting && i < mcf->intercepting->nelts; i++) {
         here.ctx = (ngx_http_conf_ctx_t *) mcf->intercepting->elts + i;
+
+        ngx_http_idempotency_check_refusals(&here);
 
         if (ngx_http_idempotency_check_pages(&here) != NGX_OK) {
             return NGX_ERROR;
@@ -166,10 +164,10 @@ ngx_http_idempotency_check_pages(ngx_conf_t *cf)
 static ngx_uint_t
 ngx_http_idempotency_find_backend(ngx_conf_t *cf)
 {
+    void                            **named;
     ngx_str_t                        *fallback, known;
     ngx_uint_t                        n;
     ngx_http_conf_ctx_t              *ctx;
-    ngx_http_core_loc_conf_t        **named;
     ngx_http_core_srv_conf_t         *cscf;
     ngx_http_upstream_conf_t         *ucf;
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -187,14 +185,10 @@ ngx_http_idempotency_find_backend(ngx_conf_t *cf)
 
         known = ngx_http_idempotency_known_part(fallback);
 
-        for (named = cscf->named_locations; named && *named; named++) {
-            if (ngx_http_idempotency_equal(&(*named)->name, &known)) {
-                break;
-            }
-        }
+        named = ngx_http_idempotency_find_named(cf, &known);
 
-        if (named && *named) {
-            ctx->loc_conf = (*named)->loc_conf;
+        if (named) {
+            ctx->loc_conf = named;
 
         } else if (known.len && known.data[0] == '/') {
             ctx->loc_conf = ngx_http_idempotency_lookup(cscf, &known, 1);
@@ -436,4 +430,104 @@ ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
                                            &page[i].value.value,
                                            (size_t) (p - list) - 1, list + 1);
     }
+}
+
+
+/* nginx refuses some requests before the guard, and a page may pass those on. */
+
+static void
+ngx_http_idempotency_check_refusals(ngx_conf_t *cf)
+{
+    ngx_str_t                 *target;
+    ngx_uint_t                 i;
+    ngx_http_err_page_t       *page;
+    ngx_http_core_loc_conf_t  *clcf;
+
+    clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
+
+    if (clcf->handler == NULL || clcf->error_pages == NULL) {
+        return;
+    }
+
+    page = clcf->error_pages->elts;
+
+    for (i = 0; i < clcf->error_pages->nelts; i++) {
+        target = &page[i].value.value;
+
+        if (ngx_http_idempotency_may_pass(page[i].status)
+            && target->len && target->data[0] == '@'
+            && !ngx_http_idempotency_only_serves_page(cf, target))
+        {
+            ngx_http_idempotency_warn_of_block(cf, NULL,
+                                               IDEM_WARN_SECOND_BACKEND,
+                                               "%i\n%V", page[i].status,
+                                               target);
+            return;
+        }
+    }
+}
+
+
+/* Of access control and limits: a caller whom they refuse has other keys. */
+
+static ngx_uint_t
+ngx_http_idempotency_may_pass(ngx_int_t status)
+{
+    return status == NGX_HTTP_SERVICE_UNAVAILABLE
+           || status == NGX_HTTP_UNAUTHORIZED
+           || status == NGX_HTTP_FORBIDDEN
+           || status == NGX_HTTP_TOO_MANY_REQUESTS;
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_only_serves_page(ngx_conf_t *cf, ngx_str_t *name)
+{
+    ngx_conf_t                        there;
+    ngx_http_conf_ctx_t               ctx;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    ctx = *(ngx_http_conf_ctx_t *) cf->ctx;
+
+    ctx.loc_conf = ngx_http_idempotency_find_named(cf, name);
+    if (ctx.loc_conf == NULL) {
+        return 0;
+    }
+
+    there = *cf;
+    there.ctx = &ctx;
+
+    conf = ctx.loc_conf[ngx_http_idempotency_module.ctx_index];
+
+    if (ngx_http_idempotency_try_files_fallback(&there)) {
+        return 0;
+    }
+
+    if (ngx_http_idempotency_upstream_conf(&there)) {
+        return ngx_http_idempotency_passes_get(&there, 0);
+    }
+
+    /* "off" is the operator's word that no "rewrite" leads on to a backend */
+
+    return conf->core->handler == NULL && conf->own && !conf->enable;
+}
+
+
+/* Returns the configurations of a named location in this server, or NULL. */
+
+static void **
+ngx_http_idempotency_find_named(ngx_conf_t *cf, ngx_str_t *name)
+{
+    ngx_http_core_loc_conf_t  **named;
+    ngx_http_core_srv_conf_t   *cscf;
+
+    cscf = ngx_http_conf_get_module_srv_conf(cf, ngx_http_core_module);
+
+    for (named = cscf->named_locations; named && *named; named++) {
+        if (ngx_http_idempotency_equal(&(*named)->name, name)) {
+            return (*named)->loc_conf;
+        }
+    }
+
+    return NULL;
 }

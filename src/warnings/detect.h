@@ -79,18 +79,18 @@ struct idem_facts {
 	struct idem_bytes tenants;      /* from idem_jwt_tenants() */
 	bool has_namespace;             /* which may tell its tenant apart */
 	struct idem_http_sender sender; /* zeroed if it can have no pin */
+	const struct idem_http_rules *rules;
+	bool id_has_body;
 	const struct idem_fingerprint *fingerprint;
 	const struct idem_guard *guard; /* of a duplicate */
 
 	/* Of an execution. */
-	const struct idem_http_rules *rules;
 	struct idem_bytes scope;
 	bool names_nobody;       /* the scope lacks its caller */
 	int64_t kept_until;      /* when its record will expire, in Unix seconds */
 	bool follows_login;      /* the guard is inside the program, after its login */
 	struct idem_bytes label; /* if it is stored as plain text */
 	bool has_new_path;       /* it has written its route's pin */
-	bool id_has_body;
 	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
 	enum idem_pin_kind pin;
 	unsigned status;
@@ -121,6 +121,9 @@ void idem_detect_unpinned_key(const struct idem_facts *facts);
 /* Both tell whether another value was noted last.  The second notes this one. */
 bool idem_recent_differs(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 bool idem_recent_replace(struct idem_recent *recent, uint64_t about, struct idem_bytes value);
+
+/* Tells whether this value was noted last. */
+bool idem_recent_has(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 
 /* Counts an event, and returns how often it has been counted. */
 uint64_t idem_recent_count(struct idem_recent *recent, uint64_t about);

@@ -31,6 +31,12 @@ idem_recent_replace(struct idem_recent *recent, uint64_t about, struct idem_byte
 	return differs;
 }
 
+bool
+idem_recent_has(const struct idem_recent *recent, uint64_t about, struct idem_bytes value)
+{
+	return recent->slots[about % IDEM_RECENT_SLOTS] == make_slot(about, idem_bytes_mix(about, value));
+}
+
 uint64_t
 idem_recent_count(struct idem_recent *recent, uint64_t about)
 {
