@@ -30,7 +30,7 @@ static const char about_route[] = "A route can execute a request twice: ";
 #define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
 
 const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT] = {
-#define WARNING(name, code, harm, extent, cured_by, ...) \
+#define WARNING(name, code, harm, extent, cured_by, ...)                                                     \
 	{#name, code, IDEM_HARM_##harm, IDEM_OF_##extent, cured_by, __VA_ARGS__},
 #include "warnings.def"
 #undef WARNING
@@ -114,9 +114,10 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
                      struct idem_wording *ret_wording)
 {
 	const struct idem_warning_row *row = &idem_warnings[warning];
-	struct idem_bytes detail = about->detail.len > 0 ? about->detail : idem_bytes_of(or_else(row->detail, "..."));
+	struct idem_bytes detail =
+		about->detail.len > 0 ? about->detail : idem_bytes_of(or_else(row->detail, "..."));
 	const struct placeholder list[] = {
-		{"{subject}", about->subject},
+		{"{subject}", about->subject.len > 0 ? about->subject : idem_bytes_of(row->subject)},
 		{"{location}", about->location},
 		{"{detail}", get_line(detail, 1)},
 		{"{detail2}", get_line(detail, 2)},

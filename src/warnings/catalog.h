@@ -46,18 +46,19 @@ struct idem_warning_row {
 	const char *node_code; /* if the Node package was released with another */
 
 	/*
-	 * The cause, the cures and the option can have {subject}, {location}, the newest {level}, and the lines of
-	 * a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
+	 * The cause, the cures and the option can have {subject}, {location}, the newest {level}, and the
+	 * lines of a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
 	 */
 	const char *lead; /* what precedes the cause in a host without locations */
 	const char *cause;
-	const char *detail; /* for a reader who lacks the real one */
-	const char *option; /* of "idem serve", as "NAME VALUE", if that is the whole cure */
+	const char *subject, *detail; /* for a reader who lacks the real ones */
+	const char *option; /* of "idem serve", as "NAME VALUE", with capitals for what the user fills in */
 
 	/* A host without a cure never gives the warning.  embedded is for both Node and the adapter. */
 	const char *gateway, *node, *adapter, *embedded;
 
-	/* These keep released log lines as they are: what precedes the cause, and what replaces "; " after it. */
+	/* These keep released log lines as they are: what precedes the cause, and what replaces "; " after
+	 * it. */
 	const char *prefix, *joint;
 };
 
@@ -97,8 +98,8 @@ bool idem_warning_find(enum idem_host host, struct idem_bytes code, enum idem_wa
 const char *idem_warning_code(enum idem_warning warning);
 
 /* Both word a warning.  The second is for a host without locations. */
-void idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struct idem_particulars *about,
-                          struct idem_wording *ret_wording);
+void idem_warning_word_at(enum idem_warning warning, enum idem_host host,
+                          const struct idem_particulars *about, struct idem_wording *ret_wording);
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);
 

@@ -49,7 +49,8 @@ struct idem_detector {
 	enum idem_host host;
 	bool has_former[IDEM_IDENTITY_COUNT]; /* so a change of that setting is prepared for */
 
-	/* Optional digests: of where a scope's function finds its result, and of which callers are unverified. */
+	/* Optional digests: of where a scope's function finds its result, and of which callers are
+	 * unverified. */
 	uint32_t scope_origin, unverified;
 
 	uint32_t digests[IDEM_IDENTITY_COUNT];
@@ -86,11 +87,11 @@ struct idem_facts {
 
 	/* Of an execution. */
 	struct idem_bytes scope;
-	bool names_nobody;       /* the scope lacks its caller */
-	int64_t kept_until;      /* when its record will expire, in Unix seconds */
-	bool follows_login;      /* the guard is inside the program, after its login */
-	struct idem_bytes label; /* if it is stored as plain text */
-	bool has_new_path;       /* it has written its route's pin */
+	bool names_nobody;                /* the scope lacks its caller */
+	int64_t kept_until;               /* when its record will expire, in Unix seconds */
+	bool follows_login;               /* the guard is inside the program, after its login */
+	struct idem_bytes label;          /* if it is stored as plain text */
+	bool has_new_path;                /* it has written its route's pin */
 	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
 	enum idem_pin_kind pin;
 	unsigned status;
@@ -145,7 +146,8 @@ void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outc
 void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
                                struct idem_bytes text);
 
-/* Sets which callers' scopes get the mark "unverified": all, or those of a fallback scope, which may be empty. */
+/* Sets which callers' scopes get the mark "unverified": all, or those of a fallback scope, which may be
+ * empty. */
 void idem_detector_set_unverified(struct idem_detector *detector, bool are_all, struct idem_bytes fallback);
 
 /* Adds how bodies count in the fingerprint. */

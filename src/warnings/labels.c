@@ -55,8 +55,8 @@ has_mail_address(struct idem_bytes label)
 			size_t end = i + strlen(signs[n]);
 
 			/* "/@ann.lee" is a handle. */
-			if (end < label.len && memcmp(text + i, signs[n], end - i) == 0 && text[i - 1] != '/' &&
-			    begins_with_domain(text + end, label.len - end))
+			if (end < label.len && memcmp(text + i, signs[n], end - i) == 0 &&
+			    text[i - 1] != '/' && begins_with_domain(text + end, label.len - end))
 				return true;
 		}
 	return false;

@@ -122,7 +122,18 @@ def test_aliases_and_strangers_raise_no_warning(start, kind):
     host, log = start(kind, OPTIONAL[kind])
     send(host, [("status=401", None, [("x-event-id", "1")])] * 120 + [("status=401", "k", bearer(SIGNER.token()))] +
          [("", "k", [*ALICE, ("Host", name)]) for name in ("a.example", "WWW.a.example.:81", "10.0.0.1:80", "[::1]:80")])
+    key = str(uuid.uuid4())
+    send(host, [("", key, [*ALICE, ("Host", name)]) for name in ("api.example", "api-eu.example")])
     assert list_codes(log()) == []
+
+
+@pytest.mark.parametrize("paths, codes", [
+    ("left-pad@1.3.0 left-pad%401.3.0.tgz a@v2.0.0-rc.one lodash.get@latest @ann.lee logo@2x.png a.b@sha256:00", []),
+    ("ann@163.com", ["label-sensitive"]), ("a@1.0/ann%40mail.example.org/b", ["label-sensitive"])])
+def test_only_a_mail_address_makes_an_at_sign_sensitive(start, paths, codes):
+    host, log = start("module", "idempotency_label $request_uri;")
+    send(host, [("/" + path, "NEW", ALICE) for path in paths.split()])
+    assert list_codes(log()) == codes
 
 
 @pytest.mark.parametrize("kind", EMBEDDED)
@@ -170,6 +181,8 @@ in_node = functools.partial(pytest.param, "node", marks=pytest.mark.extra)
 
 @pytest.mark.parametrize("kind, settings, changed", [
     ("module", OF_ACCOUNT, "scope"),
+    ("module", "idempotency_scope $http_authorization unverified;", "scope"),
+    ("module", "idempotency_scope $http_authorization; idempotency_token JWKS; idempotency_fallback_scope $http_x_account;", "scope"),
     ("module", "idempotency_key $http_x_account;", "key"),
     ("module", "idempotency_key_format uuid nocase;", "key"),
     ("module", "idempotency_namespace $uri;", "namespace"),

@@ -39,15 +39,23 @@ def test_a_mirror(guarded, tally, key, method, codes):
 
 @pytest.mark.parametrize("directives, headers, codes", [
     ("", {"Origin": "http://shop.example"}, ["cors-missing"]),
-    ("", {"Sec-Fetch-Site": "same-site", "Sec-Fetch-Mode": "cors"}, ["cors-missing"]),
+    ("", {"Origin": "http://api.example:81", "Sec-Fetch-Site": "same-site", "Sec-Fetch-Mode": "cors"}, ["cors-missing"]),
     ("", {"Origin": "http://api.example"}, []),
     ("", {"Origin": "http://shop.example", "Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}, []),
     ("add_header Access-Control-Allow-Origin * always;", {"Origin": "http://shop.example"}, []),
 ])
 def test_an_answer_that_a_page_cannot_read(guarded, directives, headers, codes):
     gateway = guarded(directives)
-    request(gateway, "/a", None, headers=[("Host", "api.example"), *headers.items()])
+    for method in "OPTIONS", "POST":
+        request(gateway, "/a?h=Access-Control-Allow-Origin:*", None, method=method, headers=[("Host", "api.example"), *headers.items()])
     assert stop_for_codes(gateway) == codes
+
+
+def test_an_origin_that_the_api_does_not_admit_needs_no_answer(guarded, key):
+    gateway = guarded()
+    for origin, each in ("shop", key), ("stranger", key), ("stranger", None):
+        request(gateway, "/a?h=Access-Control-Allow-Origin:http://shop.example", each, headers=[("Origin", f"http://{origin}.example")])
+    assert stop_for_codes(gateway) == []
 
 
 @pytest.mark.parametrize("body, codes", [(b"ab", ["upload-buffered"]), (b"abcd", [])])
