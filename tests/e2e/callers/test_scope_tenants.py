@@ -28,10 +28,10 @@ def assert_warned(gateway, code, subject):
 
 @pytest.mark.parametrize("body,host,shown", [("{}", "B.example:8080", "b.example"), ("[]", 'b"%n<.example', "b??n?.example")],
                          ids=["replay", "mismatch"])
-def test_one_key_for_two_hosts_is_warned_of(guarded, tally, key, body, host, shown):
+def test_one_key_for_two_hosts_is_warned_of(guarded, tally, plain_key, body, host, shown):
     gateway = guarded("", LOCATION)
-    send(gateway, "a.example", key)
-    send(gateway, host, key, body=body)
+    send(gateway, "a.example", plain_key)
+    send(gateway, host, plain_key, body=body)
     assert_warned(gateway, "host-ignored", shown)
     assert tally.count() == 1
 
