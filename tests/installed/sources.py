@@ -88,6 +88,6 @@ def problems():
 
 def texts():
     """Every string of the module, the library and the command."""
-    paths = [path for folder in ("nginx", "src", "cli") for path in (ROOT / folder).rglob("*.[ch]")]
+    paths = [path for folder in ("nginx", "src", "cli") for files in ("*.[ch]", "*.def") for path in (ROOT / folder).rglob(files)]
     token = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({LITERALS})", re.S)
     return [joined(found) for path in paths for found in token.findall(path.read_text("utf-8").replace("\\\n", "")) if found]
