@@ -13,8 +13,14 @@ status_sources = files(
 status_scripts = files(
   'admin.js',
   'decide.js',
+  'elements.js',
   'export.js',
   'groups.js',
   'list.js',
+  'numbers.js',
+  'page.js',
+  'plots.js',
   'selection.js',
+  'stores.js',
+  'tables.js',
 )
