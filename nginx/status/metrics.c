@@ -12,10 +12,11 @@
 /* Where the samples of one family and one row go. */
 
 typedef struct {
-    ngx_http_idempotency_text_t   *text;
-    ngx_http_idempotency_row_t    *row;
-    ngx_http_idempotency_store_t  *store;   /* if the row is a store's own */
-    u_char                         name[64];
+    ngx_http_idempotency_text_t       *text;
+    ngx_http_idempotency_main_conf_t  *mcf;
+    ngx_http_idempotency_row_t        *row;
+    ngx_http_idempotency_store_t      *store;  /* if the row is its own */
+    u_char                             name[64];
 } ngx_http_idempotency_samples_t;
 
 
@@ -25,9 +26,12 @@ typedef struct {
     char          *unit;
     char          *help;
 
-    ngx_uint_t     by_server;    /* for each server block, not each store */
-    ngx_uint_t     by_key_file;  /* for each file of token keys */
-    ngx_uint_t     on_server;    /* only for stores on a server */
+    enum {
+        NGX_HTTP_IDEMPOTENCY_OF_ZONE,          /* each store and server block */
+        NGX_HTTP_IDEMPOTENCY_OF_STORE,
+        NGX_HTTP_IDEMPOTENCY_OF_REMOTE_STORE,  /* each store on a server */
+        NGX_HTTP_IDEMPOTENCY_OF_GATEWAY
+    } of;
 
     /* a cell; or, from that one on, a cell for each value of a label */
     ngx_uint_t     cell;
@@ -43,7 +47,7 @@ static void ngx_http_idempotency_print_family(
     ngx_http_idempotency_text_t *text, ngx_http_idempotency_main_conf_t *mcf,
     ngx_http_idempotency_family_t *family, ngx_uint_t open);
 static void ngx_http_idempotency_key_troubles(
-    ngx_http_idempotency_samples_t *out, ngx_array_t *files);
+    ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_samples(ngx_http_idempotency_samples_t *out,
     ngx_http_idempotency_family_t *family);
 static void ngx_http_idempotency_sample(ngx_http_idempotency_samples_t *out,
@@ -75,120 +79,10 @@ static char  *ngx_http_idempotency_le[NGX_HTTP_IDEMPOTENCY_BUCKETS] = {
 
 static ngx_http_idempotency_family_t  ngx_http_idempotency_families[] = {
 
-    { "idempotency_requests", "counter", NULL,
-      "Finished requests in guarded locations, by result.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS,
-      .label = "result", .values = ngx_http_idempotency_results },
-
-    { "idempotency_observed_requests", "counter", NULL,
-      "Finished requests in observed locations, by the result that a guard "
-      "would have given.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED,
-      .label = "result", .values = ngx_http_idempotency_results },
-
-    { "idempotency_executions", "counter", NULL,
-      "Started executions: first attempts, and repeats of keys in doubt.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
-      .label = "attempt", .values = ngx_http_idempotency_attempt_names },
-
-    { "idempotency_late_executions", "counter", NULL,
-      "Executions that went on after the backend's timeout.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_LATE },
-
-    { "idempotency_late_executions_in_flight", "gauge", NULL,
-      "Late executions that are still running, also in old workers.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_LATE_RUNNING },
-
-    { "idempotency_asks", "counter", NULL,
-      "Queries to the backend about keys in doubt, by answer.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_ASKS,
-      .label = "answer", .values = ngx_http_idempotency_ask_names },
-
-    { "idempotency_requests_in_flight", "gauge", NULL,
-      "Active guarded requests, including duplicates.",
-      .by_server = 1, .cell = NGX_HTTP_IDEMPOTENCY_CELL_RUNNING },
-
-    { "idempotency_waiters", "gauge", NULL,
-      "Duplicates that are waiting for the first request.",
-      .cell = NGX_HTTP_IDEMPOTENCY_CELL_WAITING },
-
-    { "idempotency_store_operations", "counter", NULL,
-      "Store operations, by outcome.",
-      .print = ngx_http_idempotency_operations },
-
-    { "idempotency_store_operation_seconds", "histogram", "seconds",
-      "Latency of store operations, including failed ones.",
-      .print = ngx_http_idempotency_operation_times },
-
-    { "idempotency_leases_lost", "counter", NULL,
-      "Executions whose key was taken over before they finished.",
-      .cell = NGX_HTTP_IDEMPOTENCY_CELL_LOST },
-
-    { "idempotency_store_up", "gauge", NULL,
-      "1 if the last store operation succeeded, else 0.",
-      .print = ngx_http_idempotency_up },
-
-    { "idempotency_store_full", "gauge", NULL,
-      "1 if a write failed for lack of space within the last minute, else 0.",
-      .print = ngx_http_idempotency_full },
-
-    { "idempotency_store_bytes", "gauge", "bytes",
-      "Used space and size limit of the store.",
-      .print = ngx_http_idempotency_usage },
-
-    { "idempotency_store_needed_bytes", "gauge", "bytes",
-      "Projected size of the records at the current rate and ttl; 0 until the "
-      "rate is known.",
-      .print = ngx_http_idempotency_needed },
-
-    { "idempotency_store_eviction_risk", "gauge", NULL,
-      "Whether Redis evicts keys when it is short of memory: 0 no, 1 unknown, "
-      "2 yes.",
-      .print = ngx_http_idempotency_eviction },
-
-    { "idempotency_store_eviction_guard", "gauge", NULL,
-      "1 if new keys are refused before Redis would evict any, else 0.",
-      .print = ngx_http_idempotency_refusing },
-
-    { "idempotency_store_loss_timestamp_seconds", "gauge", "seconds",
-      "Unix time at which lost keys were last detected, by cause; 0 if never.",
-      .on_server = 1,
-      .print = ngx_http_idempotency_losses },
-
-    { "idempotency_store_connections", "gauge", NULL,
-      "Open connections to the servers of the store.",
-      .on_server = 1,
-      .cell = NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS },
-
-    { "idempotency_store_reconnects", "counter", NULL,
-      "Connections that were reopened after a failure.",
-      .on_server = 1,
-      .cell = NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS },
-
-    { "idempotency_keys", "gauge", NULL,
-      "Keys in the store, by state.",
-      .print = ngx_http_idempotency_keys },
-
-    { "idempotency_oldest_key_seconds", "gauge", "seconds",
-      "Longest time since a key was written or renewed, by state.",
-      .print = ngx_http_idempotency_oldest },
-
-    { "idempotency_doubts", "gauge", NULL,
-      "Keys in doubt, by cause.",
-      .print = ngx_http_idempotency_causes },
-
-    { "idempotency_doubts_exact", "gauge", NULL,
-      "1 if all keys in doubt are counted, 0 if some may be missing.",
-      .print = ngx_http_idempotency_exact },
-
-    { "idempotency_doubt_expiry_seconds", "gauge", "seconds",
-      "Time until the first key in doubt expires; absent if there is none.",
-      .print = ngx_http_idempotency_expiry },
-
-    { "idempotency_token_keys_trouble", "gauge", NULL,
-      "1 while tokens keep naming a signing key that the file lacks, or the "
-      "file is unusable; else 0.",
-      .by_key_file = 1 },
+#define METRIC(name, type, unit, of, labels, help, ...)                       \
+    { name, type, unit, help, NGX_HTTP_IDEMPOTENCY_OF_##of, __VA_ARGS__ },
+#include "metrics.def"
+#undef METRIC
 
     { .name = NULL }
 };
@@ -222,6 +116,7 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_samples_t    out;
 
     out.text = text;
+    out.mcf = mcf;
     out.store = NULL;
 
     ngx_snprintf(out.name, sizeof(out.name), "%s%s%Z", family->name,
@@ -236,24 +131,30 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print(text, "# UNIT %s %s\n", name, family->unit);
     }
 
-    if (family->by_key_file) {
-        ngx_http_idempotency_key_troubles(&out, &mcf->key_files);
+    if (family->of == NGX_HTTP_IDEMPOTENCY_OF_GATEWAY) {
+        family->print(&out);
         return;
     }
 
-    row = mcf->rows.elts;
+    if (family->of == NGX_HTTP_IDEMPOTENCY_OF_ZONE) {
+        row = mcf->rows.elts;
 
-    for (i = 0; family->by_server && i < mcf->rows.nelts; i++) {
-        if (row[i]->zone.len) {
-            out.row = row[i];
-            ngx_http_idempotency_samples(&out, family);
+        for (i = 0; i < mcf->rows.nelts; i++) {
+            if (row[i]->zone.len) {
+                out.row = row[i];
+                ngx_http_idempotency_samples(&out, family);
+            }
         }
+
+        return;
     }
 
     store = mcf->stores.elts;
 
-    for (i = 0; !family->by_server && i < mcf->stores.nelts; i++) {
-        if (!family->on_server || store[i]->kind->on_server) {
+    for (i = 0; i < mcf->stores.nelts; i++) {
+        if (family->of == NGX_HTTP_IDEMPOTENCY_OF_STORE
+            || store[i]->kind->on_server)
+        {
             out.store = store[i];
             out.row = store[i]->row;
             ngx_http_idempotency_samples(&out, family);
@@ -263,15 +164,14 @@ ngx_http_idempotency_print_family(ngx_http_idempotency_text_t *text,
 
 
 static void
-ngx_http_idempotency_key_troubles(ngx_http_idempotency_samples_t *out,
-    ngx_array_t *files)
+ngx_http_idempotency_key_troubles(ngx_http_idempotency_samples_t *out)
 {
     ngx_uint_t                         i, n;
     ngx_http_idempotency_key_file_t  **file;
 
-    file = files->elts;
+    file = out->mcf->key_files.elts;
 
-    for (i = 0; i < files->nelts; i++) {
+    for (i = 0; i < out->mcf->key_files.nelts; i++) {
         for (n = 0; n < NGX_HTTP_IDEMPOTENCY_KEY_TROUBLES; n++) {
             ngx_http_idempotency_print(out->text, "%s{file=", out->name);
             ngx_http_idempotency_print_json(out->text, &file[i]->path);

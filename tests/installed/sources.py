@@ -55,8 +55,8 @@ def directives():
 
 def metrics():
     """Their names, as Prometheus has them."""
-    family = r'\{ "(idempotency_\w+)", "(\w+)", (?:NULL|"\w+"),'
-    return {name + ("_total" if kind == "counter" else "") for name, kind in re.findall(family, module_source())}
+    rows = re.findall(r'METRIC\("(\w+)", "(\w+)"', (ROOT / "nginx/status/metrics.def").read_text("utf-8"))
+    return {name + ("_total" if kind == "counter" else "") for name, kind in rows}
 
 
 def variables():
