@@ -42,6 +42,7 @@ module_sources = files(
   'counters/hazards.c',
   'counters/meter.c',
   'counters/redirects.c',
+  'counters/routes.c',
   'counters/startup.c',
   'counters/warnings.c',
   'counters/watches.c',

@@ -36,6 +36,7 @@ typedef struct ngx_http_idempotency_loc_conf_s  ngx_http_idempotency_loc_conf_t;
 typedef struct ngx_http_idempotency_watch_s  ngx_http_idempotency_watch_t;
 typedef struct ngx_http_idempotency_warnings_s  ngx_http_idempotency_warnings_t;
 typedef struct ngx_http_idempotency_registry_s  ngx_http_idempotency_registry_t;
+typedef struct ngx_http_idempotency_route_s  ngx_http_idempotency_route_t;
 typedef struct ngx_http_idempotency_shared_s  ngx_http_idempotency_shared_t;
 typedef struct ngx_http_idempotency_admin_s  ngx_http_idempotency_admin_t;
 typedef struct ngx_http_idempotency_keys_s  ngx_http_idempotency_keys_t;
@@ -168,6 +169,7 @@ typedef struct {
     ngx_array_t                      stores;   /* ngx_http_idempotency_store_t * */
     ngx_array_t                      rows;     /* ngx_http_idempotency_row_t * */
     ngx_http_idempotency_table_t    *table;    /* NULL: there is no store */
+    ngx_http_idempotency_route_t    *routes;
     ngx_str_t                        status_policy;  /* of the status page */
     ngx_int_t                        passage;  /* index of a variable */
     ngx_int_t                        slice_range;  /* or NGX_ERROR */

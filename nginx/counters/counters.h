@@ -100,6 +100,20 @@ enum {
 };
 
 
+/* The guarded locations that are counted together, as they have one name. */
+
+struct ngx_http_idempotency_route_s {
+    ngx_http_idempotency_route_t    *next;
+    ngx_http_idempotency_row_t      *row;      /* its store and server */
+    ngx_str_t                        name;
+    char                            *mode;     /* "guard" or "observe" */
+    enum idem_level                  level;    /* the oldest of them */
+
+    atomic_ulong                    *cells;    /* see routes.c */
+    size_t                           stride;
+};
+
+
 /* What was seen of the scopes of one guarded location. */
 
 struct ngx_http_idempotency_watch_s {
@@ -107,6 +121,7 @@ struct ngx_http_idempotency_watch_s {
     ngx_str_t                        location;
     ngx_http_idempotency_loc_conf_t *conf;
     ngx_http_idempotency_warnings_t *warnings;
+    ngx_http_idempotency_route_t    *route;
 
     /* a worker's own */
     struct idem_detector             detector;
@@ -137,6 +152,17 @@ void ngx_http_idempotency_store_condition(void *data,
 enum idem_eviction ngx_http_idempotency_store_eviction(
     ngx_http_idempotency_store_t *store);
 
+/* routes.c */
+
+ngx_int_t ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+void ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
+    ngx_http_idempotency_result_e result);
+ngx_uint_t ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
+    ngx_uint_t *counts);
+const char *ngx_http_idempotency_oldest_level(
+    ngx_http_idempotency_main_conf_t *mcf);
+
 /* watches.c */
 
 ngx_int_t ngx_http_idempotency_add_watch(ngx_conf_t *cf,
@@ -155,6 +181,8 @@ void *ngx_http_idempotency_alloc_shared(ngx_conf_t *cf, size_t size);
 ngx_int_t ngx_http_idempotency_add_zone(ngx_conf_t *cf);
 ngx_http_idempotency_row_t *ngx_http_idempotency_add_row(ngx_conf_t *cf,
     ngx_str_t *store, ngx_str_t *zone);
+ngx_int_t ngx_http_idempotency_name_zone(ngx_conf_t *cf, ngx_str_t *server,
+    ngx_str_t *zone);
 void ngx_http_idempotency_counters_begin(ngx_http_idempotency_table_t *table);
 void ngx_http_idempotency_counters_end(ngx_http_idempotency_table_t *table);
 void ngx_http_idempotency_add(ngx_http_idempotency_row_t *row, ngx_uint_t cell,

@@ -52,8 +52,6 @@ struct ngx_http_idempotency_table_s {
 
 
 static void ngx_http_idempotency_free_shared(void *data);
-static ngx_int_t ngx_http_idempotency_name_zone(ngx_conf_t *cf,
-    ngx_str_t *server, ngx_str_t *zone);
 static ngx_int_t ngx_http_idempotency_init_zone(ngx_shm_zone_t *zone,
     void *data);
 static void ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
@@ -177,7 +175,7 @@ ngx_http_idempotency_add_row(ngx_conf_t *cf, ngx_str_t *store, ngx_str_t *zone)
  * characters, and is never without a name.
  */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_name_zone(ngx_conf_t *cf, ngx_str_t *server,
     ngx_str_t *zone)
 {

@@ -108,6 +108,7 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     if (ngx_http_idempotency_check_resends(cf) != NGX_OK
         || ngx_http_idempotency_add_zone(cf) != NGX_OK
         || ngx_http_idempotency_prepare_watches(cf, mcf) != NGX_OK
+        || ngx_http_idempotency_prepare_routes(cf, mcf) != NGX_OK
         || ngx_http_idempotency_raise_pending(cf, mcf) != NGX_OK
         || ngx_http_idempotency_add_handlers(cf) != NGX_OK)
     {

@@ -41,6 +41,8 @@ static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
 static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
     char *member, ngx_http_idempotency_row_t *row, ngx_uint_t cell,
     char **names);
+static void ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_route_t *route);
 
 
 void
@@ -61,8 +63,11 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print(text, "{\"time\":%T%03M,\"instance\":", tp->sec,
                                tp->msec);
     ngx_http_idempotency_print_json(text, &host);
-    ngx_http_idempotency_print(text, ",\"version\":\"%s\",\"stores\":[",
-                               ngx_http_idempotency_version);
+    ngx_http_idempotency_print_member(text, "version",
+                                      ngx_http_idempotency_version);
+    ngx_http_idempotency_print_member(text, "level",
+                                      ngx_http_idempotency_oldest_level(mcf));
+    ngx_http_idempotency_print(text, ",\"stores\":[");
 
     store = mcf->stores.elts;
 
@@ -83,6 +88,9 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_json_row(text, row[i]);
         }
     }
+
+    ngx_http_idempotency_print(text, "],\"routes\":[");
+    ngx_http_idempotency_json_routes(text, mcf->routes);
 
     ngx_http_idempotency_print(text, "],\"token_keys\":[");
 
@@ -525,4 +533,37 @@ ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text, char *member,
     }
 
     ngx_http_idempotency_print(text, "},");
+}
+
+
+static void
+ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_route_t *route)
+{
+    ngx_uint_t  i, n, counts[NGX_HTTP_IDEMPOTENCY_RESULTS];
+
+    for (n = 0; route; route = route->next) {
+
+        if (!ngx_http_idempotency_sum_route(route, counts)) {
+            continue;
+        }
+
+        ngx_http_idempotency_print(text, "%s{\"store\":", n++ ? "," : "");
+        ngx_http_idempotency_print_json(text, &route->row->store);
+        ngx_http_idempotency_print(text, ",\"server\":");
+        ngx_http_idempotency_print_json(text, &route->row->zone);
+        ngx_http_idempotency_print(text, ",\"route\":");
+        ngx_http_idempotency_print_json(text, &route->name);
+        ngx_http_idempotency_print_member(text, "mode", route->mode);
+        ngx_http_idempotency_print_member(text, "level",
+                                          idem_level_names[route->level]);
+        ngx_http_idempotency_print(text, ",\"requests\":{");
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
+            ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
+                                    ngx_http_idempotency_results[i], counts[i]);
+        }
+
+        ngx_http_idempotency_print(text, "}}");
+    }
 }

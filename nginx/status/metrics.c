@@ -7,6 +7,7 @@
 
 
 #include "status.h"
+#include "../../src/base/bytes.h"
 
 
 /* Where the samples of one family and one row go. */
@@ -68,6 +69,12 @@ static void ngx_http_idempotency_oldest(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_causes(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_exact(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_expiry(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_warning_counts(
+    ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_route_requests(
+    ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_build_info(
+    ngx_http_idempotency_samples_t *out);
 
 
 /* Those of ngx_http_idempotency_bounds, in seconds. */
@@ -456,4 +463,84 @@ ngx_http_idempotency_expiry(ngx_http_idempotency_samples_t *out)
         ngx_http_idempotency_sample(out, "} %L",
                     ngx_http_idempotency_doubts_expire_in(doubts.round) / 1000);
     }
+}
+
+
+/* Each code has a sample, so that a graph shows when it began. */
+
+static void
+ngx_http_idempotency_warning_counts(ngx_http_idempotency_samples_t *out)
+{
+    ngx_uint_t                        kind, counts[IDEM_WARN_COUNT] = { 0 };
+    enum idem_warning                 first[IDEM_WARN_COUNT];
+    struct idem_warning_set           counted;
+    ngx_http_idempotency_warnings_t  *set;
+
+    for (kind = 0; kind < IDEM_WARN_COUNT; kind++) {
+        first[kind] = kind;
+
+        (void) idem_warning_find(IDEM_HOST_MODULE,
+                                 idem_bytes_of(idem_warning_code(kind)),
+                                 &first[kind]);
+    }
+
+    for (set = out->mcf->registry->sets; set; set = set->next) {
+        ngx_memzero(&counted, sizeof(counted));
+
+        for (kind = 0; set->raised->count && kind < IDEM_WARN_COUNT; kind++) {
+
+            if (ngx_http_idempotency_holds(set, kind)
+                && !counted.has[first[kind]])
+            {
+                counted.has[first[kind]] = true;
+                counts[first[kind]]++;
+            }
+        }
+    }
+
+    for (kind = 0; kind < IDEM_WARN_COUNT; kind++) {
+        if (idem_warnings[kind].gateway && first[kind] == kind) {
+            ngx_http_idempotency_print(out->text,
+                                      "%s{code=\"%s\",harm=\"%s\"} %ui\n",
+                                      out->name, idem_warning_code(kind),
+                                      idem_harm_names[idem_warnings[kind].harm],
+                                      counts[kind]);
+        }
+    }
+}
+
+
+static void
+ngx_http_idempotency_route_requests(ngx_http_idempotency_samples_t *out)
+{
+    ngx_uint_t                     i, counts[NGX_HTTP_IDEMPOTENCY_RESULTS];
+    ngx_http_idempotency_route_t  *route;
+
+    for (route = out->mcf->routes; route; route = route->next) {
+
+        if (!ngx_http_idempotency_sum_route(route, counts)) {
+            continue;
+        }
+
+        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
+            ngx_http_idempotency_print(out->text, "%s{store=\"%V\",zone=",
+                                       out->name, &route->row->store);
+            ngx_http_idempotency_print_json(out->text, &route->row->zone);
+            ngx_http_idempotency_print(out->text, ",route=");
+            ngx_http_idempotency_print_json(out->text, &route->name);
+            ngx_http_idempotency_print(out->text,
+                                    ",mode=\"%s\",result=\"%s\"} %ui\n",
+                                    route->mode,
+                                    ngx_http_idempotency_results[i], counts[i]);
+        }
+    }
+}
+
+
+static void
+ngx_http_idempotency_build_info(ngx_http_idempotency_samples_t *out)
+{
+    ngx_http_idempotency_print(out->text, "%s{version=\"%s\",level=\"%s\"} 1\n",
+                               out->name, ngx_http_idempotency_version,
+                               ngx_http_idempotency_oldest_level(out->mcf));
 }

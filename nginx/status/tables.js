@@ -31,22 +31,34 @@ function makeTable(columns, rows) {
   return made;
 }
 
+function columnsOfResults(status) {
+  const all = totals(status);
+  return Object.keys(all).filter(result => all[result] > 0 || result === "executed" || result === "replayed").map(result => ({
+    name: words(result), of: row => number(row.results[result]),
+    worry: row => WORRYING.includes(result) && row.results[result] > 0,
+  }));
+}
+
 function tableOfServers(status) {
   const rows = status.servers.flatMap(server => [
     {server, results: server.requests, about: ""},
     {server, results: server.observed, about: " (observed)"},
   ]).filter(row => row.about === "" || sum(Object.values(row.results)) > 0);
-  const all = totals(status);
-  const results = Object.keys(all).filter(result => all[result] > 0 || result === "executed" || result === "replayed");
   table("servers", [
     {name: "server", className: "text name", of: row => row.server.server + row.about},
     {name: "store", className: "text", of: row => row.server.store},
     {name: "in flight", of: row => number(row.server.in_flight)},
-    ...results.map(result => ({
-      name: words(result), of: row => number(row.results[result]),
-      worry: row => WORRYING.includes(result) && row.results[result] > 0,
-    })),
+    ...columnsOfResults(status),
   ], rows, "No location is guarded.");
+}
+
+function tableOfRoutes(status) {
+  const differ = member => new Set(status.routes.map(route => route[member])).size > 1;
+  table("routes", [
+    {name: "route", className: "text name", of: row => row.route + (row.mode === "observe" ? " (observed)" : "")},
+    ...["server", "store", "level"].filter(differ).map(name => ({name, className: "text", of: row => row[name]})),
+    ...columnsOfResults(status),
+  ], status.routes.map(route => ({...route, results: route.requests})), "No location is guarded.");
 }
 
 const date = ms => new Date(ms).toISOString().slice(0, 19).replace("T", " ");
@@ -102,9 +114,24 @@ function tableOfLoadedKeys(status) {
   table("loaded", ["source", "name", "type", "use"].map(name => ({name, className: "text name", of: row => row[name]})), rows, "");
 }
 
-function tableOfScopes(status) {
-  at("warnings").hidden = status.scope_warnings.length === 0;
-  const columns = Object.entries({server: "server", location: "location", problem: "problem", cure: "what to do"})
-    .map(([member, name]) => ({name, className: "text name", of: row => row[member]}));
-  table("scopes", columns, status.scope_warnings, "");
+// The worst is first.
+const HARMS = {leak: "leak", repeat: "second execution", refusal: "refusal", note: "note"};
+
+function placeOfWarning({store, server, location}) {
+  if (store) return "store " + store;
+  if (!server) return "gateway";
+  return server === "_" ? location : `${server} ${location}`;
+}
+
+function tableOfWarnings(status) {
+  const rows = Object.keys(HARMS).flatMap(harm => status.warnings.filter(warning => warning.harm === harm));
+  at("warnings").hidden = rows.length === 0;
+  at("warnings").classList.toggle("bad", rows.some(row => row.harm !== "note"));
+  table("scopes", [
+    {name: "code", className: "text", of: row => row.code},
+    {name: "harm", className: "text", of: row => HARMS[row.harm], worry: row => row.harm !== "note"},
+    {name: "where", className: "text", of: placeOfWarning},
+    {name: "problem", className: "text name", of: row => row.lead + row.problem},
+    {name: "what to do", className: "text name", of: row => row.cure},
+  ], rows, "");
 }

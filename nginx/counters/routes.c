@@ -1,0 +1,191 @@
+
+/*
+ * Counts the results of each route.  There can be any number of routes, so their
+ * cells are not in the zone, and a reload resets them.
+ */
+
+
+#include "counters.h"
+
+
+/* The cells exist so many times, so that few workers share a cache line. */
+#define NGX_HTTP_IDEMPOTENCY_STRIPES  16
+
+
+static int ngx_libc_cdecl ngx_http_idempotency_compare_routes(const void *one,
+    const void *two);
+static ngx_int_t ngx_http_idempotency_describe_route(ngx_conf_t *cf,
+    ngx_http_idempotency_watch_t *watch);
+
+
+ngx_int_t
+ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    size_t                          stride;
+    ngx_uint_t                      i, n;
+    atomic_ulong                   *cells;
+    ngx_http_idempotency_route_t   *route;
+    ngx_http_idempotency_watch_t   *watch, **sorted;
+
+    n = 0;
+
+    for (watch = mcf->watches; watch; watch = watch->next) {
+        n++;
+    }
+
+    if (n == 0) {
+        return NGX_OK;
+    }
+
+    stride = ngx_align(n * NGX_HTTP_IDEMPOTENCY_RESULTS,
+                       ngx_cacheline_size / sizeof(*cells));
+
+    cells = ngx_http_idempotency_alloc_shared(cf,
+                        NGX_HTTP_IDEMPOTENCY_STRIPES * stride * sizeof(*cells));
+    sorted = ngx_palloc(cf->temp_pool, n * sizeof(*sorted));
+
+    if (cells == NULL || sorted == NULL) {
+        return NGX_ERROR;
+    }
+
+    for (i = 0, watch = mcf->watches; watch; watch = watch->next) {
+        if (ngx_http_idempotency_describe_route(cf, watch) != NGX_OK) {
+            return NGX_ERROR;
+        }
+
+        sorted[i++] = watch;
+    }
+
+    ngx_qsort(sorted, n, sizeof(*sorted), ngx_http_idempotency_compare_routes);
+
+    /* from the end, because each route becomes the first of the list */
+
+    for (i = n; i-- > 0; /* void */) {
+        route = sorted[i]->route;
+
+        if (i + 1 < n
+            && ngx_http_idempotency_compare_routes(&sorted[i], &sorted[i + 1])
+               == 0)
+        {
+            mcf->routes->level = ngx_min(mcf->routes->level, route->level);
+            sorted[i]->route = mcf->routes;
+            continue;
+        }
+
+        route->cells = cells + i * NGX_HTTP_IDEMPOTENCY_RESULTS;
+        route->stride = stride;
+        route->next = mcf->routes;
+        mcf->routes = route;
+    }
+
+    return NGX_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_describe_route(ngx_conf_t *cf,
+    ngx_http_idempotency_watch_t *watch)
+{
+    ngx_http_idempotency_route_t  *route;
+
+    route = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_route_t));
+    if (route == NULL) {
+        return NGX_ERROR;
+    }
+
+    route->row = watch->conf->row;
+    route->mode = watch->conf->observe ? "observe" : "guard";
+    route->level = watch->conf->defaults->level;
+
+    watch->route = route;
+
+    return ngx_http_idempotency_name_zone(cf, &watch->warnings->location,
+                                          &route->name);
+}
+
+
+static int ngx_libc_cdecl
+ngx_http_idempotency_compare_routes(const void *one, const void *two)
+{
+    ngx_int_t                      rc;
+    ngx_http_idempotency_route_t  *a, *b;
+
+    a = (*(ngx_http_idempotency_watch_t *const *) one)->route;
+    b = (*(ngx_http_idempotency_watch_t *const *) two)->route;
+
+    rc = ngx_memn2cmp(a->row->zone.data, b->row->zone.data, a->row->zone.len,
+                      b->row->zone.len);
+
+    if (rc == 0) {
+        rc = ngx_memn2cmp(a->name.data, b->name.data, a->name.len, b->name.len);
+    }
+
+    if (rc == 0) {
+        rc = ngx_memn2cmp(a->row->store.data, b->row->store.data,
+                          a->row->store.len, b->row->store.len);
+    }
+
+    return rc ? (int) rc : ngx_strcmp(a->mode, b->mode);
+}
+
+
+void
+ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
+    ngx_http_idempotency_result_e result)
+{
+    size_t  stripe;
+
+    stripe = ngx_worker % NGX_HTTP_IDEMPOTENCY_STRIPES;
+
+    atomic_fetch_add_explicit(&route->cells[stripe * route->stride + result], 1,
+                              memory_order_relaxed);
+}
+
+
+/*
+ * Fills in the count of each result, and returns whether the route is shown.  A
+ * server's own guard, "_", only gets the requests that match no location.
+ */
+
+ngx_uint_t
+ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
+    ngx_uint_t *counts)
+{
+    ngx_uint_t  result, stripe, total;
+
+    total = 0;
+
+    for (result = 0; result < NGX_HTTP_IDEMPOTENCY_RESULTS; result++) {
+        counts[result] = 0;
+
+        for (stripe = 0; stripe < NGX_HTTP_IDEMPOTENCY_STRIPES; stripe++) {
+            counts[result] += route->cells[stripe * route->stride + result];
+        }
+
+        total += counts[result];
+    }
+
+    return total || !ngx_http_idempotency_key_is(route->name, "_");
+}
+
+
+/* Returns "off" if no location is guarded. */
+
+const char *
+ngx_http_idempotency_oldest_level(ngx_http_idempotency_main_conf_t *mcf)
+{
+    ngx_http_idempotency_route_t  *route, *oldest;
+
+    oldest = NULL;
+
+    for (route = mcf->routes; route; route = route->next) {
+        if (!ngx_http_idempotency_key_is(route->name, "_")
+            && (oldest == NULL || route->level < oldest->level))
+        {
+            oldest = route;
+        }
+    }
+
+    return idem_level_names[oldest ? oldest->level : IDEM_LEVEL_OFF];
+}
