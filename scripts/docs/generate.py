@@ -17,6 +17,7 @@ import page_commands
 import page_defaults
 import page_metrics
 import page_node
+import page_warnings
 from source_text import ROOT, Mismatch
 from tables import Setting, read_tables
 
@@ -39,9 +40,9 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "docs/configure.md", declarations.directives(settings)
     yield "docs/defaults.md", page_defaults.blocks(settings)
     yield "docs/errors.md", page_codes.errors(tables["problems"])
-    yield "docs/metrics.md", page_metrics.blocks()
+    yield "docs/metrics.md", page_metrics.blocks(tables["metrics"])
     yield "docs/node-options.md", page_node.blocks(settings)
-    yield "docs/warnings.md", page_codes.warnings()
+    yield "docs/warnings.md", page_warnings.blocks(tables["warnings"])
 
 
 def fill(page: str, text: str, blocks: dict[str, str]) -> str:

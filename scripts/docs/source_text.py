@@ -3,9 +3,6 @@ import pathlib
 import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-LITERAL = r'"(?:[^"\\]|\\.)*"'
-# Adjacent string literals of C, or the names that stand for them.
-STRING = rf"(?:(?:{LITERAL}|\w+\b)\s*)+"
 
 
 class Mismatch(Exception):
@@ -30,25 +27,3 @@ def find_rows(pattern: str, text: str, count: int) -> list[tuple[str, ...]]:
     if not rows or len(rows) != count:
         raise Mismatch(f"{pattern} matches {len(rows)} of {count} rows in the text that begins with {text[:70]!r}")
     return rows
-
-
-class CSource:
-    def __init__(self, *paths: str) -> None:
-        self.text = "".join(map(read, paths)).replace("\\\n", "")
-
-    def array(self, name: str) -> str:
-        """Returns what is between the braces of its initializer."""
-        return find(rf"\b{name}\[\w*\] = {{(.*?)}};$", self.text)[1]
-
-    def strings(self, array: str) -> list[str]:
-        return [self.string(literal) for literal in re.findall(LITERAL, self.array(array))]
-
-    def string(self, expression: str) -> str:
-        """Returns the value of a match of STRING."""
-        value = ""
-        for token in re.findall(rf"{LITERAL}|\w+", expression):
-            if token.startswith('"'):
-                value += re.sub(r'\\(["\\])', r"\1", token[1:-1])
-            else:
-                value += self.string(find(rf"(?:#define {token}\s|char {token}\[\] =)([^\n]*)", self.text)[1].split("/*")[0])
-        return value

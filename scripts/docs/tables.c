@@ -88,10 +88,36 @@ print_settings(void)
 		                    row->node_text));
 }
 
+/* A text that is not set is left out. */
+static void
+print_warnings(void)
+{
+	for (const struct idem_warning_row *row = idem_warnings; row < idem_warnings + IDEM_WARN_COUNT; row++)
+		print_row("warnings",
+		          json_pack("{ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss*}", "code", row->code,
+		                    "harm", idem_harm_names[row->harm], "cured_by", row->cured_by,
+		                    "is_listed", row->is_listed, "level", IDEM_NEWEST_LEVEL, "node_code",
+		                    row->node_code, "lead", row->lead, "cause", row->cause, "detail",
+		                    row->detail, "gateway", row->gateway, "node", row->node, "adapter",
+		                    row->adapter, "embedded", row->embedded));
+}
+
+static void
+print_metrics(void)
+{
+#define METRIC(name, type, unit, of, labels, help, ...)                                                      \
+	print_row("metrics", json_pack("{ss ss ss ss ss}", "name", name, "type", type, "of", #of, "labels",  \
+	                               labels, "help", help));
+#include "nginx/status/metrics.def"
+#undef METRIC
+}
+
 int
 main(void)
 {
 	print_settings();
+	print_warnings();
+	print_metrics();
 	for (unsigned code = 0; code < IDEM_PROBLEM_COUNT; code++)
 		print_row("problems",
 		          json_pack("{ss si ss}", "name", idem_problem_name(code), "status",
