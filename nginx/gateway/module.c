@@ -7,11 +7,19 @@
 #include "gateway.h"
 
 
+/* The free heap that a worker keeps: enough for about 200 requests at once. */
+#define NGX_HTTP_IDEM_SERVE_HEAP_KEPT   (16 * 1024 * 1024)
+
+/* The heap does not grow for a larger block, which gets its own mapping. */
+#define NGX_HTTP_IDEM_SERVE_HEAP_BLOCK  (4 * 1024 * 1024)
+
+
 static ngx_int_t ngx_http_idem_serve_add_variable(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idem_serve_init_process(ngx_cycle_t *cycle);
+static void ngx_http_idem_serve_keep_heap(ngx_cycle_t *cycle);
 
 
 static ngx_command_t  ngx_http_idem_serve_commands[] = {
@@ -208,6 +216,7 @@ ngx_http_idem_serve_init_process(ngx_cycle_t *cycle)
 
     if (conf->file) {
         ngx_http_idem_serve_watch_state(cycle, conf);
+        ngx_http_idem_serve_keep_heap(cycle);
     }
 
     if (conf->readyz && ngx_worker == 0) {
@@ -215,4 +224,26 @@ ngx_http_idem_serve_init_process(ngx_cycle_t *cycle)
     }
 
     return NGX_OK;
+}
+
+
+/*
+ * Each request has a buffer of 64 kB for the response's header.  So glibc would
+ * shrink its heap after every burst, and the next one would fault those pages
+ * in again.  Setting one threshold stops glibc from adapting the other, so both
+ * are set.  musl has no such settings.
+ */
+
+static void
+ngx_http_idem_serve_keep_heap(ngx_cycle_t *cycle)
+{
+#ifdef __GLIBC__
+
+    if (mallopt(M_MMAP_THRESHOLD, NGX_HTTP_IDEM_SERVE_HEAP_BLOCK) == 0
+        || mallopt(M_TRIM_THRESHOLD, NGX_HTTP_IDEM_SERVE_HEAP_KEPT) == 0)
+    {
+        ngx_log_error(NGX_LOG_INFO, cycle->log, 0, "mallopt() failed, ignored");
+    }
+
+#endif
 }
