@@ -42,6 +42,7 @@ configure_detector(struct idem_route *route)
 void
 idem_route_configure(struct idem_route *route, const struct idem_settings *settings)
 {
+	route->lacks_level = settings->level == IDEM_UNSET;
 	route->settings = *settings;
 	idem_settings_complete(&route->settings);
 	settings = &route->settings;
