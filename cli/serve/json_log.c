@@ -3,7 +3,7 @@
  *
  * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000, so the module repairs both.  A
  * pipe mixes the lines of two workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The
- * names and the other members take under 950 bytes.  If several texts are long, the URI gets less room.
+ * names and the other members take under 970 bytes.  If several texts are long, the URI gets less room.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 #include "serve/serve.h"
 
-#define TEXTS_LEN 3140 /* all texts of a line, with the options */
+#define TEXTS_LEN 3120 /* all texts of a line, with the options */
 #define PIECE_LEN 600
 /* nginx refuses a word of 4096 bytes. */
 #define WORD_LEN 2000
@@ -54,6 +54,7 @@ static const struct member {
 	{"defaults", "idempotency_log_defaults", ASCII, 0},
 	{"store", "idempotency_log_store", TEXT, 128},
 	{"gateway", "hostname", TEXT, 64},
+	{"x_request_id", "idem_serve_request_id", TEXT, 128},
 	{0},
 };
 

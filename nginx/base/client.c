@@ -77,6 +77,8 @@ ngx_http_idempotency_heed_client(ngx_http_idempotency_exec_t *ex)
     }
 
     c->error |= (ex->client == NGX_HTTP_IDEMPOTENCY_GONE);
+
+    ex->ctx->client_left = c->error || c->read->pending_eof;
 }
 
 

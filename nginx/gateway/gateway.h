@@ -52,6 +52,8 @@ char *ngx_http_idem_serve_set_trusted(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 ngx_int_t ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
     ngx_http_idem_serve_conf_t *conf);
+ngx_int_t ngx_http_idem_serve_request_id(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data);
 
 /* json.c */
 

@@ -168,6 +168,30 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
 }
 
 
+/* With $http_x_request_id in the log, a client's X_Request_Id would be lost. */
+
+ngx_int_t
+ngx_http_idem_serve_request_id(ngx_http_request_t *r,
+    ngx_http_variable_value_t *v, uintptr_t data)
+{
+    ngx_table_elt_t  *h;
+
+    *v = ngx_http_variable_null_value;
+
+    ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
+
+        if (ngx_http_idempotency_key_is(h->key, "X-Request-Id")) {
+            v->data = h->value.data;
+            v->len = h->value.len;
+
+            return NGX_OK;
+        }
+    }
+
+    return NGX_OK;
+}
+
+
 static ngx_uint_t
 ngx_http_idem_serve_is_forwarding(ngx_str_t *name)
 {

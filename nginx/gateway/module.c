@@ -14,7 +14,7 @@
 #define NGX_HTTP_IDEM_SERVE_HEAP_BLOCK  (4 * 1024 * 1024)
 
 
-static ngx_int_t ngx_http_idem_serve_add_variable(ngx_conf_t *cf);
+static ngx_int_t ngx_http_idem_serve_add_variables(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
@@ -87,12 +87,19 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idem_serve_warning"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE3,
+      ngx_http_idempotency_set_warning,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      0,
+      NULL },
+
       ngx_null_command
 };
 
 
 static ngx_http_module_t  ngx_http_idem_serve_module_ctx = {
-    ngx_http_idem_serve_add_variable,      /* preconfiguration */
+    ngx_http_idem_serve_add_variables,     /* preconfiguration */
     ngx_http_idem_serve_init,              /* postconfiguration */
 
     ngx_http_idem_serve_create_conf,       /* create main configuration */
@@ -123,18 +130,28 @@ ngx_module_t  ngx_http_idem_serve_module = {
 
 
 static ngx_int_t
-ngx_http_idem_serve_add_variable(ngx_conf_t *cf)
+ngx_http_idem_serve_add_variables(ngx_conf_t *cf)
 {
-    ngx_http_variable_t  *v;
+    ngx_http_variable_t  *var, *v;
 
-    static ngx_str_t  name = ngx_string("idem_serve_server");
+    static ngx_http_variable_t  variables[] = {
+        { ngx_string("idem_serve_server"), NULL,
+          ngx_http_idem_serve_server_variable, 0, NGX_HTTP_VAR_NOCACHEABLE, 0 },
 
-    v = ngx_http_add_variable(cf, &name, NGX_HTTP_VAR_NOCACHEABLE);
-    if (v == NULL) {
-        return NGX_ERROR;
+        { ngx_string("idem_serve_request_id"), NULL,
+          ngx_http_idem_serve_request_id, 0, NGX_HTTP_VAR_NOCACHEABLE, 0 },
+
+          ngx_http_null_variable
+    };
+
+    for (v = variables; v->name.len; v++) {
+        var = ngx_http_add_variable(cf, &v->name, v->flags);
+        if (var == NULL) {
+            return NGX_ERROR;
+        }
+
+        var->get_handler = v->get_handler;
     }
-
-    v->get_handler = ngx_http_idem_serve_server_variable;
 
     return NGX_OK;
 }

@@ -79,14 +79,15 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     }
 
     if (ngx_http_idempotency_format(r->pool, value,
-               sizeof("read upload random verified namespace forwarded "),
-               "%s%s%s%s%s%s",
+               sizeof("read upload random verified namespace forwarded left "),
+               "%s%s%s%s%s%s%s",
                reads ? "read " : "",
                uploads ? "upload " : "",
                is_random ? "random " : "",
                has_id && ctx->trust == IDEM_TRUST_VERIFIED ? "verified " : "",
                has_id && ctx->conf->key_space ? "namespace " : "",
-               host.data != r->headers_in.server.data ? "forwarded " : "")
+               host.data != r->headers_in.server.data ? "forwarded " : "",
+               ctx && ctx->client_left ? "left " : "")
         != NGX_OK)
     {
         return NGX_ERROR;
