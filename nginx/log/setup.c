@@ -93,6 +93,7 @@ ngx_http_idempotency_logged_warnings(ngx_http_request_t *r,
     size_t      len;
     ngx_uint_t  n;
 
+    ngx_http_idempotency_loc_conf_t        *conf;
     ngx_http_idempotency_main_conf_t       *mcf;
     ngx_http_idempotency_logged_warning_t   list[3 * IDEM_WARN_COUNT + 1];
 
@@ -100,16 +101,19 @@ ngx_http_idempotency_logged_warnings(ngx_http_request_t *r,
 
     n = ngx_http_idempotency_list_warnings(mcf->registry->gateway, list);
 
-    if (ctx) {
-        n += ngx_http_idempotency_list_warnings(ctx->conf->watch->warnings,
-                                                list + n);
-        n += ngx_http_idempotency_list_warnings(ctx->conf->store->warnings,
-                                                list + n);
+    conf = ctx ? ctx->conf
+               : ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-        if (ngx_http_idempotency_token_expires(ctx)) {
-            list[n].kind = IDEM_WARN_TOKEN_EXPIRES;
-            list[n++].subject = "";
-        }
+    if (conf->watch) {
+        n += ngx_http_idempotency_list_warnings(conf->watch->warnings,
+                                                list + n);
+        n += ngx_http_idempotency_list_warnings(conf->store->warnings,
+                                                list + n);
+    }
+
+    if (ctx && ngx_http_idempotency_token_expires(ctx)) {
+        list[n].kind = IDEM_WARN_TOKEN_EXPIRES;
+        list[n++].subject = "";
     }
 
     if (n == 0) {
