@@ -11,15 +11,16 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health, command_fetch_jwks, command_contract, command_defaults, command_check, command_report;
+	command_health, command_fetch_jwks, command_contract, command_defaults, command_check, command_report,
+	command_setup;
 
 /* Each list ends with NULL. */
 static const struct {
 	const char *title;
-	const struct command *commands[9];
+	const struct command *commands[10];
 } groups[] = {
 	{"Gateways and APIs",
-         {&command_check, &command_serve, &command_report, &command_health, &command_contract,
+         {&command_setup, &command_serve, &command_check, &command_report, &command_health, &command_contract,
           &command_defaults, &command_fetch_jwks, &command_key}},
 	{"Keys",
          {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
@@ -39,7 +40,7 @@ help(FILE *out)
 		for (const struct command *const *each = groups[i].commands; *each != NULL; each++)
 			(void)fprintf(out, "  %-11s %s\n", (*each)->name, (*each)->summary);
 	}
-	(void)fputs("\nExample: idem serve --defaults 0.5 --upstream http://127.0.0.1:9000\n\n"
+	(void)fputs("\nExample: idem setup http://127.0.0.1:9000\n\n"
 	            "\"idem COMMAND --help\" lists a command's options. Exit codes: 0 success,\n"
 	            "1 not found or failed, 2 invalid arguments, 3 the store or the API cannot be\n"
 	            "used, 4 a check is inconclusive.\n",

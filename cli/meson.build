@@ -15,12 +15,14 @@ directive_names = custom_target(
 subdir('check')
 subdir('doctor')
 subdir('report')
+subdir('setup')
 
 idem_command = executable('idem', [
     check_sources,
     directive_names,
     doctor_sources,
     report_sources,
+    setup_sources,
     'client/batch.c',
     'client/changes.c',
     'client/client.c',
@@ -48,6 +50,7 @@ idem_command = executable('idem', [
     'commands/report.c',
     'commands/resolve.c',
     'commands/serve.c',
+    'commands/setup.c',
     'commands/stats.c',
     'commands/verify.c',
     'init/lmdb.c',

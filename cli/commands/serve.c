@@ -122,8 +122,8 @@ const struct command command_serve = {
 		"requests have finished, and a second signal stops it at once. Exits with 1 if nginx fails, "
 		"and 2 if the configuration is invalid.\n\n"
 		"Examples:\n"
-		"  idem serve --defaults 0.5 --upstream http://127.0.0.1:9000\n"
-		"  idem serve -u http://api:9000 --guard /charges --store redis://10.0.0.5",
+		"  idem serve --config /etc/idem/idem.conf\n"
+		"  idem serve --defaults 0.5 -u http://api:9000 --route 'POST /charges'",
 	.options = {{"config", 'c', "FILE",
                      "Read options from FILE, one per line, as in \"listen 8443\". The command line and the "
                      "environment override it",

@@ -83,10 +83,7 @@ serve_describe(struct serve *serve)
 	if (out == NULL)
 		return out_of_memory();
 	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
-		void *member = serve_member(serve, setting);
-		struct words values = setting->arity == ONE
-		                              ? (struct words){member, .count = *(char **)member != NULL}
-		                              : *(struct words *)member;
+		struct words values = serve_get_values(serve, setting);
 
 		for (size_t i = 0; good && i < values.count; i++)
 			good = put_option(out, setting->name, values.all[i]);

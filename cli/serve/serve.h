@@ -101,6 +101,8 @@ extern const struct setting serve_settings[];
 
 /* The member of *serve that holds the setting. */
 void *serve_member(struct serve *serve, const struct setting *setting);
+/* Returns its values, which stay those of *serve. */
+struct words serve_get_values(struct serve *serve, const struct setting *setting);
 /* False, said why: it has a control character. */
 bool serve_is_clean(const char *name, const char *text);
 

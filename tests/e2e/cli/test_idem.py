@@ -27,7 +27,8 @@ from harness.wait import wait_until
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
 WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
-COMMANDS = ("check", "contract", "copy", "defaults", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "report", "resolve", "serve", "stats", "verify")
+COMMANDS = ("check", "contract", "copy", "defaults", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "report", "resolve", "serve",
+            "setup", "stats", "verify")
 
 
 # What it is

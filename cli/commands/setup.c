@@ -1,0 +1,179 @@
+/* idem setup: asks about an API, checks the answers, and writes idem.conf. */
+#define _GNU_SOURCE /* memfd_create() */
+#include "setup/setup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "io/message.h"
+#include "io/secrets.h"
+#include "runner/command.h"
+
+static struct setup setup = {.file = CONFIG_FILE};
+
+static void
+take_argument(const char *url, struct argp_state *state)
+{
+	if (setup.serve.upstreams.count > 0)
+		argp_error(state, "too many arguments: give one URL, and put a route or a caller in quotes");
+	if (!serve_set_once(&setup.serve, "upstream", url))
+		argp_error(state, "give the URL of your API, such as http://127.0.0.1:9000");
+}
+
+static void
+check(const struct arguments *arguments, struct argp_state *state)
+{
+	const struct serve *serve = &setup.serve;
+
+	(void)arguments;
+	if (serve->upstreams.count == 0)
+		argp_error(state, "give the URL of your API, such as http://127.0.0.1:9000");
+	if (serve->scope != NULL || serve->token != NULL || serve->whoami != NULL)
+		argp_error(state, "use --caller in the place of --scope, --token and --whoami");
+	if (setup.no_check && setup.credential_file != NULL)
+		argp_error(state, "--no-check would not try the credential: give only one of them");
+	if (!setup.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0))
+		argp_error(state, "no terminal; pass --yes, and the answers as options");
+}
+
+static bool
+can_create_file(void)
+{
+	struct stat st;
+
+	if (lstat(setup.file, &st) == 0)
+		say("%s exists, and is not overwritten: edit it, or name a new file with --config",
+		    setup.file);
+	else if (access(dirname(pool_printf("%s", setup.file)), W_OK | X_OK) == -1)
+		say("cannot write %s: %s", setup.file, strerror(errno));
+	else
+		return true;
+	return false;
+}
+
+/* Runs "idem serve --check", whose many messages are shown only if it fails. */
+static bool
+check_quietly(const struct serve *written)
+{
+	int held = memfd_create("messages", MFD_CLOEXEC), usual = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+	bool is_held = held != -1 && usual != -1 && dup2(held, STDERR_FILENO) != -1;
+	bool good = serve_check(written) == EXIT_DONE;
+	char text[4096];
+	ssize_t len;
+
+	if (is_held && dup2(usual, STDERR_FILENO) != -1 && !good)
+		for (off_t at = 0; (len = pread(held, text, sizeof text, at)) > 0; at += len)
+			(void)fwrite(text, 1, (size_t)len, stderr);
+	if (held != -1)
+		(void)close(held);
+	if (usual != -1)
+		(void)close(usual);
+	return good;
+}
+
+static const char *
+quote(const char *path)
+{
+	static char *word; /* until the next call */
+
+	if (!set_shell_word(&word, "%s", path))
+		exit(EXIT_NO);
+	return word;
+}
+
+static bool
+is_read_without_option(void)
+{
+	return strcmp(setup.file, CONFIG_FILE) == 0 && serve_has_safe_config() &&
+	       getenv("IDEM_SERVE_CONFIG") == NULL && getenv("IDEM_SERVE_UPSTREAM") == NULL;
+}
+
+static void
+print_next_steps(const struct serve *written)
+{
+	const char *address = written->listens.all[0];
+	const char *log = strchr(setup.file, '/') != NULL ? written->log_file : setup.serve.log_file;
+
+	(void)printf("\nClients connect to %s%s. The status page is http://%s/.\n",
+	             strchr(address, ':') == NULL ? "port " : "", address, written->status);
+	if (setup.serve.observe != NULL)
+		(void)printf("Idem only observes. After some days of traffic, run: idem report %s\n",
+		             quote(log));
+	(void)puts("Now start the gateway:\n");
+	if (is_read_without_option())
+		(void)puts("  idem serve");
+	else
+		(void)printf("  idem serve --config %s\n", quote(setup.file));
+}
+
+/* The file stays if it is refused, because it has the answers, and the error names its line. */
+static int
+try_file(void)
+{
+	struct serve written = {0};
+	bool good = serve_read_file(setup.file, &written) && serve_complete(&written) &&
+	            (setup.no_check || check_quietly(&written));
+
+	if (good)
+		print_next_steps(&written);
+	else
+		say("correct that, and then run \"idem serve --config %s\"", quote(setup.file));
+	serve_free(&written);
+	return good ? EXIT_DONE : EXIT_USAGE;
+}
+
+static int
+run(struct context *context)
+{
+	(void)context;
+	if (!secrets_filter(&stdout) || !can_create_file())
+		return EXIT_NO;
+	serve_say_notes(&setup.serve);
+	if (!setup_ask(&setup)) {
+		say("nothing was written; --no-check writes the file without these checks");
+		return EXIT_STORE;
+	}
+	return setup_write(&setup) ? try_file() : EXIT_NO;
+}
+
+static const struct argp *
+get_flags(char *const *argv)
+{
+	return serve_argp(argv, "caller trusted-proxy store route observe");
+}
+
+const struct command command_setup = {
+	.name = "setup",
+	.summary = "ask about an API, and write idem.conf",
+	.usage = "URL",
+	.help = "Asks five questions about the API at URL, checks the answers, and writes idem.conf for "
+		"\"idem serve\". "
+		"It sends only GET and HEAD, stores no caller's credential, and overwrites no file. A "
+		"question is not asked if its option is given.\v"
+		"Any other option of \"idem serve\" becomes a line of the file. Exits with 1 if the file "
+		"exists, "
+		"2 if a setting is invalid, and 3 if the API, the caller or the store fails its check.\n\n"
+		"Examples:\n"
+		"  idem setup http://127.0.0.1:9000\n"
+		"  idem setup http://api:9000 --yes --caller 'header X-Api-Key'",
+	.options = {{"yes", 'y', NULL, "Ask nothing, and observe unless --observe is off",
+                     .flag = &setup.yes},
+                    {"credential-file", 0, "FILE",
+                     "Try the key, token or headers in FILE (\"-\" for standard input), and show who the "
+                     "caller is",
+                     .text = &setup.credential_file},
+                    {"config", 'c', "FILE", "Write FILE (default: idem.conf)", .text = &setup.file},
+                    {"no-check", 0, NULL, "Contact nothing, as for a file for another machine",
+                     .flag = &setup.no_check}},
+	.own_group = get_flags,
+	.own_input = &setup.serve,
+	.take_argument = take_argument,
+	.check = check,
+	.run = run,
+};

@@ -1,0 +1,268 @@
+/* Reaches the API and the issuer as a gateway would. */
+#include "setup/probe.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/jwks_download.h"
+#include "io/libcurl.h"
+#include "io/text.h"
+
+#define BODY_MAX ((size_t)1024 * 1024) /* as for the module's whoami */
+#define SHOWN_MAX 300
+
+struct transfer {
+	CURL *curl;
+	struct curl_slist *headers, *connect_to;
+	char error[CURL_ERROR_SIZE];
+	char *body;
+	size_t len;
+};
+
+const char *
+probe_show(struct idem_bytes text)
+{
+	size_t len = text.len < SHOWN_MAX ? text.len : SHOWN_MAX;
+	char *copy = pool_copy(text.data, len);
+
+	for (size_t i = 0; i < len; i++)
+		if ((uint8_t)copy[i] < 0x20 || copy[i] == 0x7f)
+			copy[i] = '?';
+	return copy;
+}
+
+static size_t
+receive(char *data, size_t size, size_t count, void *self)
+{
+	struct transfer *transfer = self;
+	size_t len = size * count;
+
+	if (len > BODY_MAX - transfer->len)
+		return 0;
+	memcpy(transfer->body + transfer->len, data, len);
+	transfer->len += len;
+	return len;
+}
+
+static void
+append(struct curl_slist **list, const char *line)
+{
+	*list = curl_slist_append(*list, line);
+	if (*list == NULL)
+		exit_without_memory();
+}
+
+static void
+add_headers(struct transfer *transfer, const struct serve *serve, const struct probe_request *request)
+{
+	if (serve->upstream_host != NULL)
+		append(&transfer->headers, pool_printf("Host: %s", serve->upstream_host));
+	append(&transfer->headers, "Accept: application/json, */*;q=0.1");
+	append(&transfer->headers, "X-Requested-With: XMLHttpRequest");
+	append(&transfer->headers,
+	       request->as_https ? "X-Forwarded-Proto: https" : "X-Forwarded-Proto: http");
+	for (size_t i = 0; request->headers != NULL && i < request->headers->count; i++)
+		append(&transfer->headers, request->headers->all[i]);
+}
+
+/* libcurl verifies the name in the URL, so that has the certificate's name and not the server's address. */
+static bool
+set_address(struct transfer *transfer, const struct serve *serve, const struct probe_request *request)
+{
+	struct serve_server server = serve_server_of(request->upstream);
+	struct serve_upstream upstream;
+	bool is_socket = server.port[0] == '\0';
+	const char *name = is_socket ? "localhost" : server.text, *url;
+
+	if (!serve_read_upstream(request->upstream, &upstream))
+		return false;
+	if (server.tls && serve->upstream_name != NULL)
+		name = serve->upstream_name;
+	else if (server.tls && !server.named && serve->upstream_host != NULL)
+		name = serve->upstream_host;
+	url = pool_printf("%s://%s%.*s%s", server.tls ? "https" : "http", name, (int)upstream.path_len,
+	                  upstream.path, request->path != NULL ? request->path : "/");
+	if (curl_easy_setopt(transfer->curl, CURLOPT_URL, url) != CURLE_OK ||
+	    curl_easy_setopt(transfer->curl, CURLOPT_CONNECT_ONLY, (long)upstream.grpc) != CURLE_OK)
+		return false;
+	if (is_socket)
+		return curl_easy_setopt(transfer->curl, CURLOPT_UNIX_SOCKET_PATH,
+		                        server.host + strlen("unix:")) == CURLE_OK;
+	append(&transfer->connect_to, pool_printf("::%s", server.text));
+	return curl_easy_setopt(transfer->curl, CURLOPT_CONNECT_TO, transfer->connect_to) == CURLE_OK;
+}
+
+static bool
+configure(struct transfer *transfer, const struct probe_request *request)
+{
+	CURL *curl = transfer->curl;
+
+	return curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK && /* nginx uses none */
+	       curl_easy_setopt(curl, CURLOPT_NOBODY, (long)(request->path == NULL)) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, transfer->headers) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, receive) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_WRITEDATA, transfer) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, transfer->error) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms) == CURLE_OK;
+}
+
+static const char *
+copy_header(CURL *curl, const char *name)
+{
+	struct curl_header *header;
+
+	if (name == NULL || curl_easy_header(curl, name, 0, CURLH_HEADER, -1, &header) != CURLHE_OK ||
+	    header->amount != 1)
+		return NULL;
+	return pool_printf("%s", header->value);
+}
+
+static CURLcode
+read_response(const struct transfer *transfer, const char *wanted_header, struct probe_response *response)
+{
+	const char *location = copy_header(transfer->curl, "Location");
+
+	*response = (struct probe_response){.body = {transfer->body, transfer->len}};
+	response->header = copy_header(transfer->curl, wanted_header);
+	if (location != NULL)
+		response->location = probe_show((struct idem_bytes){location, strcspn(location, "?#")});
+	return curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &response->status);
+}
+
+static const char *
+find_cure(CURLcode code)
+{
+	if (code == CURLE_PEER_FAILED_VERIFICATION)
+		return "give its authority as upstream-ca, or the name in its certificate as upstream-name";
+	if (code == CURLE_WRITE_ERROR)
+		return "choose a route whose answer is below 1 MB";
+	return "start the API, or correct the URL";
+}
+
+bool
+probe_send(struct findings *findings, const struct serve *serve, const struct probe_request *request,
+           struct probe_response *ret_response)
+{
+	struct transfer transfer = {.curl = libcurl_open(serve->upstream_ca),
+	                            .body = pool_alloc(BODY_MAX + 1)};
+	CURLcode code = CURLE_FAILED_INIT;
+
+	add_headers(&transfer, serve, request);
+	if (transfer.curl != NULL && set_address(&transfer, serve, request) && configure(&transfer, request))
+		code = curl_easy_perform(transfer.curl);
+	if (code == CURLE_OK)
+		code = read_response(&transfer, request->wanted_header, ret_response);
+	if (code != CURLE_OK)
+		found_problem(findings, find_cure(code), "no answer from the API at %s: %s",
+		              request->upstream,
+		              transfer.error[0] != '\0' ? transfer.error : curl_easy_strerror(code));
+	curl_easy_cleanup(transfer.curl);
+	curl_slist_free_all(transfer.headers);
+	curl_slist_free_all(transfer.connect_to);
+	return code == CURLE_OK;
+}
+
+/* A redirect to a login or to the docs comes with either scheme. */
+static bool
+demands_https(struct findings *findings, const struct serve *serve, struct probe_request request,
+              const struct probe_response *plain)
+{
+	struct probe_response secure;
+
+	if (request.as_https || plain->location == NULL || strncasecmp(plain->location, "https://", 8) != 0)
+		return false;
+	request.as_https = true;
+	return probe_send(findings, serve, &request, &secure) &&
+	       (secure.location == NULL || strcmp(secure.location, plain->location) != 0);
+}
+
+bool
+probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
+{
+	struct probe_request request = {.as_https = serve->trusted.count > 0 || serve->tls_cert != NULL,
+	                                .timeout_ms = timeout_ms};
+	unsigned problems = findings->problems;
+
+	for (size_t i = 0; i < serve->upstreams.count; i++) {
+		struct probe_response response;
+
+		request.upstream = serve->upstreams.all[i];
+		if (!probe_send(findings, serve, &request, &response))
+			continue;
+		if (demands_https(findings, serve, request, &response))
+			found_problem(findings,
+			              "give the network of your TLS balancer as trusted-proxy, or give Idem "
+			              "a tls-cert",
+			              "the API redirects plain HTTP to HTTPS, so every request would loop");
+		else if (response.status >= 502 && response.status <= 504)
+			found_warning(findings, "check that it is running", "the API at %s answers %ld",
+			              request.upstream, response.status);
+		else
+			found_ok(findings, "the API at %s answers", request.upstream);
+	}
+	return findings->problems == problems;
+}
+
+static struct idem_keyset *
+parse_keys(struct idem_bytes text, char why[JWKS_WHY_LEN])
+{
+	struct idem_keyset *set;
+
+	return idem_keyset_parse(text, why, &set) == IDEM_OK ? set : NULL;
+}
+
+static struct idem_keyset *
+download_keys(const char *url, const char *issuer, const char *ca_file, char why[JWKS_WHY_LEN])
+{
+	struct jwks_download *download = jwks_download_start(url, issuer, ca_file, NULL);
+	enum jwks_result result = JWKS_PENDING;
+	struct idem_keyset *set = NULL;
+
+	while (download != NULL && result == JWKS_PENDING)
+		result = jwks_download_step(download, 1000, why);
+	if (result == JWKS_UPDATED)
+		set = parse_keys(jwks_download_text(download), why);
+	jwks_download_free(download);
+	return set;
+}
+
+static struct idem_keyset *
+read_keys(const char *path, char why[JWKS_WHY_LEN])
+{
+	size_t len;
+	char *text = read_file(path, 2 * (size_t)IDEM_KEYSET_MAX_BYTES,
+	                       "the file is too large to be a key set", &len);
+	struct idem_keyset *set = text != NULL ? parse_keys((struct idem_bytes){text, len}, why) : NULL;
+
+	free(text);
+	return set;
+}
+
+struct idem_keyset *
+probe_keys(struct findings *findings, const struct serve *serve, const char *source, const char *issuer)
+{
+	char why[JWKS_WHY_LEN] = "the reason is above";
+	struct idem_keyset *set = jwks_is_url(source) ? download_keys(source, issuer, serve->jwks_ca, why)
+	                                              : read_keys(source, why);
+
+	if (set == NULL)
+		found_problem(findings, NULL, "no signing keys from %s: %s", PUBLIC_ADDRESS(source), why);
+	else
+		found_ok(findings, "the issuer has signing keys (%zu) at %s", set->usable,
+		         PUBLIC_ADDRESS(source));
+	return set;
+}
+
+bool
+probe_issuer(struct findings *findings, const struct serve *serve)
+{
+	unsigned problems = findings->problems;
+
+	for (size_t i = 0; i < serve->jwks_urls.count; i++) {
+		const char *url = serve->jwks_urls.all[i];
+
+		idem_keyset_free(probe_keys(findings, serve, url,
+		                            lookup_get(&serve->issuer_of_url, url, strlen(url))));
+	}
+	return findings->problems == problems;
+}

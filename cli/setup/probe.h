@@ -1,0 +1,44 @@
+/*
+ * Reaches the API and the issuer as a gateway would, but only with GET and HEAD.  Each function prints its
+ * findings, and returns false or NULL after a problem.
+ */
+#ifndef IDEM_CLI_SETUP_PROBE_H
+#define IDEM_CLI_SETUP_PROBE_H
+
+#include "doctor/doctor.h"
+#include "io/pool.h"
+#include "serve/serve.h"
+#include "tokens/keyset.h"
+
+struct probe_request {
+	const char *upstream;
+	const char *path;            /* NULL: a HEAD for the root */
+	const struct words *headers; /* "Name: value"; or NULL */
+	const char *wanted_header;   /* of the response; or NULL */
+	bool as_https;               /* say that the client has used TLS */
+	uint64_t timeout_ms;
+};
+
+/* Its texts are in the pool. */
+struct probe_response {
+	long status;
+	const char *location; /* printable, and without its query; or NULL */
+	const char *header;   /* NULL unless the wanted one came exactly once */
+	struct text body;
+};
+
+/* Follows no redirect, so a credential reaches only the upstream. */
+bool probe_send(struct findings *findings, const struct serve *serve, const struct probe_request *request,
+                struct probe_response *ret_response);
+/* Tries each upstream. */
+bool probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms);
+/* Reads the keys at a URL or in a file, which the caller frees.  issuer: see jwks_download_start(). */
+struct idem_keyset *probe_keys(struct findings *findings, const struct serve *serve, const char *source,
+                               const char *issuer);
+/* Downloads each key set of a gateway, after serve_complete(). */
+bool probe_issuer(struct findings *findings, const struct serve *serve);
+
+/* Returns the start of a stranger's text, without control characters. */
+const char *probe_show(struct idem_bytes text);
+
+#endif

@@ -1,0 +1,229 @@
+/* The five questions of idem setup.  One is asked again until its answer works. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/message.h"
+#include "io/secrets.h"
+#include "setup/setup.h"
+#include "stores/kinds.h"
+
+#define USUAL_CALLER "header Authorization"
+
+static bool
+is_none(const char *answer)
+{
+	return answer[0] == '\0' || is_listed("no none nothing", answer, strlen(answer));
+}
+
+static const char *
+ask_header(void)
+{
+	const char *name = terminal_ask("Its header [Authorization]");
+
+	return name[0] != '\0' ? pool_printf("header %s", name) : USUAL_CALLER;
+}
+
+static const char *
+ask_oidc(void)
+{
+	const char *issuer = terminal_demand("The issuer, such as https://login.example.com/");
+	const char *audience = terminal_ask("The tokens' audience [any]");
+
+	return pool_printf("oidc %s%s%s", issuer, audience[0] != '\0' ? " audience=" : "", audience);
+}
+
+static const char *
+ask_whoami(void)
+{
+	const char *path = terminal_demand("The API's path that shows the current user, such as /api/me");
+	const char *place =
+		terminal_ask("Where its answer has the id, such as /user/id or header=X-User [/id]");
+
+	return pool_printf("whoami %s %s", path, place[0] != '\0' ? place : "/id");
+}
+
+/* It also takes the line itself. */
+static bool
+ask_caller(struct serve *serve)
+{
+	const char *answer = terminal_demand("Choose 1 to 4");
+
+	if (strcmp(answer, "1") == 0)
+		answer = ask_header();
+	else if (strcmp(answer, "2") == 0)
+		answer = ask_oidc();
+	else if (strcmp(answer, "3") == 0)
+		answer = ask_whoami();
+	else if (strcmp(answer, "4") == 0)
+		answer = "shared";
+	else if (strlen(answer) == 1)
+		return false;
+	return serve_set_once(serve, "caller", answer);
+}
+
+static bool
+ask_proxies(struct serve *serve)
+{
+	char *answer = pool_printf("%s", terminal_ask("Its addresses, such as 10.0.0.0/8 [none]")), *rest;
+
+	if (is_none(answer))
+		return true;
+	for (char *word = strtok_r(answer, " ,", &rest); word != NULL; word = strtok_r(NULL, " ,", &rest))
+		if (!serve_set_once(serve, "trusted-proxy", word))
+			return false;
+	return true;
+}
+
+static bool
+ask_store(struct serve *serve)
+{
+	const char *uri =
+		terminal_ask("redis://HOST or postgres://HOST/DB [none: one replica, on this disk]");
+
+	return is_none(uri) ||
+	       (secrets_remember(uri) && serve_has_form("store", uri) && serve_set_once(serve, "store", uri));
+}
+
+static bool
+ask_routes(struct serve *serve)
+{
+	for (;;) {
+		const char *route =
+			terminal_ask(serve->routes.count == 0 ? "Route [all]" : "Another route [done]");
+
+		if (route[0] == '\0' || strcmp(route, serve->routes.count == 0 ? "all" : "done") == 0)
+			return true;
+		if (!words_have(&serve->routes, route))
+			(void)serve_set_once(serve, "route", route); /* it says what to type instead */
+	}
+}
+
+static bool
+ask_live(struct serve *serve)
+{
+	const char *answer = terminal_ask("yes or no [yes]");
+
+	if (strncasecmp(answer, "yes", strlen(answer)) == 0)
+		return serve_set_once(serve, "observe", "on");
+	return strncasecmp(answer, "no", strlen(answer)) == 0 && serve_set_once(serve, "observe", "off");
+}
+
+static bool
+check_caller(struct setup *setup)
+{
+	return setup_check_caller(setup, setup->serve.caller);
+}
+
+static bool
+check_api(struct setup *setup)
+{
+	return probe_api(&setup->findings, &setup->serve, SETUP_TIMEOUT_MS);
+}
+
+/* The gateway creates a local store itself.  A server's other problems are not those of this file. */
+static bool
+check_store(struct setup *setup)
+{
+	struct serve given = {0};
+	const char *file = setup->serve.store_file, *text = setup->serve.store;
+	unsigned unusable = setup->findings.unusable;
+	struct store_uri uri = {0};
+	bool good = file == NULL || serve_set_from_file(&given, "store", file);
+
+	if (file != NULL)
+		text = given.store;
+	good = good && (text == NULL || client_read_uri(text, &uri));
+	if (uri.kind != NULL && !uri.kind->in_directory && !uri.kind->in_region)
+		doctor_store(&setup->findings, &uri, SETUP_TIMEOUT_MS);
+	idem_uri_free(&uri);
+	serve_free(&given);
+	return good && setup->findings.unusable == unusable;
+}
+
+static const struct question {
+	const char *option, *other_option; /* either of them answers it */
+	const char *usual;                 /* the answer for --yes */
+	bool (*ask)(struct serve *serve);
+	bool (*check)(struct setup *setup);
+	const char *text;
+} questions[] = {
+	{"caller", "", USUAL_CALLER, ask_caller, check_caller,
+         "How do callers sign in?\n"
+         "   1  with a fixed API key or password\n"
+         "   2  with OAuth or OpenID Connect tokens (JWTs)\n"
+         "   3  with a session cookie, or another token that changes\n"
+         "   4  not at all"},
+	{"trusted-proxy", "", NULL, ask_proxies, check_api,
+         "Will a load balancer or another proxy stand before Idem?"},
+	{"store", "store-file", NULL, ask_store, check_store,
+         "If you run more than one replica of Idem, which store will they share?"},
+	{"route", "guard", NULL, ask_routes, NULL,
+         "Which routes must never run twice?\n"
+         "   Write them like POST /users/{id}/refunds. \"All\" would include a login."},
+	{"observe", "", "on", ask_live, NULL,
+         "Does the API have live clients?\n"
+         "   If so, Idem only observes at first, and refuses nothing."},
+};
+
+static void
+forget(struct serve *serve, const char *option)
+{
+	const struct setting *setting = serve_find_setting(option);
+	void *member = serve_member(serve, setting);
+
+	if (setting->arity != ONE) {
+		words_free(member);
+		return;
+	}
+	free(*(char **)member);
+	*(char **)member = NULL;
+}
+
+static bool
+passes(struct setup *setup, const struct question *question)
+{
+	return setup->no_check || question->check == NULL || question->check(setup);
+}
+
+static bool
+settle(struct setup *setup, const struct question *question)
+{
+	struct serve *serve = &setup->serve;
+
+	if (serve_find_origin(serve, question->option, NULL) != NULL ||
+	    serve_find_origin(serve, question->other_option, NULL) != NULL)
+		return passes(setup, question);
+	if (setup->yes)
+		return (question->usual == NULL ||
+		        serve_set_once(serve, question->option, question->usual)) &&
+		       passes(setup, question);
+	(void)printf("\n%s\n", question->text);
+	while (!question->ask(serve) || !passes(setup, question))
+		forget(serve, question->option);
+	return true;
+}
+
+/* No answer could cure a wrong URL, so that is found before the first question. */
+static bool
+reaches_api(struct setup *setup)
+{
+	struct probe_request request = {.as_https = true, .timeout_ms = SETUP_TIMEOUT_MS};
+	struct probe_response response;
+
+	for (size_t i = 0; i < setup->serve.upstreams.count; i++) {
+		request.upstream = setup->serve.upstreams.all[i];
+		if (!probe_send(&setup->findings, &setup->serve, &request, &response))
+			return false;
+	}
+	return true;
+}
+
+bool
+setup_ask(struct setup *setup)
+{
+	bool good = setup->no_check || reaches_api(setup);
+
+	for (size_t i = 0; good && i < sizeof questions / sizeof *questions; i++)
+		good = settle(setup, &questions[i]);
+	return good;
+}

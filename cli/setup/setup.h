@@ -1,0 +1,59 @@
+/* The parts of idem setup.  A function that returns false has printed why.  Returned texts are in the pool.
+ */
+#ifndef IDEM_CLI_SETUP_H
+#define IDEM_CLI_SETUP_H
+
+#include "setup/probe.h"
+
+#define SETUP_TIMEOUT_MS 10000
+
+struct setup {
+	struct serve serve; /* the flags and the answers */
+	const char *file;   /* to be written */
+	const char *credential_file;
+	bool yes, no_check;
+	struct findings findings;
+};
+
+/* terminal.c: these end the process if the input ends */
+
+/* Returns the line that was typed, without the spaces around it. */
+const char *terminal_ask(const char *prompt);
+/* Asks until it gets a line that is not empty. */
+const char *terminal_demand(const char *prompt);
+/* Shows nothing of what is typed. */
+const char *terminal_ask_secret(const char *prompt);
+
+/* credential.c */
+
+/* Turns what somebody has pasted into headers, as the caller's request would have them. */
+bool credential_parse(const struct caller *caller, const char *text, struct words *headers);
+/* Returns the text of the file, or NULL. */
+const char *credential_read(const char *path);
+/* These return a value, or NULL. */
+const char *credential_find_header(const struct words *headers, const char *name);
+const char *credential_find_cookie(const struct words *headers, const char *name);
+/* Returns the value without "Bearer". */
+const char *credential_skip_scheme(const char *value);
+
+/* token.c, whoami.c: without headers, they check what they can */
+
+bool setup_check_token(struct setup *setup, const struct caller *caller, const struct words *headers);
+bool setup_check_whoami(struct setup *setup, const struct caller *caller, const struct words *headers);
+
+/* identify.c */
+
+/* Shows whom this value of "caller" takes the user's credential for, or why it cannot. */
+bool setup_check_caller(struct setup *setup, const char *text);
+
+/* questions.c */
+
+/* Asks for what the flags leave open, and checks each setting. */
+bool setup_ask(struct setup *setup);
+
+/* write.c */
+
+/* Writes the file and those that it names, and replaces none. */
+bool setup_write(struct setup *setup);
+
+#endif

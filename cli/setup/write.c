@@ -1,0 +1,236 @@
+/* Writes idem.conf.  Secrets go into private files beside it, so that it can be shared. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "http/defaults.h"
+#include "io/message.h"
+#include "io/text.h"
+#include "setup/setup.h"
+
+/* The paragraphs of the file, with the comments for when they have lines and when they have none. */
+static const struct section {
+	const char *options, *comment, *otherwise;
+} sections[] = {
+	{"defaults", "# The recommended defaults. An upgrade never changes them.\n", NULL},
+	{"upstream listen trusted-proxy",
+         "# Your API, where clients connect, and any balancer before Idem.\n", NULL},
+	{"caller", "# Each caller has its own keys. Before you change this, see former-caller.\n", NULL},
+	{"store store-file", "# Where keys are kept. All replicas need the same store.\n",
+         "# Keys are kept on this machine's disk. Several replicas need a common store:\n#store "
+         "redis://HOST\n"},
+	{"route guard", "# What is guarded. Settings can follow a route, as in ttl=7d.\n",
+         "# Every path is guarded. To guard only some, list them:\n#route POST /users/{id}/refunds\n"},
+	{"status", "# The status page, metrics and probes. They have no password.\n", NULL},
+	{"observe", "# Once \"idem report\" says Ready, change this to off to start guarding.\n", NULL},
+	{"log-format log-file log-secret-file",
+         "# The log for \"idem report\". Replicas need the same secret.\n", NULL},
+};
+
+enum { SECTIONS = sizeof sections / sizeof *sections };
+
+static const char *
+base_name(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash != NULL ? slash + 1 : path;
+}
+
+/* Returns the path of the configuration file with another extension. */
+static const char *
+name_beside(const struct setup *setup, const char *extension)
+{
+	const char *dot = strrchr(setup->file, '.');
+	size_t len =
+		dot != NULL && strcmp(dot, ".conf") == 0 ? (size_t)(dot - setup->file) : strlen(setup->file);
+
+	return pool_printf("%.*s%s", (int)len, setup->file, extension);
+}
+
+/* Lists the path in *created, also if it then cannot be written. */
+static bool
+create_file(const char *path, mode_t mode, const char *text, struct words *created)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+	bool good =
+		fd != -1 && words_add(created, "%s", path) && dprintf(fd, "%s", text) >= 0 && fsync(fd) == 0;
+
+	if (!good)
+		say("cannot write %s: %s", path, strerror(errno));
+	if (fd != -1)
+		(void)close(fd);
+	return good;
+}
+
+/* Without it, the report could not match a retry with a request from before a restart. */
+static bool
+add_log_secret(struct setup *setup, struct words *created)
+{
+	const char *path = name_beside(setup, ".secret");
+	struct idem_id secret;
+	char text[IDEM_ID_TEXT_LEN];
+
+	if (idem_random(NULL, secret.b, sizeof secret.b) != IDEM_OK) {
+		say("%s", idem_strerror(IDEM_E_RANDOM));
+		return false;
+	}
+	idem_id_text(&secret, text);
+	return (access(path, F_OK) == 0 || create_file(path, 0600, pool_printf("%s\n", text), created)) &&
+	       set_text(&setup->serve.log_secret_file, "%s", base_name(path));
+}
+
+static bool
+prepare_observing(struct setup *setup, struct words *created)
+{
+	struct serve *serve = &setup->serve;
+
+	if (strcmp(serve->observe, "off") == 0) {
+		free(serve->observe);
+		serve->observe = NULL;
+		return true;
+	}
+	return (serve->log_format != NULL || set_text(&serve->log_format, "json")) &&
+	       (serve->log_file != NULL ||
+	        set_text(&serve->log_file, "%s", base_name(name_beside(setup, ".log")))) &&
+	       (serve->log_secret_file != NULL || add_log_secret(setup, created));
+}
+
+static bool
+prepare_store(struct setup *setup, struct words *created)
+{
+	struct serve *serve = &setup->serve;
+	const char *path = name_beside(setup, ".store");
+
+	if (serve->store == NULL)
+		return true;
+	if (!serve_choose_store(serve)) /* makes its paths absolute */
+		return false;
+	if (!idem_address_has_secret(serve->store))
+		return true;
+	if (!create_file(path, 0600, pool_printf("%s\n", serve->store), created))
+		return false;
+	free(serve->store);
+	serve->store = NULL;
+	return set_text(&serve->store_file, "%s", base_name(path));
+}
+
+/* Many APIs listen on 8080 themselves. */
+static unsigned
+choose_port(const struct serve *serve, unsigned port)
+{
+	for (;; port += 10) {
+		const char *digits = pool_printf("%u", port);
+		bool taken = false;
+
+		for (size_t i = 0; i < serve->origins.count; i++)
+			taken |= strstr(serve->origins.all[i].value, digits) != NULL;
+		if (!taken)
+			return port;
+	}
+}
+
+static bool
+set_defaults(struct serve *serve)
+{
+	return (serve->defaults != NULL || set_text(&serve->defaults, IDEM_NEWEST_LEVEL)) &&
+	       (serve->listens.count > 0 || words_add(&serve->listens, "%u", choose_port(serve, 8080))) &&
+	       (serve->status != NULL || set_text(&serve->status, "127.0.0.1:%u", choose_port(serve, 8081)));
+}
+
+static void
+put_line(FILE *out, const char *name, const char *value)
+{
+	char *plain = pool_copy(value, strcspn(value, "="));
+
+	if (strcmp(name, "set") == 0 && serve_is_plain_setting(plain)) {
+		for (char *p = plain; (p = strchr(p, '_')) != NULL; p++)
+			*p = '-';
+		(void)fprintf(out, "%s %s\n", plain, value + strlen(plain) + 1);
+		return;
+	}
+	(void)fprintf(out, "%s ", name);
+	if (is_listed("caller former-caller route", name, strlen(name)) || strpbrk(value, " #;\"'") == NULL)
+		(void)fputs(value, out);
+	else
+		put_quoted(out, value, strlen(value));
+	(void)fputc('\n', out);
+}
+
+/* Returns SECTIONS for an option that only a flag can have given. */
+static size_t
+find_section(const char *name)
+{
+	size_t number = 0;
+
+	while (number < SECTIONS && !is_listed(sections[number].options, name, strlen(name)))
+		number++;
+	return number;
+}
+
+/* Tells whether the section has any line. */
+static bool
+put_section(FILE *out, struct serve *serve, size_t number, const char *comment)
+{
+	size_t lines = 0;
+
+	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
+		struct words values = serve_get_values(serve, setting);
+
+		for (size_t i = 0; find_section(setting->name) == number && i < values.count; i++) {
+			if (lines++ == 0)
+				(void)fprintf(out, "\n%s", comment);
+			put_line(out, setting->name, values.all[i]);
+		}
+	}
+	return lines > 0;
+}
+
+static bool
+write_config(struct setup *setup, struct words *created)
+{
+	struct serve *serve = &setup->serve;
+	char *text = NULL;
+	size_t len;
+	FILE *out = open_memstream(&text, &len);
+	bool good;
+
+	if (out == NULL)
+		return out_of_memory();
+	(void)fputs("# Each line is an option of \"idem serve\". Its --help lists them.\n", out);
+	for (size_t i = 0; i < SECTIONS; i++)
+		if (!put_section(out, serve, i, sections[i].comment) && sections[i].otherwise != NULL)
+			(void)fprintf(out, "\n%s", sections[i].otherwise);
+	if (serve->observe != NULL && serve_find_set(serve, "idempotency_required") == NULL)
+		(void)fputs("\n# Requests without a key pass unguarded. Remove this when all clients send "
+		            "one.\nrequired off\n",
+		            out);
+	(void)put_section(out, serve, SECTIONS, "");
+	good = (fclose(out) == 0 || out_of_memory()) &&
+	       create_file(setup->file, serve_has_secret(serve) ? 0600 : 0644, text, created);
+	free(text);
+	return good;
+}
+
+bool
+setup_write(struct setup *setup)
+{
+	struct words created = {0};
+	bool good = set_defaults(&setup->serve) && prepare_store(setup, &created) &&
+	            prepare_observing(setup, &created) && write_config(setup, &created);
+
+	(void)putchar('\n');
+	for (size_t i = 0; i < created.count; i++) {
+		const char *path = created.all[i];
+
+		if (good)
+			(void)printf("Wrote %s%s.\n", path,
+			             i + 1 < created.count ? ", which is secret: do not commit it" : "");
+		else if (unlink(path) == -1)
+			say("cannot remove %s: %s", path, strerror(errno));
+	}
+	words_free(&created);
+	return good;
+}

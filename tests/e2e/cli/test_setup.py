@@ -1,0 +1,188 @@
+"""idem setup: its questions at a terminal, its checks, and the gateway that its file runs."""
+import http.server
+import json
+import os
+import select
+import signal
+import subprocess
+import termios
+import threading
+
+import pytest
+
+from harness.client import request
+from harness.idem import IDEM, idem
+from harness.ports import free_ports
+from harness.redis import Redis
+from harness.served import Served
+from harness.tokens import Signer, bearer
+
+pytestmark = pytest.mark.disk_only
+
+SIGNER = Signer()
+SESSION = "session=hunter2"
+
+
+class Site(http.server.BaseHTTPRequestHandler):
+    """An API with sessions, and an issuer whose name ends with a slash. Below /secure it demands HTTPS."""
+
+    def answer(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.seen.append((self.command, self.path, self.headers["Cookie"]))
+        url, path = self.server.url, self.path.removeprefix("/secure")
+        pages = {"/.well-known/openid-configuration": {"issuer": url + "/", "jwks_uri": url + "/keys"}, "/keys": {"keys": [SIGNER.jwk]},
+                 "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}}
+        if path == "/moved" or (path != self.path and self.headers["X-Forwarded-Proto"] != "https"):
+            self.send_response(301)
+            self.send_header("Location", url + "/elsewhere" if path == "/moved" else url.replace("http", "https") + self.path)
+        elif path == "/me" and self.headers["Cookie"] != SESSION:
+            self.send_response(401)
+        else:
+            self.send_response(200 if path in pages else 404)
+        body = json.dumps(pages.get(path)).encode() if self.command != "HEAD" else b""
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_GET = do_HEAD = do_POST = answer
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site) as server:
+        server.url, server.seen = f"http://127.0.0.1:{server.server_port}", []
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def listeners():
+    return [f"--{name}=127.0.0.1:{port}" for name, port in zip(("listen", "status"), free_ports(2))] + ["--user=root"] * (os.geteuid() == 0)
+
+
+def converse(words, *turns):
+    """Types each answer once its prompt is on the screen. Returns the exit code and the screen."""
+    ours, its = os.openpty()
+    screen, start = "", 0
+    with subprocess.Popen(["setsid", "--ctty", IDEM, "setup", *words, *listeners()], stdin=its, stdout=its, stderr=its) as process:
+        try:
+            for prompt, typed in turns:
+                while prompt not in screen[start:]:
+                    assert select.select([ours], [], [], 30)[0], screen
+                    screen += os.read(ours, 65536).decode(errors="replace")
+                start = len(screen)
+                os.write(ours, typed.encode())
+            code = process.wait(30)
+            assert termios.tcgetattr(its)[3] & termios.ECHO
+        finally:
+            process.kill()
+            os.close(its)
+            os.close(ours)
+    return code, screen
+
+
+def lines_of(file):
+    return {line for line in file.read_text().splitlines() if line and not line.startswith("#")}
+
+
+def test_five_answers_give_a_gateway_that_observes_until_one_line_is_changed(site, tmp_path, key):
+    token = SIGNER.token(iss=site.url + "/", groups="g" * 5000)
+    code, screen = converse(
+        [site.url],
+        ("Choose", "2\n"), ("issuer", site.url + "\n"), ("audience", "payments\n"), ("hidden", token + "\n"),
+        ("Choose", "2\n"), ("issuer", site.url + "/\n"), ("audience", "payments\n"), ("hidden", f"oops\x15Bearer {token}x\x7f\n"),
+        ("addresses", "\n"), ("redis://", "lmdb:keys\n"), ("Route", "/charges\n"), ("Route", "POST /charges\n"), ("Another", "\n"),
+        ("yes or no", "\n"), ("  idem serve\r\n", ""))
+    assert code == 0 and screen.count("?\r\n") == 5, screen
+    assert f'calls itself "{site.url}/", not "{site.url}"' in screen and f'the caller is "{site.url}/#alice"' in screen
+    assert {method for method, *_ in site.seen} == {"GET", "HEAD"} and sorted(os.listdir()) == ["idem.conf", "idem.secret"]
+    conf = tmp_path / "idem.conf"
+    assert token[-20:] not in screen + conf.read_text() and "$" not in conf.read_text()
+    assert lines_of(conf) >= {"defaults 0.5", "route POST /charges", f"store lmdb:{tmp_path}/keys"}
+
+    for guards in (False, True):
+        with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+            got = [request(gateway, "/charges", f"{guards}-{key}", headers=bearer(SIGNER.token(iss=site.url + "/"))) for _ in range(2)]
+            assert [each.replayed for each in got] == [False, guards] and request(gateway, "/charges").status == 200
+        conf.write_text(conf.read_text().replace("observe on", "observe off"))
+    assert "/charges" in idem("report", "idem.log")
+
+
+def test_an_api_that_demands_https_needs_its_balancer_named(site, tmp_path):
+    code, screen = converse(
+        [site.url + "/secure", "--store", "lmdb:keys"],
+        ("Choose", "3\n"), ("current user", "/me\n"), ("has the id", "/user/id\n"), ("hidden", SESSION + "\nX-Other: hunter2\n"),
+        ("addresses", "\n"), ("addresses", "10.0.0.0/8, ::1\n"), ("Route", "\n"), ("yes or no", "No\n"), ("  idem serve\r\n", ""))
+    assert code == 0 and 'the caller is "7"' in screen and "would loop" in screen and "hunter2" not in screen and "replica" not in screen
+    lines = lines_of(tmp_path / "idem.conf")
+    assert lines >= {"caller whoami /me /user/id", "trusted-proxy 10.0.0.0/8", "trusted-proxy ::1"}
+    assert not lines & {"observe on", "required off"}
+
+
+@pytest.mark.parametrize("typed,ending", [("\x03", -signal.SIGINT), ("\x04", 1)], ids=["interrupt", "end"])
+def test_leaving_at_the_hidden_prompt_restores_the_terminal_and_writes_nothing(site, typed, ending):
+    assert converse([site.url], ("Choose", "1\n"), ("header", "\n"), ("hidden", typed))[0] == ending
+    assert os.listdir() == []
+
+
+@pytest.mark.parametrize("caller,credential,said", [
+    ("oidc URL/ audience=shop", {"aud": ["payments"]}, 'is for the audience "payments", but you have given "shop"'),
+    ("oidc URL keys=URL/keys", {}, 'is from "URL/", not "URL"'),
+    ("oidc URL/", {"exp": 1}, "expired"),
+    ("oidc URL/", {"sub": None}, "has no subject"),
+    ("oidc URL/", "hunter2", "use whoami"),
+    ("header Authorization", {}, 'use "oidc URL/"'),
+    ("header X-Api-Key", "X-Apikey: hunter2", "has no header X-Api-Key"),
+    ("cookie sid", SESSION, "has no cookie sid"),
+    ("whoami /me /id", f"\ufeff  -H 'Cookie: {SESSION}' \\\r\n", 'did you mean "/user/id"?'),
+    ("whoami /me /user/id", "hunter2", "answers 401"),
+    ("whoami /anybody /id", SESSION, "guests could get each other's responses"),
+    ("whoami /moved /id", SESSION, "does not follow it to URL/elsewhere"),
+])
+def test_it_says_why_a_credential_names_no_caller(site, caller, credential, said):
+    if isinstance(credential, dict):
+        credential = SIGNER.token(iss=site.url + "/", **credential)
+    out = idem("setup", site.url, "--yes", "--caller", caller.replace("URL", site.url), "--credential-file", "-", input=credential.encode(), code=3)
+    assert said.replace("URL", site.url) in out and credential[-7:] not in out + idem.said
+    assert os.listdir() == [] and not any(path == "/elsewhere" for _, path, _ in site.seen)
+
+
+def test_a_gateway_does_not_start_with_a_misspelt_issuer(site):
+    idem("serve", "-u", site.url, "--caller", f"oidc {site.url}", "--store", "memory:", *listeners(), code=1)
+    assert "every token would be refused" in idem.said
+
+
+def test_a_store_is_tried_and_its_password_kept_apart(site, tmp_path):
+    redis = Redis()
+    redis.cli("CONFIG", "SET", "requirepass", "hunter2")
+    words = ("setup", site.url, "--yes", "--config", "etc/pay.conf", *listeners(), "--store")
+    (tmp_path / "etc").mkdir()
+    try:
+        idem(*words, f"redis://:wrong@127.0.0.1:{redis.port}", code=3)
+        out = idem(*words, f"redis://:hunter2@127.0.0.1:{redis.port}")
+        idem("stats", "--config", "etc/pay.conf")
+    finally:
+        redis.stop()
+    assert "a test key was claimed" in out and out.endswith("  idem serve --config etc/pay.conf\n")
+    assert "hunter2" not in out + (tmp_path / "etc/pay.conf").read_text() and (tmp_path / "etc/pay.store").stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("name", ["idem.conf", "idem.store"])
+def test_no_file_is_overwritten(site, name):
+    os.symlink("other", name)
+    idem("setup", site.url, "--yes", "--no-check", "--store", "redis://:hunter2@keys.example", code=1)
+    assert name in idem.said and os.listdir() == [name] and site.seen == []
+
+
+def test_without_a_terminal_the_options_are_the_answers(site, tmp_path):
+    idem("setup", site.url, code=2, stdin=subprocess.DEVNULL)
+    assert "no answer from the API" in idem("setup", f"http://unix:{tmp_path}/stopped", "--yes", code=3)
+    idem("setup", "http://api.example:8080", "--yes", "--no-check", "--in-doubt", "retry", "--guard", "/a b")
+    assert lines_of(tmp_path / "idem.conf") >= {"listen 8090", "status 127.0.0.1:8081", "caller header Authorization", "observe on",
+                                                "in-doubt retry", 'guard "/a b"'}
+    idem("setup", site.url, "--yes", "-c", "bad.conf", "--ttl", "7days", "--store", "lmdb:keys", *listeners(), code=2)
+    assert "the error is in bad.conf, line" in idem.said
