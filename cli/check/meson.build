@@ -6,6 +6,7 @@ check_sources = files(
   'count.c',
   'effects.c',
   'fields.c',
+  'gateway.c',
   'http.c',
   'judge.c',
   'mask.c',

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "check/gateway.h"
 #include "check/pasted.h"
 #include "check/unique.h"
 #include "io/secrets.h"
@@ -22,6 +23,7 @@ enum {
 	OPTION_OTHER_CALLER,
 	OPTION_RENEWED,
 	OPTION_OTHER_DATA,
+	OPTION_CONFIG,
 	OPTION_CONTRACT,
 	OPTION_KEY_IN,
 	OPTION_JSON,
@@ -47,6 +49,8 @@ static const struct argp_option options_table[] = {
 	{"cookie", 'b', "NAME=VALUE", 0, "Cookies", 1},
 
 	{NULL, 0, NULL, 0, "The connection:", 2},
+	{"config", OPTION_CONFIG, "FILE", 0,
+         "If URL is only a path, send to the gateway that FILE configures (default: ./idem.conf)", 2},
 	{"cacert", OPTION_CACERT, "FILE", 0, "Trust the certificates in FILE instead of the system's", 2},
 	{"insecure", 'k', NULL, 0, "Do not verify the server's certificate", 2},
 	{"cert", 'E', "FILE", 0, "A client certificate", 2},
@@ -100,6 +104,7 @@ static const struct argp_option options_table[] = {
 	{"fail", 'f', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"globoff", 'g', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"no-buffer", 'N', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
+	{"con", OPTION_CONTRACT, "NAME", OPTION_HIDDEN, NULL, 0}, /* stays short for --contract */
 	{"compressed", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"fail-with-body", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"http1.1", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
@@ -230,7 +235,9 @@ parse_request(int key, char *argument, struct argp_state *state)
 		break;
 	case ARGP_KEY_ARG:
 	case OPTION_URL:
-		if (strcmp(argument, "curl") != 0)
+		if (argument[0] == '/' && options->path == NULL)
+			options->path = hidden(argument);
+		else if (strcmp(argument, "curl") != 0)
 			pasted_url(options, hidden(argument), state);
 		break;
 	default:
@@ -309,7 +316,14 @@ parse(int key, char *argument, struct argp_state *state)
 	case 'N':
 	case OPTION_IGNORED:
 		break;
+	case OPTION_CONFIG:
+		options->config = argument;
+		break;
 	case ARGP_KEY_END:
+		if (options->path != NULL)
+			pasted_url(options, gateway_find_url(options->config, options->path, state), state);
+		else if (options->config != NULL)
+			argp_error(state, "with --config, give only a path, such as /charges");
 		options->has_unique = unique_prepare(&options->request, &options->other_body);
 		pasted_finish(options, state);
 		break;

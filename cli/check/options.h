@@ -21,6 +21,7 @@ struct check_options {
 	/* While the options are read. */
 	bool has_data, has_json_data;
 	const char *url_credentials;
+	const char *config, *path; /* in the place of a URL */
 };
 
 /* Its input is a zeroed struct check_options.  It hides credentials from mask.h and from the process list. */

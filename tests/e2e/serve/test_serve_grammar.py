@@ -188,6 +188,8 @@ def test_commands_take_the_store_from_the_file(tally, tmp_path):
     with Served(tmp_path, run=("env", "-C", str(tmp_path)), own_store=False) as gateway:
         request(gateway, "/lost?drop=1", "k", headers=ALICE)
         assert "using ./idem.conf" in gateway.said()
+    plan = idem("check", "/charges", "-d", "a=1", cwd=tmp_path, env={"IDEM_SERVE_LISTEN": str(gateway.port)}, stdin=subprocess.DEVNULL, code=1)
+    assert f"http://127.0.0.1:{gateway.port}/charges" in plan + idem.said
     assert "/lost" in idem("list", "--config", str(tmp_path / "idem.conf"), env={"IDEM_STORE_URI": "lmdb:/none"})
     assert "/lost" in idem("list", cwd=tmp_path, code=None) and idem.said == "idem: using ./idem.conf\n"
     assert "/lost" not in idem("list", "-c", "idem.conf", cwd=tmp_path, code=None) and "-c means --scope" in idem.said
