@@ -10,6 +10,11 @@ x-gateway: &gateway
   environment:
     IDEM_SERVE_DEFAULTS: "0.5"
     IDEM_SERVE_UPSTREAM: ${UPSTREAM:?set it to the URL of your API}
+    # Each line of idem.conf is a variable:
+    # IDEM_SERVE_CALLER: oidc https://login.example.com/ audience=payments
+    # IDEM_SERVE_ROUTE: |
+    #   POST /charges
+    #   POST /users/{id}/refunds
     IDEM_SERVE_STORE: redis://redis:6379
     IDEM_SERVE_STATUS: 0.0.0.0:8081
     # Longer than HAProxy takes to notice: see haproxy.cfg.

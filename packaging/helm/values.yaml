@@ -32,7 +32,7 @@ drainSeconds: 10
 # How long the API may take to answer. A pod gets both times, and 30 seconds more, to stop.
 upstreamTimeoutSeconds: 60
 
-# Any other option of "idem serve", without its dashes. A list gives it several times.
+# Any other line of idem.conf. A list gives it several times.
 options:
   # Recommended, but not set here, so that "helm upgrade" changes no behaviour. With it, each of several replicas gets
   # 10 minutes more to stop, for late responses.
@@ -40,8 +40,9 @@ options:
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
   # trusted-proxy: [10.0.0.0/8]
-  # token: https://login.example.com/.well-known/jwks.json
-  # set: ["/orders ttl=7d"]
+  # caller: oidc https://login.example.com/ audience=payments
+  # ttl: 7d
+  # route: ["POST /charges", "POST /users/{id}/refunds required=off"]
 
 # Where the pod listens, on port 8080 and, for probes and metrics, on 8081. Use "[::]" in an IPv6 cluster.
 address: 0.0.0.0

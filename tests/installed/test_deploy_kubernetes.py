@@ -122,6 +122,15 @@ def test_two_replicas_of_the_page_share_their_keys_and_drain(namespace, pod, red
     assert one.exit_code() == 0 and "swordfish" not in one.output.read_text()
 
 
+def test_the_lines_of_a_file_are_options_of_the_chart(namespace, pod):
+    install(namespace, options={"caller": "header X-Api-Key", "required": False, "max-response": 2000000,
+                                "route": ["POST,PUT /charges", "POST /users/{id}/refunds ttl=7d"]})
+    gateway = pod().ready()
+    paths = ["/users/7/refunds", "/users/7/refunds", "/login", "/login"]
+    assert [request(gateway, path, path, headers=[("X-Api-Key", "a")]).replayed for path in paths] == [False, True, False, False]
+    assert request(gateway, "/charges").status == 200
+
+
 def test_by_default_one_replica_keeps_its_keys_on_a_volume_that_outlives_it(namespace, pod, tally):
     assert install(namespace, drainSeconds=0)["strategy"] == {"type": "Recreate"}
     gateway = pod().ready()

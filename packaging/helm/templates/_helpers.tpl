@@ -39,7 +39,7 @@ labels:
 {{- toJson $strings }}
 {{- end }}
 
-{{/* Given an option's value: the text of its variable. YAML reads a bare on or off as a boolean. */}}
+{{/* Given an option's value: the text of its variable. YAML reads a bare on or off as a boolean, and Go would print 1e+06. */}}
 {{- define "idem.value" -}}
-{{ if kindIs "slice" . }}{{ join "\n" . }}{{ else if kindIs "bool" . }}{{ ternary "on" "off" . }}{{ else }}{{ . }}{{ end }}
+{{ if kindIs "slice" . }}{{ join "\n" . }}{{ else if kindIs "bool" . }}{{ ternary "on" "off" . }}{{ else if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end }}
 {{- end }}
