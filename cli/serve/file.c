@@ -104,6 +104,15 @@ cannot_read(const char *name)
 	    strerror(errno));
 }
 
+/* Outside of a comment, a lone carriage return is refused as a control character. */
+static bool
+has_lines_in_comment(const char *line)
+{
+	const char *comment = strchr(line, '#'), *end = comment != NULL ? strchr(comment, '\r') : NULL;
+
+	return end != NULL && end[strspn(end, " \t\r\n")] != '\0';
+}
+
 /* Windows begins a file with a mark, and may save it in an encoding of two bytes for each character. */
 static bool
 read_lines(FILE *file, const char *name, struct serve *serve)
@@ -121,6 +130,10 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 			say("the file contains a NUL byte: save it as UTF-8");
 		good = good && set_text(&place, "%s, line %u", name, number);
 		serve->place = place;
+		if (good && has_lines_in_comment(line))
+			say("%s: a comment hides what follows its carriage return: save the file with LF or "
+			    "CRLF",
+			    place);
 		good = good && read_line(line + skipped, serve);
 		if (!good)
 			say("the error is in %s, line %u", name, number);

@@ -99,6 +99,12 @@ append_with_headers(const char *value, char **set)
 
 	for (size_t len; good && (*value != '\0' || is_name); value += len + strspn(value + len, " ")) {
 		len = strcspn(value, " ");
+		if (is_name && memchr(value, '_', len) != NULL) {
+			say("nginx drops a header with \"_\" in its name: write $http_NAME instead, and add "
+			    "\"set server underscores_in_headers=on\"");
+			free(word);
+			return false;
+		}
 		good = set_text(&word, "%.*s", (int)len, value) &&
 		       (!is_name || plain_name_header(word, &word));
 		is_name = good && strcmp(word, "header") == 0;

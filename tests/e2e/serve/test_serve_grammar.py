@@ -151,6 +151,7 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
     ("proxy_read_timeout 5s", 'write "set proxy_read_timeout=VALUE"'),
     ("label $nonsense", 'unknown "nonsense" variable'),
     ("key X-Request-Id", 'write "key header NAME"'),
+    ("key header request_id", "underscores_in_headers"),
     ("store redis:/host", "redis"),
     ("listen 99999", "invalid port"),
     ("status 127.0.0.1:x", "invalid port"),
@@ -214,6 +215,12 @@ def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expo
         idem(*words, cwd=tmp_path, code=2)
         assert "./idem.conf is not read, because" in idem.said
     idem("serve", "--print-config", "--config", "idem.conf", cwd=tmp_path)
+
+
+@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: a comment hides"), (b"store lmdb:keys", "write an absolute path")])
+def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
+    (tmp_path / "idem.conf").write_bytes(text)
+    assert said in idem("serve", "-u", "http://a", "-c", str(tmp_path / "idem.conf"), "--print-config", code=None) + idem.said
 
 
 def test_h_helps_and_abbreviations_keep_their_meaning():
