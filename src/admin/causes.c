@@ -73,11 +73,11 @@ const struct idem_cause idem_causes[] = {
           "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
           "--shutdown-timeout. In Node, await idem.close() before the process exits."}},
 	{IDEM_CAUSE_GATEWAY_DIED,
-         {"The lease expired: the gateway was killed, froze or could not reach the store.",
-          "The request may still be running, and a frozen gateway may still send it. Make sure that the "
-          "gateway is gone, and wait until the backend has finished.",
-          "Stop gateways gracefully, and give them enough memory. If the store was down for longer than a "
-          "lease, raise idempotency_lease."}},
+         {"The lease expired: the gateway or program was killed, froze or could not reach the store.",
+          "The work may still be running, and a frozen process may still start it. Make sure that the "
+          "process is gone, and wait until whatever it called has finished.",
+          "Stop processes gracefully, and give them enough memory. If the store was down for longer than a "
+          "lease, raise idempotency_lease, or in Node the option lease."}},
 	{IDEM_CAUSE_ENCRYPTED,
          {"The cause is encrypted.", STILL_QUEUED, "Add the gateways' key_file to the store's URI."}},
 	{IDEM_CAUSE_UNRECORDED,
