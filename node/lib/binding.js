@@ -30,27 +30,64 @@ const NO_LOCKS = {
   cause: "this system has no robust mutexes, as with musl under qemu",
   fix: "run the container in the machine's own architecture, or use Redis or PostgreSQL",
 };
+const NEEDS_LIBPQ = "It needs libpq 15 or later: on Debian and Ubuntu, the package is libpq5, and on Alpine libpq";
+const LMDB_OWNER = Symbol.for("idem-middleware.lmdb");
+let lmdbStores = 0;
 
 /** @type {(uri: string, failure: import("./addons").Failure) => Binding} */
 function loadWasm(uri, { cause, fix }) {
-  if (!uri.startsWith("memory:")) {
-    throw new Error(
-      `only the store "memory:" works here, as WebAssembly, because ${cause}. For any other store, ${fix}.`,
-    );
-  }
-  return { ...require("./wasm"), whyWasm: cause };
+  if (uri.startsWith("lmdb:"))
+    throw new Error(`LMDB needs the addon, but ${cause}. Use Redis, PostgreSQL or "memory:", or ${fix}.`);
+  const wasm = require("./wasm");
+  /** @type {(error: Error) => never} */
+  const addCause = (error) => {
+    if (!error.message.includes("the addon")) throw error;
+    throw new Error(`${error.message}. Idem runs as WebAssembly, because ${cause}.`);
+  };
+  return { ...wasm, whyWasm: cause, open: (...words) => wasm.open(...words).catch(addCause) };
 }
 
 /** A process must open an LMDB directory only once, and each copy of the addon knows only what it has opened itself. */
 function reserveLmdb() {
-  const owner = Symbol.for("idem-middleware.lmdb");
   const ours = join(__dirname, "..");
-  const first = Reflect.get(globalThis, owner) ?? ours;
+  const first = Reflect.get(globalThis, LMDB_OWNER) ?? ours;
   if (first !== ours)
     throw new Error(
       `another copy of this package, ${first}, already uses LMDB in this process. Keep one copy: try "npm dedupe".`,
     );
-  Reflect.set(globalThis, owner, ours);
+  Reflect.set(globalThis, LMDB_OWNER, ours);
+  lmdbStores++;
+}
+
+function releaseLmdb() {
+  if (--lmdbStores === 0) Reflect.deleteProperty(globalThis, LMDB_OWNER);
+}
+
+/** @type {(addon: Binding) => Binding} Reserves LMDB while a store is open. */
+function withReservation(addon) {
+  const handles = new Set();
+  /** @param {unknown} handle It can be stopped while it closes. */
+  const release = (handle) => void (handles.delete(handle) && releaseLmdb());
+  /** @type {Pick<Binding, "open" | "close" | "stop">} */
+  const own = {
+    async open(uri, receive) {
+      reserveLmdb();
+      try {
+        const opened = await addon.open(uri, receive);
+        handles.add(opened.handle);
+        return opened;
+      } catch (error) {
+        releaseLmdb();
+        throw error;
+      }
+    },
+    close: (handle, graceMs) => addon.close(handle, graceMs).then(() => release(handle)),
+    stop(handle) {
+      addon.stop(handle);
+      release(handle);
+    },
+  };
+  return Object.setPrototypeOf(own, addon);
 }
 
 /** @param {string} uri */
@@ -68,16 +105,13 @@ function choose(uri) {
   if (addon.lacksLocks && uri.startsWith("memory:")) return loadWasm(uri, NO_LOCKS);
   if (addon.lacksLocks && uri.startsWith("lmdb:"))
     throw new Error(`LMDB does not work here, because ${NO_LOCKS.cause}: ${NO_LOCKS.fix}.`);
-  if (uri.startsWith("lmdb:")) reserveLmdb();
+  if (uri.startsWith("lmdb:")) return withReservation(addon);
   if (!isPostgres(uri)) return addon;
 
   const withLibpq = loadAddon("idem-postgres");
   if (!("cause" in withLibpq)) return withLibpq;
-  if (withLibpq.cause.includes("has no addon"))
-    throw new Error(`PostgreSQL does not work here, because ${withLibpq.cause}: ${withLibpq.fix}.`);
-  throw new Error(
-    `a PostgreSQL store needs libpq 15 or later, and ${withLibpq.cause}. Install it: on Debian and Ubuntu, the package is libpq5, and on Alpine libpq.`,
-  );
+  if (withLibpq.cause.includes("has no addon")) return loadWasm(uri, withLibpq);
+  return loadWasm(uri, { ...withLibpq, cause: `${withLibpq.cause}. ${NEEDS_LIBPQ}` });
 }
 
 module.exports = { choose, isPostgres };

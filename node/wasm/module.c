@@ -1,55 +1,71 @@
-/* The driver over a memory store, as WebAssembly.  lib/wasm.js makes an instance for each store. */
-#include <imported.h>
+/* The driver and its store, as WebAssembly.  lib/wasm/instance.js makes an instance for each store. */
 #include <limits.h>
-#include <poll.h>
+#include <pthread.h>
 #include <stdlib.h>
 
 #include <idem/call.h>
 #include <idem/memory.h>
+#include <idem/postgres.h>
 
-#include "../../src/host/channel.h"
-#include "../../src/stores/kinds.h"
+#include "../../src/engine/doubt.h"
+#include "../../src/host/operator.h"
+#include "../../src/stores/open.h"
+#include "../src/schema.h"
+#include "turns.h"
 
-#define EXPORTED(name) __attribute__((export_name(#name))) module_##name
+#define DRAIN_POLL_MS 5
 
-/* Returns NULL, or why the store cannot be opened. */
+/* Calls opened() and returns NULL, or returns why the store cannot be opened. */
 const char *EXPORTED(open)(const char *text);
 void EXPORTED(receive)(const void *bytes, size_t len);
-/* Fires the timers that are due.  Returns the milliseconds until the next one, or -1. */
+/* Gives the loop its turn.  Returns the milliseconds until its next timer, or -1. */
 int EXPORTED(run)(void);
 /* Returns the address and the length of the result, which last until the next call.  NULL: out of memory. */
 const struct idem_bytes *EXPORTED(check)(const void *options, size_t len);
+/* Gives up all requests, waits for background work, and calls finished().  A second call changes the wait. */
+void EXPORTED(close)(double grace_ms);
+/* Makes or prints PostgreSQL's schema, and calls finished().  It keeps the texts. */
+void EXPORTED(init)(char *text, char *role, bool print, bool upgrade);
+
+void IMPORTED(opened)(const char *kind, bool encrypted, double timeout_ms);
 void IMPORTED(deliver)(struct idem_channel *channel, void *bytes, size_t len);
+void IMPORTED(report)(void *unused, const char *sentence);
+void IMPORTED(finished)(bool is_done, const char *output);
 
-static struct idem_guard_env env = {.store_timeout_ms = IDEM_DEFAULT_STORE_TIMEOUT_MS};
+static struct idem_guard_env env;
 static struct store_uri uri;
+static char name[IDEM_GATEWAY_SIZE];
 static struct idem_driver driver;
-static struct idem_channel channel;
-static bool is_idle;
-static int idle_ms;
+static struct idem_operator self;
+static double close_at_ms; /* 0 until the store is being closed */
 
-/* In the place of stores/kinds.c, for the parser of URIs. */
-const struct store_kind idem_kinds[] = {
-	{
-		.name = "memory",
-		.schemes = (const char *const[]){"memory:", NULL},
-		.options = (const struct uri_option[]){{URI_OPTION("size"), .type = URI_OPTION_SIZE}, {0}},
-		.uri_usage = "\"memory:\", or \"memory:?size=SIZE\"",
-		.option_cure = "a memory store has one option: \"memory:?size=SIZE\"",
-		.min_size = IDEM_MEMORY_MIN_BYTES,
-		.max_size = 1 << 30,
-		.default_size = 64 << 20,
-		.min_size_text = "1m",
-		.max_size_text = "1g",
-		.in_region = true,
-	},
-	{0},
-};
-
-const struct store_kind *
-idem_kind_find(const char *text)
+static int
+make_region(struct store_host *host)
 {
-	return idem_scheme_find(idem_kinds->schemes, text) != NULL ? idem_kinds : NULL;
+	host->region_len = idem_uri_size(&uri);
+	if (posix_memalign(&host->region, PAGESIZE, host->region_len) != 0)
+		return IDEM_E_NOMEM;
+	return idem_memory_format(host->region, host->region_len, (struct idem_bytes){"idem", 4});
+}
+
+static int
+open_store(const char *text, char *why, size_t cap)
+{
+	struct store_host host = {.loop = env.loop, .report = report};
+	struct idem_keyring *keyring = NULL;
+	int rc = idem_uri_read(text, &uri, why, cap);
+
+	if (rc != IDEM_OK)
+		return rc;
+	env.store_timeout_ms = uri.timeout_ms != 0 ? uri.timeout_ms : IDEM_DEFAULT_STORE_TIMEOUT_MS;
+	host.timeout_ms = env.store_timeout_ms;
+	rc = idem_uri_read_keyring(&uri, &keyring, why, cap);
+	if (rc == IDEM_OK && uri.kind->in_region)
+		rc = make_region(&host);
+	if (rc == IDEM_OK)
+		rc = idem_uri_open(&uri, &host, keyring, &env.store, why, cap);
+	idem_keyring_free(keyring);
+	return rc;
 }
 
 /* Frees nothing: all memory goes with the instance. */
@@ -57,36 +73,35 @@ const char *
 module_open(const char *text)
 {
 	static char why[1024];
-	static struct idem_memory_options options;
-	struct uri_fault fault;
-	int rc;
+	int rc = idem_poll_loop_new(&env.loop);
 
-	if (idem_uri_parse(text, &uri, &fault) != IDEM_OK) {
-		idem_uri_explain(&fault, why, sizeof why);
-		return why;
-	}
-	if (uri.key_file != NULL)
-		return "the WebAssembly engine cannot encrypt: remove key_file from the URI";
-	options.len = idem_uri_size(&uri);
-	if (posix_memalign(&options.region, PAGESIZE, options.len) != 0 ||
-	    idem_poll_loop_new(&env.loop) != IDEM_OK)
-		return idem_strerror(IDEM_E_NOMEM);
-	options.loop = env.loop;
+	if (rc == IDEM_OK)
+		rc = open_store(text, why, sizeof why);
+	if (rc != IDEM_OK)
+		return why[0] != '\0' ? why : idem_strerror(rc);
+	idem_doubt_name_gateway(name);
 	driver.env = &env;
 	driver.uri = &uri;
-	driver.name = "wasm";
-	channel.driver = &driver;
-	channel.deliver = deliver;
-	rc = idem_memory_format(options.region, options.len, (struct idem_bytes){"idem", 4});
-	if (rc == IDEM_OK)
-		rc = idem_memory_open(&options, &env.store);
-	return rc == IDEM_OK ? NULL : idem_strerror(rc);
+	driver.name = name;
+	driver.schema_version = idem_postgres_schema_version;
+	self.channel.driver = &driver;
+	self.channel.deliver = deliver;
+	idem_operator_start(&self);
+	opened(uri.kind->name, uri.key_file != NULL, (double)env.store_timeout_ms);
+	return NULL;
 }
 
 void
 module_receive(const void *bytes, size_t len)
 {
-	idem_channel_receive(&channel, bytes, len);
+	if (close_at_ms == 0)
+		idem_channel_receive(&self.channel, bytes, len);
+}
+
+int
+module_run(void)
+{
+	return env.store != NULL ? run_until_idle(env.loop) : -1;
 }
 
 const struct idem_bytes *
@@ -102,20 +117,49 @@ module_check(const void *options, size_t len)
 	return out.failed ? NULL : &result;
 }
 
-/* Where the loop would sleep, it stops instead, and JavaScript sets a timer. */
-int
-poll(struct pollfd *fds, nfds_t count, int timeout_ms)
+static void
+start_thread(void *(*run)(void *), void *data)
 {
-	(void)fds;
-	(void)count;
-	is_idle = timeout_ms != 0;
-	idle_ms = timeout_ms;
-	return 0;
+	if (pthread_create(&(pthread_t){0}, NULL, run, data) != 0)
+		finished(false, idem_strerror(IDEM_E_NOMEM));
 }
 
-int
-module_run(void)
+static void *
+drain_and_close(void *store)
 {
-	is_idle = false;
-	return idem_poll_loop_run(env.loop, &is_idle, -1) == IDEM_OK ? idle_ms : -1;
+	while (env.busy > 0 && now_ms() < close_at_ms)
+		await_turn(now_ms() + DRAIN_POLL_MS);
+	env.store = NULL; /* the loop must not run while closing waits for the server */
+	idem_store_close(store);
+	finished(true, "");
+	return NULL;
+}
+
+void
+module_close(double grace_ms)
+{
+	if (close_at_ms == 0) {
+		idem_operator_stop(&self);
+		start_thread(drain_and_close, env.store);
+	}
+	close_at_ms = now_ms() + grace_ms + 2 * (double)env.store_timeout_ms;
+}
+
+static void *
+run_init(void *data)
+{
+	struct schema_task *task = data;
+
+	run_schema_task(task);
+	finished(task->is_done, task->output != NULL ? task->output : idem_strerror(IDEM_E_NOMEM));
+	return NULL;
+}
+
+void
+module_init(char *text, char *role, bool print, bool upgrade)
+{
+	static struct schema_task task;
+
+	task = (struct schema_task){.uri = text, .role = role, .print = print, .upgrade = upgrade};
+	start_thread(run_init, &task);
 }

@@ -3,16 +3,38 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include <jansson.h>
 
-#include <idem/encryption.h>
-
-#include "../../src/stores/encryption/keyring.h"
+#include "../../src/stores/lmdb/gateway.h"
 #include "../../src/stores/shared_lock.h"
 #include "../../src/stores/wake.h"
+#include "turns.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
+
+double IMPORTED(time_of_day_ms)(void);
+
+/* WASI's own function would make a BigInt for each call. */
+int
+clock_gettime(clockid_t clock, struct timespec *ret_now)
+{
+	int64_t us = (int64_t)((clock == CLOCK_REALTIME ? time_of_day_ms() : now_ms()) * 1000);
+
+	*ret_now = (struct timespec){.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000};
+	return 0;
+}
+
+time_t
+time(time_t *ret_now)
+{
+	time_t now = (time_t)(time_of_day_ms() / 1000);
+
+	if (ret_now != NULL)
+		*ret_now = now;
+	return now;
+}
 
 json_t *
 json_sprintf(const char *format, ...)
@@ -86,23 +108,9 @@ idem_wake_close(struct wake *wake)
 {
 }
 
-/* No store is encrypted. */
+/* There is no LMDB. */
 
-const char *
-idem_payload_key_name(struct idem_bytes payload)
+void
+idem_lmdb_serve_gateway(struct idem_store *base)
 {
-	return NULL;
-}
-
-struct idem_store *
-idem_store_unwrap(struct idem_store *store)
-{
-	return store;
-}
-
-bool
-idem_store_encrypts_labels(struct idem_store *store)
-{
-	(void)store;
-	return false;
 }

@@ -28,8 +28,17 @@
 		.report = (host)->report, .connected = (host)->connected, .report_data = (host)->report_data \
 	}
 
+/* WebAssembly cannot map files, and has addresses of 32 bits. */
+#ifdef __wasm__
+#define MEMORY_MAX_SIZE .max_size = (size_t)1 << 30, .max_size_text = "1g"
+#else
+#define MEMORY_MAX_SIZE .max_size = (size_t)1 << 38, .max_size_text = "256g"
+#define HAS_LMDB
+#endif
+
 /* ---- LMDB ---- */
 
+#ifdef HAS_LMDB
 static const char *const lmdb_schemes[] = {"lmdb:", NULL};
 
 static const struct uri_option lmdb_options[] = {
@@ -86,6 +95,7 @@ measure_lmdb(const struct store_uri *uri, struct idem_store *store, struct store
 		                                  idem_lmdb_estimate_limit(uri->address, uri->size, &usage)};
 	return rc;
 }
+#endif
 
 /* ---- memory ---- */
 
@@ -189,6 +199,7 @@ is_redis_unsafe(const struct store_uri *uri, struct idem_store *store)
 /* ---- the table ---- */
 
 const struct store_kind idem_kinds[] = {
+#ifdef HAS_LMDB
 	{
 		.name = "lmdb",
 		.schemes = lmdb_schemes,
@@ -213,6 +224,7 @@ const struct store_kind idem_kinds[] = {
 		.is_unsafe = is_lmdb_unsafe,
 		.footprint = idem_lmdb_estimate_footprint,
 	},
+#endif
 	{
 		.name = "memory",
 		.schemes = memory_schemes,
@@ -222,10 +234,9 @@ const struct store_kind idem_kinds[] = {
 		.option_cure =
 			"a memory store has one option besides key_file and timeout: \"memory:?size=SIZE\"",
 		.min_size = IDEM_MEMORY_MIN_BYTES,
-		.max_size = (size_t)1 << 38,
 		.default_size = (size_t)64 << 20,
 		.min_size_text = "1m",
-		.max_size_text = "256g",
+		MEMORY_MAX_SIZE,
 		.in_region = true,
 		.limit_name = "size",
 		.open = open_memory,

@@ -8,7 +8,9 @@ import tarfile
 
 import pytest
 
+from harness.idem import idem
 from harness.node import APP, find_modules
+from harness.redis import redis
 from packed import IMPORTS, INSTALL, ONCE, TARBALL, arguments, secure_stores
 
 
@@ -41,13 +43,14 @@ def rename_inside(path, old, new):
     path.write_bytes(path.read_bytes().replace(old, new))
 
 
-def test_it_has_its_licenses_and_neither_scripts_nor_dependencies():
+def test_it_has_its_licenses_and_installs_nothing_else():
     with tarfile.open(TARBALL) as tar:
         names = {re.sub(r"^package/|linux-\w+/", "", member.name) for member in tar if member.isfile()}
         manifest = json.load(tar.extractfile("package/package.json"))
-    assert {name for name in names if not re.fullmatch(r"(lib|transaction)/\w+\.(js|d\.ts)", name)} == {
+    assert {name for name in names if not re.fullmatch(r"(lib|transaction)/[\w/]+\.(js|d\.ts)", name)} == {
         "package.json", "index.js", "index.d.ts", "README.md", "LICENSE", "prebuilds/idem.wasm", "prebuilds/idem.node", "prebuilds/idem-postgres.node",
         "prebuilds/openssl.node", *(f"licenses/{name}.txt" for name in ("hiredis", "lmdb", "jansson", "wasi-libc"))}
+    assert {name: {"optional": True} for name in manifest.pop("peerDependencies")} == manifest.pop("peerDependenciesMeta")
     assert not [name for name in manifest if re.search("scripts|dependencies|^os$|^cpu$", name, re.I)]
 
 
@@ -73,13 +76,20 @@ def test_tls_and_encryption_work_with_the_openssl_of_node(project):
 
 
 @pytest.mark.parametrize("cause", ["IDEM_ENGINE=wasm", "no addon for darwin", "libX.so.6"])
-def test_webassembly_says_why_it_runs_and_refuses_other_stores(project, cause):
+def test_webassembly_says_why_it_runs_and_what_it_lacks(project, cause):
     rename_inside(addon(project), b"libm.so.6", b"libX.so.6")
     before = 'Object.defineProperty(process, "platform", { value: "darwin" });' * ("darwin" in cause)
-    uris = ["memory:", "lmdb:keys", f"unix:{project}/socket?password=s3cret", f"postgres://me:s3cret@/db?host={project}"]
-    (first, *others), warnings = run(project, "node", *arguments(*uris, before=before), IDEM_ENGINE="wasm" * ("wasm" in cause))
-    assert first == ONCE and re.search(f"runs as WebAssembly.*{cause}", warnings) and "Experimental" not in warnings
-    assert ['only the store "memory:"' in line and cause in line and "s3cret" not in line for line in others] == [True] * 3
+    uris = ["memory:", "lmdb:keys", f"unix:{redis().socket}?timeout=30s", f"postgres://me:s3cret@/db?host={project}"]
+    (memory, lmdb, over_redis, without_pg), warnings = run(project, "node", *arguments(*uris, before=before), IDEM_ENGINE="wasm" * ("wasm" in cause))
+    assert memory == over_redis == ONCE and re.search(f"runs as WebAssembly.*{cause}", warnings) and "Experimental" not in warnings
+    assert "LMDB needs the addon" in lmdb and cause in lmdb
+    assert "npm install pg" in without_pg and cause in without_pg and "s3cret" not in without_pg
+
+
+def test_init_prints_the_schema_without_the_addon_and_without_pg(project):
+    shutil.rmtree(addon(project).parent)
+    printed, _ = run(project, "node", "node_modules/idem-middleware/lib/cli.js", "init", "--print", IDEM_STORE_URI="")
+    assert printed == idem("init", "postgres://", "--print").splitlines()
 
 
 def refusal_of_lmdb(project, *flags):
@@ -120,7 +130,7 @@ def test_an_application_with_only_the_javascript_is_told_about_bundlers(project)
 
 
 def test_webassembly_checks_its_options(project):
-    answers = {"size=1m": ONCE, "size=2g": "1g", "size=4097m": "size", "key_file=keys": "cannot encrypt", "sise=1m": "size=SIZE"}
+    answers = {"size=1m": ONCE, "size=2g": "1g", "size=4097m": "size", "key_file=keys": "No such file", "sise=1m": "size=SIZE"}
     lines, _ = run(project, "node", *arguments(*(f"memory:?{option}" for option in answers)), IDEM_ENGINE="wasm")
     assert all(answer in line for answer, line in zip(answers.values(), lines, strict=True)), lines
 
@@ -145,6 +155,19 @@ def test_only_postgresql_needs_libpq(project):
     (refusal, other), warnings = run(project, "node", *arguments(f"postgresql://me:s3cret@/db?host={project}", "memory:"))
     assert "libpX.so.5" in refusal and "the package is libpq5" in refusal and "s3cret" not in refusal
     assert other == ONCE and "WebAssembly" not in warnings
+
+
+@pytest.mark.parametrize("store", ["postgres"])
+def test_pg_takes_the_place_of_a_missing_libpq(project, uri):
+    rename_inside(addon(project, "idem-postgres"), b"libpq.so.5", b"libpX.so.5")
+    lines, warnings = run(project, "node", *arguments(uri), NODE_PATH=find_modules()["NODE_PATH"])
+    assert lines == [ONCE] and re.search("runs as WebAssembly.*libpq5", warnings)
+
+
+def test_another_copy_may_use_lmdb_after_close(project):
+    shutil.copytree(project / "node_modules/idem-middleware", project / "node_modules/other-copy")
+    before = 'await (await (await import("other-copy")).Idem.open("lmdb:keys?size=8m", { scope() {} })).close();'
+    assert run(project, "node", *arguments("lmdb:keys?size=8m&timeout=30s", kind="module", before=before))[0] == [ONCE]
 
 
 def test_only_one_installed_copy_uses_lmdb(project):

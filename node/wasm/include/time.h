@@ -1,4 +1,5 @@
-/* There is one monotonic clock. */
+/* There is one monotonic clock, and system.c reads the clocks. */
+#define clock_gettime read_host_clock
 #include_next <time.h>
 
 #define CLOCK_MONOTONIC_COARSE CLOCK_MONOTONIC

@@ -273,7 +273,7 @@ def play(scenario, hosts, pair):
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("profile", [pytest.param(name, marks=pytest.mark.level("off" if name == "no level" else level.DEFAULT)) for name in PROFILES])
-@with_node(*NODE_FORMS, *OTHER_FORMS * (STORE == "memory"), in_sweep=SWEEP_FORMS + OTHER_FORMS * (STORE != "memory"))
+@with_node(*NODE_FORMS, *OTHER_FORMS * (STORE == "memory"), in_sweep=SWEEP_FORMS + OTHER_FORMS * (STORE != "memory") + ["wasm"] * (STORE in ("redis", "postgres")))
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
     kinds = {"module": "module", "adapter": "node" if form else "adapter"}

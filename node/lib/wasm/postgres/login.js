@@ -1,0 +1,127 @@
+// Logs in through pg, by libpq's rules. login.c and why.c recognize some of libpq's messages, so these repeat their words.
+"use strict";
+const { explainError } = require("../tls");
+const { loadPg, tapMessages } = require("./pg");
+const { loadSecurity } = require("./security");
+const { findPassword } = require("./settings");
+
+const CANCEL_MS = 5000;
+const KEEPALIVE_S = 15;
+
+class Login {
+  /** @type {any} The Client of the latest attempt. It only logs in, so its queue of queries is never used. */
+  client;
+  usedPassword = false;
+  #settings;
+  #onMessage;
+  #isClosed = false;
+  #progress = { isReached: false, awaitsProof: false, isBound: false, isAccepted: false, isReady: false };
+
+  /**
+   * @param {import("./settings").Settings} settings
+   * @param {(message: any, body: Buffer) => void} onMessage Gets the messages that follow the login.
+   */
+  constructor(settings, onMessage) {
+    this.#settings = settings;
+    this.#onMessage = onMessage;
+  }
+
+  get #host() {
+    return this.#settings.hostaddr || this.#settings.host;
+  }
+
+  /** Resolves to pg's Connection. With "allow" and "prefer", a refusal leads to the other choice about TLS. */
+  async run() {
+    const mode = this.#host.startsWith("/") ? "disable" : this.#settings.sslmode;
+    const wantsTls = mode !== "disable" && mode !== "allow";
+    try {
+      return await this.#attempt(wantsTls);
+    } catch (/** @type {any} */ first) {
+      const { isReached, isAccepted } = this.#progress;
+      if (this.#isClosed || !isReached || isAccepted || (mode !== "allow" && mode !== "prefer")) throw first;
+      return this.#attempt(!wantsTls).catch((second) => {
+        const addsNothing = first.message === second.message || first.message.includes("does not support SSL");
+        throw addsNothing ? second : new Error(`${first.message}; then: ${second.message}`);
+      });
+    }
+  }
+
+  /** @param {boolean} wantsTls */
+  async #attempt(wantsTls) {
+    const settings = this.#settings;
+    this.client = new (loadPg().Client)({
+      host: this.#host,
+      port: settings.port,
+      user: settings.user,
+      database: settings.dbname,
+      password: () => this.#givePassword(),
+      options: settings.options,
+      application_name: settings.application_name || settings.fallback_application_name,
+      ssl: wantsTls && loadSecurity(settings),
+      enableChannelBinding: wantsTls && settings.channel_binding !== "disable",
+      keepAlive: settings.keepalives !== "0",
+      keepAliveInitialDelayMillis: 1000 * (Number(settings.keepalives_idle) || KEEPALIVE_S),
+    });
+    const wire = this.client.connection;
+    this.#progress = { isReached: false, awaitsProof: false, isBound: false, isAccepted: false, isReady: false };
+    wire.once("connect", () => (this.#progress.isReached = true));
+    tapMessages(wire, (message, body) =>
+      this.#progress.isReady ? this.#onMessage(message, body) : this.#check(message),
+    );
+    try {
+      await new Promise((resolve, reject) => this.client.on("error", reject).connect().then(resolve, reject));
+    } catch (error) {
+      wire.stream.destroy();
+      const isUntrusted = wire.ssl.rejectUnauthorized && wire.stream.authorizationError;
+      throw new Error(isUntrusted ? `certificate verify failed (${explainError(error)})` : explainError(error), {
+        cause: error,
+      });
+    }
+    for (const event of wire.eventNames()) if (event !== "message") wire.removeAllListeners(event);
+    return wire.on("error", () => {});
+  }
+
+  #givePassword() {
+    this.usedPassword = true;
+    const password = findPassword(this.#settings);
+    if (!password) throw new Error("no password supplied");
+    return password;
+  }
+
+  /** @param {any} message pg cannot require channel binding, and would accept a server that skips its SCRAM proof. */
+  #check({ name, mechanisms }) {
+    const progress = this.#progress;
+    if (name === "error" || name === "notice") return;
+    if (progress.awaitsProof && name !== "authenticationSASLContinue" && name !== "authenticationSASLFinal")
+      throw new Error("the server has not proved that it knows the password");
+    if (name === "authenticationSASL") {
+      progress.awaitsProof = true;
+      progress.isBound = Boolean(this.client.enableChannelBinding) && mechanisms.includes("SCRAM-SHA-256-PLUS");
+    }
+    if (this.#settings.channel_binding === "require" && !progress.isBound)
+      throw new Error('channel_binding=require needs TLS, a SCRAM login, and "pg" 8.14 or later');
+    if (name === "authenticationCleartextPassword" || name === "authenticationMD5Password")
+      if (progress.isBound) throw new Error("the server has asked for the password twice");
+    if (name === "authenticationSASLFinal") progress.awaitsProof = false;
+    if (name === "authenticationOk") progress.isAccepted = true;
+    if (name === "readyForQuery") progress.isReady = true;
+  }
+
+  /** Asks the server to end the running statement. If that fails, it ends when the server misses the connection. */
+  cancelStatement() {
+    const { connection, port, processID, secretKey } = this.client;
+    const wire = new (loadPg().Connection)();
+    tapMessages(wire, () => {});
+    wire.on("error", () => {}).once("connect", () => wire.cancel(processID, secretKey));
+    wire.stream.setTimeout(CANCEL_MS, () => wire.stream.destroy());
+    if (this.#host.startsWith("/")) wire.connect(`${this.#host}/.s.PGSQL.${port}`);
+    else wire.connect(port, connection.stream.remoteAddress ?? this.#host);
+  }
+
+  close() {
+    this.#isClosed = true;
+    this.client?.connection.stream.destroy();
+  }
+}
+
+module.exports = { Login };

@@ -1,0 +1,66 @@
+// Loads the application's "pg", and recovers what its parser loses: binary values, and an error's untranslated severity.
+"use strict";
+const { EventEmitter } = require("node:events");
+const { setDefaultAutoSelectFamilyAttemptTimeout } = require("node:net");
+const { ByteQueue } = require("../queue");
+
+const NEXT_ADDRESS_MS = 1000;
+
+/** For the engine's thread, which has its own copy: the application's settings and type parsers do not reach it. */
+function loadPg() {
+  const need = 'without the addon, PostgreSQL needs the package "pg" 8.6 or later: run "npm install pg"';
+  let pg;
+  try {
+    // Tracers follow this plain call, and bundlers accept a missing package only inside "try".
+    // @ts-ignore It is optional.
+    pg = require("pg");
+  } catch (/** @type {any} */ error) {
+    throw new Error(`${need} (${error.message.split("\n")[0]})`, { cause: error });
+  }
+  if (!pg.DatabaseError || !pg.Connection?.prototype.attachListeners)
+    throw new Error(`${need} (this version does not fit)`);
+  setDefaultAutoSelectFamilyAttemptTimeout?.(NEXT_ADDRESS_MS); // Node's 250 ms are too short for a distant server.
+  return pg;
+}
+
+/**
+ * Shows each message with its bytes, before pg acts on it. An exception ends the connection, and not the thread.
+ * @param {any} wire A Connection of pg that has not connected yet.
+ * @param {(message: any, body: Buffer) => void} inspect
+ */
+function tapMessages(wire, inspect) {
+  const received = new ByteQueue();
+  const parser = new EventEmitter();
+  wire.attachListeners(parser);
+  wire.on("message", (/** @type {any} */ message) =>
+    inspect(message, received.take(received.take(5).readInt32BE(1) - 4)),
+  );
+  wire.attachListeners = (/** @type {import("node:net").Socket} */ socket) =>
+    socket.on("data", (chunk) => {
+      try {
+        received.add(Buffer.from(chunk)); // The parser moves bytes within its chunks.
+        parser.emit("data", chunk);
+      } catch (/** @type {any} */ error) {
+        socket.removeAllListeners("data").destroy(error);
+      }
+    });
+}
+
+/** @param {Buffer} body Of a DataRow, whose values pg would decode as UTF-8. */
+function readRow(body) {
+  const values = [];
+  for (let at = 2; at < body.length;) {
+    const length = body.readInt32BE(at);
+    at += 4;
+    values.push(length < 0 ? null : body.subarray(at, (at += length)));
+  }
+  return values;
+}
+
+/** @type {(body: Buffer) => Record<string, string>} Returns the fields of an error or notice, by their letters. */
+function readReport(body) {
+  const fields = body.toString().split("\0");
+  return Object.fromEntries(fields.filter(Boolean).map((field) => [field[0], field.slice(1)]));
+}
+
+module.exports = { loadPg, readReport, readRow, tapMessages };

@@ -1,0 +1,62 @@
+// The settings and errors of TLS, for both kinds of server.
+"use strict";
+const { X509Certificate } = require("node:crypto");
+const { readFileSync } = require("node:fs");
+const { isIP } = require("node:net");
+const tls = require("node:tls");
+
+/** @type {(option: string, path: string) => Buffer} Node would silently take a file that holds no certificate. */
+function readPem(option, path) {
+  try {
+    const text = readFileSync(path);
+    if (!text.includes("-----BEGIN ")) throw new Error("it is not in PEM format");
+    return text;
+  } catch (/** @type {any} */ error) {
+    throw new Error(`cannot use ${option}=${path}: ${error.message.split(",")[0]}`, { cause: error });
+  }
+}
+
+/** Returns undefined for Node's own authorities. As in OpenSSL, SSL_CERT_FILE replaces them. */
+function readDefaultAuthorities() {
+  const path = process.env.SSL_CERT_FILE;
+  return path ? readPem("SSL_CERT_FILE", path) : undefined;
+}
+
+/** @param {tls.SecureContextOptions} options */
+function makeContext(options) {
+  try {
+    return tls.createSecureContext({ minVersion: "TLSv1.2", ...options });
+  } catch (/** @type {any} */ error) {
+    throw new Error(`cannot use the certificate, key or settings for TLS: ${error.reason ?? error.message}`, {
+      cause: error,
+    });
+  }
+}
+
+/**
+ * Makes every choice explicit, so NODE_TLS_REJECT_UNAUTHORIZED has no effect.
+ * @param {object} security
+ * @param {tls.SecureContext} security.context
+ * @param {boolean} security.verifies Whether the certificate must be from a trusted authority, and pass hasName().
+ * @param {(certificate: X509Certificate) => boolean} security.hasName
+ * @param {string} security.sentName
+ * @returns {tls.ConnectionOptions}
+ */
+function makeOptions({ context, verifies, hasName, sentName }) {
+  return {
+    secureContext: context,
+    rejectUnauthorized: verifies,
+    // An address may not be sent as the server's name: RFC 6066, section 3.
+    servername: isIP(sentName) ? undefined : sentName,
+    checkServerIdentity: (_host, { raw }) =>
+      hasName(new X509Certificate(raw)) ? undefined : new Error("hostname mismatch"),
+  };
+}
+
+/** @type {(error: any) => string} Shortens the error of a socket. An attempt at several addresses has one for each. */
+function explainError(error) {
+  if (error.errors) return error.errors.map(explainError).join(", ");
+  return error.reason ? `TLS: ${error.reason}` : error.message.replace(/; if the root CA.*/, "");
+}
+
+module.exports = { explainError, makeContext, makeOptions, readDefaultAuthorities, readPem };

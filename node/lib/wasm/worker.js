@@ -1,0 +1,136 @@
+// Runs an instance in a worker thread, so that a busy event loop neither lets leases expire nor counts against the
+// store's timeout. Both sides are in this file, so a tool that traces require() also finds the worker's code.
+"use strict";
+const { Worker, parentPort, workerData } = require("node:worker_threads");
+const { Instance } = require("./instance");
+const { loadPg } = require("./postgres/pg");
+
+// Beyond two timeouts of the store, closing waits half a second for its last message.
+const STOP_MARGIN_MS = 2000;
+
+/** @typedef {{ open: string } | { init: Parameters<Instance["init"]> }} Task */
+
+/**
+ * The worker's side. It gets commands, or the grace time of close(). It posts what Receive gets, or a result.
+ * @param {import("node:worker_threads").MessagePort} port
+ * @param {{ idemTask: Task, isOver: Int32Array }} data
+ */
+function serve(port, { idemTask: task, isOver }) {
+  function signalEnd() {
+    Atomics.store(isOver, 0, 1);
+    Atomics.notify(isOver, 0);
+  }
+
+  const instance = new Instance(
+    // Posting a view would copy the instance's whole memory.
+    (message) => port.postMessage(Buffer.isBuffer(message) ? new Uint8Array(message) : message),
+    (result) => {
+      port.postMessage(result);
+      signalEnd();
+    },
+  );
+  process.on("exit", signalEnd);
+  port.on("message", (message) => {
+    if (typeof message === "number") instance.close(message);
+    else instance.receive(message);
+    instance.requestTurn();
+  });
+  if ("init" in task) return instance.init(...task.init);
+  if (task.open.startsWith("postgres")) loadPg(); // Its absence fails the opening, and its loading delays no request.
+  port.postMessage(instance.open(task.open));
+}
+
+/** The application's side. */
+class WorkerEngine {
+  #worker;
+  #isOver = new Int32Array(new SharedArrayBuffer(4));
+  #timeoutMs = 0;
+  #isOpen = false;
+  #error = new Error("its thread has ended");
+  /** @type {(result?: any) => void} */
+  #onResult = () => {};
+
+  /**
+   * @param {Task} task
+   * @param {import("../binding").Receive} [receive]
+   */
+  constructor(task, receive) {
+    // What the application preloads, such as an agent or a compiler, must not run a second time.
+    this.#worker = new Worker(__filename, {
+      workerData: { idemTask: task, isOver: this.#isOver },
+      execArgv: [],
+      env: { ...process.env, NODE_OPTIONS: "", NODE_PG_FORCE_NATIVE: "" },
+      stdout: true,
+      stderr: true,
+    });
+    this.#worker.on("message", (message) => {
+      if (ArrayBuffer.isView(message)) receive?.(Buffer.from(message.buffer));
+      else if (message === null || typeof message === "string") receive?.(message);
+      else this.#onResult(message);
+    });
+    this.#worker.on("error", (error) => (this.#error = error));
+    this.#worker.on("exit", () => {
+      Atomics.store(this.#isOver, 0, 1);
+      this.#onResult();
+      if (!this.#isOpen) return;
+      receive?.(`The WebAssembly engine has failed: ${this.#error.message}`);
+      receive?.(null);
+    });
+  }
+
+  /** @returns {Promise<any>} Undefined if the thread ends first. */
+  #awaitResult() {
+    return new Promise((resolve) => (this.#onResult = resolve));
+  }
+
+  /** @returns {Promise<import("./instance").Opened>} */
+  async awaitOpening() {
+    const opened = await this.#awaitResult();
+    if (!opened || Atomics.load(this.#isOver, 0)) throw this.#error;
+    this.#timeoutMs = opened.timeoutMs;
+    this.#isOpen = true;
+    this.ref(false);
+    return opened;
+  }
+
+  /** @returns {Promise<import("./instance").Finished>} */
+  async awaitEnd() {
+    const result = await this.#awaitResult();
+    await this.#terminate();
+    return result ?? { isDone: false, output: this.#error.message };
+  }
+
+  #terminate() {
+    this.#isOpen = false;
+    return this.#worker.terminate();
+  }
+
+  /** @param {Buffer} bytes */
+  send(bytes) {
+    this.#worker.postMessage(new Uint8Array(bytes));
+  }
+
+  /** @param {boolean} keepsAlive */
+  ref(keepsAlive) {
+    if (keepsAlive) this.#worker.ref();
+    else this.#worker.unref();
+  }
+
+  /** @param {number} graceMs */
+  async close(graceMs) {
+    this.ref(true);
+    this.#worker.postMessage(graceMs);
+    await this.awaitEnd();
+  }
+
+  /** It blocks, because the process may be exiting, and responses must still be recorded. */
+  stop() {
+    this.#worker.postMessage(0);
+    Atomics.wait(this.#isOver, 0, 0, 2 * this.#timeoutMs + STOP_MARGIN_MS);
+    this.#terminate();
+  }
+}
+
+if (parentPort && workerData?.idemTask) serve(parentPort, workerData);
+
+module.exports = { WorkerEngine };

@@ -1,0 +1,18 @@
+/* Makes or prints the schema of a PostgreSQL store, for the addon and for WebAssembly. */
+#ifndef IDEM_NODE_SCHEMA_H
+#define IDEM_NODE_SCHEMA_H
+
+#include <stdbool.h>
+
+struct schema_task {
+	char *uri, *role; /* the role may be empty */
+	bool print, upgrade;
+
+	bool is_done;
+	char *output; /* the caller frees it; NULL: out of memory */
+};
+
+/* It blocks. */
+void run_schema_task(struct schema_task *task);
+
+#endif

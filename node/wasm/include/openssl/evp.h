@@ -1,0 +1,49 @@
+/* Digests, HMAC, AES-GCM and base64 from Node.  An algorithm is its name in node:crypto. */
+#pragma once
+#include <openssl/crypto.h>
+
+#define EVP_MAX_MD_SIZE 64
+#define EVP_MAX_BLOCK_LENGTH 32
+#define EVP_sha1() "sha1"
+#define EVP_sha256() "sha256"
+#define EVP_aes_256_gcm() "aes-256-gcm"
+
+typedef struct context EVP_MAC_CTX, EVP_CIPHER_CTX, EVP_ENCODE_CTX;
+
+struct context *IMPORTED(context_new)(void);
+void IMPORTED(context_free)(struct context *context);
+
+int IMPORTED(EVP_Digest)(const void *data, size_t len, unsigned char *digest, unsigned *ret_len,
+                         const char *algorithm, void *engine);
+
+typedef const char EVP_MAC, *OSSL_PARAM;
+
+#define EVP_MAC_fetch(library, name, properties) (name)
+#define EVP_MAC_free(mac) ((void)0)
+#define EVP_MAC_CTX_new(mac) context_new()
+#define EVP_MAC_CTX_free context_free
+
+int IMPORTED(EVP_MAC_CTX_set_params)(EVP_MAC_CTX *context, const OSSL_PARAM *params);
+int IMPORTED(EVP_MAC_init)(EVP_MAC_CTX *context, const void *key, size_t len, const OSSL_PARAM *none);
+int IMPORTED(EVP_MAC_update)(EVP_MAC_CTX *context, const void *data, size_t len);
+int IMPORTED(EVP_MAC_final)(EVP_MAC_CTX *context, unsigned char *out, size_t *ret_len, size_t cap);
+
+enum { EVP_CTRL_AEAD_GET_TAG, EVP_CTRL_AEAD_SET_TAG };
+
+#define EVP_CIPHER_CTX_new context_new
+#define EVP_CIPHER_CTX_free context_free
+
+int IMPORTED(EVP_CipherInit_ex2)(EVP_CIPHER_CTX *context, const char *algorithm, const void *key,
+                                 const void *nonce, int encrypts, const OSSL_PARAM *none);
+int IMPORTED(EVP_CipherUpdate)(EVP_CIPHER_CTX *context, void *out, int *ret_len, const void *in, int len);
+int IMPORTED(EVP_CipherFinal_ex)(EVP_CIPHER_CTX *context, void *out, int *ret_len);
+int IMPORTED(EVP_CIPHER_CTX_ctrl)(EVP_CIPHER_CTX *context, int command, int len, void *tag);
+
+#define EVP_ENCODE_CTX_new context_new
+#define EVP_ENCODE_CTX_free context_free
+#define EVP_DecodeInit(context) ((void)0)
+#define EVP_DecodeFinal(context, out, ret_len) (*(ret_len) = 0, 1)
+
+int IMPORTED(EVP_EncodeBlock)(unsigned char *out, const void *in, int len);
+/* Takes the whole text at once. */
+int IMPORTED(EVP_DecodeUpdate)(EVP_ENCODE_CTX *context, void *out, int *ret_len, const void *in, int len);

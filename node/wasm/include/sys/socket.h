@@ -1,0 +1,7 @@
+/* Adds what the stores ask about a socket. */
+#pragma once
+#include_next <sys/socket.h>
+
+#define SO_ERROR 4
+
+int getpeername(int fd, struct sockaddr *ret_address, socklen_t *len);
