@@ -192,6 +192,8 @@ trim_scope(const char *text, size_t len)
 
 	while (len > mark && (text[len - 1] == '\n' || text[len - 1] == '\r'))
 		len--;
+	if (len > mark && (text[len - 1] == ' ' || text[len - 1] == '\t'))
+		say("the file of --scope-file ends with a space, which counts as part of the scope");
 	return (struct idem_bytes){text + mark, len - mark};
 }
 

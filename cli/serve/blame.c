@@ -1,4 +1,5 @@
 /* Passes on the messages of "nginx -t", with the user's own line in the place of the generated one. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -105,6 +106,8 @@ is_named_by(const struct origin *origin, const char *word, size_t len)
 static const char *
 find_by_quoted_word(const struct serve *serve, const char *message)
 {
+	if (strstr(message, "store \"keys\"") != NULL)
+		return serve_find_origin(serve, "store", NULL);
 	for (const char *word = message; (word = strchr(word, '"')) != NULL;) {
 		size_t len = strcspn(++word, "\"");
 
@@ -140,6 +143,9 @@ say_error(const char *message)
 			choices += len;
 		}
 	say("%s%s", message, nearest.hint);
+	if (strstr(message, "password_file=") != NULL && strstr(message, strerror(EACCES)) != NULL)
+		say("the workers read that file for each connection, so their user must be able to; or put "
+		    "the whole URI into a store-file, which only \"idem serve\" reads");
 }
 
 /* Cuts " in CONFIG:LINE" off the message, and returns the place that the line comes from, or NULL. */

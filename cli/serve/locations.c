@@ -115,6 +115,21 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	}
 }
 
+/* A scope that names no caller is usually a mistake, but "caller shared" asks for one. */
+static const char *
+find_expected_warning(const struct plan *plan, const struct block *route)
+{
+	const char *scope = plan_get_callers(plan, route).scope;
+	bool is_from_caller = route->caller == CALLER_OF_ROUTE ||
+	                      (plan->serve->caller != NULL && scope == plan->serve->scope);
+
+	if (scope == NULL || !is_from_caller)
+		return NULL;
+	if (strcmp(scope, "shared") == 0)
+		return "scope-constant";
+	return strcmp(scope, "$host") == 0 ? "scope-is-place" : NULL;
+}
+
 static bool
 has_own_backend(const struct block *route)
 {
@@ -140,8 +155,10 @@ finish_location(FILE *out, const struct plan *plan, struct block route)
 {
 	const struct serve_upstream *upstream = &plan->upstream;
 
-	if (route.guarded)
+	if (route.guarded) {
 		put_guard(out, plan, &route);
+		route.silenced = find_expected_warning(plan, &route);
+	}
 	plan_put(out, plan, &route);
 	/* A path of the upstream's comes before the request's, whatever the location. */
 	if (!has_own_backend(&route)) {

@@ -233,6 +233,18 @@ must_repeat(const struct block *block, const struct directive *directive)
 	       strcmp(name, "set") != 0 && strcmp(name, "rewrite") != 0;
 }
 
+static void
+put_one(FILE *out, const struct block *block, const struct directive *directive, int indent)
+{
+	(void)fprintf(out, "%*s%s", indent, "", directive->name);
+	if (directive->value[0] != '\0')
+		(void)fprintf(out, " %s", directive->value);
+	if (block->silenced != NULL && strcmp(directive->name, "idempotency_silence") == 0 &&
+	    strcmp(directive->value, "none") != 0)
+		(void)fprintf(out, " %s", block->silenced);
+	(void)fputs(";\n", out);
+}
+
 void
 plan_put(FILE *out, const struct plan *plan, const struct block *block)
 {
@@ -244,7 +256,8 @@ plan_put(FILE *out, const struct plan *plan, const struct block *block)
 	for (const struct directive *each = block->first; each != NULL; each = each->next)
 		if (plan_applies(each, block) && (each->level == block->level || must_repeat(block, each)) &&
 		    !plan_contract_overrides(block, each) && !plan_is_overridden(block, each))
-			(void)fprintf(out, "%*s%s%s%s;\n", indent, "", each->name,
-			              each->value[0] != '\0' ? " " : "", each->value);
+			put_one(out, block, each, indent);
+	if (block->silenced != NULL && plan_find(block, "idempotency_silence") == NULL)
+		(void)fprintf(out, "%*sidempotency_silence %s;\n", indent, "", block->silenced);
 	plan_put_buffers(out, plan, block, indent);
 }

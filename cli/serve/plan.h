@@ -40,6 +40,7 @@ struct block {
 	const struct route *line;         /* the "route" line that it is for, or NULL */
 	/* Its caller= or its contract for webhooks replaces the caller of less specific places. */
 	enum { CALLER_INHERITED, CALLER_OF_CONTRACT, CALLER_OF_ROUTE } caller;
+	const char *silenced; /* a warning that plan_put() adds to the user's "silence", or NULL */
 };
 
 /* A "route" line has one location, and another for each path whose --set reaches only some of its requests.

@@ -116,6 +116,13 @@ def test_each_kind_of_caller_tells_users_and_tenants_apart(serve, tmp_path):
         assert [request(gateway, "/hooks", body=b'{"id":"evt_1"}').replayed for _ in range(2)] == [False, True]
 
 
+def test_only_a_caller_that_is_shared_on_purpose_gets_no_warning(serve):
+    with serve('caller shared\nroute POST /a\nroute POST /b caller="shared tenant=host" silence=host-ignored') as gateway:
+        assert "[scope-" not in gateway.said()
+    with serve("caller shared\nset /a scope=X-Api-Key") as gateway:
+        assert "[scope-constant]" in gateway.said()
+
+
 def test_a_route_from_the_environment_asks_about_a_lost_response(serve, tally):
     env = {"IDEM_SERVE_ROUTE": "POST,PUT /charges ask=/by-key\nPOST /refunds", "IDEM_SERVE_KEY": "header X-Op or header X-Job"}
     with serve("", env=env) as gateway:
@@ -153,6 +160,7 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
     ("key X-Request-Id", 'write "key header NAME"'),
     ("key header request_id", "underscores_in_headers"),
     ("store redis:/host", "redis"),
+    ("store unix:/none.sock?password_file=/none", "password_file"),
     ("listen 99999", "invalid port"),
     ("status 127.0.0.1:x", "invalid port"),
     ("tls-key /none.key\ntls-cert none.pem", "cannot load certificate"),
