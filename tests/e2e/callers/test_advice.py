@@ -141,10 +141,16 @@ def spelled(text, names):
     return re.sub(rf"(?<![\w$])({'|'.join(names)})\b", lambda found: str(names[found[1]]), text)
 
 
-@pytest.mark.parametrize("case", [pytest.param(case, id=name, marks=[] if "FORMER" in case.after else pytest.mark.sweep)
-                                  for name, case in CASES.items()])
-def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case):
+def choose_marks(name):
     """Advice that changes no scope in use is left to the sweep."""
+    if "FORMER" not in CASES[name].after:
+        yield pytest.mark.sweep
+    if name in ("503-listed", "503-retryable", "session"):
+        yield pytest.mark.level("off", reason="level 0.5 has independent lists of statuses, and hides session cookies")
+
+
+@pytest.mark.parametrize("case", [pytest.param(case, id=name, marks=[*choose_marks(name)]) for name, case in CASES.items()])
+def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case):
     (tmp_path / "users").write_text("alice:{PLAIN}right\nbob:{PLAIN}right\n", encoding="ascii")
     places = {"/path/to/jwks.json": publish(tmp_path / "jwks.json", SIGNER.jwk), "USERS": tmp_path / "users", "PORT": tally.port,
               "ISSUER": ISSUER, "AUDIENCE": "payments"}
@@ -189,8 +195,12 @@ def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case
     retry = send("new", alice())
     assert (first.status, first.replayed, retry.replayed, retry.body, leaks) == (200, False, True, first.body, set())
     # The issuers of these cases share their keys, which no scope cures.
-    assert not re.search(r"\[(warn|error)\](?!.*issuers-mixed).*(idempotency|guarded)", gateway.log()[seen:])
-    assert failed or refusals >= refused
+    harmless = "issuers-mixed"
+    if case is CASES["dash-meant"]:  # The store compares the spelling of scopes, and its warning allows for that.
+        harmless = "unless the new value gives the same"
+    assert not re.search(rf"\[(warn|error)\](?!.*{harmless}).*(idempotency|guarded)", gateway.log()[seen:])
+    # Level 0.5 refuses everybody, Alice included, while the scope's variable is misspelled.
+    assert failed or old.status in (400, 401) or refusals >= refused
     if "FORMER" in case.after:  # an old record is found, and is no more exposed than it was
         again, leaks, _ = meet("old", old_login)
         assert again.replayed and again.body == old.body and leaks <= leaked

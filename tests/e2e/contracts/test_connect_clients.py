@@ -1,6 +1,7 @@
 """Connect and gRPC-Web between the unmodified clients and server of connect-es."""
 import pytest
 
+from harness.level import expect
 from harness.sdks import commands
 
 pytestmark = [pytest.mark.sweep, pytest.mark.memory_only("the store is not the subject")]
@@ -25,10 +26,12 @@ def test_each_status_and_each_own_answer_means_what_it_does_in_grpc(nginx, sdk, 
         return result if isinstance(result, int) else (result["code"], result["message"].partition("] ")[2].split(":")[0])
 
     assert [call(OK, key), call(OK, key), call(1, key), call(OK, None)] == [1, 1, (INVALID_ARGUMENT, "key-reused"), (INVALID_ARGUMENT, "key-missing")]
+    firsts = {}
     retries = {RESOURCE_EXHAUSTED: 2, UNAUTHENTICATED: 2,
                **dict.fromkeys((CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE), (FAILED_PRECONDITION, "outcome-unknown"))}
     if protocol == "connect" and not stream:
         retries[PERMISSION_DENIED] = 2  # It comes as a 403.
+        firsts = expect({CANCELLED: retries[CANCELLED]}, without={})  # It comes as a 499, which doubt_status replaces.
     for status in range(1, 17):
-        first = (status, "from the bank")
+        first = firsts.get(status, (status, "from the bank"))
         assert [call(status, f"{key}-{status}") for _ in range(3)] == [first, *[retries.get(status, first)] * 2]

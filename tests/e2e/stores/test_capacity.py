@@ -77,7 +77,8 @@ def test_a_short_ttl_predicts_nothing_at_the_same_rate(guarded):
 @pytest.mark.parametrize("length", [200, 2000])
 def test_the_prediction_is_the_growth_times_the_ttl(guarded, length):
     """Takes two windows of 30 seconds."""
-    server = own_server("--maxmemory", "16mb", keeps=False) if STORE == "redis" else None
+    # Redis would allocate 25 kB for the latencies of each new command, which in sum rivals the growth of this minute.
+    server = own_server("--maxmemory", "16mb", "--latency-tracking", "no", keeps=False) if STORE == "redis" else None
     try:
         gateway = guarded("", LOCATION, http=line_to(server, timeout="5s") if server else store_line(size="16m", exact=True))
         used = wait_until(lambda: store(gateway)["bytes"])["used"]
