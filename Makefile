@@ -24,7 +24,7 @@ help:
 	@echo 'make test-extra run the tests that need root or more tools: a browser, Go, PHP, Prometheus, Doxygen'
 	@echo 'make sweep      run all other tests: sanitizers, packages, newer servers; PARTS=... selects some'
 	@echo 'make sweep-stores  run the parts of the sweep that matter most after a change to a store'
-	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|postgres'
+	@echo 'make chaos      inject faults and check the guarantees; options: DURATION=300 (seconds), SEED=N, STORE=lmdb|redis|redis-single|postgres'
 	@echo 'make doubt      count the keys that restarts, overload and timeouts leave in doubt; ROWS=... selects some events'
 	@echo 'make lint       run the formatters, the compilers and static analysis'
 	@echo 'make bench      measure throughput, latency and memory; BASELINE=DIR compares LMDB with another build'

@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import fcntl
+import functools
 import glob
 import os
 import pathlib
@@ -18,7 +19,7 @@ import traceback
 import checker
 from faults import kinds, schedule
 from harness.admin import admin_location
-from harness.gateway import BUILD, Gateway
+from harness.gateway import BUILD, MODULE, Gateway
 from operators import Operator
 from servers import GATEWAYS, STORES, eventually, mount
 from workload import PATIENCE, Backend, Clients, save
@@ -70,6 +71,18 @@ def processor_seconds():
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
+class OtherVersion(Gateway):
+    def __init__(self, module, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.module = module
+
+    def write(self):
+        super().write()
+        conf = pathlib.Path(self.path("nginx.conf"))
+        # 0.5.0 does not know that option.
+        conf.write_text(conf.read_text("utf-8").replace(MODULE, self.module).replace("?batch=on", ""), "utf-8")
+
+
 class World:
     def __init__(self, name, seed):
         self.name, self.seed, self.start = name, seed, time.monotonic()
@@ -90,14 +103,15 @@ class World:
             if time.monotonic() - before > checker.STALL:
                 self.history.append({"type": "fault", "kind": "stall", "gateway": None, "workers": [], "start": before, "end": time.monotonic()})
 
-    def run(self, seconds, plant):
+    def run(self, seconds, plant, beside):
         self.store = STORES[self.name](plant != "async")
         for number in range(GATEWAYS):
             directory = tempfile.mkdtemp()
             server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port,
                                    read_timeout=1000 * checker.READ_TIMEOUT) + admin_location(pathlib.Path(directory), "access_log off;")
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
-            self.gateways.append(Gateway(directory, server.replace("{dir}", directory), http, workers=8 if self.name == "lmdb" else 2))
+            make = functools.partial(OtherVersion, beside) if beside and number == 0 else Gateway
+            self.gateways.append(make(directory, server.replace("{dir}", directory), http, workers=8 if self.name == "lmdb" else 2))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS
             self.gateways[-1].start()
         self.recover()
@@ -118,6 +132,10 @@ class World:
         eventually(lambda: not self.backend.running, "the last executions to end")
         for gateway in self.gateways:
             gateway.stop(quick=False)  # fails if a worker has crashed, or cannot finish
+        if self.name == "redis-single":
+            batches = self.store.count_batches()
+            print(f"  {batches:,} scripts wrote several cells.")
+            assert batches, "the run did not reach the scripts for batches"
 
     def inject(self, pair):
         """Returns the kinds that had an effect."""
@@ -159,22 +177,23 @@ def out_of_time(*_):
     raise TimeoutError("the run did not end in time")
 
 
-def main(name, seconds, seed, plant):
+def main(name, seconds, seed, plant, beside):
     isolate()
     print(f"{name}: {GATEWAYS} gateways, seed {seed}, at least {seconds} s")
     world = World(name, seed)
     signal.signal(signal.SIGALRM, out_of_time)
     signal.alarm(2 * int(seconds) + 900)
     try:
-        world.run(int(seconds), plant)
+        world.run(int(seconds), plant, beside)
     except Exception:  # the history up to here is still worth a verdict
         world.trouble(traceback.format_exc())
     signal.alarm(0)
+    world.history = list(world.history)  # after a failure, the clients still add to theirs
     world.read_logs()
     world.history.append({"type": "run", "store": name, "seed": seed, "kinds": kinds(name), "start": world.start, "end": time.monotonic(),
                           "processor": processor_seconds()})
     path = os.path.join(tempfile.mkdtemp(), "history.jsonl")
-    save(list(world.history), path)
+    save(world.history, path)
     os.makedirs(f"{BUILD}/chaos", exist_ok=True)
     shutil.copy(path, f"{BUILD}/chaos/{name}.jsonl")
     if checker.report(path):

@@ -1,4 +1,5 @@
 """The faults and their schedule. A fault returns whether it had an effect."""
+import concurrent.futures
 import contextlib
 import os
 import random
@@ -8,6 +9,9 @@ import time
 from checker import LEASE
 from harness.gateway import freeze
 from servers import GATEWAYS, full_disk
+
+# A server is killed when the thread that has started it ends, so a fault's own thread must not start one.
+STARTER = concurrent.futures.ThreadPoolExecutor(1)
 
 
 class Fault:
@@ -118,7 +122,7 @@ class Fault:
         """It returns at once, which may be before or during a failover."""
         self.world.store.primary.kill()
         time.sleep(self.seconds / 2)
-        self.world.store.primary.start()
+        STARTER.submit(self.world.store.primary.start).result()
         self.seconds /= 2
         return self._refusals()
 
@@ -155,12 +159,15 @@ class Fault:
 
 
 OF_GATEWAY = ["kill-worker", "freeze-worker", "kill-gateway", "reload", "cut-backend"]
-OF_MACHINE = ["full-disk", "kill-store", "freeze-store", "failover-of-dead-primary", "failover-of-frozen-primary"]
+OF_SERVER = ["full-disk", "kill-store", "freeze-store"]
+OF_MACHINE = [*OF_SERVER, "failover-of-dead-primary", "failover-of-frozen-primary"]
 
 
 def kinds(store):
     """Their number is even."""
-    return [*OF_GATEWAY, "full-disk"] if store == "lmdb" else [*OF_GATEWAY, "cut-store", "lock-out", *OF_MACHINE]
+    if store == "lmdb":
+        return [*OF_GATEWAY, "full-disk"]
+    return [*OF_GATEWAY, "cut-store", "lock-out", *(OF_SERVER if store == "redis-single" else OF_MACHINE)]
 
 
 def schedule(store, seed):

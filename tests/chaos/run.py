@@ -15,7 +15,7 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-STORES = ("lmdb", "redis", "postgres")
+STORES = ("lmdb", "redis", "redis-single", "postgres")
 # Mistakes in the configuration, which a run must notice.
 PLANTS = {"pass": "idempotency_store_error pass", "scope": "one scope for all callers", "async": "no waiting for replicas",
           "impatient": "too little time for late responses", "unpinned": "idempotency_new_credential execute"}
@@ -53,10 +53,11 @@ def main():
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6), help="repeats the schedule of faults (default: random)")
     parser.add_argument("--store", choices=STORES, help="only this store (default: one after the other)")
     parser.add_argument("--plant", choices=PLANTS, help="make a mistake, to see the run fail: " + ", ".join(map(" = ".join, PLANTS.items())))
+    parser.add_argument("--beside", type=os.path.abspath, metavar="MODULE", help="the first gateway loads this nginx module, of version 0.5 or newer")
     options = parser.parse_args()
     if options.duration < 1:
         parser.error("--duration must be at least 1")
-    if options.plant == "async" and options.store in (None, "lmdb"):
+    if options.plant == "async" and options.store not in ("redis", "postgres"):
         parser.error("--plant async needs --store redis or --store postgres")
     if not pathlib.Path(os.environ.get("IDEM_MODULE", options.build / "nginx/ngx_http_idempotency_module.so")).exists():
         parser.error(f"the nginx module is not built in {options.build}: run make chaos")
@@ -73,7 +74,7 @@ def main():
     stores = [options.store] if options.store else STORES
     seconds = max(options.duration // len(stores), 1)
     failed = [store for store in stores if call(isolated(sys.executable, "-Bu", str(HERE / "experiment.py"), store, str(seconds),
-                                                         str(options.seed), options.plant or ""), environment)]
+                                                         str(options.seed), options.plant or "", options.beside or ""), environment)]
     for store in failed:
         print(f"FAILED over {store}. Repeat the schedule with: make chaos STORE={store} SEED={options.seed} DURATION={seconds}",
               *([f"PLANT={options.plant}"] if options.plant else []))

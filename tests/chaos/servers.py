@@ -3,6 +3,8 @@ import contextlib
 import ctypes
 import errno
 import os
+import pathlib
+import re
 import shutil
 import signal
 import tempfile
@@ -65,22 +67,9 @@ class Lmdb:
         pass
 
 
-class Sentinels(Watched):
-    """A master, two replicas and three Sentinels."""
-
-    def __init__(self, synchronous):
-        self.options = (*QUICK, "--appendonly", "yes", "--appendfsync", "always",
-                        *(word for user in USERS for word in ("--user", user, "on", "nopass", "~*", "&*", "+@all")))
-        self.primary = self._server()
-        self.servers = [self.primary, *(self._server("--replicaof", self.primary.host, str(self.primary.port)) for _ in range(2))]
-        self.sentinels = [Sentinel(self.primary, 1 + n, 2) for n in range(3)]
-        for sentinel in self.sentinels:
-            sentinel.knows(self.servers[1:], self.sentinels)
-            sentinel.watched.append("sentinel down-after-milliseconds main 2000")
-            sentinel.start()
-        uri = self.line(options="?wait_replicas=2,700" if synchronous else "").split()[2]
-        self.uris = [uri.replace("://", f"://{user}:secret@") for user in USERS]
-        self.repair()
+class RedisStore:
+    options = (*QUICK, "--appendonly", "yes", "--appendfsync", "always",
+               *(word for user in USERS for word in ("--user", user, "on", "nopass", "~*", "&*", "+@all")))
 
     def _server(self, *options):
         server = Redis(*self.options, *options, start=False)
@@ -88,9 +77,6 @@ class Sentinels(Watched):
         server.start()
         server.options = self.options  # only a master is killed, and it returns as one
         return server
-
-    def standbys(self):
-        return [server for server in self.servers if server is not self.primary]
 
     def cut_gateways(self):
         with contextlib.suppress(TimeoutError):  # the other fault has frozen it
@@ -102,6 +88,43 @@ class Sentinels(Watched):
         self.primary.cli("ACL", "SETUSER", USERS[gateway], "+@all" if admitted else "-@all")
         if not admitted:
             self.primary.cli("CLIENT", "KILL", "USER", USERS[gateway])
+
+
+class SingleRedis(RedisStore):
+    """One server. It gets batches, which wait_replicas rules out."""
+    options = (*RedisStore.options, "--auto-aof-rewrite-percentage", "0")  # for count_batches()
+
+    def __init__(self, _):
+        self.primary = self._server()
+        self.uris = [f"redis://{user}:secret@{self.primary.host}:{self.primary.port}?batch=on" for user in USERS]
+
+    def repair(self):
+        if self.primary.process.poll() is not None:
+            self.primary.start()
+
+    def count_batches(self):
+        """The transactions with several cells, in the append-only file."""
+        log = b"".join(path.read_bytes() for path in pathlib.Path(self.primary.dir).glob("*/*.aof"))
+        return sum(writes.count(b"\r\nidem/1 ") > 1 for writes in re.findall(rb"(?is)\nMULTI\r\n(.*?)\nEXEC\r\n", log))
+
+
+class Sentinels(RedisStore, Watched):
+    """A master, two replicas and three Sentinels."""
+
+    def __init__(self, synchronous):
+        self.primary = self._server()
+        self.servers = [self.primary, *(self._server("--replicaof", self.primary.host, str(self.primary.port)) for _ in range(2))]
+        self.sentinels = [Sentinel(self.primary, 1 + n, 2) for n in range(3)]
+        for sentinel in self.sentinels:
+            sentinel.knows(self.servers[1:], self.sentinels)
+            sentinel.watched.append("sentinel down-after-milliseconds main 2000")
+            sentinel.start()
+        uri = self.line(options="?wait_replicas=2,700" if synchronous else "").split()[2]
+        self.uris = [uri.replace("://", f"://{user}:secret@") for user in USERS]
+        self.repair()
+
+    def standbys(self):
+        return [server for server in self.servers if server is not self.primary]
 
     def cut_standbys(self):
         self.primary.cli("CLIENT", "KILL", "TYPE", "replica")
@@ -185,4 +208,4 @@ class Pair:
         eventually(whole, "a primary with its standby")
 
 
-STORES = {"lmdb": Lmdb, "redis": Sentinels, "postgres": Pair}
+STORES = {"lmdb": Lmdb, "redis": Sentinels, "redis-single": SingleRedis, "postgres": Pair}
