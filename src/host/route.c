@@ -35,7 +35,9 @@ configure_detector(struct idem_route *route)
 	idem_detector_add_setting(detector, IDEM_IDENTITY_SCOPE, idem_bytes_split(&sources, ' '));
 	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, idem_bytes_split(&sources, ' '));
 	idem_detector_add_setting(detector, IDEM_IDENTITY_KEY, settings->key_header);
-	idem_detector_add_setting(detector, IDEM_IDENTITY_FINGERPRINT, sources);
+	idem_detector_add_setting(detector, IDEM_IDENTITY_FINGERPRINT, idem_bytes_split(&sources, ' '));
+	if (sources.len > 0)
+		detector->scope_origin = (uint32_t)idem_bytes_mix(1, sources);
 	idem_detector_add_body_mode(detector, route->body_rules.mode);
 }
 
