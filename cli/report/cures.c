@@ -1,28 +1,6 @@
 /* Knows which settings can cure a finding, so that a change of others does not hide it. */
 #include "report/report.h"
 
-#define CALLER_CURES "scope token whoami"
-#define TENANT_CURES "scope namespace"
-
-/* Parts of the settings' names, for settings_changed(). */
-static const char *const cures_of[TOPICS] = {
-	[TENANTS] = TENANT_CURES,
-	[JWT_RENEWED] = CALLER_CURES,
-	[CREDENTIAL_RENEWED] = CALLER_CURES,
-	[GATEWAY_WARNING] = CALLER_CURES,
-	[ERROR_RETRIED] = "outcome retryable correctable",
-	[RETRY_BLOCKED] = "max_response",
-	[DUPLICATE_MISSED] = "guard methods store ttl defaults",
-	[BODY_TOO_LARGE] = "client_max_body_size",
-	[HEADER_TOO_LARGE] = "header_buffers",
-	[TIMEOUT] = "upstream-timeout read_timeout",
-	[HTTP2] = "upstream$",
-	[MALFORMED] = "",
-	[NO_RESPONSE] = "",
-	[OTHER_KEY] = "idempotency_key$ contract",
-	[OTHER_CONTRACT] = "contract",
-};
-
 static const char *
 find_cures(enum topic topic, const char *subject)
 {
@@ -42,7 +20,7 @@ find_cures(enum topic topic, const char *subject)
 	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
 		if (strstr(subject, warnings[i].part_of_code) != NULL)
 			return warnings[i].cures;
-	return is(subject, "outcome-unknown") ? "in_doubt" : cures_of[topic];
+	return is(subject, "outcome-unknown") ? "in_doubt" : topics[topic].cures;
 }
 
 /* For tenants and headers, only a value that names them is a cure. */

@@ -414,25 +414,25 @@ judge_contracts(struct report *report, const struct summary *found)
 	return decision;
 }
 
-static const struct {
-	struct decision *(*judge)(struct report *report, const struct summary *found);
-	const char *code;
-} topics[TOPICS] = {
-	[TENANTS] = {judge_tenants, "host-ignored"},
-	[JWT_RENEWED] = {judge_jwts, "token-expires"},
-	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed"},
-	[GATEWAY_WARNING] = {judge_warnings, ""},
-	[ERROR_RETRIED] = {judge_errors, "errors-replayed"},
-	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked"},
-	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed"},
-	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large"},
-	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large"},
-	[TIMEOUT] = {judge_timeouts, "timeout"},
-	[HTTP2] = {judge_http2, "grpc"},
-	[MALFORMED] = {judge_malformed, ""},
-	[NO_RESPONSE] = {judge_missing_responses, ""},
-	[OTHER_KEY] = {judge_key_headers, "key-not-found"},
-	[OTHER_CONTRACT] = {judge_contracts, "contract"},
+const struct topic_row topics[TOPICS] = {
+	[TENANTS] = {judge_tenants, "host-ignored", .cures = TENANT_CURES},
+	[JWT_RENEWED] = {judge_jwts, "token-expires", .cures = CALLER_CURES},
+	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed", .cures = CALLER_CURES},
+	[GATEWAY_WARNING] = {judge_warnings, "", .cures = CALLER_CURES},
+	[ERROR_RETRIED] = {judge_errors, "errors-replayed", .cures = "outcome retryable correctable"},
+	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response"},
+	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", .cures = "guard methods store ttl defaults"},
+	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", .cures = "client_max_body_size",
+                            .failure = "body-too-large", .is_refusal = true},
+	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", .cures = "header_buffers",
+                              .failure = "header-too-large", .is_refusal = true},
+	[TIMEOUT] = {judge_timeouts, "timeout", .cures = "upstream-timeout read_timeout",
+                     .failure = "timeout", .is_refusal = true},
+	[HTTP2] = {judge_http2, "grpc", .cures = "upstream$", .failure = "http2", .is_refusal = true},
+	[MALFORMED] = {judge_malformed, "", .cures = "", .failure = "malformed", .is_refusal = true},
+	[NO_RESPONSE] = {judge_missing_responses, "", .cures = "", .failure = "no-response"},
+	[OTHER_KEY] = {judge_key_headers, "key-not-found", .cures = "idempotency_key$ contract"},
+	[OTHER_CONTRACT] = {judge_contracts, "contract", .cures = "contract"},
 };
 
 void
@@ -486,7 +486,7 @@ report_judge_findings(struct report *report)
 		struct decision *decision =
 			found.findings != NULL ? topics[topic].judge(report, &found) : NULL;
 
-		if (topic >= BODY_TOO_LARGE && topic <= MALFORMED)
+		if (topics[topic].is_refusal)
 			report->failures += found.count;
 		for (const struct finding *each = found.findings; decision != NULL && each != NULL;
 		     each = each->next)

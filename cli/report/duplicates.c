@@ -124,7 +124,7 @@ compare_host(struct report *report, struct request *request, const struct row *h
 	                             (int64_t)entry->second - KEY_LIFE_S, &report->forgot_keys);
 
 	if (first->last == 0 || !is(entry->attempt, "")) {
-		*first = (struct trace){entry->second, .host = (uint32_t)host->counts[REQUESTS] - 1};
+		*first = (struct trace){entry->second, .host = host->number};
 	} else if (report->hosts.rows[first->host] != host &&
 	           (request->facts & (FACT(RECOGNISED) | FACT(REUSED)))) {
 		request->facts &= ~(FACT(KEYED) | FACT(RECOGNISED) | FACT(PREVENTED) | FACT(REUSED));
@@ -147,7 +147,7 @@ compare_caller(struct report *report, struct request *request, const struct row 
 	first = recall(&keys, hash_text(2, entry->caller), true, (int64_t)entry->second - KEY_LIFE_S,
 	               &report->forgot_keys);
 	if (first->last == 0)
-		*first = (struct trace){entry->second, .host = (uint32_t)host->counts[REQUESTS] - 1};
+		*first = (struct trace){entry->second, .host = host->number};
 	else if (report->hosts.rows[first->host] != host)
 		request->earlier_host = report->hosts.rows[first->host]->names[0];
 }
@@ -297,10 +297,8 @@ report_compare(struct report *report, struct request *request)
 	const char *tenant = name_tenant(entry);
 
 	if (!is(tenant, "") && !is(entry->id, "")) {
-		struct row *host = table_get(&report->hosts, tenant, "", "");
+		const struct row *host = table_get(&report->hosts, tenant, "", "");
 
-		if (host->counts[REQUESTS] == 0) /* it holds the number of the row, from 1 */
-			host->counts[REQUESTS] = report->hosts.count;
 		compare_host(report, request, host);
 		compare_caller(report, request, host);
 	}

@@ -59,7 +59,7 @@ get_finding(struct report *report, const struct request *request, enum topic top
 	if (row != NULL)
 		return row->data;
 	rest = table_get(&report->found, (char[]){(char)('A' + topic), '\0'}, "", "");
-	row = rest->counts[REQUESTS]++ < FINDINGS_PER_TOPIC ? table_get(&report->found, name, "", "") : rest;
+	row = rest->children++ < FINDINGS_PER_TOPIC ? table_get(&report->found, name, "", "") : rest;
 	if (row->data != NULL)
 		return row->data;
 	report->folded_names |= row == rest;
@@ -82,27 +82,33 @@ note(struct report *report, const struct request *request, enum topic topic, con
 	return finding;
 }
 
+/* Returns the bytes or seconds with which a request exceeded a limit, or 0. */
+static uint64_t
+measure_failure(const struct entry *entry, enum topic topic)
+{
+	const char *size = strchr(entry->failure, '=');
+
+	if (topic == TIMEOUT)
+		return strtoull(entry->seconds, NULL, 10);
+	return size != NULL ? strtoull(size + 1, NULL, 10) : 0;
+}
+
 void
 report_note_failure(struct report *report, const struct request *request)
 {
-	static const char *const names[TOPICS] = {[BODY_TOO_LARGE] = "body-too-large",
-	                                          [HEADER_TOO_LARGE] = "header-too-large",
-	                                          [TIMEOUT] = "timeout",
-	                                          [HTTP2] = "http2",
-	                                          [MALFORMED] = "malformed",
-	                                          [NO_RESPONSE] = "no-response"};
-	const char *failure = request->entry->failure, *size = strchr(failure, '=');
+	const char *failure = request->entry->failure;
 
-	for (enum topic topic = 0; !is(failure, "") && topic < TOPICS; topic++)
-		if (names[topic] != NULL && strncmp(failure, names[topic], strlen(names[topic])) == 0) {
+	for (enum topic topic = 0; !is(failure, "") && topic < TOPICS; topic++) {
+		const char *name = topics[topic].failure;
+
+		if (name != NULL && strncmp(failure, name, strlen(name)) == 0) {
 			struct finding *finding = note(report, request, topic, "");
-			uint64_t amount = strtoull(topic == TIMEOUT ? request->entry->seconds
-			                           : size != NULL   ? size + 1
-			                                            : "0",
-			                           NULL, 10);
+			uint64_t amount = measure_failure(request->entry, topic);
 
-			finding->largest = amount > finding->largest ? amount : finding->largest;
+			if (amount > finding->largest)
+				finding->largest = amount;
 		}
+	}
 }
 
 static void

@@ -78,8 +78,7 @@ fold(struct report *report, struct path *path, bool may_add)
 	char *out = path->folded;
 
 	for (const char *name = path->normal; *name++ == '/'; name += len) {
-		bool id,
-			room = folder->counts[REQUESTS] < NAMES_MAX && report->folders.count < TABLE_ROWS / 2;
+		bool id, room = folder->children < NAMES_MAX && report->folders.count < TABLE_ROWS / 2;
 		struct row *known;
 
 		len = strcspn(name, "/");
@@ -94,7 +93,7 @@ fold(struct report *report, struct path *path, bool may_add)
 		}
 		if (id && literal_len == PATH_SIZE)
 			literal_len = (size_t)(name - path->normal);
-		folder->counts[REQUESTS] += known == NULL && may_add;
+		folder->children += known == NULL && may_add;
 		folder = known != NULL ? known : table_get(&report->folders, path->folded, "", "");
 		out += strlen(out);
 	}

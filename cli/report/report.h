@@ -14,6 +14,8 @@
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
 #define LISTED_MAX 10 /* names in a sentence */
+#define CALLER_CURES "scope token whoami"
+#define TENANT_CURES "scope namespace"
 
 /* A request, with what finds it in the API's log.  The texts are printable ASCII. */
 struct example {
@@ -64,6 +66,21 @@ struct decision {
 	const char *sample;     /* lines of code that would, or NULL */
 	struct examples examples;
 };
+
+struct report;
+struct summary;
+
+/* All that the report knows about a topic.  decisions.c has the table. */
+struct topic_row {
+	/* Words the topic's findings.  Returns the decision that gets their examples, or NULL. */
+	struct decision *(*judge)(struct report *report, const struct summary *found);
+	const char *code;    /* of that decision */
+	const char *cures;   /* the settings that may cure it; see settings_changed() */
+	const char *failure; /* its name in the log's member "failure", or NULL */
+	bool is_refusal;     /* the gateway refuses these requests, with or without a guard */
+};
+
+extern const struct topic_row topics[TOPICS];
 
 struct report {
 	uint32_t window_s, since;

@@ -88,8 +88,10 @@ table_get(struct table *table, const char *first, const char *second, const char
 	if (table->tags[slot] == 0) {
 		table->tags[slot] = tag_of(hash);
 		table->slots[slot] = table->rows[table->count++] = pool_alloc(sizeof(struct row));
-		*table->slots[slot] = (struct row){
-			{copy_printable(first), copy_printable(second), copy_printable(third)}, .hash = hash};
+		*table->slots[slot] =
+			(struct row){{copy_printable(first), copy_printable(second), copy_printable(third)},
+		                     .hash = hash,
+		                     .number = (uint32_t)table->count - 1};
 	}
 	return table->slots[slot];
 }

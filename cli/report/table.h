@@ -37,6 +37,8 @@ enum fact {
 struct row {
 	const char *names[3]; /* printable ASCII */
 	uint64_t hash, counts[FACTS];
+	uint32_t number;   /* its index in the table, until that is sorted */
+	uint32_t children; /* of a row that stands for a group: the names that were seen in it */
 	void *data;
 };
 
