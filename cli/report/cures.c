@@ -8,11 +8,11 @@ find_cures(enum topic topic, const char *subject)
 		const char *part_of_code, *cures;
 	} warnings[] = {{"-ignored", TENANT_CURES},
 	                {"store-", "store ttl"},
-	                {"session-", "defaults session hide_header"},
+	                {"session-", "defaults session_cookies hide_header"},
 	                {"label-", "label"},
-	                {"upload-", "request_buffering"},
-	                {"body-varies", "fingerprint"},
-	                {"key-", "idempotency_key$"},
+	                {"upload-", "proxy_request_buffering"},
+	                {"body-varies", "fingerprint fingerprint_body"},
+	                {"key-", "key"},
 	                {"-recorded", "outcome unknown fingerprint"},
 	                {"proxy-", "outcome unknown"},
 	                {"errors-", "outcome retryable"}};

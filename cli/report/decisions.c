@@ -66,7 +66,7 @@ suggest_parting(const struct report *report, struct decision *decision, const ch
 		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
 		decision->text, tenant);
 	if (report->options.first == NULL || options_find(&report->options, "namespace") != NULL ||
-	    options_find(&report->options, "contract") != NULL || report->counts[GUARDED] > 0)
+	    options_set_anywhere(&report->options, "contract") || report->counts[GUARDED] > 0)
 		return decision;
 	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
 	return suggest(
@@ -424,14 +424,15 @@ const struct topic_row topics[TOPICS] = {
 	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", .cures = "guard methods store ttl defaults"},
 	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", .cures = "client_max_body_size",
                             .failure = "body-too-large", .is_refusal = true},
-	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", .cures = "header_buffers",
+	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", .cures = "large_client_header_buffers",
                               .failure = "header-too-large", .is_refusal = true},
-	[TIMEOUT] = {judge_timeouts, "timeout", .cures = "upstream-timeout read_timeout",
-                     .failure = "timeout", .is_refusal = true},
-	[HTTP2] = {judge_http2, "grpc", .cures = "upstream$", .failure = "http2", .is_refusal = true},
+	[TIMEOUT] = {judge_timeouts, "timeout",
+                     .cures = "upstream-timeout proxy_read_timeout grpc_read_timeout", .failure = "timeout",
+                     .is_refusal = true},
+	[HTTP2] = {judge_http2, "grpc", .cures = "upstream", .failure = "http2", .is_refusal = true},
 	[MALFORMED] = {judge_malformed, "", .cures = "", .failure = "malformed", .is_refusal = true},
 	[NO_RESPONSE] = {judge_missing_responses, "", .cures = "", .failure = "no-response"},
-	[OTHER_KEY] = {judge_key_headers, "key-not-found", .cures = "idempotency_key$ contract"},
+	[OTHER_KEY] = {judge_key_headers, "key-not-found", .cures = "key contract"},
 	[OTHER_CONTRACT] = {judge_contracts, "contract", .cures = "contract"},
 };
 

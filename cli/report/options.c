@@ -15,7 +15,8 @@ options_add(struct options *options, const char *name, const char *value)
 {
 	struct serve_option *option = pool_alloc(sizeof *option);
 
-	*option = (struct serve_option){.name = name, .value = value};
+	*option = (struct serve_option){
+		.name = name, .value = value, .assignments = assignments_read(name, value)};
 	*(options->last != NULL ? &options->last->next : &options->first) = option;
 	return options->last = option;
 }
@@ -92,19 +93,32 @@ options_have(const struct options *options, const struct serve_option *option)
 }
 
 const char *
+options_find_at(const struct options *options, const char *place, const char *name)
+{
+	const struct assignment *nearest = NULL;
+
+	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, name) && assignment_applies(each, place) &&
+			    (nearest == NULL || strlen(each->place) >= strlen(nearest->place)))
+				nearest = each;
+	return nearest != NULL ? nearest->value : NULL;
+}
+
+const char *
 options_find(const struct options *options, const char *name)
 {
-	const char *value = NULL;
+	return options_find_at(options, "", name);
+}
 
-	for (const struct serve_option *each = options->first; each != NULL; each = each->next) {
-		struct directive set = serve_parse_directive(is(each->name, "set") ? each->value : "");
-
-		if (is(each->name, name))
-			value = each->value;
-		else if (set.own && set.path_len == 0 && is(set.name + strlen("idempotency_"), name))
-			value = set.value;
-	}
-	return value;
+bool
+options_set_anywhere(const struct options *options, const char *names)
+{
+	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (assignment_is_among(each, names))
+				return true;
+	return false;
 }
 
 bool

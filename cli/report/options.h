@@ -2,12 +2,14 @@
 #ifndef IDEM_CLI_REPORT_OPTIONS_H
 #define IDEM_CLI_REPORT_OPTIONS_H
 
+#include "report/assignments.h"
 #include "serve/serve.h"
 
 struct serve_option {
 	struct serve_option *next;
 	const char *name, *value;
 	const char *reason; /* why the report has added it, or NULL */
+	const struct assignment *assignments;
 };
 
 struct options {
@@ -24,6 +26,10 @@ const char *value_like(const char *logged, const char *value);
 bool options_have(const struct options *options, const struct serve_option *option);
 /* Returns the value of an option, or of Idem's directive of that name for all routes, or NULL. */
 const char *options_find(const struct options *options, const char *name);
+/* Returns the value that is in force at a place, or NULL. */
+const char *options_find_at(const struct options *options, const char *place, const char *name);
+/* names has spaces between them. */
+bool options_set_anywhere(const struct options *options, const char *names);
 
 /* Tells whether it changes how requests are answered, unlike a port or the number of workers. */
 bool option_affects_requests(const struct serve_option *option);

@@ -14,8 +14,9 @@
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
 #define LISTED_MAX 10 /* names in a sentence */
-#define CALLER_CURES "scope token whoami"
-#define TENANT_CURES "scope namespace"
+#define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
+#define TENANT_CURES "scope fallback_scope namespace"
+#define KEY_CURES "key_syntax key_format key_length"
 
 /* A request, with what finds it in the API's log.  The texts are printable ASCII. */
 struct example {

@@ -57,11 +57,12 @@ static const struct {
 	const char *code, *fault, *cure;
 	const char *settings; /* those that may cure it; see settings_changed() */
 } reasons[] = {
-	{"scope-missing", "names no caller", NULL, "scope token whoami anonymous"},
-	{"key-reused", "reuses keys", "It needs a new key for each operation.", "namespace fingerprint"},
-	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.", "idempotency_key"},
+	{"scope-missing", "names no caller", NULL, CALLER_CURES " anonymous"},
+	{"key-reused", "reuses keys", "It needs a new key for each operation.",
+         "namespace fingerprint fingerprint_body"},
+	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.", "key " KEY_CURES},
 	{"token-invalid", "has no valid token", "Check --token, or set a fallback_scope for API keys.",
-         "scope token"},
+         CALLER_CURES},
 	{NULL, "would be refused", "The table of refusals has the code.", ""},
 };
 
@@ -175,14 +176,16 @@ static bool
 is_outdated(const struct need *need, const char *path)
 {
 	static const char *const cures[] = {
-		[ANY] = "scope token whoami anonymous contract key_", [OUTAGE] = "store token whoami",
-		[CHANGED_CALLER] = "scope token whoami namespace",    [NO_KEY] = "guard",
-		[HELD_BACK] = "guard in_doubt max_response wait",
+		[ANY] = CALLER_CURES " anonymous contract " KEY_CURES,
+		[OUTAGE] = "store token whoami",
+		[CHANGED_CALLER] = CALLER_CURES " namespace",
+		[NO_KEY] = "guard",
+		[HELD_BACK] = "guard in_doubt max_response wait waiters",
 	};
 
 	if (need->obstacle < TURNED_AWAY)
 		return settings_changed(need->settings, path, cures[need->obstacle]);
-	return settings_changed(need->settings, path, "guard methods contract idempotency$") ||
+	return settings_changed(need->settings, path, "guard methods contract idempotency") ||
 	       settings_changed(need->settings, path, reasons[need->reason].settings);
 }
 
@@ -200,7 +203,7 @@ note_unseen(struct report *report, const struct row *row, const struct need *ear
 	const char *auth = earlier->client->names[1], *kind;
 
 	/* Its path may no longer be guarded. */
-	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency$"))
+	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency"))
 		return;
 	for (const struct need *need = ((struct place *)row->data)->needs; need != NULL; need = need->next)
 		if (need->obstacle == ANY && is(need->client->names[1], auth) &&

@@ -1,5 +1,4 @@
 /* The settings and the stores under which the lines were written. */
-#define _GNU_SOURCE /* memmem() */
 #include "report/settings.h"
 
 #include <stdlib.h>
@@ -119,41 +118,6 @@ history_compare(struct history *history)
 }
 
 static bool
-may_cure(const struct serve_option *option, const char *path, const char *cures)
-{
-	bool is_set = is(option->name, "set");
-	struct directive set =
-		serve_parse_directive(is_set || is(option->name, "contract") ? option->value : "");
-	char name[sizeof set.name + 1];
-
-	(void)snprintf(name, sizeof name, "%.79s$", is_set ? set.name : option->name);
-	if ((!option_affects_requests(option) && strncmp(option->name, "store", 5) != 0) ||
-	    strncmp(path, set.path, set.path_len) != 0)
-		return false;
-	for (struct idem_bytes rest = idem_bytes_of(cures); rest.len > 0;) {
-		struct idem_bytes part = idem_bytes_split(&rest, ' ');
-
-		if (memmem(name, strlen(name), part.data, part.len) != NULL)
-			return true;
-	}
-	return false;
-}
-
-bool
-settings_changed(const struct settings *settings, const char *path, const char *cures)
-{
-	if (settings == NULL)
-		return false;
-	for (const struct serve_option *each = settings->added.first; each != NULL; each = each->next)
-		if (may_cure(each, path, cures))
-			return true;
-	for (const struct serve_option *each = settings->removed.first; each != NULL; each = each->next)
-		if (may_cure(each, path, cures))
-			return true;
-	return false;
-}
-
-static bool
 has_own_variable(const char *value)
 {
 	for (; (value = strchr(value, '$')) != NULL; value++)
@@ -164,15 +128,29 @@ has_own_variable(const char *value)
 	return false;
 }
 
+/* needed is "" if any value will do. */
+static bool
+may_cure(const struct options *options, const char *path, const char *cures, const char *needed)
+{
+	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (assignment_is_among(each, cures) && assignment_applies(each, path) &&
+			    (strstr(each->value, needed) != NULL || has_own_variable(each->value)))
+				return true;
+	return false;
+}
+
+bool
+settings_changed(const struct settings *settings, const char *path, const char *cures)
+{
+	return settings != NULL &&
+	       (may_cure(&settings->added, path, cures, "") || may_cure(&settings->removed, path, cures, ""));
+}
+
 bool
 settings_added(const struct settings *settings, const char *path, const char *cures, const char *text)
 {
-	for (const struct serve_option *each = settings != NULL ? settings->added.first : NULL; each != NULL;
-	     each = each->next)
-		if (may_cure(each, path, cures) &&
-		    (strstr(each->value, text) != NULL || has_own_variable(each->value)))
-			return true;
-	return false;
+	return settings != NULL && may_cure(&settings->added, path, cures, text);
 }
 
 bool

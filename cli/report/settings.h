@@ -40,8 +40,7 @@ void history_compare(struct history *history);
 
 /*
  * Tells whether a later change may have cured what was found on this path under these settings, which may be
- * NULL.  cures has parts of the names of the options and directives that could, with spaces between them.
- * A "$" stands for the end of a name.
+ * NULL.  cures has the names of the assignments that could, with spaces between them.
  */
 bool settings_changed(const struct settings *settings, const char *path, const char *cures);
 

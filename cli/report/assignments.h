@@ -1,0 +1,20 @@
+/* What the options of idem serve set, and where, however the user has spelled them. */
+#ifndef IDEM_CLI_REPORT_ASSIGNMENTS_H
+#define IDEM_CLI_REPORT_ASSIGNMENTS_H
+
+#include <stdbool.h>
+
+struct assignment {
+	const struct assignment *next;
+	const char *place; /* a prefix of paths, or "" for everywhere */
+	const char *name;  /* of an option, or of a directive without "idempotency_" */
+	const char *value;
+};
+
+/* Returns all that one option sets.  The texts must outlive the result. */
+const struct assignment *assignments_read(const char *option, const char *value);
+bool assignment_applies(const struct assignment *assignment, const char *place);
+/* names has spaces between them. */
+bool assignment_is_among(const struct assignment *assignment, const char *names);
+
+#endif
