@@ -62,6 +62,11 @@ list_gaps(struct report *report)
 	mention(list, counts[DOUBTS], "execution",
 	        "left a key in doubt. A guard refuses its retries until you resolve it: see \"idem list "
 	        "--state in_doubt\".");
+	mention(list, counts[RESUMED], "request",
+	        "ran after a try in doubt. The log cannot show whether that try had an effect too.");
+	mention(list, counts[WOULD_ASK], "request",
+	        "would make a guard ask your API about a doubt. Idem does not ask while it observes, so test "
+	        "that route yourself (docs/configure.md#asking-the-backend).");
 	mention(list, report->held_back, "duplicate",
 	        "had no response to replay. A guard still refuses these, so that they are not executed "
 	        "twice. Raise wait= for in-progress, and max_response= for response-not-kept. For "
@@ -114,7 +119,10 @@ void
 report_advise(struct report *report)
 {
 	bool has_traffic = report->counts[OBSERVED] + report->counts[GUARDED] > 0;
-	uint64_t refused;
+	const uint64_t *counts = report->counts;
+	uint64_t duplicates = counts[KEYED] - counts[RECOVERED] - counts[BLOCKED] - counts[WOULD_ASK] +
+	                      counts[KEYLESS],
+		 refused;
 
 	history_compare(&report->history);
 	report_gather_options(report);
@@ -125,6 +133,7 @@ report_advise(struct report *report)
 		list_gaps(report);
 	}
 	report_judge_evidence(report);
+	report_judge_traffic(report);
 	if (!has_traffic) {
 		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;
@@ -139,7 +148,6 @@ report_advise(struct report *report)
 		"of %s.",
 		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
 		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),
-		count_of(report->preventable, NULL),
-		count_of(report->counts[KEYED] - report->counts[RECOVERED] + report->counts[KEYLESS],
-	                 "duplicate"));
+		count_of(report->preventable - report->preventable_in_doubt, NULL),
+		count_of(duplicates, "duplicate"));
 }

@@ -63,6 +63,8 @@ put_all(FILE *out, const struct report *report, bool observes)
 	for (const struct decision *each = report->decisions; each != NULL; each = each->next) {
 		(void)fputc('\n', out);
 		put_comment(out, pool_printf("NOT READY: %s. %s", each->title, each->text));
+		if (each->risk != NULL)
+			put_comment(out, each->risk);
 		for (const struct serve_option *option = each->options.first; option != NULL;
 		     option = option->next)
 			put_option(out, "#", option->name, option->value);

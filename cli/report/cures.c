@@ -20,7 +20,7 @@ find_cures(enum topic topic, const char *subject)
 	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
 		if (strstr(subject, warnings[i].part_of_code) != NULL)
 			return warnings[i].cures;
-	return is(subject, "outcome-unknown") ? "in_doubt" : topics[topic].cures;
+	return is(subject, "outcome-unknown") ? "in_doubt outcome unknown retryable" : topics[topic].cures;
 }
 
 /* For tenants and headers, only a value that names them is a cure. */

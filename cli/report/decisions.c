@@ -1,6 +1,7 @@
 /* Words the findings as decisions, each with the options that would settle it. */
 #include <idem/judge.h>
 
+#include "admin/causes.h"
 #include "base/bytes.h"
 #include "report/report.h"
 #include "warnings/catalog.h"
@@ -240,7 +241,7 @@ static const char *
 list_retryable(const struct report *report, const struct finding *findings, const char *path)
 {
 	const struct idem_statuses *usual = &idem_judge_rules_default.not_executed;
-	const char *own = options_find(&report->options, "retryable"),
+	const char *own = options_find_at(&report->options, path, "retryable"),
 		   *list = own != NULL && !is(own, "none") ? pool_printf(" %s", own) : "";
 
 	for (size_t i = 0; own == NULL && i < usual->count; i++)
@@ -261,9 +262,12 @@ judge_errors(struct report *report, const struct summary *found)
 		pool_printf("%s succeeded as the retry of a %s. A guard records that error, so these clients "
 	                    "will get the %s again. If it can follow an effect, that is right, so accept "
 	                    "this. If it never does, let the API send \"Idempotency-Outcome: not-executed\" "
-	                    "with it, or add it to the statuses that release a key. With such a list, "
-	                    "Retry-After no longer releases a 503.",
+	                    "with it.",
 	                    found->requests, found->subjects, found->subjects));
+	decision->risk =
+		"Risky, and only for an API that you cannot change: this releases the key after every "
+		"such error, so an effect before the error is repeated. With such a list, "
+		"Retry-After no longer releases a 503.";
 	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
 		(void)suggest(decision, "set",
 		              pool_printf("%s retryable=%s", each->path,
@@ -275,20 +279,48 @@ judge_errors(struct report *report, const struct summary *found)
 	return decision;
 }
 
+/* The table of doubts is sorted, so its first row has the most frequent cause. */
+static const char *
+advise_on_doubts(const struct report *report)
+{
+	const char *text =
+		"A key in doubt stays blocked until somebody resolves it, even if its first try "
+		"never ran. Let Idem ask your API with ask=URI, or accept this and resolve such keys "
+		"by hand (docs/admin.md).";
+	const struct idem_cause_advice *advice;
+
+	if (report->doubts.count == 0)
+		return text;
+	advice = idem_cause_explain(report->doubts.rows[0]->names[0]);
+	return pool_printf("%s You can also remove the main cause. %s %s", text, advice->meaning,
+	                   advice->cure);
+}
+
+static bool
+asks_at(const struct report *report, const char *place)
+{
+	const char *way = options_find_at(&report->options, place, "in_doubt");
+
+	return way != NULL && strstr(way, "ask=") != NULL;
+}
+
 static struct decision *
 judge_blocked_retries(struct report *report, const struct summary *found)
 {
-	return report_add_decision(
+	struct decision *decision = report_add_decision(
 		report, "retries-blocked", "Decide what a retry gets if there is no response to replay",
-		pool_printf("%s would get %s.%s%s", found->requests, found->subjects,
-	                    strstr(found->subjects, "not-kept") != NULL
-	                            ? " Raise the setting max_response to keep larger responses."
-	                            : "",
-	                    strstr(found->subjects, "unknown") != NULL
-	                            ? " A key in doubt stays blocked until somebody resolves it. Let Idem "
-	                              "ask your API, by setting in_doubt to ask=URI, or accept this and "
-	                              "resolve such keys by hand (docs/admin.md)."
-	                            : ""));
+		pool_printf("%s would get %s.", found->requests, found->subjects));
+
+	if (strstr(found->subjects, "response-not-kept") != NULL)
+		decision->text = pool_printf("%s Raise the setting max_response to keep larger responses.",
+		                             decision->text);
+	if (strstr(found->subjects, "outcome-unknown") != NULL)
+		decision->text = pool_printf("%s %s", decision->text, advise_on_doubts(report));
+	for (const struct finding *each = found->findings; each != NULL; each = each->next)
+		if (is(each->subject, "outcome-unknown") && !asks_at(report, each->path))
+			(void)suggest(decision, "set",
+			              pool_printf("%s in_doubt=ask=/PATH/OF/LOOKUP", each->path));
+	return decision;
 }
 
 static struct decision *

@@ -22,6 +22,7 @@ struct trace {
 		uint32_t host; /* of an id or a caller: its row in the table of hosts */
 		struct {
 			uint32_t first, key;
+			bool was_repeated, lost_response;
 		};       /* of a digest */
 		struct { /* of a key */
 			uint32_t caller, credential, digest, target;
@@ -226,6 +227,7 @@ compare_key(struct report *report, struct request *request, const char *tenant)
 			         : is(entry->id, "")                          ? FACT(REUSED)
 			                                                      : 0;
 		now.ran |= before->ran;
+		request->earlier_succeeded = before->succeeded;
 		request->earlier = before->last;
 	}
 	facts |= compare_status(request, before, &now);
@@ -251,6 +253,22 @@ is_harmless(const struct request *request)
 	return entry_has_trait(request->entry, "read") || entry_has_trait(request->entry, "upload");
 }
 
+/* After these a client must keep its key, whereas it may take a new one after the API's own error. */
+static bool
+lost_response(const struct entry *entry)
+{
+	return !is(entry->cause, "") || is(entry->status, "499") || is(entry->failure, "timeout") ||
+	       entry_has_trait(entry, "left");
+}
+
+/* A request is logged when it ends, so one whose client has left can come after its retry. */
+static bool
+was_overtaken(const struct entry *entry, const struct trace *other)
+{
+	return entry_has_trait(entry, "left") &&
+	       entry->second - strtod(entry->seconds, NULL) + 1 <= other->last;
+}
+
 /* A digest has a trace for each window of time, so that the lines may come in any order. */
 static unsigned
 compare_digest(struct report *report, struct request *request)
@@ -261,7 +279,7 @@ compare_digest(struct report *report, struct request *request)
 	uint64_t hash =
 		hash_text(entry_has_trait(entry, "forwarded") ? hash_text(0, entry->host) : 0, entry->digest);
 	int64_t window = report->window_s;
-	bool found = false, same_key = false;
+	bool found = false, same_key = false, was_repeated = false, follows_loss = false;
 
 	for (int step = -1; step <= (report->last > now ? 1 : 0); step++) {
 		bool add = step == 0 && may_have_run(entry);
@@ -274,20 +292,52 @@ compare_digest(struct report *report, struct request *request)
 			found = true;
 			request->earlier = trace->last;
 			same_key |= trace->key == key;
+			was_repeated |= trace->was_repeated;
+			follows_loss = trace->lost_response || was_overtaken(entry, trace);
 		}
 		if (add) {
 			trace->first = trace->last == 0 || now < trace->first ? now : trace->first;
 			trace->last = now > trace->last ? now : trace->last;
 			trace->key = key;
+			trace->was_repeated = found;
+			trace->lost_response = lost_response(entry);
 		}
 	}
 	if (!found || (facts & FACT(KEYED)))
 		return facts;
 	if (is_harmless(request))
 		return facts | FACT(HARMLESS);
-	return facts | (is(entry->key, "") ? FACT(KEYLESS)
-	                : same_key         ? FACT(KEYED)
-	                                   : FACT(KEYLESS) | FACT(NEW_KEY));
+	if (is(entry->key, ""))
+		return facts | FACT(KEYLESS);
+	if (same_key)
+		return facts | FACT(KEYED);
+	if (!was_repeated)
+		facts |= FACT(SECOND_KEY);
+	if (follows_loss)
+		facts |= FACT(AFTER_LOSS);
+	return facts | FACT(KEYLESS) | FACT(NEW_KEY);
+}
+
+/* A try in doubt has often not reached a handler, so its retry does not count as a double execution. */
+static unsigned
+classify_retry(const struct request *request)
+{
+	const struct entry *entry = request->entry;
+
+	if (!(request->facts & FACT(KEYED)) || (request->facts & FACT(RECOVERED)))
+		return 0;
+	if (is(entry->code, "outcome-unknown") && !request->earlier_succeeded)
+		return FACT(BLOCKED);
+	if (request->facts & FACT(PREVENTED))
+		return FACT(AVERTED);
+	if ((request->facts & FACT(RECOGNISED)) && is(entry->idempotency, "in_doubt") &&
+	    !request->earlier_succeeded)
+		return FACT(WOULD_ASK);
+	if (!may_have_run(entry))
+		return 0;
+	if (strtol(entry->attempt, NULL, 10) > 1 && !request->earlier_succeeded)
+		return FACT(RESUMED);
+	return FACT(DOUBLED);
 }
 
 void
@@ -302,13 +352,11 @@ report_compare(struct report *report, struct request *request)
 		compare_host(report, request, host);
 		compare_caller(report, request, host);
 	}
-	if ((request->facts & FACT(GUARDED)) && (request->facts & (FACT(REFUSED) | FACT(OTHER_HOST))))
-		return;
-	if (!is(entry->key, ""))
-		request->facts = compare_key(report, request, tenant);
-	if (!is(entry->digest, "") && !(request->facts & FACT(RECOGNISED)) && !request->is_parted)
-		request->facts = compare_digest(report, request);
-	if ((request->facts & (FACT(KEYED) | FACT(PREVENTED) | FACT(RECOVERED))) == FACT(KEYED) &&
-	    may_have_run(entry))
-		request->facts |= FACT(DOUBLED);
+	if (!(request->facts & FACT(GUARDED)) || !(request->facts & (FACT(REFUSED) | FACT(OTHER_HOST)))) {
+		if (!is(entry->key, ""))
+			request->facts = compare_key(report, request, tenant);
+		if (!is(entry->digest, "") && !(request->facts & FACT(RECOGNISED)) && !request->is_parted)
+			request->facts = compare_digest(report, request);
+	}
+	request->facts |= classify_retry(request);
 }

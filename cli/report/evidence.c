@@ -1,9 +1,6 @@
 /* Finds the reasons why these logs cannot vouch for the recommendation. */
 #include "report/report.h"
 
-/* With more than one outage in so many requests with a key, too little was observed. */
-#define OUTAGE_SHARE 100
-
 static void
 judge_files(struct report *report)
 {
@@ -31,16 +28,6 @@ list_options(const char *word, const struct options *options)
 		if (option_affects_requests(each))
 			text = pool_printf("%s %s", text, option_as_flag(each));
 	return is(text, "") ? "" : pool_printf(" %s%s", word, text);
-}
-
-static const char *
-list_words(const struct words *words)
-{
-	const char *text = words->all[0];
-
-	for (size_t i = 1; i < words->count && i <= LISTED_MAX; i++)
-		text = pool_printf("%s, %s", text, i < LISTED_MAX ? words->all[i] : "and more");
-	return text;
 }
 
 static void
@@ -161,39 +148,6 @@ judge_command(struct report *report)
 				                    option_as_flag(given)));
 }
 
-static void
-judge_traffic(struct report *report)
-{
-	const uint64_t *counts = report->counts;
-
-	if (counts[OBSERVED] + counts[GUARDED] == 0)
-		(void)report_add_decision(
-			report, "no-traffic", "Observe some traffic",
-			"No request was observed or guarded. Check --guard, or observe for longer.");
-	else if (counts[WITH_KEY] == 0 && report->findings[OTHER_KEY] == NULL &&
-	         report->findings[OTHER_CONTRACT] == NULL)
-		report_add_decision(report, "no-keys", "Have your clients send keys",
-		                    "No request had a key, so a guard would prevent nothing. A client makes "
-		                    "one key for each operation, before its retry loop, and sends it with "
-		                    "every try (docs/clients.md).")
-			->sample = "const key = crypto.randomUUID();    // JavaScript\n"
-				   "await fetch(url, { method: \"POST\", headers: { \"Idempotency-Key\": key "
-				   "}, body });\n"
-				   "\n"
-				   "key = str(uuid.uuid4())             # Python\n"
-				   "requests.post(url, headers={\"Idempotency-Key\": key}, json=body)\n";
-	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY])
-		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
-		                          pool_printf("One of them failed for %s, which a guard would have "
-		                                      "refused with 503. The gateway's error log says why. "
-		                                      "After the repair, leave these lines out with --since.",
-		                                      count_of(report->outages, "request")));
-	if (report->keys_guarded == 0 && report->decisions == NULL)
-		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
-		                          "No request with a key came for a guarded path and method. Observe "
-		                          "again with a --guard or --set methods= for them.");
-}
-
 void
 report_judge_evidence(struct report *report)
 {
@@ -201,5 +155,4 @@ report_judge_evidence(struct report *report)
 	judge_settings(report);
 	judge_stores(report);
 	judge_command(report);
-	judge_traffic(report);
 }

@@ -34,20 +34,40 @@ list_json(const struct words *words)
 static json_t *
 counts_json(const uint64_t *counts)
 {
-	static const char *const names[FACTS] = {"requests",       "with_key",        "keyed",
-	                                         "keyless",        "keys_reused",     "credential_changed",
-	                                         "refused",        "prevented",       "in_doubt",
-	                                         "new_key",        "recognised",      "late",
-	                                         "caller_changed", "keys_unguarded",  "observed",
-	                                         "guarded",        "executed",        "recovered",
-	                                         "other_host",     "harmless_repeats"};
-	const unsigned of_duplicates = FACT(KEYED) | FACT(KEYLESS) | FACT(PREVENTED) | FACT(NEW_KEY) |
-	                               FACT(RECOGNISED) | FACT(LATE) | FACT(DOUBLED) | FACT(RECOVERED);
+	static const struct {
+		enum fact fact;
+		bool of_duplicates;
+		const char *name;
+	} members[] = {
+		{REQUESTS, false, "requests"},
+		{WITH_KEY, false, "with_key"},
+		{REUSED, false, "keys_reused"},
+		{RENEWED, false, "credential_changed"},
+		{REFUSED, false, "refused"},
+		{DOUBTS, false, "in_doubt"},
+		{NEW_CALLER, false, "caller_changed"},
+		{OUTSIDE, false, "keys_unguarded"},
+		{OBSERVED, false, "observed"},
+		{GUARDED, false, "guarded"},
+		{OTHER_HOST, false, "other_host"},
+		{HARMLESS, false, "harmless_repeats"},
+		{KEYED, true, "keyed"},
+		{KEYLESS, true, "keyless"},
+		{PREVENTED, true, "prevented"},
+		{NEW_KEY, true, "new_key"},
+		{RECOGNISED, true, "recognised"},
+		{LATE, true, "late"},
+		{DOUBLED, true, "executed"},
+		{RECOVERED, true, "recovered"},
+		{BLOCKED, true, "blocked"},
+		{WOULD_ASK, true, "would_ask"},
+		{RESUMED, true, "resumed"},
+	};
 	json_t *object = json_object(), *duplicates = json_object();
 
-	for (int fact = 0; fact < FACTS; fact++)
-		set(of_duplicates & FACT(fact) ? duplicates : object, names[fact],
-		    json_integer((json_int_t)counts[fact]));
+	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
+		set(members[i].of_duplicates ? duplicates : object, members[i].name,
+		    json_integer((json_int_t)counts[members[i].fact]));
 	set(object, "duplicates", duplicates);
 	return object;
 }
@@ -103,8 +123,8 @@ decisions_json(const struct decision *decisions)
 			set(words, NULL, text_json(option->value));
 		}
 		set(list, NULL,
-		    json_pack("{sssosososo}", "code", each->code, "title", text_json(each->title), "text",
-		              text_json(each->text), "options", words, "examples",
+		    json_pack("{sssososs?soso}", "code", each->code, "title", text_json(each->title), "text",
+		              text_json(each->text), "risk", each->risk, "options", words, "examples",
 		              examples_json(&each->examples)));
 	}
 	return list;

@@ -125,8 +125,8 @@ bool
 option_affects_requests(const struct serve_option *option)
 {
 	static const char *const names[] = {
-		"upstream", "upstream-timeout", "guard", "defaults", "contract", "scope",
-		"token",    "whoami",           "set",   "set-file"};
+		"upstream", "upstream-timeout", "guard", "defaults", "contract",     "scope",
+		"token",    "whoami",           "set",   "set-file", "trusted-proxy"};
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (is(option->name, names[i]))

@@ -96,12 +96,12 @@ print_verdict(const struct report *report)
 }
 
 static void
-print_figure(uint64_t count, const char *colour, const char *name, const char *meaning)
+print_figure(uint64_t count, const char *colour, const char *one, const char *many, const char *meaning)
 {
 	put_markup(pool_printf("<div><b style='color: var(--%s)'>", count > 0 ? colour : "soft"), "");
 	put_text(pool_printf("%*s", layout_is_html ? 0 : 10, count_of(count, NULL)));
 	put_markup("</b> ", " ");
-	put_text(pool_printf("%s%s", name, count == 1 ? "" : "s"));
+	put_text(count == 1 ? one : many);
 	put_markup("<small>", ": ");
 	put_text(meaning);
 	put_markup("</small></div>\n", "\n");
@@ -111,16 +111,19 @@ static void
 print_figures(const struct report *report)
 {
 	put_markup("<div class=figures>", "\n");
-	print_figure(report->counts[DOUBLED], "red", "double execution",
+	print_figure(report->counts[DOUBLED], "red", "double execution", "double executions",
 	             "retries that reached the API again with the same key");
-	print_figure(report->counts[KEYLESS], "amber", "probable one",
+	print_figure(report->counts[KEYLESS], "amber", "probable one", "probable ones",
 	             pool_printf("equal requests within %" PRIu32
 	                         " s, which no guard stops until they share a key",
 	                         report->window_s));
 	if (report->counts[GUARDED] > 0)
-		print_figure(report->counts[PREVENTED], "green", "prevented one",
+		print_figure(report->counts[AVERTED], "green", "prevented one", "prevented ones",
 		             "retries that the guard kept from the API");
-	print_figure(report->refuses, "ink", "refusal",
+	if (report->counts[BLOCKED] > 0)
+		print_figure(report->counts[BLOCKED], "amber", "retry in doubt", "retries in doubt",
+		             "a guard blocks these until it learns whether the first try ran");
+	print_figure(report->refuses, "ink", "refusal", "refusals",
 	             "logged requests that the recommended gateway would refuse");
 	put_markup("</div>\n", "");
 }
@@ -142,6 +145,11 @@ print_decisions(const struct report *report)
 		put_text(each->code);
 		put_markup("</small></h3>\n", "]\n");
 		put_paragraph("     ", each->text);
+		if (each->risk != NULL) {
+			put_paragraph("     ", "The safe choice changes no setting. Give the report:");
+			put_code("         ", pool_printf("--accept %s", each->code));
+			put_paragraph("     ", each->risk);
+		}
 		for (const struct serve_option *option = each->options.first; option != NULL;
 		     option = option->next)
 			code = pool_printf("%s%s\n", code,
@@ -193,8 +201,8 @@ print_table(const char *title, const struct table *table, const char *first, con
 		enum fact fact;
 		const char *heading;
 	} counts[] = {{REQUESTS, "requests"},      {WITH_KEY, "sent a key"}, {DOUBLED, "ran twice"},
-	              {KEYLESS, "probably twice"}, {PREVENTED, "prevented"}, {REUSED, "reused a key"},
-	              {RENEWED, "new credential"}, {DOUBTS, "in doubt"}};
+	              {KEYLESS, "probably twice"}, {AVERTED, "prevented"},   {REUSED, "reused a key"},
+	              {RENEWED, "new credential"}, {DOUBTS, "in doubt"},     {BLOCKED, "blocked"}};
 	size_t limit = layout_is_html ? 100 : 10, shown = table->count < limit ? table->count : limit;
 	struct grid grid = {pool_alloc((shown + 1) * sizeof *grid.cells), shown + 1, 3};
 

@@ -13,7 +13,6 @@
 #define PERIODS 120
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
-#define LISTED_MAX 10 /* names in a sentence */
 #define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
 #define TENANT_CURES "scope fallback_scope namespace"
 #define KEY_CURES "key_syntax key_format key_length"
@@ -65,6 +64,7 @@ struct decision {
 	struct options options; /* those that would settle it */
 	const char *tenant;     /* a variable that the scope lacks, or NULL */
 	const char *sample;     /* lines of code that would, or NULL */
+	const char *risk;       /* NULL, or why the options are less safe than accepting it */
 	struct examples examples;
 };
 
@@ -109,8 +109,9 @@ struct report {
 	enum idem_level level;
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
-	struct words outdated; /* the codes of findings that later settings may have cured */
-	struct words unseen;   /* the kinds of requests that only earlier settings have served */
+	uint64_t preventable_in_doubt; /* a guard holds these back, although they may be no duplicates */
+	struct words outdated;         /* the codes of findings that later settings may have cured */
+	struct words unseen;           /* the kinds of requests that only earlier settings have served */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
 		failures;          /* the refusals that remain */
 	struct examples refused;   /* of turned_away and strays */
@@ -136,7 +137,8 @@ struct request {
 
 	/* Of the earlier request with its key or digest. */
 	uint32_t earlier;
-	bool is_parted;           /* from it by the settings, so that it is no duplicate */
+	bool is_parted; /* from it by the settings, so that it is no duplicate */
+	bool earlier_succeeded;
 	unsigned earlier_error;   /* for RECOVERED */
 	const char *earlier_host; /* for OTHER_HOST, or if only the caller is the same */
 };
@@ -171,6 +173,8 @@ void report_note_outdated(struct report *report, const char *code);
 void report_judge_findings(struct report *report);
 /* evidence.c: makes decisions of what the logs cannot show. */
 void report_judge_evidence(struct report *report);
+/* traffic.c: makes decisions of what the requests lack as a whole.  Call it after all other judges. */
+void report_judge_traffic(struct report *report);
 /* command.c: the first sets options and level, and the second needs the rules. */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);

@@ -30,6 +30,7 @@ struct need {
 	const struct row *client;        /* of the first one, as is the reason */
 	size_t reason;
 	uint64_t count;
+	bool lacks_key;    /* they were refused for their token, before anybody looked for a key */
 	bool was_accepted; /* one of them, by the API */
 	struct examples examples;
 };
@@ -42,6 +43,7 @@ struct place {
 	struct need *needs;
 	uint64_t lacking, blocking;              /* the requests that need each kind of rule */
 	uint64_t held_back, turned_away, strays; /* refusals that get no rule */
+	uint64_t keyless_turned_away;            /* these pass if keys become optional */
 	bool blocked_next[128];                  /* the bytes that follow the prefix in blocking requests */
 	const struct need *blame;                /* of the first blocking request */
 	struct examples refused;                 /* of turned_away and strays */
@@ -61,7 +63,9 @@ static const struct {
 	{"key-reused", "reuses keys", "It needs a new key for each operation.",
          "namespace fingerprint fingerprint_body"},
 	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.", "key " KEY_CURES},
-	{"token-invalid", "has no valid token", "Check --token, or set a fallback_scope for API keys.",
+	{"token-invalid", "has no valid token",
+         "Check --token: its issuer and audience must equal the token's, down to a final slash. For API "
+         "keys, set a fallback_scope.",
          CALLER_CURES},
 	{NULL, "would be refused", "The table of refusals has the code.", ""},
 };
@@ -125,18 +129,23 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 {
 	const struct settings *settings = request->settings;
 	struct need **link = &place->needs, *need;
+	bool lacks_key = is(code, "token-invalid") && !(request->facts & FACT(WITH_KEY));
 
 	/* This bounds the list, however often the settings have changed. */
 	for (size_t passed = 0;
-	     (need = *link) != NULL && (need->obstacle != obstacle || need->settings != settings ||
-	                                (obstacle == ANY && settings != NULL &&
-	                                 !is(need->client->names[1], request->client->names[1])));
+	     (need = *link) != NULL &&
+	     (need->obstacle != obstacle || need->settings != settings || need->lacks_key != lacks_key ||
+	      (obstacle == ANY && settings != NULL &&
+	       !is(need->client->names[1], request->client->names[1])));
 	     link = &need->next)
 		if (++passed == NEEDS_MAX)
 			settings = NULL;
 	if (need == NULL) {
 		need = *link = pool_alloc(sizeof *need);
-		*need = (struct need){.obstacle = obstacle, .settings = settings, .client = request->client};
+		*need = (struct need){.obstacle = obstacle,
+		                      .settings = settings,
+		                      .client = request->client,
+		                      .lacks_key = lacks_key};
 		while (reasons[need->reason].code != NULL && !is(reasons[need->reason].code, code))
 			need->reason++;
 	}
@@ -180,7 +189,7 @@ is_outdated(const struct need *need, const char *path)
 		[OUTAGE] = "store token whoami",
 		[CHANGED_CALLER] = CALLER_CURES " namespace",
 		[NO_KEY] = "guard",
-		[HELD_BACK] = "guard in_doubt max_response wait waiters",
+		[HELD_BACK] = "guard in_doubt outcome unknown retryable max_response wait waiters",
 	};
 
 	if (need->obstacle < TURNED_AWAY)
@@ -214,6 +223,26 @@ note_unseen(struct report *report, const struct row *row, const struct need *ear
 		ADD(&report->unseen, "%s", kind);
 }
 
+/* With optional keys, a request without a key needs no token, but only if the key is one header. */
+static bool
+may_pass_without_key(const struct report *report, const char *path)
+{
+	const char *key = options_find_at(&report->options, path, "key");
+	const char *contract = options_find_at(&report->options, path, "contract");
+
+	if (key == NULL && contract != NULL) {
+		struct directive set = serve_parse_directive(pool_printf("contract=%s", contract));
+		char *value = NULL;
+
+		if (!serve_get_contract_value(&set, "idempotency_key", &value))
+			exit_without_memory();
+		if (value != NULL)
+			key = pool_printf("%s", value);
+		free(value);
+	}
+	return key == NULL || (strncmp(key, "$http_", 6) == 0 && strchr(key, ' ') == NULL);
+}
+
 /* Adds up the needs that still hold. */
 static void
 weigh_needs(struct report *report, const struct row *row)
@@ -239,6 +268,13 @@ weigh_needs(struct report *report, const struct row *row)
 				report_note_outdated(report,
 				                     need->obstacle == OUTAGE ? "outages" : "refusals");
 			continue;
+		}
+		if (need->lacks_key && may_pass_without_key(report, row->names[0])) {
+			if (need->obstacle != TURNED_AWAY) {
+				place->location->lacking += need->count;
+				continue;
+			}
+			place->keyless_turned_away += need->count;
 		}
 		*sums[need->obstacle] += need->count;
 		examples_join(&place->refused, &need->examples, EXAMPLES_MAX);
@@ -306,7 +342,10 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	} else {
 		report->keys_guarded += row->counts[WITH_KEY];
 		report->preventable += row->counts[RECOGNISED] - row->counts[RECOVERED];
+		report->preventable_in_doubt += row->counts[BLOCKED] + row->counts[WOULD_ASK];
 		report->held_back += place->held_back;
+		if (place->optional)
+			place->turned_away -= place->keyless_turned_away;
 		report->turned_away += place->turned_away;
 		report->strays += place->strays;
 	}
@@ -408,7 +447,7 @@ report_make_rules(struct report *report)
 	for (size_t i = 0; i < report->places.count; i++) {
 		const struct place *place = rows[i]->data;
 
-		if (place->observer == NULL && place->strays == 0)
+		if (place->observer == NULL && place->strays == 0 && place->turned_away > 0)
 			examples_join(&report->refused, &place->refused, EXAMPLES_MAX);
 	}
 	if (report->strays > FEW)

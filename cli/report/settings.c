@@ -71,6 +71,13 @@ note_store(struct history *history, const struct entry *entry)
 	extend(row->data, entry->second);
 }
 
+/* The handler of a form ends with a redirect.  A client that has left hides the API's status. */
+static bool
+may_be_success(const char *status)
+{
+	return status[0] == '2' || is(status, "302") || is(status, "303") || is(status, "499");
+}
+
 const struct settings *
 history_note(struct history *history, const struct entry *entry)
 {
@@ -83,6 +90,10 @@ history_note(struct history *history, const struct entry *entry)
 	}
 	extend(&settings->span, entry->second);
 	settings->guards |= is(entry->mode, "guard");
+	if (!is(entry->mode, "")) {
+		settings->watched++;
+		settings->succeeded += may_be_success(entry->status);
+	}
 	if (history->newest == NULL || entry->second >= history->newest->span.last)
 		history->newest = settings;
 	if (!is(entry->defaults, "") && !idem_level_parse(entry->defaults, &settings->level))

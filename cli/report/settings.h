@@ -18,9 +18,10 @@ struct settings {
 	const char *id;
 	struct span span;
 	enum idem_level level;
-	bool guards;            /* it has guarded a request */
-	struct options options; /* empty while they are unknown */
-	const char **pieces;    /* of the member "options" */
+	bool guards;                 /* it has guarded a request */
+	uint64_t watched, succeeded; /* of the requests that it has observed or guarded */
+	struct options options;      /* empty while they are unknown */
+	const char **pieces;         /* of the member "options" */
 	size_t piece_count, pieces_seen;
 
 	/* Its options that the newest settings lack, and the reverse.  Empty if either are unknown. */

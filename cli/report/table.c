@@ -142,3 +142,13 @@ date_of(uint64_t second)
 	idem_date_text(second * 1000, text);
 	return text;
 }
+
+const char *
+list_words(const struct words *words)
+{
+	const char *text = words->all[0];
+
+	for (size_t i = 1; i < words->count && i <= LISTED_MAX; i++)
+		text = pool_printf("%s, %s", text, i < LISTED_MAX ? words->all[i] : "and more");
+	return text;
+}

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "io/words.h"
+
 /* What can be true of a request.  A set of facts has the bit FACT() of each. */
 enum fact {
 	REQUESTS,
@@ -24,15 +26,22 @@ enum fact {
 	OUTSIDE,    /* WITH_KEY, on an unguarded path or method */
 	OBSERVED,
 	GUARDED,
-	DOUBLED,    /* KEYED, and the API did not reject it */
+	DOUBLED,    /* KEYED, the API did not reject it, and the earlier try is not in doubt */
 	RECOVERED,  /* RECOGNISED, and it succeeded where a guard would have replayed an error */
 	OTHER_HOST, /* no duplicate: it has the scope and the key of another host's request */
 	HARMLESS,   /* no duplicate: a repeated read, or a repeated part of an upload */
+	BLOCKED,    /* RECOGNISED, and a guard refuses it, because no earlier try is known to have run */
+	WOULD_ASK,  /* like BLOCKED, but a guard would ask the API, which an observer does not */
+	RESUMED,    /* KEYED, and the settings let it run after a try in doubt */
+	AVERTED,    /* PREVENTED, and not BLOCKED */
+	SECOND_KEY, /* NEW_KEY, and the first repeat of its request */
+	AFTER_LOSS, /* NEW_KEY, and the client did not get the response to the earlier try */
 	FACTS
 };
 
 #define FACT(fact) (1U << (fact))
 #define TABLE_ROWS 8192
+#define LISTED_MAX 10 /* names in a sentence */
 
 struct row {
 	const char *names[3]; /* printable ASCII */
@@ -62,5 +71,7 @@ void count_facts(uint64_t counts[FACTS], unsigned facts);
 const char *count_of(uint64_t count, const char *noun);
 /* Returns "2026-03-01T14:05:09Z". */
 const char *date_of(uint64_t second);
+/* Returns "a, b, c".  There must be a word. */
+const char *list_words(const struct words *words);
 
 #endif

@@ -1,0 +1,169 @@
+/* Finds the reasons why a guard would do little for this traffic as a whole. */
+#include "report/report.h"
+
+/* With more than one outage in so many requests with a key, too little was observed. */
+#define OUTAGE_SHARE 100
+/* Equal requests may be intended.  A client is suspect once it has repeated so many different ones. */
+#define REPEATED_REQUESTS_MIN 5
+
+static const char client_sample[] =
+	"const key = crypto.randomUUID();    // JavaScript\n"
+	"await fetch(url, { method: \"POST\", headers: { \"Idempotency-Key\": key }, body });\n"
+	"\n"
+	"key = str(uuid.uuid4())             # Python\n"
+	"requests.post(url, headers={\"Idempotency-Key\": key}, json=body)\n";
+
+static void
+ask_for_keys(struct report *report, const char *code, const char *title, const char *finding)
+{
+	const char *text = pool_printf("%s A client makes one key for each operation, before its retry loop, "
+	                               "and sends it with every try (docs/clients.md).",
+	                               finding);
+
+	report_add_decision(report, code, title, text)->sample = client_sample;
+}
+
+/* A user who submits a form again gets a new key even from a correct client, so the kept keys count too. */
+static bool
+changes_keys(const struct row *client)
+{
+	const uint64_t *counts = client->counts;
+
+	return counts[AFTER_LOSS] > counts[KEYED] ||
+	       (counts[SECOND_KEY] >= REPEATED_REQUESTS_MIN && counts[KEYED] == 0);
+}
+
+static void
+judge_clients(struct report *report)
+{
+	struct words names = {0};
+	uint64_t repeats = 0;
+
+	for (size_t i = 0; i < report->clients.count; i++) {
+		const struct row *client = report->clients.rows[i];
+
+		if (changes_keys(client)) {
+			ADD(&names, "\"%.60s\"", client->names[0]);
+			repeats += client->counts[NEW_KEY];
+		}
+	}
+	if (names.count > 0)
+		ask_for_keys(
+			report, "keys-changed", "Have your clients keep the key for a retry",
+			pool_printf("%s repeated %s with a new key, which a guard executes again. If these "
+		                    "were new operations, accept this. Otherwise correct the client, and "
+		                    "leave these lines out with --since.",
+		                    list_words(&names), count_of(repeats, "request")));
+	words_free(&names);
+}
+
+/* The log has a path only up to its first unusual byte, and the options only up to a secret. */
+static bool
+was_requested(const struct report *report, const char *prefix)
+{
+	size_t len = strspn(prefix, VARIABLE_LETTERS "/-.~:@+,");
+
+	if (len > 0 && is(prefix + len - 1, "/"))
+		len--;
+	for (size_t i = 0; i < report->places.count; i++) {
+		const struct row *place = report->places.rows[i];
+
+		if (place->counts[REQUESTS] > 0 && strncmp(place->names[0], prefix, len) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
+looks_like_pattern(const char *prefix)
+{
+	return strstr(prefix, "/:") != NULL || strpbrk(prefix, "{<[") != NULL;
+}
+
+/* A path without traffic may only be rare.  Keys on other paths suggest that it is misspelt. */
+static void
+judge_unused(struct report *report, const struct words *unused)
+{
+	const char *text = pool_printf("No request matched %s.", list_words(unused));
+
+	if (report->outside.count == 0) {
+		ADD(&report->warnings, "%s Check the spelling. The verdict says nothing about such requests.",
+		    text);
+		return;
+	}
+	(void)report_add_decision(
+		report, "guard-unused", "Check what is to be guarded",
+		pool_printf("%s But %s came with a key for unguarded routes, such as %s. Correct the path, "
+	                    "observe for longer, or accept this.",
+	                    text, count_of(report->counts[OUTSIDE], "request"),
+	                    report->outside.rows[0]->names[0]));
+}
+
+static void
+judge_guards(struct report *report)
+{
+	struct words unused = {0};
+
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
+		if (!is(each->name, "guard"))
+			continue;
+		if (looks_like_pattern(each->value))
+			(void)report_add_decision(report, "guard-unused", "Check what is to be guarded",
+			                          pool_printf("The guard %s is a literal prefix, and not a "
+			                                      "pattern, so the paths that "
+			                                      "you mean stay unguarded.",
+			                                      each->value));
+		else if (!was_requested(report, each->value))
+			ADD(&unused, "%s*", each->value);
+	}
+	if (unused.count > 0)
+		judge_unused(report, &unused);
+	words_free(&unused);
+}
+
+/* A gateway that has only just been restarted has no requests of its own to judge by. */
+static bool
+has_success(const struct history *history)
+{
+	if (history->newest->watched > 0)
+		return history->newest->succeeded > 0;
+	for (size_t i = 0; i < history->settings.count; i++)
+		if (((const struct settings *)history->settings.rows[i]->data)->succeeded > 0)
+			return true;
+	return false;
+}
+
+void
+report_judge_traffic(struct report *report)
+{
+	const uint64_t *counts = report->counts;
+
+	if (counts[OBSERVED] + counts[GUARDED] == 0)
+		(void)report_add_decision(
+			report, "no-traffic", "Observe some traffic",
+			"No request was observed or guarded. Check --guard, or observe for longer.");
+	else if (counts[WITH_KEY] == 0 && report->findings[OTHER_KEY] == NULL &&
+	         report->findings[OTHER_CONTRACT] == NULL)
+		ask_for_keys(report, "no-keys", "Have your clients send keys",
+		             "No request had a key, so a guard would prevent nothing.");
+	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY])
+		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
+		                          pool_printf("One of them failed for %s, which a guard would have "
+		                                      "refused with 503. The gateway's error log says why. "
+		                                      "After the repair, leave these lines out with --since.",
+		                                      count_of(report->outages, "request")));
+	/* Any earlier decision would explain these two better. */
+	if (report->decisions == NULL && report->keys_guarded == 0)
+		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
+		                          "No request with a key came for a guarded path and method. Observe "
+		                          "again with a --guard or --set methods= for them.");
+	if (report->decisions == NULL && !has_success(&report->history))
+		(void)report_add_decision(report, "no-success", "Find out why every request fails",
+		                          "Every observed or guarded request ended in an error, or was sent "
+		                          "elsewhere. Check the "
+		                          "address and path of --upstream, --upstream-host if the API "
+		                          "expects its own name, and "
+		                          "--trusted-proxy behind a balancer.");
+	judge_guards(report);
+	judge_clients(report);
+}

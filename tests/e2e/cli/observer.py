@@ -1,0 +1,107 @@
+"""A user who observes an API, reads the report, and runs what it prints."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shlex
+import socket
+import subprocess
+import uuid
+
+import pytest
+
+from harness.client import request
+from harness.gateway import MODULE, ROOT
+from harness.idem import IDEM
+from harness.ports import free_ports
+from harness.tally import Tally
+from harness.wait import wait_until
+
+MANUAL = pathlib.Path(ROOT, "docs/report.md").read_text("utf-8").replace("\\\n", "")
+OBSERVE, REPORT = re.search(r"^idem serve .*--observe.*", MANUAL, re.M)[0], re.search(r"^idem report idem.log.*", MANUAL, re.M)[0]
+
+
+class Api(Tally):
+    """It has routes for the current user and for doubts, and takes the status from a header, which no fingerprint includes."""
+
+    def _answer(self, connection, sent, number):
+        if sent.path == "/me":
+            sent.query["text"] = [json.dumps({"id": sent.header("Authorization")[0].split()[1]})]
+        sent.query["status"] = sent.header("X-Status") or ["200" if sent.path == "/me" else "201"]
+        if sent.path == "/never-ran":
+            sent.query.update(status=["404"], h=["Idempotency-Outcome:not-executed"])
+        return super()._answer(connection, sent, number)
+
+
+class User:
+    """What only a test needs is in the environment of the observing gateway. The recommended one gets it from the log."""
+
+    def __init__(self, home):
+        self.home, self.api = home, Api()
+        self.port, self.status_port = free_ports(2)
+        self.env = {**os.environ, "PATH": f"{os.path.dirname(IDEM)}:{os.environ['PATH']}", "TMPDIR": str(home)}
+        self.settings = {"LISTEN": f"127.0.0.1:{self.port}", "WORKERS": "1", "MODULE": MODULE, "STORE": "lmdb:keys", **({"USER": "root"} if os.getuid() == 0 else {})}
+
+    def listens(self):
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+    @contextlib.contextmanager
+    def gateway(self, command, **env):
+        with subprocess.Popen(["sh", "-c", "exec " + command], cwd=self.home, env=self.env | env) as process:
+            try:
+                wait_until(self.listens, what="the gateway")
+                yield
+            finally:
+                process.terminate()
+
+    def observe(self, *options, upstream=None):
+        return self.gateway(f"{OBSERVE.replace('http://127.0.0.1:9000', upstream or f'http://127.0.0.1:{self.api.port}')} {shlex.join(options)}",
+                            **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
+
+    def shell(self, command, code=0):
+        done = subprocess.run(["bash", "-c", command], cwd=self.home, env=self.env, capture_output=True, text=True, check=False)
+        assert done.returncode == code, done.stderr
+        return done.stdout + done.stderr
+
+    def report(self):
+        return json.loads(self.shell(REPORT + " --json"))
+
+    def decide(self, *codes):
+        """Returns the report in one line, and the options of its decisions."""
+        text, decisions = " ".join(self.shell(REPORT).split()), self.report()["decisions"]
+        assert [each["code"] for each in decisions] == list(codes) and text.startswith("Not ready"), text
+        return text, [word for each in decisions for word in each["options"]]
+
+    def read_ready_report(self):
+        text = " ".join(self.shell(REPORT).split())
+        assert text.startswith("Ready"), text
+        return text
+
+    def switch_on(self, report=REPORT):
+        text = self.shell(report)
+        assert text.startswith("Ready"), text
+        return self.gateway(text.split("\n\n")[-1].replace("127.0.0.1:8081", f"127.0.0.1:{self.status_port}"))
+
+    def post(self, key, caller="ann", target="/pay", body=b"{}", **headers):
+        fields = [(name.replace("_", "-"), value) for name, value in headers.items()]
+        return request(self, target, key, body=body, headers=fields + [("Authorization", f"Bearer {caller}")] * bool(caller))
+
+    def retry_as_two_callers(self, send=None):
+        """Both use one key. Each is executed once, and gets its own response again."""
+        send, key, before = send or self.post, f"order-{self.api.count()}", self.api.count() - self.api.count("/me")
+        ann, bob, ann_again, bob_again = (send(key, caller) for caller in ("ann", "bob") * 2)
+        assert (ann.status, bob.status) == (201, 201) and ann_again.body == ann.body != bob.body == bob_again.body
+        assert self.api.count() - self.api.count("/me") - before == 2
+
+
+@pytest.fixture(name="user")
+def user_fixture(tmp_path):
+    one = User(tmp_path)
+    yield one
+    one.api.close()
+
+
+def new_key():
+    return str(uuid.uuid4())
