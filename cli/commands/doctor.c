@@ -30,7 +30,7 @@ run(struct context *context)
 		doctor_nginx(&findings, options.nginx != NULL ? options.nginx : find_nginx(), what,
 		             context->arguments.timeout_ms);
 	else if (strncmp(what, "http://", 7) == 0 || strncmp(what, "https://", 8) == 0)
-		doctor_scopes_of_page(&findings, what, context->arguments.timeout_ms);
+		doctor_status_page(&findings, what, context->arguments.timeout_ms);
 	else if (context->arguments.store.kind == NULL)
 		doctor_refused_uri(&findings, &context->arguments.fault);
 	else

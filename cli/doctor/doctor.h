@@ -60,8 +60,10 @@ void doctor_report(struct findings *findings, const char *report, size_t len, ui
 /* Writes such a report from the output of "nginx -T", with an empty prefix.  False: errno says why not. */
 bool doctor_convert_dump(const char *dump, FILE *report);
 
-/* The scopes that a running nginx has warned of: asked of its master process, or of its status page. */
-void doctor_scopes_of_master(struct findings *findings, const char *pid_file);
-void doctor_scopes_of_page(struct findings *findings, const char *url, uint64_t timeout_ms);
+/* Report the warnings of a running nginx, from its master process or from its status page's JSON. */
+void doctor_warnings_of_master(struct findings *findings, const char *pid_file);
+void doctor_warnings_of_status(struct findings *findings, const json_t *status);
+
+void doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_ms);
 
 #endif

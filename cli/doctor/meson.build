@@ -12,7 +12,8 @@ doctor_sources = files(
   'redis_cluster.c',
   'redis_sentinel.c',
   'report.c',
-  'scopes.c',
+  'status.c',
   'store.c',
   'tokens.c',
+  'warnings.c',
 )

@@ -88,7 +88,7 @@ check_all(struct findings *findings, struct reader *reader, uint64_t timeout_ms)
 		return;
 	findings->workers = workers;
 	if (prefix[0] != '\0' || pid_file[0] == '/')
-		doctor_scopes_of_master(findings, pid_file);
+		doctor_warnings_of_master(findings, pid_file);
 	else
 		found_warning(
 			findings, "pass the URL of the status page",
