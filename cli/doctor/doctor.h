@@ -12,7 +12,9 @@ struct findings {
 	const char *name; /* of the store, in a configuration; NULL: there is only one */
 	const char *part; /* of the store, as a server is; NULL: it has no parts, or it is of all of them */
 	unsigned problems, unusable;
-	unsigned workers; /* of the configuration; 0: there is none */
+	unsigned workers;        /* of the configuration; 0: there is none */
+	bool has_start_warnings; /* a check of the configuration has shown them */
+	bool has_scope_warning;
 };
 
 /* A line each: what was found, and what to do about it. */
@@ -60,6 +62,8 @@ void doctor_report(struct findings *findings, const char *report, size_t len, ui
 /* Writes such a report from the output of "nginx -T", with an empty prefix.  False: errno says why not. */
 bool doctor_convert_dump(const char *dump, FILE *report);
 
+/* Reports a line with which a check of the configuration has warned. */
+void doctor_start_warning(struct findings *findings, const char *line);
 /* Report the warnings of a running nginx, from its master process or from its status page's JSON. */
 void doctor_warnings_of_master(struct findings *findings, const char *pid_file);
 void doctor_warnings_of_status(struct findings *findings, const json_t *status);

@@ -35,7 +35,7 @@ become_nginx(const char *nginx, const char *path, const struct outputs *outputs)
 	(void)snprintf(number, sizeof number, "%d", report);
 	if (dup2(dump, STDOUT_FILENO) != -1 && dup2(errors, STDERR_FILENO) != -1 &&
 	    setenv(DOCTOR_FD_VARIABLE, number, 1) == 0)
-		(void)execlp(nginx, nginx, "-T", "-q", "-c", path, (char *)NULL);
+		(void)execlp(nginx, nginx, "-T", "-c", path, (char *)NULL);
 	(void)dprintf(STDERR_FILENO, "nginx: [emerg] %s: %s\n", nginx, strerror(errno));
 	_exit(127);
 }
@@ -127,9 +127,10 @@ take_errors(struct findings *findings, FILE *errors)
 		line[strcspn(line, "\n")] = '\0';
 		if (strstr(line, "[emerg]") != NULL)
 			found_problem(findings, cure_of(line), "%s", line);
-		else if (strstr(line, "[warn]") != NULL)
-			found_warning(findings, NULL, "%s", line);
+		else if (strstr(line, "[warn]") != NULL || strstr(line, "[level-missing]") != NULL)
+			doctor_start_warning(findings, line);
 	}
+	findings->has_start_warnings = true;
 }
 
 /* ---- all ---- */

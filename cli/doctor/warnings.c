@@ -6,13 +6,19 @@
 
 #include <jansson.h>
 
+#include "base/bytes.h"
 #include "doctor/master.h"
 #include "doctor/tokens.h"
+#include "io/pool.h"
+#include "warnings/catalog.h"
 
 #define ALL_WELL "the running nginx has no warnings about scopes"
 
+typedef void take_fn(struct findings *findings, json_t *warning);
+
+/* Takes one of scope_warnings.  Their codes, words and grades are released, and do not change. */
 static void
-take_warning(struct findings *findings, json_t *warning)
+take_listed(struct findings *findings, json_t *warning)
 {
 	const char *code, *server, *location, *problem, *cure;
 
@@ -29,6 +35,64 @@ take_warning(struct findings *findings, json_t *warning)
 		found_problem(findings, cure,
 		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
 		              server, problem);
+}
+
+static void
+found_gateway_warning(struct findings *findings, const char *code, const char *cure, const char *text)
+{
+	enum idem_warning warning;
+	bool is_harmful = idem_warning_find(IDEM_HOST_MODULE, idem_bytes_of(code), &warning) &&
+	                  idem_warning_blocks(warning);
+
+	if (is_harmful && strstr(idem_warnings[warning].cured_by, "scope") != NULL)
+		findings->has_scope_warning = true;
+	found_warning(findings, cure, "%s", text);
+}
+
+/* The code is the last word in brackets. */
+void
+doctor_start_warning(struct findings *findings, const char *line)
+{
+	const char *bracket = strrchr(line, '['), *code = "";
+
+	if (bracket != NULL)
+		code = pool_copy(bracket + 1, strcspn(bracket + 1, "]"));
+	found_gateway_warning(findings, code, NULL, line);
+}
+
+/* Takes one of all warnings.  None changes the exit code, on which scripts rely. */
+static void
+take_unlisted(struct findings *findings, json_t *warning)
+{
+	const char *code, *server, *location, *store, *problem, *cure;
+
+	if (json_is_true(json_object_get(warning, "listed")) ||
+	    (findings->has_start_warnings && json_is_true(json_object_get(warning, "at_start"))))
+		return;
+	if (json_unpack(warning, "{s:s, s:s, s:s, s:s, s:s, s:s}", "code", &code, "server", &server,
+	                "location", &location, "store", &store, "problem", &problem, "cure", &cure) != 0) {
+		found_warning(findings, "see nginx's error log, and upgrade idem",
+		              "nginx reports a warning in an unknown format");
+		return;
+	}
+	if (cure[0] == '\0')
+		cure = NULL;
+	if (location[0] != '\0')
+		found_gateway_warning(findings, code, cure,
+		                      pool_printf("location \"%s\" of server \"%s\": %s [%s]", location,
+		                                  server, problem, code));
+	else if (store[0] != '\0')
+		found_gateway_warning(findings, code, cure,
+		                      pool_printf("store \"%s\" %s [%s]", store, problem, code));
+	else
+		found_gateway_warning(findings, code, cure, pool_printf("%s [%s]", problem, code));
+}
+
+static void
+take_all(struct findings *findings, const json_t *warnings, take_fn *take)
+{
+	for (size_t i = 0; i < json_array_size(warnings); i++)
+		take(findings, json_array_get(warnings, i));
 }
 
 /* ---- from the master process ---- */
@@ -59,9 +123,9 @@ remove_equal(json_t *array, const json_t *value)
 		}
 }
 
-/* The memfd of nginx/counters/warnings.c. */
+/* Reads a memfd of nginx/counters/warnings.c. */
 static void
-take_warnings(struct findings *findings, int fd)
+take_memfd(struct findings *findings, int fd, take_fn *take)
 {
 	json_t *warning, *current = json_array();
 
@@ -69,12 +133,23 @@ take_warnings(struct findings *findings, int fd)
 		if (json_object_del(warning, "withdrawn") == 0)
 			remove_equal(current, warning);
 		else if (json_array_append(current, warning) != 0)
-			take_warning(findings, warning);
+			take(findings, warning);
 		json_decref(warning);
 	}
-	for (size_t i = 0; i < json_array_size(current); i++)
-		take_warning(findings, json_array_get(current, i));
+	take_all(findings, current, take);
 	json_decref(current);
+}
+
+static void
+read_listed(struct findings *findings, int fd)
+{
+	take_memfd(findings, fd, take_listed);
+}
+
+static void
+read_unlisted(struct findings *findings, int fd)
+{
+	take_memfd(findings, fd, take_unlisted);
 }
 
 void
@@ -83,7 +158,7 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 	long pid = read_pid(pid_file);
 	unsigned before = findings->problems;
 
-	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", take_warnings)) {
+	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", read_listed)) {
 		if (errno == ENOENT)
 			found_ok(findings,
 			         "%s names no running nginx with a guarded location, so scopes were not "
@@ -94,7 +169,9 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 			              "cannot read the running nginx's warnings: %s", strerror(errno));
 		return;
 	}
-	if (findings->problems == before)
+	/* Version 0.5 and older have no such memfd. */
+	(void)doctor_read_memfds(findings, pid, "idempotency-warnings", read_unlisted);
+	if (findings->problems == before && !findings->has_scope_warning)
 		found_ok(findings, ALL_WELL);
 	doctor_tokens_of_master(findings, pid);
 }
@@ -104,10 +181,10 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 void
 doctor_warnings_of_status(struct findings *findings, const json_t *status)
 {
-	const json_t *warnings = json_object_get(status, "scope_warnings");
+	const json_t *listed = json_object_get(status, "scope_warnings");
 
-	if (json_array_size(warnings) == 0)
+	take_all(findings, listed, take_listed);
+	take_all(findings, json_object_get(status, "warnings"), take_unlisted);
+	if (json_array_size(listed) == 0 && !findings->has_scope_warning)
 		found_ok(findings, ALL_WELL);
-	for (size_t i = 0; i < json_array_size(warnings); i++)
-		take_warning(findings, json_array_get(warnings, i));
 }

@@ -40,6 +40,16 @@ warn_of_limits(struct report *report)
 	        "that location.");
 }
 
+static bool
+may_change_scope(const struct report *report)
+{
+	for (const struct finding *each = report->findings[GATEWAY_WARNING]; each != NULL; each = each->next)
+		if (each->warning == IDEM_WARN_COUNT ||
+		    names_have(idem_warnings[each->warning].cured_by, "scope"))
+			return true;
+	return false;
+}
+
 static void
 list_gaps(struct report *report)
 {
@@ -85,8 +95,8 @@ list_gaps(struct report *report)
 	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
 	if (counts[GUARDED] > 0 && report->sets.count > 0)
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
-	if (counts[GUARDED] > 0 && (counts[NEW_CALLER] + counts[REFUSED] + counts[OTHER_HOST] > 0 ||
-	                            report->findings[GATEWAY_WARNING] != NULL))
+	if (counts[GUARDED] > 0 &&
+	    (counts[NEW_CALLER] + counts[REFUSED] + counts[OTHER_HOST] > 0 || may_change_scope(report)))
 		ADD(list, "If you change the scope of a guarded path, also by --token or --whoami, keep the "
 		          "old one as former_scope= for one ttl. Otherwise retries of earlier requests are "
 		          "executed again.");
@@ -128,6 +138,7 @@ report_advise(struct report *report)
 	report_gather_options(report);
 	warn_of_limits(report);
 	report_judge_findings(report);
+	report_judge_level(report);
 	if (has_traffic) {
 		report_make_rules(report);
 		list_gaps(report);

@@ -48,10 +48,16 @@ assignment_applies(const struct assignment *assignment, const char *place)
 }
 
 bool
-assignment_is_among(const struct assignment *assignment, const char *names)
+names_have(const char *names, const char *name)
 {
 	for (struct idem_bytes rest = idem_bytes_of(names); rest.len > 0;)
-		if (idem_bytes_equal(idem_bytes_split(&rest, ' '), idem_bytes_of(assignment->name)))
+		if (idem_bytes_is(idem_bytes_split(&rest, ' '), name))
 			return true;
 	return false;
+}
+
+const char *
+show_place(const char *place)
+{
+	return pool_printf("%s*", place);
 }

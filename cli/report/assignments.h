@@ -14,7 +14,9 @@ struct assignment {
 /* Returns all that one option sets.  The texts must outlive the result. */
 const struct assignment *assignments_read(const char *option, const char *value);
 bool assignment_applies(const struct assignment *assignment, const char *place);
+/* Returns a place as a sentence names it. */
+const char *show_place(const char *place);
 /* names has spaces between them. */
-bool assignment_is_among(const struct assignment *assignment, const char *names);
+bool names_have(const char *names, const char *name);
 
 #endif

@@ -2,42 +2,52 @@
 #include "report/report.h"
 
 static const char *
-find_cures(enum topic topic, const char *subject)
+find_cures(enum topic topic, const struct finding *finding)
 {
-	static const struct {
-		const char *part_of_code, *cures;
-	} warnings[] = {{"-ignored", TENANT_CURES},
-	                {"store-", "store ttl"},
-	                {"session-", "defaults session_cookies hide_header"},
-	                {"label-", "label"},
-	                {"upload-", "proxy_request_buffering"},
-	                {"body-varies", "fingerprint fingerprint_body"},
-	                {"key-", "key"},
-	                {"-recorded", "outcome unknown fingerprint"},
-	                {"proxy-", "outcome unknown"},
-	                {"errors-", "outcome retryable"}};
-
-	for (size_t i = 0; topic == GATEWAY_WARNING && i < sizeof warnings / sizeof *warnings; i++)
-		if (strstr(subject, warnings[i].part_of_code) != NULL)
-			return warnings[i].cures;
-	return is(subject, "outcome-unknown") ? "in_doubt outcome unknown retryable" : topics[topic].cures;
+	if (finding->warning != IDEM_WARN_COUNT)
+		return idem_warnings[finding->warning].cured_by;
+	if (topic == RETRY_BLOCKED && is(finding->subject, "outcome-unknown"))
+		return "in_doubt outcome unknown retryable";
+	return topics[topic].cures;
 }
 
-/* For tenants and headers, only a value that names them is a cure. */
-bool
-finding_is_outdated(enum topic topic, const struct finding *finding)
+/* For tenants and headers, only a value that names them is a cure.  Returns that name, or NULL. */
+static const char *
+find_needed(enum topic topic, const struct finding *finding)
 {
-	static const char of_header[] = "header-ignored=";
-	const char *subject = finding->subject, *cures = find_cures(topic, subject), *needed = NULL;
+	if (topic == TENANTS || finding->warning == IDEM_WARN_HOST_IGNORED)
+		return "host";
+	if (finding->warning == IDEM_WARN_HEADER_IGNORED)
+		return header_variable(finding->subject);
+	if (finding->warning == IDEM_WARN_CLAIM_IGNORED)
+		return "$tenant";
+	if (topic == OTHER_KEY && !settings_changed(finding->settings, finding->path, "contract"))
+		return header_variable(finding->subject);
+	return NULL;
+}
 
-	if (topic == TENANTS || (topic == GATEWAY_WARNING && strstr(subject, "host-ignored") == subject))
-		needed = "host";
-	else if (topic == GATEWAY_WARNING && strstr(subject, of_header) == subject)
-		needed = header_variable(subject + strlen(of_header));
-	else if (topic == GATEWAY_WARNING && strstr(subject, "claim-ignored") == subject)
-		needed = "$tenant";
-	else if (topic == OTHER_KEY && !settings_changed(finding->settings, finding->path, "contract"))
-		needed = header_variable(subject);
-	return needed != NULL ? settings_added(finding->settings, finding->path, cures, needed)
-	                      : settings_changed(finding->settings, finding->path, cures);
+/* Each start finds these anew, and every line has them, so the newest gateway's lines are complete. */
+static bool
+is_from_earlier_start(const struct report *report, const struct finding *finding)
+{
+	const struct settings *newest = report->history.newest;
+
+	return finding->warning != IDEM_WARN_COUNT && idem_warnings[finding->warning].at_start &&
+	       idem_warnings[finding->warning].extent == IDEM_OF_PROCESS && finding->settings != NULL &&
+	       finding->settings != newest && !spans_overlap(&finding->settings->span, &newest->span);
+}
+
+bool
+finding_is_outdated(const struct report *report, enum topic topic, const struct finding *finding)
+{
+	const char *cures = find_cures(topic, finding), *needed = find_needed(topic, finding);
+
+	if (is_from_earlier_start(report, finding))
+		return true;
+	if (topic == GATEWAY_WARNING &&
+	    settings_added(finding->settings, finding->path, "silence", finding->code))
+		return true;
+	if (needed != NULL)
+		return settings_added(finding->settings, finding->path, cures, needed);
+	return settings_changed(finding->settings, finding->path, cures);
 }

@@ -2,21 +2,12 @@
 #include <idem/judge.h>
 
 #include "admin/causes.h"
-#include "base/bytes.h"
 #include "report/report.h"
-#include "warnings/catalog.h"
 
 #define EXAMPLES_PER_DECISION 3
 #define NAMES_SHOWN 5
 /* Anybody can announce a body of any size. */
 #define BODY_MB_MAX 1024
-
-/* The findings of one topic that still hold. */
-struct summary {
-	const struct finding *findings;
-	uint64_t count, largest;
-	const char *requests, *subjects; /* "3 requests", and "a, b and 7 more" */
-};
 
 struct decision *
 report_add_decision(struct report *report, const char *code, const char *title, const char *text)
@@ -30,18 +21,8 @@ report_add_decision(struct report *report, const char *code, const char *title, 
 	return *end;
 }
 
-static struct decision *
-find_decision(const struct report *report, const char *code)
-{
-	struct decision *each = report->decisions;
-
-	while (each != NULL && !is(each->code, code))
-		each = each->next;
-	return each;
-}
-
-static struct decision *
-suggest(struct decision *decision, const char *name, const char *value)
+struct decision *
+decision_suggest(struct decision *decision, const char *name, const char *value)
 {
 	if (!options_have(&decision->options, &(struct serve_option){.name = name, .value = value}))
 		(void)options_add(&decision->options, name, value);
@@ -61,8 +42,9 @@ suggest_parting(const struct report *report, struct decision *decision, const ch
 
 	if (scope == NULL && has_token != has_whoami &&
 	    options_find(&report->options, "fallback_scope") == NULL)
-		return suggest(decision, "scope",
-		               pool_printf("%s $idempotency_%s", tenant, has_token ? "caller" : "user"));
+		return decision_suggest(
+			decision, "scope",
+			pool_printf("%s $idempotency_%s", tenant, has_token ? "caller" : "user"));
 	decision->text = pool_printf(
 		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
 		decision->text, tenant);
@@ -70,7 +52,7 @@ suggest_parting(const struct report *report, struct decision *decision, const ch
 	    options_set_anywhere(&report->options, "contract") || report->counts[GUARDED] > 0)
 		return decision;
 	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
-	return suggest(
+	return decision_suggest(
 		decision, "set",
 		pool_printf(strchr(tenant, ' ') != NULL ? "namespace=\"%s\"" : "namespace=%s", tenant));
 }
@@ -117,7 +99,7 @@ static struct decision *
 judge_jwts(struct report *report, const struct summary *found)
 {
 	(void)found;
-	return suggest(
+	return decision_suggest(
 		report_add_decision(
 			report, "token-expires", "Name callers by their token's subject",
 			pool_printf(
@@ -134,7 +116,7 @@ judge_jwts(struct report *report, const struct summary *found)
 static struct decision *
 judge_credentials(struct report *report, const struct summary *found)
 {
-	return suggest(
+	return decision_suggest(
 		report_add_decision(
 			report, "caller-changed", "Name callers by their account",
 			pool_printf("%s repeated a key with a new credential, and so as another caller. %s "
@@ -142,98 +124,6 @@ judge_credentials(struct report *report, const struct summary *found)
 	                            "these really were different callers, accept this.",
 	                            found->requests, describe_renewal(report))),
 		"whoami", "/PATH/OF/CURRENT/USER /id");
-}
-
-/* Returns false for a code that this version does not know. */
-static bool
-word_warning(const char *code, const char *subject, const char **ret_text)
-{
-	/* The log lacks the figures and names that the gateway puts into these. */
-	static const char *const own[IDEM_WARN_COUNT] = {
-		[IDEM_WARN_STORE_TOO_SMALL] = ("The store is too small for this traffic, and a full store "
-	                                       "refuses new keys. Enlarge it, or lower the ttl."),
-		[IDEM_WARN_STORE_FILLING] = ("The store is filling up, and a full store refuses new keys. "
-	                                     "Enlarge it, or lower the ttl."),
-		[IDEM_WARN_KEY_UNREADABLE] = ("Requests pass unguarded, because their key cannot be read. "
-	                                      "The error log says why."),
-		[IDEM_WARN_WHOAMI_GUEST] = ("Whoami names a caller who may be a guest, so guests can get "
-	                                    "each other's responses. Use a member that guests lack."),
-	};
-	struct idem_warning_set set = {0};
-	struct idem_wording wording;
-	enum idem_warning kind = 0;
-
-	if (!idem_warning_set_add(&set, IDEM_HOST_MODULE, idem_bytes_of(code)))
-		return false;
-	while (!set.has[kind])
-		kind++;
-	*ret_text = own[kind];
-	if (kind >= IDEM_WARN_ROUTE_COUNT)
-		return own[kind] != NULL;
-	idem_warning_word(kind, IDEM_HOST_MODULE, idem_bytes_of(subject), (struct idem_bytes){0}, &wording);
-	*ret_text =
-		pool_printf("%s%s. To cure it, %s.", is(wording.lead, "") ? "It found that " : wording.lead,
-	                    wording.cause, wording.cure);
-	return true;
-}
-
-static void
-judge_warning(struct report *report, const char *code, const char *subject, const char *path)
-{
-	const char *text;
-	struct decision *decision;
-
-	if (is(code, "token-expires")) {
-		(void)judge_jwts(report, NULL);
-		return;
-	}
-	if (is(code, "header-ignored") || is(code, "claim-ignored")) {
-		bool is_claim = is(code, "claim-ignored");
-
-		decision = report_add_decision(
-			report, code, "Tell tenants apart",
-			pool_printf("One caller has sent two values of the %s \"%s\". If these are tenants "
-		                    "with equal keys, a guard gives one the other's response, and this "
-		                    "report counts that as a duplicate. If not, accept this.",
-		                    is_claim ? "JWT claim" : "header", subject));
-		if (is_claim)
-			(void)suggest(decision, "set",
-			              pool_printf("token_claim=$tenant %s optional", subject));
-		decision->tenant = is_claim ? "$tenant" : header_variable(subject);
-		return;
-	}
-	if (!word_warning(code, subject, &text))
-		text = "Its error log has the cause and the cure.";
-	/* These cause neither a second execution nor a leak, once the guard is on. */
-	if (is(code, "label-sensitive") || is(code, "cors-missing") || is(code, "settings-changed"))
-		ADD(&report->warnings, "The gateway warned of %s on %s*. %s", code, path, text);
-	else
-		(void)report_add_decision(report, code, pool_printf("Act on the gateway's warning %s", code),
-		                          pool_printf("This is about %s*. %s", path, text));
-}
-
-static struct decision *
-judge_warnings(struct report *report, const struct summary *found)
-{
-	/* The report has more to say about missing keys.  Observing again is meant to change the settings. */
-	struct words judged = {0};
-
-	ADD(&judged, "key-not-found");
-	if (report->counts[GUARDED] == 0)
-		ADD(&judged, "settings-changed");
-	if (report->findings[JWT_RENEWED] != NULL)
-		ADD(&judged, "caller-changed");
-	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
-		size_t len = strcspn(each->subject, "=");
-		const char *code = pool_copy(each->subject, len);
-
-		if (words_have(&judged, code) || find_decision(report, code) != NULL)
-			continue;
-		ADD(&judged, "%s", code);
-		judge_warning(report, code, each->subject + len + (each->subject[len] == '='), each->path);
-	}
-	words_free(&judged);
-	return NULL;
 }
 
 /* Returns the statuses that release a key now, and those that retries have overcome on this path. */
@@ -269,12 +159,12 @@ judge_errors(struct report *report, const struct summary *found)
 		"such error, so an effect before the error is repeated. With such a list, "
 		"Retry-After no longer releases a 503.";
 	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
-		(void)suggest(decision, "set",
-		              pool_printf("%s retryable=%s", each->path,
-		                          list_retryable(report, found->findings, each->path)));
+		(void)decision_suggest(decision, "set",
+		                       pool_printf("%s retryable=%s", each->path,
+		                                   list_retryable(report, found->findings, each->path)));
 		if (report->level < IDEM_LEVEL_0_5)
-			(void)suggest(decision, "set",
-			              pool_printf("%s status_lists=independent", each->path));
+			(void)decision_suggest(decision, "set",
+			                       pool_printf("%s status_lists=independent", each->path));
 	}
 	return decision;
 }
@@ -318,8 +208,8 @@ judge_blocked_retries(struct report *report, const struct summary *found)
 		decision->text = pool_printf("%s %s", decision->text, advise_on_doubts(report));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
 		if (is(each->subject, "outcome-unknown") && !asks_at(report, each->path))
-			(void)suggest(decision, "set",
-			              pool_printf("%s in_doubt=ask=/PATH/OF/LOOKUP", each->path));
+			(void)decision_suggest(decision, "set",
+			                       pool_printf("%s in_doubt=ask=/PATH/OF/LOOKUP", each->path));
 	return decision;
 }
 
@@ -338,7 +228,7 @@ judge_bodies(struct report *report, const struct summary *found)
 {
 	uint64_t megabytes = (found->largest >> 20) + 1;
 
-	return suggest(
+	return decision_suggest(
 		report_add_decision(report, "body-too-large", "Allow larger bodies",
 	                            pool_printf("The gateway itself refused %s with 413.%s If you want that "
 	                                        "limit, accept this.",
@@ -355,22 +245,24 @@ judge_bodies(struct report *report, const struct summary *found)
 static struct decision *
 judge_headers(struct report *report, const struct summary *found)
 {
-	return suggest(report_add_decision(report, "header-too-large", "Allow longer headers",
-	                                   pool_printf("The gateway itself refused %s because of a long URI "
-	                                               "or header. If you want that limit, accept this.",
-	                                               found->requests)),
-	               "set", "server large_client_header_buffers=4 128k");
+	return decision_suggest(
+		report_add_decision(report, "header-too-large", "Allow longer headers",
+	                            pool_printf("The gateway itself refused %s because of a long URI "
+	                                        "or header. If you want that limit, accept this.",
+	                                        found->requests)),
+		"set", "server large_client_header_buffers=4 128k");
 }
 
 static struct decision *
 judge_timeouts(struct report *report, const struct summary *found)
 {
-	return suggest(report_add_decision(
-			       report, "timeout", "Wait longer for the API",
-			       pool_printf("The gateway itself ended %s with 504, because the API was silent "
-	                                   "for too long. Allow more time than your slowest request takes.",
-	                                   found->requests)),
-	               "upstream-timeout", pool_printf("%" PRIu64 "m", 5 * (found->largest / 150 + 1)));
+	return decision_suggest(
+		report_add_decision(
+			report, "timeout", "Wait longer for the API",
+			pool_printf("The gateway itself ended %s with 504, because the API was silent "
+	                            "for too long. Allow more time than your slowest request takes.",
+	                            found->requests)),
+		"upstream-timeout", pool_printf("%" PRIu64 "m", 5 * (found->largest / 150 + 1)));
 }
 
 static struct decision *
@@ -386,7 +278,7 @@ judge_http2(struct report *report, const struct summary *found)
 	                    report->for_nginx ? "with grpc_pass" : "with a grpc:// or grpcs:// upstream"));
 
 	return !report->for_nginx && upstream != NULL && strncmp(upstream, "http", 4) == 0
-	               ? suggest(decision, "upstream", pool_printf("grpc%s", upstream + 4))
+	               ? decision_suggest(decision, "upstream", pool_printf("grpc%s", upstream + 4))
 	               : decision;
 }
 
@@ -424,11 +316,12 @@ judge_key_headers(struct report *report, const struct summary *found)
 			added++;
 		}
 	}
-	return suggest(report_add_decision(report, "key-not-found", "Read the key from another header",
-	                                   pool_printf("%s had no key, but the header %s. If a retry repeats "
-	                                               "its value, take it as the key. If not, accept this.",
-	                                               found->requests, found->subjects)),
-	               "set", pool_copy(key, strlen(key) - 1));
+	return decision_suggest(
+		report_add_decision(report, "key-not-found", "Read the key from another header",
+	                            pool_printf("%s had no key, but the header %s. If a retry repeats "
+	                                        "its value, take it as the key. If not, accept this.",
+	                                        found->requests, found->subjects)),
+		"set", pool_copy(key, strlen(key) - 1));
 }
 
 static struct decision *
@@ -442,7 +335,7 @@ judge_contracts(struct report *report, const struct summary *found)
 	                                        "deliveries are executed again (docs/contracts.md).",
 	                                        found->requests, found->subjects));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
-		(void)suggest(decision, "contract", pool_printf("%s %s", each->path, each->subject));
+		(void)decision_suggest(decision, "contract", pool_printf("%s %s", each->path, each->subject));
 	return decision;
 }
 
@@ -450,7 +343,7 @@ const struct topic_row topics[TOPICS] = {
 	[TENANTS] = {judge_tenants, "host-ignored", .cures = TENANT_CURES},
 	[JWT_RENEWED] = {judge_jwts, "token-expires", .cures = CALLER_CURES},
 	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed", .cures = CALLER_CURES},
-	[GATEWAY_WARNING] = {judge_warnings, "", .cures = CALLER_CURES},
+	[GATEWAY_WARNING] = {report_judge_warnings, "", .cures = CALLER_CURES},
 	[ERROR_RETRIED] = {judge_errors, "errors-replayed", .cures = "outcome retryable correctable"},
 	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response"},
 	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", .cures = "guard methods store ttl defaults"},
@@ -471,7 +364,6 @@ const struct topic_row topics[TOPICS] = {
 void
 report_note_outdated(struct report *report, const char *code)
 {
-	code = pool_copy(code, strcspn(code, "="));
 	if (!words_have(&report->outdated, code))
 		ADD(&report->outdated, "%s", code);
 }
@@ -484,9 +376,8 @@ summarize(struct report *report, enum topic topic)
 	struct words subjects = {0};
 
 	for (struct finding **link = &report->findings[topic], *each; (each = *link) != NULL;) {
-		if (finding_is_outdated(topic, each)) {
-			report_note_outdated(report,
-			                     topic == GATEWAY_WARNING ? each->subject : topics[topic].code);
+		if (finding_is_outdated(report, topic, each)) {
+			report_note_outdated(report, each->code);
 			*link = each->next;
 			continue;
 		}

@@ -7,8 +7,10 @@
 
 #define EXAMPLES_PER_FINDING 3
 #define SUBJECT_SIZE 200
-/* Beyond so many findings of a topic, one more counts all the rest.  So no topic crowds another out. */
-#define FINDINGS_PER_TOPIC (TABLE_ROWS / TOPICS - 2)
+/* Beyond so many findings of a topic, one more for each code counts the rest.  So no code is crowded out. */
+#define FINDINGS_PER_TOPIC ((TABLE_ROWS - IDEM_WARN_COUNT) / TOPICS - 2)
+/* On a pipe, the gateway cuts a list of warnings that is about this long. */
+#define WARNINGS_CUT_LEN 240
 
 /* It leaves the query out, which may have secrets. */
 void
@@ -44,32 +46,58 @@ examples_join(struct examples *examples, const struct examples *more, size_t lim
 }
 
 static struct finding *
-get_finding(struct report *report, const struct request *request, enum topic topic, const char *subject)
+add_finding(struct report *report, enum topic topic, const char *code, const char *subject)
+{
+	struct finding *finding = pool_alloc(sizeof *finding), **end = &report->findings[topic];
+
+	finding->code = copy_printable(code);
+	finding->subject = copy_printable(subject);
+	if (topic != GATEWAY_WARNING ||
+	    !idem_warning_find(IDEM_HOST_MODULE, idem_bytes_of(code), &finding->warning))
+		finding->warning = IDEM_WARN_COUNT;
+	while (*end != NULL)
+		end = &(*end)->next;
+	return *end = finding;
+}
+
+static struct finding *
+get_coded_finding(struct report *report, const struct request *request, enum topic topic, const char *code,
+                  const char *subject)
 {
 	/* A warning is about a location. */
 	int path_len =
 		(int)(topic == GATEWAY_WARNING ? request->path.location_len : request->path.prefix_len);
-	char name[SUBJECT_SIZE + PATH_SIZE + 32];
-	struct row *rest, *row;
-	struct finding *finding, **end = &report->findings[topic];
+	char name[SUBJECT_SIZE + PATH_SIZE + 64];
+	const struct settings *settings = request->settings;
+	struct row *group, *row;
+	struct finding *finding;
 
-	(void)snprintf(name, sizeof name, "%d %.16s %.*s %s", topic, request->settings->id, path_len,
-	               request->path.normal, subject);
+	(void)snprintf(name, sizeof name, "%d %.16s %.*s %s %s", topic, settings->id, path_len,
+	               request->path.normal, code, subject);
 	row = table_find(&report->found, name);
 	if (row != NULL)
 		return row->data;
-	rest = table_get(&report->found, (char[]){(char)('A' + topic), '\0'}, "", "");
-	row = rest->children++ < FINDINGS_PER_TOPIC ? table_get(&report->found, name, "", "") : rest;
+	group = table_get(&report->found, (char[]){(char)('A' + topic), '\0'}, "", "");
+	if (group->children < FINDINGS_PER_TOPIC) {
+		group->children++;
+		row = table_get(&report->found, name, "", "");
+	} else {
+		row = table_get(&report->found, group->names[0], code, "");
+		settings = NULL;
+		report->folded_names = true;
+	}
 	if (row->data != NULL)
 		return row->data;
-	report->folded_names |= row == rest;
-	finding = row->data = pool_alloc(sizeof *finding);
-	finding->subject = copy_printable(subject);
+	finding = row->data = add_finding(report, topic, code, subject);
 	finding->path = pool_copy(request->path.normal, (size_t)path_len);
-	finding->settings = row != rest ? request->settings : NULL;
-	while (*end != NULL)
-		end = &(*end)->next;
-	return *end = finding;
+	finding->settings = settings;
+	return finding;
+}
+
+static struct finding *
+get_finding(struct report *report, const struct request *request, enum topic topic, const char *subject)
+{
+	return get_coded_finding(report, request, topic, topics[topic].code, subject);
 }
 
 static struct finding *
@@ -111,15 +139,25 @@ report_note_failure(struct report *report, const struct request *request)
 	}
 }
 
-static void
-note_warnings(struct report *report, const struct request *request)
+/* Reads "CODE;CODE=SUBJECT". */
+void
+report_note_warnings(struct report *report, const struct request *request)
 {
-	for (struct idem_bytes rest = idem_bytes_of(request->entry->warnings); rest.len > 0;) {
-		struct idem_bytes warning = idem_bytes_split(&rest, ';');
-		char text[SUBJECT_SIZE];
+	struct idem_bytes rest = idem_bytes_of(request->entry->warnings);
+	bool may_be_cut = rest.len >= WARNINGS_CUT_LEN;
 
-		(void)snprintf(text, sizeof text, "%.*s", (int)warning.len, (const char *)warning.data);
-		(void)get_finding(report, request, GATEWAY_WARNING, text);
+	while (rest.len > 0) {
+		struct idem_bytes piece = idem_bytes_split(&rest, ';');
+		char code[SUBJECT_SIZE], *subject;
+		enum idem_warning known;
+
+		(void)snprintf(code, sizeof code, "%.*s", (int)piece.len, (const char *)piece.data);
+		subject = code + strcspn(code, "=");
+		if (*subject == '=')
+			*subject++ = '\0';
+		else if (may_be_cut && rest.len == 0 && !idem_warning_find(IDEM_HOST_MODULE, piece, &known))
+			return;
+		(void)get_coded_finding(report, request, GATEWAY_WARNING, code, subject);
 	}
 }
 
@@ -145,7 +183,7 @@ report_note_findings(struct report *report, const struct request *request)
 	unsigned facts = request->facts;
 	char status[16];
 
-	note_warnings(report, request);
+	report_note_warnings(report, request);
 	note_key_header(report, request);
 	report->unrandom_keys += !is(entry->id, "") && !entry->lacks_warnings &&
 	                         !entry_has_trait(entry, "random") && !is(entry->caller, "");

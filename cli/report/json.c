@@ -161,6 +161,8 @@ report_print_json(const struct report *report)
 	    json_pack("{sososo}", "executed", examples_json(&report->doubled), "keyless",
 	              examples_json(&report->probably_doubled), "refused", examples_json(&report->refused)));
 	set(all, "warnings", list_json(&report->warnings));
+	if (report->level_note != NULL)
+		set(json_object_get(all, "warnings"), NULL, text_json(report->level_note));
 	set(all, "recommendation",
 	    report->command == NULL
 	            ? json_null()

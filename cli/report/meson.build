@@ -23,6 +23,7 @@ report_sources = [
     'table.c',
     'tally.c',
     'traffic.c',
+    'warnings.c',
   ),
   custom_target(input: ['../../src/schema/embed.py', 'head.html'], output: 'head.c',
     command: [find_program('/usr/bin/python3', 'python3'), '@INPUT0@', '@INPUT1@', 'report_head', '@OUTPUT@']),

@@ -116,7 +116,7 @@ options_set_anywhere(const struct options *options, const char *names)
 {
 	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
 		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
-			if (assignment_is_among(each, names))
+			if (names_have(names, each->name))
 				return true;
 	return false;
 }

@@ -92,6 +92,8 @@ print_verdict(const struct report *report)
 		                        "show a retry under a renewed opaque token, or tenants in an unusual "
 		                        "header. If you have either, read docs/callers.md first.",
 		                        count_of(report->unrandom_keys, "request")));
+	if (report->level_note != NULL)
+		put_paragraph("", report->level_note);
 	put_markup("</header>\n", "");
 }
 
@@ -166,7 +168,8 @@ print_decisions(const struct report *report)
 	put_paragraph("  ", pool_printf("Then observe again with the new settings%s. To leave a point as it "
 	                                "is, pass its code to the report with --accept.",
 	                                report->history.newest->options.first != NULL
-	                                        ? "; the same log will do"
+	                                        ? "; the same log will do. After a cure outside the options, "
+	                                          "pass --since to the report"
 	                                        : ", and pass --since to the report"));
 }
 

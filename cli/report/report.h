@@ -9,6 +9,7 @@
 #include "report/settings.h"
 #include "report/table.h"
 #include "serve/serve.h"
+#include "warnings/catalog.h"
 
 #define PERIODS 120
 #define PATH_SIZE 200
@@ -33,7 +34,7 @@ enum topic {
 	TENANTS, /* a host */
 	JWT_RENEWED,
 	CREDENTIAL_RENEWED,
-	GATEWAY_WARNING, /* "CODE[=SUBJECT]" */
+	GATEWAY_WARNING, /* that of the warning */
 	ERROR_RETRIED,   /* a status */
 	RETRY_BLOCKED,   /* Idem's code */
 	DUPLICATE_MISSED,
@@ -51,7 +52,8 @@ enum topic {
 /* The requests with one topic and subject, on one path, under the same settings. */
 struct finding {
 	struct finding *next; /* of its topic */
-	const char *subject, *path;
+	const char *code, *subject, *path;
+	enum idem_warning warning;       /* IDEM_WARN_COUNT: it is none, or one of a later version */
 	const struct settings *settings; /* NULL: it holds under any */
 	uint64_t count, largest;         /* largest: in bytes or seconds, for a limit */
 	struct examples examples;
@@ -68,8 +70,14 @@ struct decision {
 	struct examples examples;
 };
 
+/* The findings of one topic that still hold. */
+struct summary {
+	const struct finding *findings;
+	uint64_t count, largest;
+	const char *requests, *subjects; /* "3 requests", and "a, b and 7 more" */
+};
+
 struct report;
-struct summary;
 
 /* All that the report knows about a topic.  decisions.c has the table. */
 struct topic_row {
@@ -107,6 +115,7 @@ struct report {
 	struct decision *decisions;
 	struct options options; /* those that were given or logged, and in the end the recommended ones */
 	enum idem_level level;
+	const char *level_note; /* NULL unless the user has selected no level */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
 	uint64_t preventable_in_doubt; /* a guard holds these back, although they may be no duplicates */
@@ -158,6 +167,7 @@ void report_compare(struct report *report, struct request *request);
 void report_read_path(struct report *report, const struct entry *entry, struct path *path);
 /* findings.c */
 void report_note_failure(struct report *report, const struct request *request);
+void report_note_warnings(struct report *report, const struct request *request);
 void report_note_findings(struct report *report, const struct request *request);
 void examples_add(struct examples *examples, const struct request *request, size_t limit);
 void examples_join(struct examples *examples, const struct examples *more, size_t limit);
@@ -165,12 +175,16 @@ void examples_join(struct examples *examples, const struct examples *more, size_
 void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
 /* cures.c: whether later settings may have cured it. */
-bool finding_is_outdated(enum topic topic, const struct finding *finding);
+bool finding_is_outdated(const struct report *report, enum topic topic, const struct finding *finding);
 /* decisions.c: makes decisions and warnings of the findings. */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);
+struct decision *decision_suggest(struct decision *decision, const char *name, const char *value);
 void report_note_outdated(struct report *report, const char *code);
 void report_judge_findings(struct report *report);
+/* warnings.c: words the gateway's own warnings. */
+struct decision *report_judge_warnings(struct report *report, const struct summary *found);
+void report_judge_level(struct report *report);
 /* evidence.c: makes decisions of what the logs cannot show. */
 void report_judge_evidence(struct report *report);
 /* traffic.c: makes decisions of what the requests lack as a whole.  Call it after all other judges. */

@@ -96,6 +96,7 @@ history_note(struct history *history, const struct entry *entry)
 	}
 	if (history->newest == NULL || entry->second >= history->newest->span.last)
 		history->newest = settings;
+	settings->lacks_level |= is(entry->defaults, "off");
 	if (!is(entry->defaults, "") && !idem_level_parse(entry->defaults, &settings->level))
 		settings->level = IDEM_LEVEL_0_5; /* a later one */
 	if (settings->options.first == NULL && !is(entry->options, ""))
@@ -145,7 +146,7 @@ may_cure(const struct options *options, const char *path, const char *cures, con
 {
 	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
 		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
-			if (assignment_is_among(each, cures) && assignment_applies(each, path) &&
+			if (names_have(cures, each->name) && assignment_applies(each, path) &&
 			    (strstr(each->value, needed) != NULL || has_own_variable(each->value)))
 				return true;
 	return false;

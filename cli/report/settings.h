@@ -18,6 +18,7 @@ struct settings {
 	const char *id;
 	struct span span;
 	enum idem_level level;
+	bool lacks_level;            /* a request was served without one */
 	bool guards;                 /* it has guarded a request */
 	uint64_t watched, succeeded; /* of the requests that it has observed or guarded */
 	struct options options;      /* empty while they are unknown */

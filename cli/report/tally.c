@@ -112,6 +112,8 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	request.settings = history_note(&report->history, entry);
 	report->reads += is_read && !entry->lacks_path;
 	report->skipped += entry->lacks_path;
+	if (is_read)
+		report_note_warnings(report, &request); /* those of the whole gateway */
 	if (is_read && is(entry->failure, ""))
 		return;
 	report_prefetch(report, entry);

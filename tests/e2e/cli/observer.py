@@ -31,6 +31,8 @@ class Api(Tally):
         sent.query["status"] = sent.header("X-Status") or ["200" if sent.path == "/me" else "201"]
         if sent.path == "/never-ran":
             sent.query.update(status=["404"], h=["Idempotency-Outcome:not-executed"])
+        if sent.path == "/https-only" and sent.header("X-Forwarded-Proto") != ["https"]:
+            sent.query.update(status=["301"], h=[f"Location:https://{sent.header('Host')[0]}{sent.path}"])
         return super()._answer(connection, sent, number)
 
 
@@ -56,9 +58,9 @@ class User:
             finally:
                 process.terminate()
 
-    def observe(self, *options, upstream=None):
-        return self.gateway(f"{OBSERVE.replace('http://127.0.0.1:9000', upstream or f'http://127.0.0.1:{self.api.port}')} {shlex.join(options)}",
-                            **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
+    def observe(self, *options, upstream=None, without=""):
+        command = OBSERVE.replace("http://127.0.0.1:9000", upstream or f"http://127.0.0.1:{self.api.port}").replace(without, "")
+        return self.gateway(f"{command} {shlex.join(options)}", **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
 
     def shell(self, command, code=0):
         done = subprocess.run(["bash", "-c", command], cwd=self.home, env=self.env, capture_output=True, text=True, check=False)

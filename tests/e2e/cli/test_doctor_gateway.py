@@ -2,7 +2,7 @@
 import pytest
 
 from harness.client import request
-from harness.idem import idem
+from harness.idem import idem, run_doctors
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
@@ -39,3 +39,22 @@ def test_a_full_store_cannot_be_used(serve, server, key):
     server.fill()
     assert request(gateway, "/a", key).status == 503
     assert idem("doctor", f"http://{page}/", code=3).startswith("problem  keys: the store is full")
+
+
+PAGE = "location /idem/ { idempotency_status; }"
+
+
+@pytest.mark.level("0.5")
+def test_every_warning_is_shown_once_without_changing_the_exit_code(guarded, key):
+    gateway = guarded("idempotency_scope X-Api-Key; idempotency_label $arg_to;", PAGE)
+    request(gateway, "/a?to=ann@example.com", key)
+    for text in run_doctors(gateway, 0):
+        assert text.count("[scope-constant]") == text.count("[label-sensitive]") == 1
+        assert "no warnings" not in text and "level-missing" not in text
+
+
+@pytest.mark.level("off", reason="the level is what has been forgotten")
+def test_a_forgotten_level_is_named_once(guarded):
+    for text in run_doctors(guarded("", PAGE), 0):
+        line, = (line for line in text.splitlines() if "idempotency_defaults 0.5" in line)
+        assert line.startswith("warning") and "executed again" in line

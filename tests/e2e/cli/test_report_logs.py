@@ -10,6 +10,7 @@ import uuid
 
 import pytest
 
+from harness.gateway import BUILD
 from harness.idem import IDEM, at_a_terminal, idem
 
 pytestmark = pytest.mark.memory_only("the report reads no store")
@@ -157,6 +158,19 @@ def test_damaged_options_make_no_command():
 def test_every_warning_of_the_gateway_is_shown():
     found = report([keyed(warnings="request-signed;label-sensitive;store-too-small;of-a-later-version")])
     assert decisions(found) == ["request-signed", "store-too-small", "of-a-later-version"] and "label-sensitive" in found["warnings"][0]
+
+
+def test_the_harm_in_its_row_decides_whether_a_warning_is_a_decision():
+    tables = json.loads(subprocess.check_output([os.path.join(BUILD, "scripts/docs/tables")]))
+    harms = {row["code"]: row["harm"] for row in tables["warnings"] if row["gateway"] is not None}
+    del harms["key-not-found"]  # The report judges missing keys by the whole log.
+    found = report(keyed(key=f"{code}:36", digest=code, warnings=code) for code in harms)
+    assert set(decisions(found)) == {code for code, harm in harms.items() if harm != "note"}
+
+
+def test_many_notes_hide_no_harmful_warning_and_a_cut_code_is_none():
+    notes = [keyed(key=f"{number}:36", digest=str(number), warnings=f"label-sensitive={number}") for number in range(1000)]
+    assert decisions(report([*notes, keyed(warnings=f"scope-constant={'x' * 235};level")])) == ["scope-constant"]
 
 
 def test_logs_may_overlap_and_come_in_any_order(tmp_path):

@@ -1,7 +1,9 @@
 """Ordinary mistakes that the report must notice. Each printed cure is applied to a real gateway."""
+import base64
+
 import pytest
 
-from harness.client import Http1
+from harness.client import Http1, request
 from harness.ports import free_port
 from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
@@ -144,3 +146,74 @@ def test_a_gateway_through_which_nothing_succeeds_is_not_ready(user, status):
     with user.observe():
         user.post(new_key())
     user.read_ready_report()
+
+
+@pytest.mark.parametrize("method", ["POST", "GET"])
+def test_a_balancer_that_ends_tls_must_be_trusted(user, method):
+    def send(key, caller):
+        return user.post(key, caller, "/https-only", X_Forwarded_Proto="https")
+
+    with user.observe():
+        user.post(new_key())  # A client that does not pass the balancer.
+        headers = [("X-Forwarded-Proto", "https"), ("Authorization", "Bearer ann")]
+        assert request(user, "/https-only", new_key(), method=method, headers=headers).status == 301
+    _, options = user.decide("proxy-untrusted")
+    assert options == ["--trusted-proxy", "127.0.0.1"]
+    with user.observe(*options):
+        send(new_key(), "ann")
+    with user.switch_on():
+        user.retry_as_two_callers(send)
+
+
+@pytest.mark.parametrize("scope, code", [
+    ("X-Api-Key", "scope-constant"), ("http_authorization", "scope-constant"), ("$remote_user", "user-unchecked"), ("$host", "scope-is-place")])
+def test_a_scope_that_callers_can_share_is_not_ready(user, scope, code):
+    def send(key, password):
+        return user.post(key, "", Authorization="Basic " + base64.b64encode(f"ann:{password}".encode()).decode())
+
+    with user.observe("--scope", scope):
+        send(new_key(), "right")
+    _, (option, value) = user.decide(code)
+    with user.observe(option, value.replace("YOUR_HEADER", "authorization")):
+        send(new_key(), "right")
+    with user.switch_on():
+        user.retry_as_two_callers(send)
+
+
+def test_a_constant_scope_can_be_accepted_or_silenced(user):
+    with user.observe("--scope", "billing"):
+        user.post(new_key())
+    assert user.shell(f"{REPORT} --accept scope-constant").startswith("Ready")
+    with user.observe("--scope", "billing", "--set", "silence=scope-constant"):
+        user.post(new_key())
+    user.read_ready_report()
+
+
+def test_events_with_renewed_opaque_tokens_need_their_senders_name(user):
+    def deliver(event, sender):
+        return user.post(None, f"{sender} {new_key()}", "/events", Ce_Id=event, Ce_Source="/shop", Ce_Specversion="1.0", Ce_Type="paid")
+
+    contract = ["--contract", "/events cloudevents"]
+    with user.observe(*contract):
+        for _ in range(2):
+            deliver("1", "ann")
+    _, (option, value) = user.decide("sender-token")
+    with user.observe(*contract, option, value.replace("/PATH/OF/CURRENT/USER", "/me")):
+        deliver("2", "ann")
+    with user.switch_on():
+        user.retry_as_two_callers(deliver)
+
+
+def test_a_forgotten_level_is_named_once_below_the_verdict(user):
+    with user.observe("--guard", "/a", "--guard", "/b", without="--defaults 0.5"):
+        for target in ("/a", "/b"):
+            user.post(new_key(), target=target)
+    log = user.home / "idem.log"
+    for lines in (log.read_text(), log.read_text().replace("level-missing", "")):  # Version 0.5.0 logs no such warning.
+        log.write_text(lines)
+        verdict, rest = user.read_ready_report().split("double executions")
+        assert "--defaults 0.5" in verdict and "executed again" in verdict and "--defaults" not in rest
+        assert sum("--defaults 0.5" in text for text in user.report()["warnings"]) == 1
+    with user.observe():
+        user.post(new_key())
+    assert "no level" not in user.read_ready_report()
