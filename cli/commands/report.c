@@ -1,4 +1,5 @@
 /* idem report: what the access log says about duplicates, and how to switch the guard on. */
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "admin/values.h"
@@ -10,7 +11,7 @@
 static struct {
 	struct words files, observed, accepted;
 	uint64_t window_ms, since_ms;
-	const char *config;
+	const char *config, *new_config;
 	bool json, html, nginx;
 } options = {.window_ms = 60000};
 
@@ -54,16 +55,56 @@ take_since(const char *text, struct argp_state *state)
 		           text);
 }
 
+/* A terminal or /dev/null has no log to offer. */
+static bool
+has_input(void)
+{
+	struct stat input;
+
+	return fstat(STDIN_FILENO, &input) == 0 && !S_ISCHR(input.st_mode);
+}
+
+static bool
+is_config(const char *path)
+{
+	const char *extension = strrchr(path, '.');
+
+	return extension != NULL && is(extension, ".conf") && serve_is_config(path);
+}
+
+static void
+take_log_of(const char *config, struct argp_state *state)
+{
+	struct serve gateway = {0};
+
+	if (!serve_load(&gateway, config))
+		argp_failure(state, EXIT_USAGE, 0, "cannot take the log from %s", config);
+	else if (gateway.log_file != NULL)
+		ADD(&options.files, "%s", gateway.log_file);
+	else if (!has_input())
+		argp_error(state, "%s has no line \"log-file\", so name the gateway's log, or pipe it in",
+		           config);
+	serve_free(&gateway);
+}
+
 static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
 	(void)arguments;
 	if (options.json && options.html)
 		argp_error(state, "give either --json or --html");
-	if (options.nginx && options.config != NULL)
+	if (options.nginx && options.new_config != NULL)
 		argp_error(state, "--write-config writes a file for idem serve, so leave out --nginx");
 	if (options.observed.count == 1)
 		argp_error(state, "after --, give the whole command, such as: idem serve --upstream URL");
+	if (options.files.count == 1 && options.config == NULL && is_config(options.files.all[0])) {
+		options.config = pool_printf("%s", options.files.all[0]);
+		words_free(&options.files);
+	}
+	if (options.files.count == 0 && options.config == NULL && !has_input())
+		options.config = serve_find_config();
+	if (options.files.count == 0 && options.config != NULL)
+		take_log_of(options.config, state);
 	if (options.files.count == 0 && isatty(STDIN_FILENO))
 		argp_error(state, "name a log of \"idem serve --log-format json\", or pipe it in");
 	if (options.files.count == 0)
@@ -102,7 +143,8 @@ run(struct context *context)
 		report->failed |= !report_print_json(report);
 	else
 		report_print(report, options.html);
-	if (options.config != NULL && (fflush(stdout) != 0 || !report_write_config(report, options.config)))
+	if (options.new_config != NULL &&
+	    (fflush(stdout) != 0 || !report_write_config(report, options.new_config)))
 		return EXIT_NO;
 	return report->failed ? EXIT_NO : EXIT_DONE;
 }
@@ -113,11 +155,13 @@ const struct command command_report = {
 	.usage = "[FILE...] [-- COMMAND]",
 	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Says "
 		"whether you are ready to switch the guard on, or which decisions are open. Shows double "
-		"executions and refusals by route and client, and ends with the command to run. A COMMAND "
+		"executions and refusals by route and client, and ends with the lines to change, or the "
+                "command to run. A COMMAND "
 		"after -- supplies the options that a log lacks.\vExits with 1 if a file cannot be read or "
 		"written, or no line is a request. The verdict does not change that; --json has it as "
 		"\"ready\".\n\n"
 		"Examples:\n"
+		"  idem report --config idem.conf\n"
 		"  idem report idem.log\n"
 		"  idem report idem.log --write-config idem.conf\n"
 		"  docker compose logs | idem report --html > report.html",
@@ -131,6 +175,10 @@ const struct command command_report = {
                      .take = take_since},
                     {"write-config", 0, "FILE",
                      "Also write the recommendation to a new configuration FILE for idem serve",
+                     .text = &options.new_config},
+                    {"config", 0, "FILE",
+                     "Read the log-file of the gateway that FILE configures (default, if no log is given: "
+                     "./idem.conf)",
                      .text = &options.config},
                     {"nginx", 0, NULL, "Recommend directives instead of options", .flag = &options.nginx},
                     {"json", 0, NULL, "Print JSON", .flag = &options.json},

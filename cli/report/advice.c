@@ -64,7 +64,10 @@ list_gaps(struct report *report)
 	        "repeated with a new credential, and so as another caller. Observe again with --token for "
 	        "JWTs, or else --whoami.");
 	mention(list, counts[OUTSIDE], "key",
-	        "on unguarded paths or methods. Observe again with a --guard or --set methods= for them.");
+	        report->has_api_words
+	                ? "on unguarded paths or methods. To guard them, add a --route, and observe again."
+	                : "on unguarded paths or methods. Observe again with a --guard or --set methods= for "
+	                  "them.");
 	list = &report->warnings;
 	mention(list, counts[LATE], "duplicate",
 	        "came more than a window after a success. A guard replays these: if they are meant as new "
@@ -84,7 +87,7 @@ list_gaps(struct report *report)
 	        "does no harm.");
 	mention(list, report->changed_callers, "request",
 	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
-	        "these, pass --token or --whoami; if the hosts are tenants, add $host to the scope.");
+	        "these, pass --token or --whoami; if the hosts are tenants, add the host to the scope.");
 	mention(list, report->turned_away, "request",
 	        "got a client error from the API anyway. A guard still refuses these, but with its own "
 	        "status: check that no client needs the API's answer in order to log in.");
@@ -93,13 +96,15 @@ list_gaps(struct report *report)
 	mention(list, report->failures, "request",
 	        "failed at the gateway itself, which happens without a guard too.");
 	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
-	if (counts[GUARDED] > 0 && report->sets.count > 0)
+	if (counts[GUARDED] > 0 && (report->sets.count > 0 || report->route_rules.first != NULL))
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
 	if (counts[GUARDED] > 0 &&
 	    (counts[NEW_CALLER] + counts[REFUSED] + counts[OTHER_HOST] > 0 || may_change_scope(report)))
-		ADD(list, "If you change the scope of a guarded path, also by --token or --whoami, keep the "
-		          "old one as former_scope= for one ttl. Otherwise retries of earlier requests are "
-		          "executed again.");
+		ADD(list,
+		    "If you change the scope of a guarded path, also by --token or --whoami, keep the "
+		    "old one as %s for one ttl. Otherwise retries of earlier requests are "
+		    "executed again.",
+		    report_may_name_caller(report) ? "--former-caller" : "former_scope=");
 	if (report->keys_guarded == 0)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
@@ -145,12 +150,16 @@ report_advise(struct report *report)
 	}
 	report_judge_evidence(report);
 	report_judge_traffic(report);
+	if (report->file != NULL)
+		report_reword_for_file(report);
 	if (!has_traffic) {
 		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;
 	}
 	accept_decisions(report);
 	report_write_commands(report);
+	if (report->file != NULL)
+		report_list_changes(report);
 	refused = report->outages + report->held_back + report->turned_away + report->changed_callers +
 	          report->strays + report->failures;
 	report->refuses = refused;

@@ -2,26 +2,92 @@
 #include "report/assignments.h"
 
 #include "base/bytes.h"
+#include "formats/route.h"
 #include "io/pool.h"
 #include "report/entry.h"
-#include "serve/serve.h"
+#include "report/options.h"
+#include "report/table.h"
+
+/* A pattern cannot have the mask of a secret, so this stands in for it. */
+#define MASK_IN_PATTERN "~masked~"
 
 static void
 add(const struct assignment **list, const char *place, const char *name, const char *value)
 {
-	struct assignment *assignment = pool_alloc(sizeof *assignment);
+	struct assignment *assignment;
 
-	*assignment = (struct assignment){*list, place, name, value};
+	if (value == NULL)
+		return;
+	assignment = pool_alloc(sizeof *assignment);
+	*assignment = (struct assignment){*list, place, pool_printf("%s", name), pool_printf("%s", value)};
 	*list = assignment;
 }
 
+/* route is NULL if the text has its own place. */
 static void
-add_set(const struct assignment **list, const char *text)
+add_set(const struct assignment **list, const char *route, const char *text)
 {
 	struct directive set = serve_parse_directive(text);
 	const char *name = set.own ? set.name + strlen("idempotency_") : set.name;
 
-	add(list, pool_copy(set.path, set.path_len), pool_printf("%s", name), set.value);
+	add(list, route != NULL ? route : pool_copy(set.path, set.path_len), name, set.value);
+}
+
+static void
+add_caller(const struct assignment **list, const char *place, const char *text)
+{
+	struct caller caller = {0};
+
+	/* A suggestion has capitals for what the user must fill in. */
+	if (is(text, WITHHELD) || strstr(text, "oidc ISSUER") == text || !caller_read(text, &caller)) {
+		add(list, place, "scope", text);
+	} else {
+		add(list, place, "scope", caller.map != NULL ? strchr(caller.map, '{') : caller.scope);
+		add(list, place, "token", caller.token);
+		add(list, place, "whoami", caller.whoami);
+	}
+	add(list, place, "caller", text);
+	caller_free(&caller);
+}
+
+static const char *
+replace_all(const char *text, const char *from, const char *to)
+{
+	const char *done = "";
+
+	for (const char *found; (found = strstr(text, from)) != NULL; text = found + strlen(from))
+		done = pool_printf("%s%.*s%s", done, (int)(found - text), text, to);
+	return pool_printf("%s%s", done, text);
+}
+
+static void
+add_route(const struct assignment **list, const char *text)
+{
+	struct route route = {0};
+
+	if (!is(text, WITHHELD) && route_read(replace_all(text, WITHHELD, MASK_IN_PATTERN), &route)) {
+		const char *place = copy_printable(replace_all(route.name, MASK_IN_PATTERN, WITHHELD));
+
+		for (size_t i = 0; i < route.sets.count; i++)
+			add_set(list, place, route.sets.all[i]);
+		if (route.caller != NULL)
+			add_caller(list, place, route.caller);
+		add(list, place, "former_scope", route.former_caller);
+		add(list, place, "route", route.off ? "off" : "on");
+	}
+	if (!route.off)
+		add(list, "", "guard", "routes");
+	route_free(&route);
+}
+
+static const char *
+name_assignment(const char *option)
+{
+	if (is(option, "store-file"))
+		return "store";
+	if (is(option, "max-body"))
+		return "client_max_body_size";
+	return is(option, "former-caller") ? "former_scope" : option;
 }
 
 const struct assignment *
@@ -30,21 +96,55 @@ assignments_read(const char *option, const char *value)
 	const struct assignment *list = NULL;
 
 	if (is(option, "set")) {
-		add_set(&list, value);
+		add_set(&list, NULL, value);
 	} else if (is(option, "contract")) {
 		const char *name = serve_find_contract_name(value);
 
-		add_set(&list, pool_printf("%.*scontract=%s", (int)(name - value), value, name));
+		add_set(&list, NULL, pool_printf("%.*scontract=%s", (int)(name - value), value, name));
+	} else if (is(option, "caller")) {
+		add_caller(&list, "", value);
+	} else if (is(option, "route")) {
+		add_route(&list, value);
 	} else {
-		add(&list, "", is(option, "store-file") ? "store" : option, value);
+		add(&list, "", name_assignment(option), value);
 	}
 	return list;
 }
 
 bool
+is_route(const char *place)
+{
+	size_t len = strspn(place, "ABCDEFGHIJKLMNOPQRSTUVWXYZ,");
+
+	return len > 0 && place[len] == ' ' && place[len + 1] == '/';
+}
+
+const char *
+path_of_place(const char *place)
+{
+	return is_route(place) ? strchr(place, '/') : place;
+}
+
+/* The requests for /users/7/refunds have the place /users/ until they get a route. */
+static bool
+takes_requests_of(const char *pattern, const char *prefix)
+{
+	size_t len = strlen(prefix);
+
+	if (len > 0 && idem_route_matches(pattern, idem_bytes_of(prefix), false))
+		return true;
+	return len > 1 && strncmp(pattern, prefix, len) == 0 && strchr("{:", pattern[len]) != NULL;
+}
+
+bool
 assignment_applies(const struct assignment *assignment, const char *place)
 {
-	return strncmp(place, assignment->place, strlen(assignment->place)) == 0;
+	place = value_like(assignment->place, place);
+	if (!is_route(assignment->place))
+		return strncmp(path_of_place(place), assignment->place, strlen(assignment->place)) == 0;
+	if (is_route(place))
+		return is(assignment->place, place);
+	return takes_requests_of(path_of_place(assignment->place), place);
 }
 
 bool
@@ -59,5 +159,5 @@ names_have(const char *names, const char *name)
 const char *
 show_place(const char *place)
 {
-	return pool_printf("%s*", place);
+	return is_route(place) ? place : pool_printf("%s*", place);
 }

@@ -6,14 +6,17 @@
 
 struct assignment {
 	const struct assignment *next;
-	const char *place; /* a prefix of paths, or "" for everywhere */
+	const char *place; /* a prefix of paths, a route such as "POST /users/{id}", or "" for everywhere */
 	const char *name;  /* of an option, or of a directive without "idempotency_" */
 	const char *value;
 };
 
-/* Returns all that one option sets.  The texts must outlive the result. */
+/* Returns all that one option sets. */
 const struct assignment *assignments_read(const char *option, const char *value);
 bool assignment_applies(const struct assignment *assignment, const char *place);
+bool is_route(const char *place);
+/* Returns the prefix, or the pattern of a route. */
+const char *path_of_place(const char *place);
 /* Returns a place as a sentence names it. */
 const char *show_place(const char *place);
 /* names has spaces between them. */

@@ -22,7 +22,7 @@ have_same_target(const struct serve_option *one, const struct serve_option *othe
 		return strncmp(other->name, "store", 5) == 0;
 	if (!is(one->name, other->name))
 		return false;
-	if (is(one->name, "guard") || is(value, other->value))
+	if (names_have("guard route", one->name) || is(value, other->value))
 		return is(value, other->value);
 	if (!is(one->name, "set") && !is(one->name, "contract"))
 		return true;
@@ -44,11 +44,17 @@ report_gather_options(struct report *report)
 	     logged = logged->next) {
 		const struct serve_option *given = options->first;
 
+		if (is(logged->name, "config")) {
+			report->file = report->for_nginx ? NULL : logged->value;
+			continue;
+		}
 		while (given != NULL && given->reason == NULL && !have_same_target(given, logged))
 			given = given->next;
 		if (given == NULL || given->reason != NULL)
 			options_add(options, logged->name, logged->value)->reason = observed;
 	}
+	report->has_api_words =
+		!report->for_nginx && (report->file != NULL || options_set_anywhere(options, "caller route"));
 	level = options_find(options, "defaults");
 	if (level == NULL || !idem_level_parse(level, &report->level))
 		report->level = report->history.newest->level;
@@ -86,10 +92,11 @@ has_traffic(const struct report *report, const struct directive *rule)
 	return false;
 }
 
+/* These warnings are about the command, which the user of a file does not need. */
 static void
 warn_once(struct report *report, const char *warning)
 {
-	if (!words_have(&report->warnings, warning))
+	if (report->file == NULL && !words_have(&report->warnings, warning))
 		ADD(&report->warnings, "%s", warning);
 }
 
@@ -139,6 +146,15 @@ choose_status_address(const struct options *options)
 	}
 }
 
+static bool
+is_replaced_route(const struct report *report, const char *value)
+{
+	for (const struct serve_option *rule = report->route_rules.first; rule != NULL; rule = rule->next)
+		if (rule->replaces != NULL && is(rule->replaces->value, value))
+			return true;
+	return false;
+}
+
 static struct options
 keep_options(struct report *report)
 {
@@ -147,7 +163,7 @@ keep_options(struct report *report)
 	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
 		const char *value = is(each->name, "set") ? keep_set(report, each->value) : each->value;
 
-		if (value != NULL && !is(each->name, "observe"))
+		if (value != NULL && !is(each->name, "observe") && !is_replaced_route(report, value))
 			options_add(&kept, each->name, value)->reason = each->reason;
 	}
 	if (options_find(&kept, "log-format") == NULL)
@@ -190,10 +206,10 @@ write_flag(struct report *report, const struct serve_option *option, unsigned *v
 	variable = pool_printf("IDEM_SERVE_%s", option->name);
 	for (char *p = variable; *p != '\0'; p++)
 		*p = (char)(*p == '-' ? '_' : toupper((uint8_t)*p));
-	ADD(&report->warnings,
-	    "The log leaves out the value of %s, which may be secret. Put it into the variable %s before you "
-	    "run the command.",
-	    option_as_flag(option), variable);
+	warn_once(report, pool_printf("The log leaves out the value of %s, which may be secret. Put it into "
+	                              "the variable %s before you "
+	                              "run the command.",
+	                              option_as_flag(option), variable));
 	return pool_printf("--%s \"${%s:?}\"", option->name, variable);
 }
 
@@ -215,6 +231,10 @@ append_given(struct report *report, char **command, unsigned *variables)
 
 		if (is(word, "--observe"))
 			i += is(next, "on") || is(next, "off");
+		else if (is(word, "--route") && is_replaced_route(report, next))
+			i++;
+		else if (strncmp(word, "--route=", 8) == 0 && is_replaced_route(report, word + 8))
+			continue;
 		else if (is(word, "--set") && !is(next, ""))
 			set = keep_set(report, given->all[++i]);
 		else if (strncmp(word, "--set=", 6) == 0)
@@ -232,6 +252,8 @@ append_rules(struct report *report, char *command, unsigned variables)
 	append(&command, command != NULL && strchr(command, '\n') != NULL ? NEXT_LINE : " ", "--observe off");
 	for (size_t i = 0; i < report->sets.count; i++)
 		append(&command, NEXT_LINE "--set ", write_word(report, report->sets.all[i], &variables));
+	for (const struct serve_option *rule = report->route_rules.first; rule != NULL; rule = rule->next)
+		append(&command, NEXT_LINE, write_flag(report, rule, &variables));
 	return command;
 }
 
@@ -249,8 +271,8 @@ report_write_commands(struct report *report)
 	else if (report->options.first != NULL)
 		append(&whole, " ", "idem serve");
 	if (has_file)
-		ADD(&report->warnings, "The report does not read your --config file. Without \"-- COMMAND\", "
-		                       "it prints every option that was observed.");
+		warn_once(report, "The report does not read your --config file. Without \"-- COMMAND\", "
+		                  "it prints every option that was observed.");
 	report->options = keep_options(report);
 	for (const struct serve_option *each = report->options.first;
 	     whole != NULL && !has_file && each != NULL; each = each->next)

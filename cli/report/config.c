@@ -15,6 +15,11 @@ put_comment(FILE *out, const char *text)
 static void
 put_option(FILE *out, const char *before, const char *name, const char *value)
 {
+	if (names_have("caller former-caller route", name) || serve_is_plain_setting(name)) {
+		(void)fprintf(out, "%s%s\n", before,
+		              option_as_line(&(struct serve_option){.name = name, .value = value}));
+		return;
+	}
 	(void)fprintf(out, "%s%s ", before, name);
 	if (strpbrk(value, " \"'#;\\") != NULL || value[0] == '=')
 		put_quoted(out, value, strlen(value));
@@ -24,11 +29,11 @@ put_option(FILE *out, const char *before, const char *name, const char *value)
 }
 
 static void
-put_options(FILE *out, const struct options *options)
+put_options(FILE *out, const struct report *report)
 {
 	const char *last_reason = "";
 
-	for (const struct serve_option *each = options->first; each != NULL; each = each->next) {
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
 		if (is(each->name, "config"))
 			continue;
 		if (each->reason != last_reason)
@@ -47,6 +52,8 @@ put_options(FILE *out, const struct options *options)
 			say("complete the line \"%s\" in the new file: its value may be secret, so it is not "
 			    "logged",
 			    each->name);
+		} else if (report->has_api_words) {
+			(void)fprintf(out, "%s\n", option_as_line(each));
 		} else {
 			put_option(out, "", each->name, each->value);
 		}
@@ -73,7 +80,7 @@ put_all(FILE *out, const struct report *report, bool observes)
 	                       "the new report.\nobserve on\n"
 	                     : "\n# The guard is on.\nobserve off\n",
 	            out);
-	put_options(out, &report->options);
+	put_options(out, report);
 	if (report->unguarded.count + report->sets.count > 0)
 		(void)fputs("\n# What stays unguarded, so that today's clients keep working:\n", out);
 	for (size_t i = 0; i < report->unguarded.count; i++)
@@ -83,6 +90,8 @@ put_all(FILE *out, const struct report *report, bool observes)
 
 		put_option(out, observes && guards ? "#" : "", "set", report->sets.all[i]);
 	}
+	for (const struct serve_option *rule = report->route_rules.first; rule != NULL; rule = rule->next)
+		put_option(out, "", rule->name, rule->value);
 }
 
 bool

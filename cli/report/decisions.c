@@ -17,58 +17,8 @@ report_add_decision(struct report *report, const char *code, const char *title, 
 	while (*end != NULL)
 		end = &(*end)->next;
 	*end = pool_alloc(sizeof **end);
-	**end = (struct decision){.code = code, .title = title, .text = text};
+	**end = (struct decision){.code = code, .title = title, .text = text, .place = ""};
 	return *end;
-}
-
-struct decision *
-decision_suggest(struct decision *decision, const char *name, const char *value)
-{
-	if (!options_have(&decision->options, &(struct serve_option){.name = name, .value = value}))
-		(void)options_add(&decision->options, name, value);
-	return decision;
-}
-
-/*
- * A scope with a tenant is never empty, so anonymous callers would share it, unless a token or whoami keeps
- * them out.  Otherwise a namespace parts the tenants' keys just as well.
- */
-static struct decision *
-suggest_parting(const struct report *report, struct decision *decision, const char *tenant)
-{
-	const char *scope = options_find(&report->options, "scope");
-	bool has_token = options_find(&report->options, "token") != NULL,
-	     has_whoami = options_find(&report->options, "whoami") != NULL;
-
-	if (scope == NULL && has_token != has_whoami &&
-	    options_find(&report->options, "fallback_scope") == NULL)
-		return decision_suggest(
-			decision, "scope",
-			pool_printf("%s $idempotency_%s", tenant, has_token ? "caller" : "user"));
-	decision->text = pool_printf(
-		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
-		decision->text, tenant);
-	if (report->options.first == NULL || options_find(&report->options, "namespace") != NULL ||
-	    options_set_anywhere(&report->options, "contract") || report->counts[GUARDED] > 0)
-		return decision;
-	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
-	return decision_suggest(
-		decision, "set",
-		pool_printf(strchr(tenant, ' ') != NULL ? "namespace=\"%s\"" : "namespace=%s", tenant));
-}
-
-/* All decisions about tenants suggest the same scope, because a gateway has only one. */
-static void
-part_all_tenants(const struct report *report)
-{
-	const char *all = "";
-
-	for (const struct decision *each = report->decisions; each != NULL; each = each->next)
-		if (each->tenant != NULL && !words_have(&report->accepted, each->code))
-			all = pool_printf("%s %s", all, each->tenant);
-	for (struct decision *each = report->decisions; each != NULL && !is(all, ""); each = each->next)
-		if (each->tenant != NULL)
-			(void)suggest_parting(report, each, all + 1);
 }
 
 static struct decision *
@@ -83,7 +33,8 @@ judge_tenants(struct report *report, const struct summary *found)
 	                    report->level >= IDEM_LEVEL_0_5 ? "refuse it"
 	                                                    : "give it the other tenant's response"));
 
-	decision->tenant = report->forwarded_hosts ? "$http_x_forwarded_host" : "$host";
+	decision->tenant = report->forwarded_hosts ? "X-Forwarded-Host" : "host";
+	decision->place = found->findings->path;
 	return decision;
 }
 
@@ -98,32 +49,36 @@ describe_renewal(const struct report *report)
 static struct decision *
 judge_jwts(struct report *report, const struct summary *found)
 {
-	(void)found;
-	return decision_suggest(
-		report_add_decision(
-			report, "token-expires", "Name callers by their token's subject",
-			pool_printf(
-				"Clients renew their JWTs, so a retry with a new token looks like another "
-				"caller. %s So %s is needed, with the URL of your issuer's keys. A scope of "
-				"your own must then use $idempotency_caller instead of the token.",
-				describe_renewal(report),
-				report->for_nginx ? "idempotency_token" : "--token")),
-		"token",
-		report->for_nginx ? "JWKS_FILE issuer=ISSUER audience=AUDIENCE"
-				  : "JWKS_URL issuer=ISSUER audience=AUDIENCE");
+	const char *cure =
+		"So Idem must verify them. ISSUER and AUDIENCE are their claims \"iss\" and \"aud\".";
+	struct decision *decision;
+
+	if (!report_may_name_caller(report))
+		cure = pool_printf("So %s is needed, with the URL of your issuer's keys. A scope of your own "
+		                   "must then use $idempotency_caller instead of the token.",
+		                   report->for_nginx ? "idempotency_token" : "--token");
+	decision = report_add_decision(report, "token-expires", "Name callers by their token's subject",
+	                               pool_printf("Clients renew their JWTs, so a retry with a new token "
+	                                           "looks like another caller. %s %s",
+	                                           describe_renewal(report), cure));
+	decision->place = found->findings->path;
+	return suggest_option(report, decision, "token",
+	                      pool_printf("%s issuer=ISSUER audience=AUDIENCE",
+	                                  report->for_nginx ? "JWKS_FILE" : "JWKS_URL"));
 }
 
 static struct decision *
 judge_credentials(struct report *report, const struct summary *found)
 {
-	return decision_suggest(
-		report_add_decision(
-			report, "caller-changed", "Name callers by their account",
-			pool_printf("%s repeated a key with a new credential, and so as another caller. %s "
-	                            "Let Idem ask your API's route for the current user who is calling. If "
-	                            "these really were different callers, accept this.",
-	                            found->requests, describe_renewal(report))),
-		"whoami", "/PATH/OF/CURRENT/USER /id");
+	struct decision *decision = report_add_decision(
+		report, "caller-changed", "Name callers by their account",
+		pool_printf("%s repeated a key with a new credential, and so as another caller. %s Let Idem "
+	                    "ask your API's route for the current user who is calling. If these really were "
+	                    "different callers, accept this.",
+	                    found->requests, describe_renewal(report)));
+
+	decision->place = found->findings->path;
+	return suggest_option(report, decision, "whoami", "/PATH/OF/CURRENT/USER /id");
 }
 
 /* Returns the statuses that release a key now, and those that retries have overcome on this path. */
@@ -159,12 +114,10 @@ judge_errors(struct report *report, const struct summary *found)
 		"such error, so an effect before the error is repeated. With such a list, "
 		"Retry-After no longer releases a 503.";
 	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
-		(void)decision_suggest(decision, "set",
-		                       pool_printf("%s retryable=%s", each->path,
-		                                   list_retryable(report, found->findings, each->path)));
+		suggest_setting(report, decision, each, "retryable",
+		                list_retryable(report, found->findings, each->path));
 		if (report->level < IDEM_LEVEL_0_5)
-			(void)decision_suggest(decision, "set",
-			                       pool_printf("%s status_lists=independent", each->path));
+			suggest_setting(report, decision, each, "status_lists", "independent");
 	}
 	return decision;
 }
@@ -208,19 +161,19 @@ judge_blocked_retries(struct report *report, const struct summary *found)
 		decision->text = pool_printf("%s %s", decision->text, advise_on_doubts(report));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
 		if (is(each->subject, "outcome-unknown") && !asks_at(report, each->path))
-			(void)decision_suggest(decision, "set",
-			                       pool_printf("%s in_doubt=ask=/PATH/OF/LOOKUP", each->path));
+			suggest_setting(report, decision, each, "in_doubt", "ask=/PATH/OF/LOOKUP");
 	return decision;
 }
 
 static struct decision *
 judge_missed(struct report *report, const struct summary *found)
 {
-	return report_add_decision(report, "duplicates-missed", "Find out why retries were not recognized",
-	                           pool_printf("%s repeated a key unnoticed, so a guard would execute these "
-	                                       "again. Check that --guard and methods= cover them, and that "
-	                                       "all gateways share one store that keeps its keys.",
-	                                       found->requests));
+	return report_add_decision(
+		report, "duplicates-missed", "Find out why retries were not recognized",
+		pool_printf("%s repeated a key unnoticed, so a guard would execute these "
+	                    "again. Check that --guard covers their paths and methods, and that "
+	                    "all gateways share one store that keeps its keys.",
+	                    found->requests));
 }
 
 static struct decision *
@@ -228,7 +181,8 @@ judge_bodies(struct report *report, const struct summary *found)
 {
 	uint64_t megabytes = (found->largest >> 20) + 1;
 
-	return decision_suggest(
+	return suggest_option(
+		report,
 		report_add_decision(report, "body-too-large", "Allow larger bodies",
 	                            pool_printf("The gateway itself refused %s with 413.%s If you want that "
 	                                        "limit, accept this.",
@@ -245,7 +199,8 @@ judge_bodies(struct report *report, const struct summary *found)
 static struct decision *
 judge_headers(struct report *report, const struct summary *found)
 {
-	return decision_suggest(
+	return suggest_option(
+		report,
 		report_add_decision(report, "header-too-large", "Allow longer headers",
 	                            pool_printf("The gateway itself refused %s because of a long URI "
 	                                        "or header. If you want that limit, accept this.",
@@ -256,7 +211,8 @@ judge_headers(struct report *report, const struct summary *found)
 static struct decision *
 judge_timeouts(struct report *report, const struct summary *found)
 {
-	return decision_suggest(
+	return suggest_option(
+		report,
 		report_add_decision(
 			report, "timeout", "Wait longer for the API",
 			pool_printf("The gateway itself ended %s with 504, because the API was silent "
@@ -278,7 +234,7 @@ judge_http2(struct report *report, const struct summary *found)
 	                    report->for_nginx ? "with grpc_pass" : "with a grpc:// or grpcs:// upstream"));
 
 	return !report->for_nginx && upstream != NULL && strncmp(upstream, "http", 4) == 0
-	               ? decision_suggest(decision, "upstream", pool_printf("grpc%s", upstream + 4))
+	               ? suggest_option(report, decision, "upstream", pool_printf("grpc%s", upstream + 4))
 	               : decision;
 }
 
@@ -316,7 +272,8 @@ judge_key_headers(struct report *report, const struct summary *found)
 			added++;
 		}
 	}
-	return decision_suggest(
+	return suggest_option(
+		report,
 		report_add_decision(report, "key-not-found", "Read the key from another header",
 	                            pool_printf("%s had no key, but the header %s. If a retry repeats "
 	                                        "its value, take it as the key. If not, accept this.",
@@ -335,7 +292,7 @@ judge_contracts(struct report *report, const struct summary *found)
 	                                        "deliveries are executed again (docs/contracts.md).",
 	                                        found->requests, found->subjects));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
-		(void)decision_suggest(decision, "contract", pool_printf("%s %s", each->path, each->subject));
+		suggest_setting(report, decision, each, "contract", each->subject);
 	return decision;
 }
 
@@ -344,8 +301,10 @@ const struct topic_row topics[TOPICS] = {
 	[JWT_RENEWED] = {judge_jwts, "token-expires", .cures = CALLER_CURES},
 	[CREDENTIAL_RENEWED] = {judge_credentials, "caller-changed", .cures = CALLER_CURES},
 	[GATEWAY_WARNING] = {report_judge_warnings, "", .cures = CALLER_CURES},
-	[ERROR_RETRIED] = {judge_errors, "errors-replayed", .cures = "outcome retryable correctable"},
-	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response"},
+	[ERROR_RETRIED] = {judge_errors, "errors-replayed", .cures = "outcome retryable correctable",
+                           .is_cured_by_route = true},
+	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response",
+                           .is_cured_by_route = true},
 	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", .cures = "guard methods store ttl defaults"},
 	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", .cures = "client_max_body_size",
                             .failure = "body-too-large", .is_refusal = true},
@@ -358,7 +317,7 @@ const struct topic_row topics[TOPICS] = {
 	[MALFORMED] = {judge_malformed, "", .cures = "", .failure = "malformed", .is_refusal = true},
 	[NO_RESPONSE] = {judge_missing_responses, "", .cures = "", .failure = "no-response"},
 	[OTHER_KEY] = {judge_key_headers, "key-not-found", .cures = "key contract"},
-	[OTHER_CONTRACT] = {judge_contracts, "contract", .cures = "contract"},
+	[OTHER_CONTRACT] = {judge_contracts, "contract", .cures = "contract", .is_cured_by_route = true},
 };
 
 void
@@ -416,5 +375,5 @@ report_judge_findings(struct report *report)
 		     each = each->next)
 			examples_join(&decision->examples, &each->examples, EXAMPLES_PER_DECISION);
 	}
-	part_all_tenants(report);
+	suggest_tenants(report);
 }

@@ -19,14 +19,16 @@ judge_files(struct report *report)
 
 /* Returns " WORD --a 1 --b 2", or nothing. */
 static const char *
-list_options(const char *word, const struct options *options)
+list_options(const struct report *report, const char *word, const struct options *options)
 {
 	const char *text = "";
 
 	for (const struct serve_option *each = options->first; each != NULL && strlen(text) < 400;
 	     each = each->next)
 		if (option_affects_requests(each))
-			text = pool_printf("%s %s", text, option_as_flag(each));
+			text = pool_printf("%s %s", text,
+			                   report->file != NULL ? pool_printf("\"%s\"", option_as_line(each))
+			                                        : option_as_flag(each));
 	return is(text, "") ? "" : pool_printf(" %s%s", word, text);
 }
 
@@ -37,8 +39,9 @@ judge_settings(struct report *report)
 
 	for (size_t i = 0; i < report->history.settings.count; i++) {
 		const struct settings *other = report->history.settings.rows[i]->data;
-		const char *with = list_options("with", &other->removed),
-			   *without = list_options(is(with, "") ? "without" : "and without", &other->added);
+		const char *with = list_options(report, "with", &other->removed),
+			   *without = list_options(report, is(with, "") ? "without" : "and without",
+		                                   &other->added);
 		const char *text = pool_printf("Until %s, a gateway wrote %s%s%s.", date_of(other->span.last),
 		                               count_of(other->span.lines, "line"), with, without);
 
@@ -126,7 +129,8 @@ judge_stores(struct report *report)
 static void
 judge_command(struct report *report)
 {
-	static const char *const names[] = {"scope", "token", "whoami", "defaults", "guard", "contract"};
+	static const char *const names[] = {"scope", "token",    "whoami", "defaults",
+	                                    "guard", "contract", "caller", "route"};
 	const struct settings *newest = report->history.newest;
 
 	if (newest->options.first == NULL && !is(newest->id, ""))

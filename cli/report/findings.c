@@ -60,20 +60,32 @@ add_finding(struct report *report, enum topic topic, const char *code, const cha
 	return *end = finding;
 }
 
+/* A warning is about a whole location. */
+static struct idem_bytes
+find_place(const struct request *request, enum topic topic)
+{
+	const struct path *path = &request->path;
+
+	if (path->route != NULL)
+		return idem_bytes_of(path->route);
+	return (struct idem_bytes){path->normal,
+	                           topic == GATEWAY_WARNING ? path->location_len : path->prefix_len};
+}
+
 static struct finding *
 get_coded_finding(struct report *report, const struct request *request, enum topic topic, const char *code,
                   const char *subject)
 {
-	/* A warning is about a location. */
-	int path_len =
-		(int)(topic == GATEWAY_WARNING ? request->path.location_len : request->path.prefix_len);
-	char name[SUBJECT_SIZE + PATH_SIZE + 64];
+	struct idem_bytes place = find_place(request, topic);
+	bool is_by_route = topics[topic].is_cured_by_route && request->path.route == NULL;
+	char name[SUBJECT_SIZE + 4 * PATH_SIZE + 128];
 	const struct settings *settings = request->settings;
 	struct row *group, *row;
 	struct finding *finding;
 
-	(void)snprintf(name, sizeof name, "%d %.16s %.*s %s %s", topic, settings->id, path_len,
-	               request->path.normal, code, subject);
+	(void)snprintf(name, sizeof name, "%d %.16s %s %s %.*s %.16s %s", topic, settings->id, code, subject,
+	               (int)place.len, (const char *)place.data, is_by_route ? request->entry->method : "",
+	               is_by_route ? request->path.folded : "");
 	row = table_find(&report->found, name);
 	if (row != NULL)
 		return row->data;
@@ -89,7 +101,8 @@ get_coded_finding(struct report *report, const struct request *request, enum top
 	if (row->data != NULL)
 		return row->data;
 	finding = row->data = add_finding(report, topic, code, subject);
-	finding->path = pool_copy(request->path.normal, (size_t)path_len);
+	finding->path = copy_printable(pool_copy(place.data, place.len));
+	finding->route = name_route(request);
 	finding->settings = settings;
 	return finding;
 }

@@ -110,6 +110,19 @@ examples_json(const struct examples *examples)
 }
 
 static json_t *
+lines_json(const struct options *options)
+{
+	json_t *removed = json_array(), *added = json_array();
+
+	for (const struct serve_option *each = options->first; each != NULL; each = each->next) {
+		if (each->replaces != NULL)
+			set(removed, NULL, text_json(option_as_line(each->replaces)));
+		set(added, NULL, text_json(option_as_line(each)));
+	}
+	return json_pack("{soso}", "remove", removed, "add", added);
+}
+
+static json_t *
 decisions_json(const struct decision *decisions)
 {
 	json_t *list = json_array();
@@ -123,9 +136,9 @@ decisions_json(const struct decision *decisions)
 			set(words, NULL, text_json(option->value));
 		}
 		set(list, NULL,
-		    json_pack("{sssososs?soso}", "code", each->code, "title", text_json(each->title), "text",
-		              text_json(each->text), "risk", each->risk, "options", words, "examples",
-		              examples_json(&each->examples)));
+		    json_pack("{sssososs?sososo}", "code", each->code, "title", text_json(each->title),
+		              "text", text_json(each->text), "risk", each->risk, "options", words, "lines",
+		              lines_json(&each->options), "examples", examples_json(&each->examples)));
 	}
 	return list;
 }
@@ -172,5 +185,9 @@ report_print_json(const struct report *report)
 	                        list_json(&report->directives), "guards", (json_int_t)report->keys_guarded,
 	                        "prevents", (json_int_t)report->preventable, "unguarded",
 	                        list_json(&report->unguarded)));
+	if (report->command != NULL && report->file != NULL)
+		set(json_object_get(all, "recommendation"), "lines",
+		    json_pack("{sososo}", "file", text_json(report->file), "remove",
+		              list_json(&report->removed_lines), "add", list_json(&report->added_lines)));
 	return show_json(all);
 }

@@ -2,6 +2,7 @@ report_sources = [
   files(
     'advice.c',
     'assignments.c',
+    'changes.c',
     'command.c',
     'config.c',
     'cures.c',
@@ -13,6 +14,7 @@ report_sources = [
     'input.c',
     'json.c',
     'layout.c',
+    'lines.c',
     'options.c',
     'path.c',
     'plot.c',
@@ -20,6 +22,7 @@ report_sources = [
     'rules.c',
     'secrets.c',
     'settings.c',
+    'suggest.c',
     'table.c',
     'tally.c',
     'traffic.c',

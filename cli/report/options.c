@@ -124,14 +124,9 @@ options_set_anywhere(const struct options *options, const char *names)
 bool
 option_affects_requests(const struct serve_option *option)
 {
-	static const char *const names[] = {
-		"upstream", "upstream-timeout", "guard", "defaults", "contract",     "scope",
-		"token",    "whoami",           "set",   "set-file", "trusted-proxy"};
-
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (is(option->name, names[i]))
-			return true;
-	return false;
+	return names_have("upstream upstream-timeout trusted-proxy max-body guard route defaults contract "
+	                  "caller former-caller scope token whoami set set-file",
+	                  option->name);
 }
 
 bool

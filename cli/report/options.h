@@ -10,6 +10,7 @@ struct serve_option {
 	const char *name, *value;
 	const char *reason; /* why the report has added it, or NULL */
 	const struct assignment *assignments;
+	const struct serve_option *replaces; /* the user's option that must go, or NULL */
 };
 
 struct options {

@@ -107,8 +107,9 @@ report_read_path(struct report *report, const struct entry *entry, struct path *
 	size_t location_len = encode(entry->route, location), plain_len, len;
 
 	(void)encode(resolve(entry->uri), path->normal);
+	path->route = is_route(entry->route) ? entry->route : NULL;
 	if (location_len == 0 || strncmp(path->normal, location, location_len) != 0) {
-		report->rerouted += location_len > 0 && !is(entry->mode, "");
+		report->rerouted += location_len > 0 && path->route == NULL && !is(entry->mode, "");
 		location_len = 1;
 	}
 	/* A scanner's guesses must not use up the names. */
@@ -117,4 +118,18 @@ report_read_path(struct report *report, const struct entry *entry, struct path *
 	plain_len = strcspn(path->normal, "%");
 	path->prefix_len = len < plain_len ? len : plain_len;
 	path->location_len = location_len < plain_len ? location_len : plain_len;
+}
+
+const char *
+name_route(const struct request *request)
+{
+	const struct path *path = &request->path;
+
+	if (path->route != NULL)
+		return copy_printable(path->route);
+	if (!names_have("POST PUT PATCH DELETE", request->entry->method) ||
+	    strpbrk(path->folded, "%*,") != NULL || strstr(path->folded, "/:") != NULL ||
+	    strstr(path->folded, "/..") != NULL)
+		return NULL;
+	return pool_printf("%s %s", request->entry->method, path->folded);
 }

@@ -66,6 +66,18 @@ print_examples(const char *indent, const struct examples *examples, bool with_co
 		put_grid(indent, &grid);
 }
 
+static const char *
+name_next_step(const struct report *report)
+{
+	size_t lines = report->added_lines.count;
+
+	if (report->file == NULL)
+		return "Ready: the command at the end switches the guard on";
+	if (lines == 0)
+		return "Ready: the guard is on, and the file needs no change";
+	return pool_printf("Ready: change %s of the file, as shown at the end", count_of(lines, "line"));
+}
+
 static void
 print_verdict(const struct report *report)
 {
@@ -76,7 +88,7 @@ print_verdict(const struct report *report)
 	put_markup(open > 0 ? "<header class=open><h1>" : "<header class=ready><h1>", "");
 	put_text(open > 0 ? pool_printf("Not ready: %s %s open", count_of(open, "decision"),
 	                                open == 1 ? "is" : "are")
-	                  : "Ready: the command at the end switches the guard on");
+	                  : name_next_step(report));
 	put_markup("</h1>\n", ".\n");
 	put_paragraph("",
 	              pool_printf("%s from %s to %s UTC: %s observed, %s guarded.%s",
@@ -130,6 +142,19 @@ print_figures(const struct report *report)
 	put_markup("</div>\n", "");
 }
 
+/* Returns one or two lines. */
+static const char *
+show_option(const struct report *report, const struct serve_option *option)
+{
+	if (report->for_nginx)
+		return option_as_directive(option);
+	if (report->file == NULL)
+		return option_as_flag(option);
+	if (option->replaces == NULL)
+		return option_as_line(option);
+	return pool_printf("# instead of: %s\n%s", option_as_line(option->replaces), option_as_line(option));
+}
+
 static void
 print_decisions(const struct report *report)
 {
@@ -154,9 +179,7 @@ print_decisions(const struct report *report)
 		}
 		for (const struct serve_option *option = each->options.first; option != NULL;
 		     option = option->next)
-			code = pool_printf("%s%s\n", code,
-			                   report->for_nginx ? option_as_directive(option)
-			                                     : option_as_flag(option));
+			code = pool_printf("%s%s\n", code, show_option(report, option));
 		if (!is(code, ""))
 			put_code("         ", code);
 		if (each->examples.count > 0)
@@ -242,6 +265,36 @@ print_command(const char *instruction, const char *command)
 }
 
 static void
+print_lines(const char *instruction, const struct words *lines)
+{
+	const char *text = "";
+
+	if (lines->count == 0)
+		return;
+	for (size_t i = 0; i < lines->count; i++)
+		text = pool_printf("%s\n    %s", text, lines->all[i]);
+	print_command(instruction, text + 1);
+	put_markup("", "\n");
+}
+
+static void
+print_changes(const struct report *report)
+{
+	const char *start = report->decisions != NULL ? "If you accept all of that as it is, edit" : "Edit";
+
+	if (report->added_lines.count == 0) {
+		put_paragraph("  ", pool_printf("%s already says so.", report->file));
+		return;
+	}
+	put_paragraph("  ", pool_printf("%s %s.", start, report->file));
+	print_lines("Replace", &report->removed_lines);
+	print_lines(report->removed_lines.count > 0 ? "with" : "Add", &report->added_lines);
+	put_paragraph(
+		"  ",
+		"Then restart each gateway, or send it SIGHUP. A flag or a variable overrides the file.");
+}
+
+static void
 print_recommendation(const struct report *report)
 {
 	char *directives = NULL;
@@ -260,6 +313,8 @@ print_recommendation(const struct report *report)
 		              "location as a copy of the one that serves its path now:",
 		              directives != NULL ? directives : "");
 		free(directives);
+	} else if (report->file != NULL) {
+		print_changes(report);
 	} else if (report->whole_command == NULL) {
 		print_command("Give idem serve these options in place of \"--observe\" (for the whole "
 		              "command, add \"-- idem serve YOUR OPTIONS\" to idem report):",

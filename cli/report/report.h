@@ -6,6 +6,7 @@
 
 #include "io/pool.h"
 #include "report/entry.h"
+#include "report/lines.h"
 #include "report/settings.h"
 #include "report/table.h"
 #include "serve/serve.h"
@@ -14,6 +15,7 @@
 #define PERIODS 120
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
+#define CLAIM_PREFIX "claim:"
 #define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
 #define TENANT_CURES "scope fallback_scope namespace"
 #define KEY_CURES "key_syntax key_format key_length"
@@ -52,7 +54,9 @@ enum topic {
 /* The requests with one topic and subject, on one path, under the same settings. */
 struct finding {
 	struct finding *next; /* of its topic */
-	const char *code, *subject, *path;
+	const char *code, *subject;
+	const char *path;                /* a place, as in struct assignment */
+	const char *route;               /* see name_route() */
 	enum idem_warning warning;       /* IDEM_WARN_COUNT: it is none, or one of a later version */
 	const struct settings *settings; /* NULL: it holds under any */
 	uint64_t count, largest;         /* largest: in bytes or seconds, for a limit */
@@ -64,9 +68,10 @@ struct decision {
 	struct decision *next;
 	const char *code, *title, *text;
 	struct options options; /* those that would settle it */
-	const char *tenant;     /* a variable that the scope lacks, or NULL */
-	const char *sample;     /* lines of code that would, or NULL */
-	const char *risk;       /* NULL, or why the options are less safe than accepting it */
+	const char *tenant; /* what the scope lacks: "host", a header, CLAIM_PREFIX and a pointer, or NULL */
+	const char *place;  /* whose callers it is about, or "" */
+	const char *sample; /* lines of code that would, or NULL */
+	const char *risk;   /* NULL, or why the options are less safe than accepting it */
 	struct examples examples;
 };
 
@@ -83,10 +88,11 @@ struct report;
 struct topic_row {
 	/* Words the topic's findings.  Returns the decision that gets their examples, or NULL. */
 	struct decision *(*judge)(struct report *report, const struct summary *found);
-	const char *code;    /* of that decision */
-	const char *cures;   /* the settings that may cure it; see settings_changed() */
-	const char *failure; /* its name in the log's member "failure", or NULL */
-	bool is_refusal;     /* the gateway refuses these requests, with or without a guard */
+	const char *code;       /* of that decision */
+	const char *cures;      /* the settings that may cure it; see settings_changed() */
+	const char *failure;    /* its name in the log's member "failure", or NULL */
+	bool is_cured_by_route; /* so each route needs its own finding */
+	bool is_refusal;        /* the gateway refuses these requests, with or without a guard */
 };
 
 extern const struct topic_row topics[TOPICS];
@@ -114,6 +120,10 @@ struct report {
 	/* The recommendation.  It is ready if there is no decision. */
 	struct decision *decisions;
 	struct options options; /* those that were given or logged, and in the end the recommended ones */
+	bool has_api_words;     /* the user has named callers or routes, or has a file with such lines */
+	const char *file;       /* that file, or NULL */
+	struct words removed_lines, added_lines; /* for that file */
+	struct options route_rules;              /* what sets has for prefixes */
 	enum idem_level level;
 	const char *level_note; /* NULL unless the user has selected no level */
 	struct words warnings, unguarded, sets, directives;
@@ -132,6 +142,7 @@ struct report {
 struct path {
 	char normal[PATH_SIZE];     /* as nginx matches it, but unusual bytes are percent-encoded */
 	char folded[3 * PATH_SIZE]; /* with {id} */
+	const char *route;          /* the gateway's route that served it, or NULL */
 	size_t prefix_len;          /* of normal: what a rule for this route can name */
 	size_t location_len;        /* of normal: the location that served it */
 };
@@ -165,6 +176,8 @@ bool report_has_line(struct report *report, const struct entry *entry, uint32_t 
 void report_compare(struct report *report, struct request *request);
 /* path.c */
 void report_read_path(struct report *report, const struct entry *entry, struct path *path);
+/* Returns the route that has served a request, or else one that would match it, or NULL. */
+const char *name_route(const struct request *request);
 /* findings.c */
 void report_note_failure(struct report *report, const struct request *request);
 void report_note_warnings(struct report *report, const struct request *request);
@@ -179,9 +192,18 @@ bool finding_is_outdated(const struct report *report, enum topic topic, const st
 /* decisions.c: makes decisions and warnings of the findings. */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);
-struct decision *decision_suggest(struct decision *decision, const char *name, const char *value);
 void report_note_outdated(struct report *report, const char *code);
 void report_judge_findings(struct report *report);
+/* suggest.c: a setting is a directive without "idempotency_", for the place of a finding. */
+struct decision *suggest_option(const struct report *report, struct decision *decision, const char *name,
+                                const char *value);
+void suggest_setting(const struct report *report, struct decision *decision, const struct finding *finding,
+                     const char *name, const char *value);
+void suggest_tenants(const struct report *report);
+bool report_may_name_caller(const struct report *report);
+/* Adds the route to changes, with this plain setting, or without it if value is NULL. */
+void report_change_route(const struct report *report, struct options *changes, const char *route,
+                         const char *name, const char *value);
 /* warnings.c: words the gateway's own warnings. */
 struct decision *report_judge_warnings(struct report *report, const struct summary *found);
 void report_judge_level(struct report *report);
@@ -192,6 +214,9 @@ void report_judge_traffic(struct report *report);
 /* command.c: the first sets options and level, and the second needs the rules. */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);
+/* changes.c: for a report with a file.  The second needs the commands. */
+void report_reword_for_file(struct report *report);
+void report_list_changes(struct report *report);
 /* advice.c calls all of those. */
 void report_advise(struct report *report);
 /* config.c: returns false after printing why. */

@@ -35,10 +35,12 @@ struct need {
 	struct examples examples;
 };
 
-/* A prefix of paths.  Its row counts the requests that have no longer one. */
+/* A route, or a prefix of paths.  The row of a prefix counts the requests that have no longer one. */
 struct place {
 	size_t len, location_len, blocked_paths;
 	bool has_longer_paths;
+	const char *blocked_route; /* one that matches all blocking requests, or NULL */
+	uint64_t blocked_hash;     /* of their method and folded path */
 	struct place *location;
 	struct need *needs;
 	uint64_t lacking, blocking;              /* the requests that need each kind of rule */
@@ -51,7 +53,7 @@ struct place {
 	/* Decided in the end.  observer and guard are the places whose rule applies, if any. */
 	struct row *parent;
 	struct place *observer, *guard;
-	bool optional, listed;
+	bool optional, listed, has_route;
 	uint64_t keys_lost;
 };
 
@@ -80,7 +82,7 @@ get_place(struct report *report, const struct path *path, size_t len)
 	*stpncpy(name, path->normal, len) = '\0';
 	while (len > 1 && report->places.count >= TABLE_ROWS - 1 && table_find(&report->places, name) == NULL)
 		name[--len] = '\0';
-	row = table_get(&report->places, name, "", "");
+	row = table_get(&report->places, path->route != NULL ? path->route : name, "", "");
 	if (row->data == NULL) {
 		row->data = pool_alloc(sizeof(struct place));
 		*(struct place *)row->data = (struct place){.len = len, .location_len = path->location_len};
@@ -155,6 +157,18 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 		examples_add(&need->examples, request, obstacle == BLOCKING ? EXAMPLES_MAX : 1);
 }
 
+static void
+note_blocked_route(struct place *place, const struct request *request)
+{
+	uint64_t hash = hash_text(hash_text(0, request->entry->method), request->path.folded);
+
+	if (place->blocked_hash == 0)
+		place->blocked_route = name_route(request);
+	else if (place->blocked_hash != hash)
+		place->blocked_route = NULL;
+	place->blocked_hash = hash;
+}
+
 void
 report_note_need(struct report *report, const struct request *request)
 {
@@ -177,7 +191,10 @@ report_note_need(struct report *report, const struct request *request)
 	if (is(code, ""))
 		return;
 	obstacle = name_obstacle(request, code);
-	place->blocked_next[(uint8_t)path->normal[place->len]] |= obstacle >= REJECTED;
+	if (obstacle >= REJECTED && path->route == NULL) {
+		place->blocked_next[(uint8_t)path->normal[place->len]] = true;
+		note_blocked_route(place, request);
+	}
 	add_need(obstacle == NO_KEY ? location : place, request, obstacle, code);
 }
 
@@ -188,7 +205,7 @@ is_outdated(const struct need *need, const char *path)
 		[ANY] = CALLER_CURES " anonymous contract " KEY_CURES,
 		[OUTAGE] = "store token whoami",
 		[CHANGED_CALLER] = CALLER_CURES " namespace",
-		[NO_KEY] = "guard",
+		[NO_KEY] = "guard route",
 		[HELD_BACK] = "guard in_doubt outcome unknown retryable max_response wait waiters",
 	};
 
@@ -212,13 +229,13 @@ note_unseen(struct report *report, const struct row *row, const struct need *ear
 	const char *auth = earlier->client->names[1], *kind;
 
 	/* Its path may no longer be guarded. */
-	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency"))
+	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency route"))
 		return;
 	for (const struct need *need = ((struct place *)row->data)->needs; need != NULL; need = need->next)
 		if (need->obstacle == ANY && is(need->client->names[1], auth) &&
 		    !is_outdated(need, row->names[0]))
 			return;
-	kind = pool_printf("%s* with %s", row->names[0], is(auth, "") ? "no credential" : auth);
+	kind = pool_printf("%s with %s", show_place(row->names[0]), is(auth, "") ? "no credential" : auth);
 	if (report->unseen.count <= LISTED_MAX && !words_have(&report->unseen, kind))
 		ADD(&report->unseen, "%s", kind);
 }
@@ -305,6 +322,69 @@ may_guard(const struct row *row)
 }
 
 static void
+add_up(struct report *report, const struct row *row)
+{
+	struct place *place = row->data;
+
+	if (place->observer != NULL) {
+		place->observer->keys_lost += row->counts[WITH_KEY];
+	} else {
+		report->keys_guarded += row->counts[WITH_KEY];
+		report->preventable += row->counts[RECOGNISED] - row->counts[RECOVERED];
+		report->preventable_in_doubt += row->counts[BLOCKED] + row->counts[WOULD_ASK];
+		report->held_back += place->held_back;
+		if (place->optional)
+			place->turned_away -= place->keyless_turned_away;
+		report->turned_away += place->turned_away;
+		report->strays += place->strays;
+	}
+}
+
+/* A route inherits no rule from another one. */
+static void
+decide_route(struct report *report, const struct row *row, const char *route)
+{
+	struct place *place = row->data;
+	const char *mode = options_find_at(&report->options, route, "idempotency");
+
+	place->has_route = true;
+	place->optional = place->lacking > 0;
+	if (place->optional)
+		report_change_route(report, &report->route_rules, route, "required", "off");
+	if (place->blame != NULL) {
+		place->observer = place;
+		report_change_route(report, &report->route_rules, route, "observe", "on");
+	} else if (mode != NULL && is(mode, "keys observe") && row->counts[REQUESTS] > 0) {
+		report_change_route(report, &report->route_rules, route, "observe", NULL);
+	}
+	add_up(report, row);
+}
+
+/* Returns the route that gets the rules of this place, or NULL. */
+static const char *
+find_route(const struct report *report, const struct row *row)
+{
+	const struct place *place = row->data;
+
+	if (is_route(row->names[0]))
+		return row->names[0];
+	if (report->has_api_words && place->blame != NULL && place->location != place &&
+	    place->location->blame == NULL)
+		return place->blocked_route;
+	return NULL;
+}
+
+static void
+make_keys_optional(struct report *report, const char *path)
+{
+	if (report->has_api_words && is(path, "/") &&
+	    options_find_at(&report->options, path, "contract") == NULL)
+		ADD(&report->sets, "required=off");
+	else
+		ADD(&report->sets, "%s required=off", path);
+}
+
+static void
 decide(struct report *report, const struct row *row, const struct place *above)
 {
 	struct place *place = row->data;
@@ -327,7 +407,7 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	place->optional = above->optional || place->lacking > 0;
 	/* Each location gets its own rule, because its contract would override an inherited one. */
 	if (place->lacking > 0)
-		ADD(&report->sets, "%s required=off", path);
+		make_keys_optional(report, path);
 	/* --guard /orders/ guards /orders only while that has no rule. */
 	if (place->observer == NULL)
 		place->guard = above->observer != NULL || (report->sets.count > before && place->listed &&
@@ -337,18 +417,7 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	if (place->observer == place || place->guard == place)
 		ADD(&report->sets, "%s idempotency=keys%s", path, place->observer != NULL ? " observe" : "");
 	place->listed |= report->sets.count > before;
-	if (place->observer != NULL) {
-		place->observer->keys_lost += row->counts[WITH_KEY];
-	} else {
-		report->keys_guarded += row->counts[WITH_KEY];
-		report->preventable += row->counts[RECOGNISED] - row->counts[RECOVERED];
-		report->preventable_in_doubt += row->counts[BLOCKED] + row->counts[WOULD_ASK];
-		report->held_back += place->held_back;
-		if (place->optional)
-			place->turned_away -= place->keyless_turned_away;
-		report->turned_away += place->turned_away;
-		report->strays += place->strays;
-	}
+	add_up(report, row);
 }
 
 static void
@@ -359,12 +428,16 @@ add_location(struct report *report, const char *match, const struct place *place
 }
 
 static const char *
-advise_on_scope(const char *auth)
+advise_on_scope(const struct report *report, const char *auth)
 {
 	if (is(auth, ""))
 		return "If a header names it, observe again with that as --scope.";
 	if (is(auth, "cookie") || is(auth, "jwt") || is(auth, "authorization"))
 		return "Observe again with a --whoami that knows it.";
+	if (report_may_name_caller(report))
+		return pool_printf(
+			"If each caller has its own %s, observe again with the caller \"header %s\".", auth,
+			auth);
 	return pool_printf("If each caller has its own %s, observe again with --scope '%s required'. If "
 	                   "others send Authorization, put $http_authorization before that variable.",
 	                   auth, header_variable(auth));
@@ -375,15 +448,15 @@ explain_blocking(struct report *report, const char *path, const struct place *pl
 {
 	const struct need *blame = place->blame;
 	const char *cure = reasons[blame->reason].cure;
-	const char *text = pool_printf("%s* stays observed (%s with a key), because \"%.60s\" %s. %s", path,
-	                               count_of(place->keys_lost, "request"), blame->client->names[0],
-	                               reasons[blame->reason].fault,
-	                               cure != NULL ? cure : advise_on_scope(blame->client->names[1]));
+	const char *text = pool_printf(
+		"%s stays observed (%s with a key), because \"%.60s\" %s. %s", path,
+		count_of(place->keys_lost, "request"), blame->client->names[0], reasons[blame->reason].fault,
+		cure != NULL ? cure : advise_on_scope(report, blame->client->names[1]));
 
 	ADD(&report->unguarded, "%s", text);
 	if (place->keys_lost > 0)
 		examples_join(&report_add_decision(report, "path-unguarded",
-		                                   pool_printf("Decide whether %s* may stay unguarded", path),
+		                                   pool_printf("Decide whether %s may stay unguarded", path),
 		                                   text)
 		                       ->examples,
 		              &blame->examples, 1);
@@ -396,14 +469,14 @@ explain(struct report *report, const char *path, const struct place *place)
 		explain_blocking(report, path, place);
 	if (place->observer == NULL && place->strays > 0)
 		examples_join(&report->refused, &place->refused, EXAMPLES_MAX);
-	if (place->blocking > 0 && (place->len == 1 || place->keys_lost > 10 * place->blocking))
+	if (place->blocking > 0 && (is(path, "/*") || place->keys_lost > 10 * place->blocking))
 		ADD(&report->warnings,
-		    "THE GUARD STAYS OFF for %s* (%s with a key) for the sake of %s. If you can refuse "
+		    "THE GUARD STAYS OFF for %s (%s with a key) for the sake of %s. If you can refuse "
 		    "those, leave out its \"observe\" rule.",
 		    path, count_of(place->keys_lost, "request"), count_of(place->blocking, "request"));
 	if (place->lacking > 0)
 		ADD(&report->unguarded,
-		    "Keys become optional on %s*, even if a contract requires them, because %s had none.",
+		    "Keys become optional on %s, even if a contract requires them, because %s had none.",
 		    path, count_of(place->lacking, "request"));
 }
 
@@ -411,6 +484,22 @@ static int
 compare_paths(const void *left, const void *right)
 {
 	return strcmp((*(struct row *const *)left)->names[0], (*(struct row *const *)right)->names[0]);
+}
+
+static struct row *
+find_parent(struct report *report, const char *path)
+{
+	char *prefix = pool_printf("%s", path);
+
+	for (size_t len = strlen(path); len > 1; len--) {
+		struct row *row;
+
+		prefix[len - 1] = '\0';
+		row = table_find(&report->places, prefix);
+		if (row != NULL && !((struct place *)row->data)->has_route)
+			return row;
+	}
+	return NULL;
 }
 
 void
@@ -426,12 +515,13 @@ report_make_rules(struct report *report)
 		struct place *place = rows[i]->data;
 		const struct place *above = &top;
 		const char *path = rows[i]->names[0];
-		char *prefix = pool_copy(path, place->len);
+		const char *route = find_route(report, rows[i]);
 
-		for (size_t len = place->len - 1; len > 0 && place->parent == NULL; len--) {
-			prefix[len] = '\0';
-			place->parent = table_find(&report->places, prefix);
+		if (route != NULL) {
+			decide_route(report, rows[i], route);
+			continue;
 		}
+		place->parent = find_parent(report, path);
 		if (place->parent != NULL)
 			above = place->parent->data;
 		decide(report, rows[i], above);
@@ -442,7 +532,7 @@ report_make_rules(struct report *report)
 			add_location(report, path, place);
 	}
 	for (size_t i = 0; i < report->places.count; i++)
-		explain(report, rows[i]->names[0], rows[i]->data);
+		explain(report, show_place(rows[i]->names[0]), rows[i]->data);
 	/* After the strays, which matter more. */
 	for (size_t i = 0; i < report->places.count; i++) {
 		const struct place *place = rows[i]->data;

@@ -25,7 +25,7 @@ report_hide_secrets(const struct report *report)
 	for (size_t i = 0; i < logged->count; i++)
 		remember_options(&((const struct settings *)logged->rows[i]->data)->options);
 	for (size_t i = 0; i < report->places.count; i++)
-		if (!secrets_remember_path(idem_bytes_of(report->places.rows[i]->names[0])))
+		if (!secrets_remember_path(idem_bytes_of(path_of_place(report->places.rows[i]->names[0]))))
 			exit_without_memory();
 	if (!secrets_filter(&stdout))
 		exit_without_memory();

@@ -118,6 +118,35 @@ subtract(const struct options *all, const struct options *others)
 	return rest;
 }
 
+static bool
+is_assigned(const struct options *options, const struct assignment *wanted)
+{
+	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, wanted->name) && is(each->place, wanted->place) &&
+			    is(each->value, wanted->value))
+				return true;
+	return false;
+}
+
+/* Most of what a changed route sets is still the same. */
+static const struct assignment *
+subtract_assignments(const struct options *changed, const struct options *others)
+{
+	const struct assignment *rest = NULL;
+
+	for (const struct serve_option *option = changed->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (!is_assigned(others, each)) {
+				struct assignment *copy = pool_alloc(sizeof *copy);
+
+				*copy = *each;
+				copy->next = rest;
+				rest = copy;
+			}
+	return rest;
+}
+
 void
 history_compare(struct history *history)
 {
@@ -126,6 +155,8 @@ history_compare(struct history *history)
 
 		settings->removed = subtract(&settings->options, &history->newest->options);
 		settings->added = subtract(&history->newest->options, &settings->options);
+		settings->lost = subtract_assignments(&settings->removed, &history->newest->options);
+		settings->gained = subtract_assignments(&settings->added, &settings->options);
 	}
 }
 
@@ -142,13 +173,12 @@ has_own_variable(const char *value)
 
 /* needed is "" if any value will do. */
 static bool
-may_cure(const struct options *options, const char *path, const char *cures, const char *needed)
+may_cure(const struct assignment *changes, const char *path, const char *cures, const char *needed)
 {
-	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
-		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
-			if (names_have(cures, each->name) && assignment_applies(each, path) &&
-			    (strstr(each->value, needed) != NULL || has_own_variable(each->value)))
-				return true;
+	for (const struct assignment *each = changes; each != NULL; each = each->next)
+		if (names_have(cures, each->name) && assignment_applies(each, path) &&
+		    (strstr(each->value, needed) != NULL || has_own_variable(each->value)))
+			return true;
 	return false;
 }
 
@@ -156,13 +186,13 @@ bool
 settings_changed(const struct settings *settings, const char *path, const char *cures)
 {
 	return settings != NULL &&
-	       (may_cure(&settings->added, path, cures, "") || may_cure(&settings->removed, path, cures, ""));
+	       (may_cure(settings->gained, path, cures, "") || may_cure(settings->lost, path, cures, ""));
 }
 
 bool
 settings_added(const struct settings *settings, const char *path, const char *cures, const char *text)
 {
-	return settings != NULL && may_cure(&settings->added, path, cures, text);
+	return settings != NULL && may_cure(settings->gained, path, cures, text);
 }
 
 bool

@@ -68,7 +68,7 @@ was_requested(const struct report *report, const char *prefix)
 	for (size_t i = 0; i < report->places.count; i++) {
 		const struct row *place = report->places.rows[i];
 
-		if (place->counts[REQUESTS] > 0 && strncmp(place->names[0], prefix, len) == 0)
+		if (place->counts[REQUESTS] > 0 && strncmp(path_of_place(place->names[0]), prefix, len) == 0)
 			return true;
 	}
 	return false;
@@ -99,22 +99,44 @@ judge_unused(struct report *report, const struct words *unused)
 	                    report->outside.rows[0]->names[0]));
 }
 
+static bool
+has_served(const struct report *report, const struct assignment *route)
+{
+	for (size_t i = 0; i < report->places.count; i++)
+		if (report->places.rows[i]->counts[REQUESTS] > 0 &&
+		    assignment_applies(route, report->places.rows[i]->names[0]))
+			return true;
+	return false;
+}
+
+static void
+judge_pattern(struct report *report, const struct serve_option *guard)
+{
+	struct decision *decision = report_add_decision(
+		report, "guard-unused", "Check what is to be guarded",
+		pool_printf("The guard %s is a literal prefix, so the paths that you mean stay unguarded. "
+	                    "Replace it with a route, which has methods and a pattern with {name}.",
+	                    guard->value));
+
+	if (!report->for_nginx && strpbrk(guard->value, "<[") == NULL)
+		options_add(&decision->options, "route", pool_printf("POST %s", guard->value))->replaces =
+			guard;
+}
+
 static void
 judge_guards(struct report *report)
 {
 	struct words unused = {0};
 
-	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next) {
-		if (!is(each->name, "guard"))
-			continue;
-		if (looks_like_pattern(each->value))
-			(void)report_add_decision(report, "guard-unused", "Check what is to be guarded",
-			                          pool_printf("The guard %s is a literal prefix, and not a "
-			                                      "pattern, so the paths that "
-			                                      "you mean stay unguarded.",
-			                                      each->value));
-		else if (!was_requested(report, each->value))
-			ADD(&unused, "%s*", each->value);
+	for (const struct serve_option *option = report->options.first; option != NULL;
+	     option = option->next) {
+		if (is(option->name, "guard") && looks_like_pattern(option->value))
+			judge_pattern(report, option);
+		else if (is(option->name, "guard") && !was_requested(report, option->value))
+			ADD(&unused, "%s*", option->value);
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, "route") && is(each->value, "on") && !has_served(report, each))
+				ADD(&unused, "%s", each->place);
 	}
 	if (unused.count > 0)
 		judge_unused(report, &unused);
@@ -156,7 +178,7 @@ report_judge_traffic(struct report *report)
 	if (report->decisions == NULL && report->keys_guarded == 0)
 		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
 		                          "No request with a key came for a guarded path and method. Observe "
-		                          "again with a --guard or --set methods= for them.");
+		                          "again with a --guard for their paths and methods.");
 	if (report->decisions == NULL && !has_success(&report->history))
 		(void)report_add_decision(report, "no-success", "Find out why every request fails",
 		                          "Every observed or guarded request ended in an error, or was sent "

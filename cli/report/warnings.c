@@ -11,7 +11,7 @@ has_decision(const struct report *report, const char *code)
 	return false;
 }
 
-static const struct idem_wording *
+static struct idem_wording *
 word(enum idem_warning warning, const char *subject, const char *path)
 {
 	struct idem_particulars about = {.subject = idem_bytes_of(subject), .location = idem_bytes_of(path)};
@@ -29,6 +29,23 @@ make_sentences(const struct idem_wording *wording)
 	if (is(wording->cure, ""))
 		return pool_printf("%s%s.", lead, wording->cause);
 	return pool_printf("%s%s. The cure: %s.", lead, wording->cause, wording->cure);
+}
+
+/* The rows cure a scope with nginx's variables, which a user of "caller" has never seen. */
+static const char *
+explain(const struct report *report, const struct finding *finding)
+{
+	struct idem_wording *wording = word(finding->warning, finding->subject, finding->path);
+
+	if (report_may_name_caller(report) &&
+	    names_have(idem_warnings[finding->warning].cured_by, "whoami") &&
+	    (strchr(wording->cure, '$') != NULL || strstr(wording->cure, "auth_request") != NULL))
+		(void)snprintf(
+			wording->cure, sizeof wording->cure,
+			"choose a caller that stays the same for one user: \"header NAME\" for fixed keys, "
+			"\"oidc ISSUER\" for JWTs, or else \"whoami PATH POINTER\" (docs/warnings.md#%s)",
+			finding->code);
+	return make_sentences(wording);
 }
 
 /* Returns " on /a*, /b*" for this finding and the later ones of its code, or nothing. */
@@ -51,7 +68,7 @@ list_places(const struct finding *first)
 }
 
 static void
-suggest_options(struct decision *decision, const struct finding *first)
+suggest_options(const struct report *report, struct decision *decision, const struct finding *first)
 {
 	for (const struct finding *each = first; each != NULL; each = each->next) {
 		const char *option, *space;
@@ -59,10 +76,11 @@ suggest_options(struct decision *decision, const struct finding *first)
 		if (each->warning != first->warning)
 			continue;
 		option = word(each->warning, each->subject, each->path)->option;
+		decision->place = each->path;
 		space = strchr(option, ' ');
 		if (space != NULL)
-			(void)decision_suggest(decision, pool_copy(option, (size_t)(space - option)),
-			                       space + 1);
+			(void)suggest_option(report, decision, pool_copy(option, (size_t)(space - option)),
+			                     space + 1);
 	}
 }
 
@@ -75,7 +93,7 @@ judge_by_row(struct report *report, const struct finding *first)
 	struct decision *decision;
 
 	if (is_known)
-		text = make_sentences(word(first->warning, first->subject, first->path));
+		text = explain(report, first);
 	text = pool_printf("The gateway warned of %s%s. %s", first->code, list_places(first), text);
 	if (is_known && !idem_warning_blocks(first->warning)) {
 		ADD(&report->warnings, "%s", text);
@@ -84,39 +102,38 @@ judge_by_row(struct report *report, const struct finding *first)
 	decision = report_add_decision(report, first->code,
 	                               pool_printf("Act on the gateway's warning %s", first->code), text);
 	if (is_known)
-		suggest_options(decision, first);
+		suggest_options(report, decision, first);
 }
 
-static struct decision *
-ask_about_tenants(struct report *report, const struct finding *finding, const char *source)
+static void
+ask_about_tenants(struct report *report, const struct finding *finding, const char *source,
+                  const char *tenant)
 {
-	return report_add_decision(
+	struct decision *decision = report_add_decision(
 		report, finding->code, "Tell tenants apart",
 		pool_printf(
 			"One caller has sent two values of the %s \"%s\". If these are tenants with equal "
 			"keys, a guard gives one the other's response, and this report counts that as a "
 			"duplicate. If not, accept this.",
 			source, finding->subject));
+
+	decision->tenant = tenant;
+	decision->place = finding->path;
 }
 
 /* About a few warnings, the whole log tells more than their rows do. */
 static void
 judge_warning(struct report *report, const struct finding *first)
 {
-	struct decision *decision;
-
 	switch (first->warning) {
 	case IDEM_WARN_TOKEN_EXPIRES:
-		(void)topics[JWT_RENEWED].judge(report, NULL);
+		(void)topics[JWT_RENEWED].judge(report, &(struct summary){.findings = first});
 		break;
 	case IDEM_WARN_HEADER_IGNORED:
-		ask_about_tenants(report, first, "header")->tenant = header_variable(first->subject);
+		ask_about_tenants(report, first, "header", first->subject);
 		break;
 	case IDEM_WARN_CLAIM_IGNORED:
-		decision = ask_about_tenants(report, first, "JWT claim");
-		decision->tenant = "$tenant";
-		(void)decision_suggest(decision, "set",
-		                       pool_printf("token_claim=$tenant %s optional", first->subject));
+		ask_about_tenants(report, first, "JWT claim", pool_printf(CLAIM_PREFIX "%s", first->subject));
 		break;
 	case IDEM_WARN_CALLER_CHANGED:
 		if (report->findings[JWT_RENEWED] == NULL)

@@ -1,0 +1,50 @@
+/* Turns the recommendation into changes of the gateway's file. */
+#include "report/report.h"
+
+static void
+reword(struct words *texts)
+{
+	struct words old = *texts;
+
+	*texts = (struct words){0};
+	for (size_t i = 0; i < old.count; i++)
+		ADD(texts, "%s", advice_for_file(old.all[i]));
+	words_free(&old);
+}
+
+void
+report_reword_for_file(struct report *report)
+{
+	for (struct decision *each = report->decisions; each != NULL; each = each->next)
+		each->text = advice_for_file(each->text);
+	reword(&report->warnings);
+	reword(&report->unguarded);
+	if (report->level_note != NULL)
+		report->level_note = advice_for_file(report->level_note);
+}
+
+static void
+list_missing(struct words *lines, const struct options *options, const struct options *others)
+{
+	for (const struct serve_option *each = options->first; each != NULL; each = each->next)
+		if (names_have("guard observe route set", each->name) && !options_have(others, each))
+			ADD(lines, "%s", option_as_line(each));
+}
+
+void
+report_list_changes(struct report *report)
+{
+	const struct options *logged = &report->history.newest->options;
+	struct options wanted = {0};
+
+	if (options_find(logged, "observe") != NULL)
+		(void)options_add(&wanted, "observe", "off");
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next)
+		(void)options_add(&wanted, each->name, each->value);
+	for (const struct serve_option *each = report->route_rules.first; each != NULL; each = each->next)
+		(void)options_add(&wanted, each->name, each->value);
+	for (size_t i = 0; i < report->sets.count; i++)
+		(void)options_add(&wanted, "set", report->sets.all[i]);
+	list_missing(&report->removed_lines, logged, &wanted);
+	list_missing(&report->added_lines, &wanted, logged);
+}

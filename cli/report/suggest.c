@@ -1,0 +1,272 @@
+/* Gives decisions their options, as routes, callers and plain settings if the gateway was set up with those.
+ */
+#include "report/report.h"
+
+#define USUAL_CALLER "header Authorization"
+
+static void
+add(struct options *options, const char *name, const char *value, const struct serve_option *replaces)
+{
+	if (!options_have(options, &(struct serve_option){.name = name, .value = value}))
+		options_add(options, name, value)->replaces = replaces;
+}
+
+/* Returns the option that sets this for exactly this place, or NULL. */
+static struct serve_option *
+find_source(const struct options *options, const char *place, const char *name)
+{
+	for (struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, name) && is(each->place, value_like(each->place, place)))
+				return option;
+	return NULL;
+}
+
+/* ---- routes ---- */
+
+/* "ask=/a" and "in_doubt=retry" set the same thing. */
+static const char *
+name_setting(const char *word)
+{
+	const char *name = with_dashes(pool_copy(word, strcspn(word, "=")));
+
+	return is(name, "ask") ? "in-doubt" : name;
+}
+
+static const char *
+append_setting(const char *route, const char *name, const char *value)
+{
+	return pool_printf("%s %s=%s", route, name,
+	                   strpbrk(value, " \"'#") != NULL ? in_quotes(value) : value);
+}
+
+static const char *
+remove_setting(const char *route, const char *name)
+{
+	struct words words = {0};
+	const char *kept = "";
+
+	if (!plain_split(route, &words) || words.count == 0) {
+		words_free(&words);
+		return route;
+	}
+	for (size_t i = 0; i < words.count; i++) {
+		const char *word = words.all[i], *sign = strchr(word, '=');
+
+		if (sign == NULL || word[0] == '/')
+			kept = pool_printf("%s %s", kept, strchr(word, ' ') != NULL ? in_quotes(word) : word);
+		else if (!is(name_setting(word), name_setting(name)))
+			kept = append_setting(kept, pool_copy(word, (size_t)(sign - word)), sign + 1);
+	}
+	words_free(&words);
+	return kept + strspn(kept, " ");
+}
+
+void
+report_change_route(const struct report *report, struct options *changes, const char *route, const char *name,
+                    const char *value)
+{
+	struct serve_option *changed = find_source(changes, route, "route");
+
+	if (changed == NULL) {
+		const struct serve_option *old = find_source(&report->options, route, "route");
+
+		/* The first route would end the guard of all other paths. */
+		if (!options_set_anywhere(&report->options, "guard"))
+			add(changes, "guard", "/", NULL);
+		changed = options_add(changes, "route", old != NULL ? old->value : route);
+		changed->replaces = old;
+	}
+	changed->value = remove_setting(changed->value, name);
+	if (value != NULL)
+		changed->value = append_setting(changed->value, name, value);
+}
+
+void
+suggest_setting(const struct report *report, struct decision *decision, const struct finding *finding,
+                const char *name, const char *value)
+{
+	struct serve_option plain = make_plain(name, value);
+
+	if (is_route(finding->path) || (report->has_api_words && finding->route != NULL))
+		report_change_route(report, &decision->options, finding->route, plain.name, plain.value);
+	else if (is(name, "contract"))
+		add(&decision->options, name, pool_printf("%s %s", finding->path, value), NULL);
+	else
+		add(&decision->options, "set", pool_printf("%s %s=%s", finding->path, name, value), NULL);
+}
+
+/* ---- callers ---- */
+
+/* A gateway refuses "caller" beside the options that it replaces. */
+bool
+report_may_name_caller(const struct report *report)
+{
+	const struct options *options = &report->options;
+
+	return report->has_api_words &&
+	       (options_find(options, "caller") != NULL ||
+	        (options_find(options, "scope") == NULL && options_find(options, "token") == NULL &&
+	         options_find(options, "whoami") == NULL));
+}
+
+static const char *
+find_caller(const struct report *report, const char *place)
+{
+	const char *caller = options_find_at(&report->options, place, "caller");
+
+	return caller != NULL ? caller : USUAL_CALLER;
+}
+
+/* The senders of webhooks do not inherit the API's caller. */
+static bool
+has_own_callers(const struct report *report, const char *place)
+{
+	const char *contract = options_find_at(&report->options, place, "contract");
+	struct directive set =
+		serve_parse_directive(contract != NULL ? pool_printf("contract=%s", contract) : "");
+
+	return is_route(place) && (find_source(&report->options, place, "caller") != NULL ||
+	                           (contract != NULL && serve_is_for_webhooks(&set)));
+}
+
+static void
+suggest_caller(const struct report *report, struct decision *decision, const char *caller)
+{
+	const char *place = decision->place;
+
+	if (has_own_callers(report, place)) {
+		report_change_route(report, &decision->options, place, "caller", caller);
+		return;
+	}
+	add(&decision->options, "caller", caller, find_source(&report->options, "", "caller"));
+	if (report->history.newest->guards)
+		add(&decision->options, "former-caller", find_caller(report, place),
+		    find_source(&report->options, "", "former_scope"));
+}
+
+/* Returns the caller that means the same as an option, or NULL. */
+static const char *
+translate_caller(const char *name, const char *value)
+{
+	if (is(name, "token"))
+		return "oidc ISSUER audience=AUDIENCE";
+	if (is(name, "whoami"))
+		return pool_printf("whoami %s", value);
+	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0)
+		return name_headers(pool_copy(value, strcspn(value, " ")));
+	return NULL;
+}
+
+static const char *
+keep_tenants(const char *caller, const char *old)
+{
+	for (; (old = strstr(old, " tenant=")) != NULL; old++)
+		caller = pool_printf("%s %.*s", caller, (int)strcspn(old + 1, " "), old + 1);
+	return caller;
+}
+
+struct decision *
+suggest_option(const struct report *report, struct decision *decision, const char *name, const char *value)
+{
+	const struct assignment *assignment = assignments_read(name, value);
+	struct serve_option option = {.name = name, .value = value, .assignments = assignment};
+	const char *caller = report_may_name_caller(report) ? translate_caller(name, value) : NULL;
+	const struct serve_option *old = NULL;
+
+	if (caller != NULL) {
+		suggest_caller(report, decision, keep_tenants(caller, find_caller(report, decision->place)));
+		return decision;
+	}
+	if (report->has_api_words)
+		option = option_in_api_words(&option);
+	if (assignment != NULL && !names_have("guard route token_claim trusted-proxy", assignment->name))
+		old = find_source(&report->options, assignment->place, assignment->name);
+	add(&decision->options, option.name, option.value, old);
+	return decision;
+}
+
+/* ---- tenants ---- */
+
+/*
+ * A scope with a tenant is never empty, so anonymous callers would share it, unless a token or whoami keeps
+ * them out.  Otherwise a namespace parts the tenants' keys just as well.
+ */
+static void
+suggest_scope(const struct report *report, struct decision *decision, const char *variables)
+{
+	const struct options *options = &report->options;
+	bool has_token = options_find(options, "token") != NULL,
+	     has_whoami = options_find(options, "whoami") != NULL;
+
+	if (strncmp(decision->tenant, CLAIM_PREFIX, strlen(CLAIM_PREFIX)) == 0)
+		(void)suggest_option(report, decision, "set",
+		                     pool_printf("token_claim=$tenant %s optional",
+		                                 decision->tenant + strlen(CLAIM_PREFIX)));
+	if (options_find(options, "scope") == NULL && has_token != has_whoami &&
+	    options_find(options, "fallback_scope") == NULL) {
+		(void)suggest_option(
+			report, decision, "scope",
+			pool_printf("%s $idempotency_%s", variables, has_token ? "caller" : "user"));
+		return;
+	}
+	decision->text = pool_printf(
+		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
+		decision->text, variables);
+	if (options->first == NULL || options_find(options, "namespace") != NULL ||
+	    options_set_anywhere(options, "contract") || report->counts[GUARDED] > 0)
+		return;
+	decision->text = pool_printf("%s A namespace does the same without a map.", decision->text);
+	(void)suggest_option(report, decision, "set",
+	                     pool_printf("namespace=%s",
+	                                 strchr(variables, ' ') != NULL ? in_quotes(variables) : variables));
+}
+
+static const char *
+name_variable(const char *tenant)
+{
+	if (strncmp(tenant, CLAIM_PREFIX, strlen(CLAIM_PREFIX)) == 0)
+		return "$tenant";
+	return is(tenant, "host") ? "$host" : header_variable(tenant);
+}
+
+/* The gateway logs a claim as a JSON Pointer (RFC 6901), whereas "tenant=" takes its name. */
+static const char *
+name_parameter(const char *tenant)
+{
+	static const char start[] = CLAIM_PREFIX "/";
+	char *name, *end;
+
+	if (strncmp(tenant, start, strlen(start)) != 0)
+		return tenant;
+	name = pool_alloc(strlen(tenant));
+	end = stpcpy(name, CLAIM_PREFIX);
+	for (const char *p = tenant + strlen(start); *p != '\0'; p++)
+		if (p[0] == '~' && p[1] != '\0')
+			*end++ = *++p == '1' ? '/' : '~';
+		else
+			*end++ = *p;
+	return name;
+}
+
+/* All decisions about tenants suggest the same, because a gateway has only one scope. */
+void
+suggest_tenants(const struct report *report)
+{
+	const char *variables = "", *parameters = "";
+
+	for (const struct decision *each = report->decisions; each != NULL; each = each->next)
+		if (each->tenant != NULL && !words_have(&report->accepted, each->code)) {
+			variables = pool_printf("%s %s", variables, name_variable(each->tenant));
+			parameters = pool_printf("%s tenant=%s", parameters, name_parameter(each->tenant));
+		}
+	for (struct decision *each = report->decisions; each != NULL; each = each->next) {
+		if (each->tenant == NULL || is(variables, ""))
+			continue;
+		if (report_may_name_caller(report))
+			suggest_caller(report, each,
+			               pool_printf("%s%s", find_caller(report, each->place), parameters));
+		else
+			suggest_scope(report, each, variables + 1);
+	}
+}
