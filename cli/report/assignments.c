@@ -5,8 +5,9 @@
 #include "formats/route.h"
 #include "io/pool.h"
 #include "report/entry.h"
-#include "report/options.h"
+#include "report/secrets.h"
 #include "report/table.h"
+#include "serve/serve.h"
 
 /* A pattern cannot have the mask of a secret, so this stands in for it. */
 #define MASK_IN_PATTERN "~masked~"
@@ -109,20 +110,6 @@ assignments_read(const char *option, const char *value)
 		add(&list, "", name_assignment(option), value);
 	}
 	return list;
-}
-
-bool
-is_route(const char *place)
-{
-	size_t len = strspn(place, "ABCDEFGHIJKLMNOPQRSTUVWXYZ,");
-
-	return len > 0 && place[len] == ' ' && place[len + 1] == '/';
-}
-
-const char *
-path_of_place(const char *place)
-{
-	return is_route(place) ? strchr(place, '/') : place;
 }
 
 /* The requests for /users/7/refunds have the place /users/ until they get a route. */

@@ -3,6 +3,7 @@
 #define IDEM_CLI_REPORT_ASSIGNMENTS_H
 
 #include <stdbool.h>
+#include <string.h>
 
 struct assignment {
 	const struct assignment *next;
@@ -14,12 +15,24 @@ struct assignment {
 /* Returns all that one option sets. */
 const struct assignment *assignments_read(const char *option, const char *value);
 bool assignment_applies(const struct assignment *assignment, const char *place);
-bool is_route(const char *place);
-/* Returns the prefix, or the pattern of a route. */
-const char *path_of_place(const char *place);
 /* Returns a place as a sentence names it. */
 const char *show_place(const char *place);
 /* names has spaces between them. */
 bool names_have(const char *names, const char *name);
+
+static inline bool
+is_route(const char *place)
+{
+	size_t len = strspn(place, "ABCDEFGHIJKLMNOPQRSTUVWXYZ,");
+
+	return len > 0 && place[len] == ' ' && place[len + 1] == '/';
+}
+
+/* Returns the prefix, or the pattern of a route. */
+static inline const char *
+path_of_place(const char *place)
+{
+	return is_route(place) ? strchr(place, '/') : place;
+}
 
 #endif

@@ -12,39 +12,6 @@
 /* On a pipe, the gateway cuts a list of warnings that is about this long. */
 #define WARNINGS_CUT_LEN 240
 
-/* It leaves the query out, which may have secrets. */
-void
-examples_add(struct examples *examples, const struct request *request, size_t limit)
-{
-	const struct entry *entry = request->entry;
-	const char *trace = strchr(entry->traceparent, '-');
-	struct example *example;
-
-	if (examples->count >= limit)
-		return;
-	examples->all[examples->count++] = example = pool_alloc(sizeof *example);
-	*example = (struct example){
-		.second = entry->second,
-		.earlier = request->earlier,
-		.request = entry->lacks_path ? "(unreadable)"
-	                                     : copy_printable(pool_printf("%.20s %s", entry->method,
-	                                                                  request->path.normal)),
-		.status = copy_printable(entry->status),
-		.code = copy_printable(entry->code),
-		.address = copy_printable(entry->client),
-		.agent = copy_printable(entry->agent),
-		.trace = trace != NULL ? copy_printable(pool_printf("%.32s", trace + 1)) : "",
-		.label = copy_printable(entry->label),
-	};
-}
-
-void
-examples_join(struct examples *examples, const struct examples *more, size_t limit)
-{
-	for (size_t i = 0; i < more->count && examples->count < limit; i++)
-		examples->all[examples->count++] = more->all[i];
-}
-
 static struct finding *
 add_finding(struct report *report, enum topic topic, const char *code, const char *subject)
 {

@@ -77,12 +77,6 @@ options_read_command(struct options *options, const struct words *command)
 	}
 }
 
-const char *
-value_like(const char *logged, const char *value)
-{
-	return strstr(logged, WITHHELD) != NULL ? without_secrets(value) : value;
-}
-
 bool
 options_have(const struct options *options, const struct serve_option *option)
 {

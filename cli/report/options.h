@@ -22,8 +22,6 @@ struct serve_option *options_add(struct options *options, const char *name, cons
 /* Reads the text of serve_describe().  Returns false if it is damaged. */
 bool options_read_logged(struct options *options, const char *text);
 void options_read_command(struct options *options, const struct words *command);
-/* Returns the value for a comparison with a logged one: masked, if that is. */
-const char *value_like(const char *logged, const char *value);
 bool options_have(const struct options *options, const struct serve_option *option);
 /* Returns the value of an option, or of Idem's directive of that name for all routes, or NULL. */
 const char *options_find(const struct options *options, const char *name);

@@ -15,6 +15,8 @@
 #define PERIODS 120
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
+#define EXAMPLES_PER_DECISION 3
+#define NAMES_SHOWN 5
 #define CLAIM_PREFIX "claim:"
 #define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
 #define TENANT_CURES "scope fallback_scope namespace"
@@ -84,7 +86,7 @@ struct summary {
 
 struct report;
 
-/* All that the report knows about a topic.  decisions.c has the table. */
+/* All that the report knows about a topic.  topics.c has the table. */
 struct topic_row {
 	/* Words the topic's findings.  Returns the decision that gets their examples, or NULL. */
 	struct decision *(*judge)(struct report *report, const struct summary *found);
@@ -182,6 +184,7 @@ const char *name_route(const struct request *request);
 void report_note_failure(struct report *report, const struct request *request);
 void report_note_warnings(struct report *report, const struct request *request);
 void report_note_findings(struct report *report, const struct request *request);
+/* examples.c */
 void examples_add(struct examples *examples, const struct request *request, size_t limit);
 void examples_join(struct examples *examples, const struct examples *more, size_t limit);
 /* rules.c: notes what a request needs in order to pass, and in the end makes sets and directives of it. */
@@ -189,11 +192,16 @@ void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
 /* cures.c: whether later settings may have cured it. */
 bool finding_is_outdated(const struct report *report, enum topic topic, const struct finding *finding);
-/* decisions.c: makes decisions and warnings of the findings. */
+/* decisions.c */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);
 void report_note_outdated(struct report *report, const char *code);
+/* summary.c: makes decisions and warnings of the findings. */
 void report_judge_findings(struct report *report);
+/* callers.c */
+struct decision *report_judge_tenants(struct report *report, const struct summary *found);
+struct decision *report_judge_jwts(struct report *report, const struct summary *found);
+struct decision *report_judge_credentials(struct report *report, const struct summary *found);
 /* suggest.c: a setting is a directive without "idempotency_", for the place of a finding. */
 struct decision *suggest_option(const struct report *report, struct decision *decision, const char *name,
                                 const char *value);

@@ -42,3 +42,9 @@ without_secrets(const char *text)
 	copy[secrets_mask_paths(copy, strlen(copy))] = '\0';
 	return copy;
 }
+
+const char *
+value_like(const char *logged, const char *value)
+{
+	return strstr(logged, WITHHELD) != NULL ? without_secrets(value) : value;
+}

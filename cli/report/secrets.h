@@ -9,5 +9,7 @@ void report_hide_secrets(const struct report *report);
 
 /* Returns the text as standard output will show it. */
 const char *without_secrets(const char *text);
+/* Returns the value for a comparison with a logged one: masked, if that is. */
+const char *value_like(const char *logged, const char *value);
 
 #endif

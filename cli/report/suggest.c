@@ -1,6 +1,7 @@
 /* Gives decisions their options, as routes, callers and plain settings if the gateway was set up with those.
  */
 #include "report/report.h"
+#include "report/secrets.h"
 
 #define USUAL_CALLER "header Authorization"
 

@@ -127,7 +127,7 @@ judge_warning(struct report *report, const struct finding *first)
 {
 	switch (first->warning) {
 	case IDEM_WARN_TOKEN_EXPIRES:
-		(void)topics[JWT_RENEWED].judge(report, &(struct summary){.findings = first});
+		(void)report_judge_jwts(report, &(struct summary){.findings = first});
 		break;
 	case IDEM_WARN_HEADER_IGNORED:
 		ask_about_tenants(report, first, "header", first->subject);

@@ -1,0 +1,62 @@
+/* Words the findings about who is calling. */
+#include "report/report.h"
+
+struct decision *
+report_judge_tenants(struct report *report, const struct summary *found)
+{
+	struct decision *decision = report_add_decision(
+		report, "host-ignored", "Tell tenants apart",
+		pool_printf("One scope was used on the hosts %s, and %s had the key of another host's "
+	                    "request. If these hosts are tenants, that is no retry, and a guard would %s. If "
+	                    "they are names of one site, accept this.",
+	                    found->subjects, found->count > 0 ? found->requests : "no request has yet",
+	                    report->level >= IDEM_LEVEL_0_5 ? "refuse it"
+	                                                    : "give it the other tenant's response"));
+
+	decision->tenant = report->forwarded_hosts ? "X-Forwarded-Host" : "host";
+	decision->place = found->findings->path;
+	return decision;
+}
+
+static const char *
+describe_renewal(const struct report *report)
+{
+	return report->level >= IDEM_LEVEL_0_5 ? "A guard refuses such a retry if its key is a random UUID, "
+	                                         "and otherwise executes it again."
+	                                       : "A guard executes such a retry again.";
+}
+
+struct decision *
+report_judge_jwts(struct report *report, const struct summary *found)
+{
+	const char *cure =
+		"So Idem must verify them. ISSUER and AUDIENCE are their claims \"iss\" and \"aud\".";
+	struct decision *decision;
+
+	if (!report_may_name_caller(report))
+		cure = pool_printf("So %s is needed, with the URL of your issuer's keys. A scope of your own "
+		                   "must then use $idempotency_caller instead of the token.",
+		                   report->for_nginx ? "idempotency_token" : "--token");
+	decision = report_add_decision(report, "token-expires", "Name callers by their token's subject",
+	                               pool_printf("Clients renew their JWTs, so a retry with a new token "
+	                                           "looks like another caller. %s %s",
+	                                           describe_renewal(report), cure));
+	decision->place = found->findings->path;
+	return suggest_option(report, decision, "token",
+	                      pool_printf("%s issuer=ISSUER audience=AUDIENCE",
+	                                  report->for_nginx ? "JWKS_FILE" : "JWKS_URL"));
+}
+
+struct decision *
+report_judge_credentials(struct report *report, const struct summary *found)
+{
+	struct decision *decision = report_add_decision(
+		report, "caller-changed", "Name callers by their account",
+		pool_printf("%s repeated a key with a new credential, and so as another caller. %s Let Idem "
+	                    "ask your API's route for the current user who is calling. If these really were "
+	                    "different callers, accept this.",
+	                    found->requests, describe_renewal(report)));
+
+	decision->place = found->findings->path;
+	return suggest_option(report, decision, "whoami", "/PATH/OF/CURRENT/USER /id");
+}
