@@ -86,8 +86,8 @@ options_have(const struct options *options, const struct serve_option *option)
 	return false;
 }
 
-const char *
-options_find_at(const struct options *options, const char *place, const char *name)
+const struct assignment *
+options_find_assignment(const struct options *options, const char *place, const char *name)
 {
 	const struct assignment *nearest = NULL;
 
@@ -96,7 +96,15 @@ options_find_at(const struct options *options, const char *place, const char *na
 			if (is(each->name, name) && assignment_applies(each, place) &&
 			    (nearest == NULL || strlen(each->place) >= strlen(nearest->place)))
 				nearest = each;
-	return nearest != NULL ? nearest->value : NULL;
+	return nearest;
+}
+
+const char *
+options_find_at(const struct options *options, const char *place, const char *name)
+{
+	const struct assignment *found = options_find_assignment(options, place, name);
+
+	return found != NULL ? found->value : NULL;
 }
 
 const char *

@@ -119,16 +119,38 @@ find_caller(const struct report *report, const char *place)
 	return caller != NULL ? caller : USUAL_CALLER;
 }
 
-/* The senders of webhooks do not inherit the API's caller. */
+/* The senders of webhooks do not inherit the API's caller.  Returns their contract for a path, or NULL. */
+static const struct assignment *
+find_webhooks(const struct report *report, const char *place)
+{
+	const struct assignment *contract = options_find_assignment(&report->options, place, "contract");
+	struct directive set;
+
+	if (contract == NULL)
+		return NULL;
+	set = serve_parse_directive(pool_printf("contract=%s", contract->value));
+	return serve_is_for_webhooks(&set) && !is(contract->place, "") ? contract : NULL;
+}
+
 static bool
 has_own_callers(const struct report *report, const char *place)
 {
-	const char *contract = options_find_at(&report->options, place, "contract");
-	struct directive set =
-		serve_parse_directive(contract != NULL ? pool_printf("contract=%s", contract) : "");
-
 	return is_route(place) && (find_source(&report->options, place, "caller") != NULL ||
-	                           (contract != NULL && serve_is_for_webhooks(&set)));
+	                           find_webhooks(report, place) != NULL);
+}
+
+/* Returns what precedes the name in a --set, if a general option would not reach this place, or else NULL. */
+static const char *
+find_own_prefix(const struct report *report, const char *place, const char *name)
+{
+	const struct assignment *own = options_find_assignment(&report->options, place, name);
+	const struct assignment *webhooks = find_webhooks(report, place);
+
+	if (is_route(place))
+		return NULL;
+	if (webhooks != NULL && !is_route(webhooks->place))
+		return pool_printf("contract %s", webhooks->place);
+	return own != NULL && own->place[0] == '/' ? own->place : NULL;
 }
 
 static void
@@ -138,6 +160,9 @@ suggest_caller(const struct report *report, struct decision *decision, const cha
 
 	if (has_own_callers(report, place)) {
 		report_change_route(report, &decision->options, place, "caller", caller);
+		if (report->history.newest->guards && find_source(&report->options, place, "caller") != NULL)
+			report_change_route(report, &decision->options, place, "former-caller",
+			                    find_caller(report, place));
 		return;
 	}
 	add(&decision->options, "caller", caller, find_source(&report->options, "", "caller"));
@@ -154,7 +179,7 @@ translate_caller(const char *name, const char *value)
 		return "oidc ISSUER audience=AUDIENCE";
 	if (is(name, "whoami"))
 		return pool_printf("whoami %s", value);
-	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0)
+	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0 && strchr(value + 1, '$') == NULL)
 		return name_headers(pool_copy(value, strcspn(value, " ")));
 	return NULL;
 }
@@ -172,10 +197,15 @@ suggest_option(const struct report *report, struct decision *decision, const cha
 {
 	const struct assignment *assignment = assignments_read(name, value);
 	struct serve_option option = {.name = name, .value = value, .assignments = assignment};
-	const char *caller = report_may_name_caller(report) ? translate_caller(name, value) : NULL;
+	const char *caller = translate_caller(name, value),
+		   *prefix = find_own_prefix(report, decision->place, name);
 	const struct serve_option *old = NULL;
 
-	if (caller != NULL) {
+	if (caller != NULL && prefix != NULL) {
+		add(&decision->options, "set", pool_printf("%s %s=%s", prefix, name, value), NULL);
+		return decision;
+	}
+	if (caller != NULL && (report_may_name_caller(report) || has_own_callers(report, decision->place))) {
 		suggest_caller(report, decision, keep_tenants(caller, find_caller(report, decision->place)));
 		return decision;
 	}

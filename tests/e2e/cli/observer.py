@@ -63,7 +63,7 @@ class User:
         return self.gateway(f"{command} {shlex.join(options)}", **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
 
     def shell(self, command, code=0):
-        done = subprocess.run(["bash", "-c", command], cwd=self.home, env=self.env, capture_output=True, text=True, check=False)
+        done = subprocess.run(["bash", "-c", command], cwd=self.home, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         assert done.returncode == code, done.stderr
         return done.stdout + done.stderr
 
@@ -85,6 +85,26 @@ class User:
         text = self.shell(report)
         assert text.startswith("Ready"), text
         return self.gateway(text.split("\n\n")[-1].replace("127.0.0.1:8081", f"127.0.0.1:{self.status_port}"))
+
+    def write_file(self, *lines):
+        """Writes idem.conf as "idem setup" does for live clients, but keys are required."""
+        usual = ["defaults 0.5", f"upstream http://127.0.0.1:{self.api.port}", f"status 127.0.0.1:{self.status_port}", "observe on", "log-format json",
+                 "log-file idem.log", *(f"{name.lower()} {value}" for name, value in self.settings.items())]
+        (self.home / "idem.conf").write_text("\n".join([*usual, *lines, ""]))
+
+    def edit_file(self, lines, **blanks):
+        """Makes a change that the report has advised, and fills in its blanks."""
+        file, shown = self.home / "idem.conf", self.shell(REPORT)
+        kept, added = file.read_text().splitlines(), "\n".join(lines["add"])
+        assert all(line in shown for line in lines["remove"] + lines["add"])
+        for line in lines["remove"]:
+            kept.remove(line)
+        for blank, value in blanks.items():
+            added = added.replace(blank, value)
+        file.write_text("\n".join([*kept, added, ""]))
+
+    def serve_file(self):
+        return self.gateway("idem serve --config idem.conf")
 
     def post(self, key, caller="ann", target="/pay", body=b"{}", **headers):
         fields = [(name.replace("_", "-"), value) for name, value in headers.items()]

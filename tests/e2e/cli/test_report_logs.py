@@ -161,8 +161,8 @@ def test_every_warning_of_the_gateway_is_shown():
 
 
 def test_the_harm_in_its_row_decides_whether_a_warning_is_a_decision():
-    tables = json.loads(subprocess.check_output([os.path.join(BUILD, "scripts/docs/tables")]))
-    harms = {row["code"]: row["harm"] for row in tables["warnings"] if row["gateway"] is not None}
+    rows = map(json.loads, subprocess.check_output([os.path.join(BUILD, "scripts/docs/tables")]).splitlines())
+    harms = {row["code"]: row["harm"] for row in rows if row["table"] == "warnings" and "gateway" in row}
     del harms["key-not-found"]  # The report judges missing keys by the whole log.
     found = report(keyed(key=f"{code}:36", digest=code, warnings=code) for code in harms)
     assert set(decisions(found)) == {code for code, harm in harms.items() if harm != "note"}

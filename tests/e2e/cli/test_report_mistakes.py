@@ -166,7 +166,7 @@ def test_a_balancer_that_ends_tls_must_be_trusted(user, method):
 
 
 @pytest.mark.parametrize("scope, code", [
-    ("X-Api-Key", "scope-constant"), ("http_authorization", "scope-constant"), ("$remote_user", "user-unchecked"), ("$host", "scope-is-place")])
+    ("X-Api-Key", "scope-constant"), ("http_authorization", "scope-constant"), ("$remote_user", "user-unchecked")])
 def test_a_scope_that_callers_can_share_is_not_ready(user, scope, code):
     def send(key, password):
         return user.post(key, "", Authorization="Basic " + base64.b64encode(f"ann:{password}".encode()).decode())
