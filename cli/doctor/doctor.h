@@ -15,6 +15,7 @@ struct findings {
 	unsigned workers;        /* of the configuration; 0: there is none */
 	bool has_start_warnings; /* a check of the configuration has shown them */
 	bool has_scope_warning;
+	bool is_of_gateway; /* an idem.conf is checked */
 };
 
 /* A line each: what was found, and what to do about it. */
@@ -62,12 +63,21 @@ void doctor_report(struct findings *findings, const char *report, size_t len, ui
 /* Writes such a report from the output of "nginx -T", with an empty prefix.  False: errno says why not. */
 bool doctor_convert_dump(const char *dump, FILE *report);
 
-/* Reports a line with which a check of the configuration has warned. */
+/* Recognize and report a line with which a check of the configuration has warned. */
+bool doctor_is_start_warning(const char *line);
 void doctor_start_warning(struct findings *findings, const char *line);
 /* Report the warnings of a running nginx, from its master process or from its status page's JSON. */
 void doctor_warnings_of_master(struct findings *findings, const char *pid_file);
 void doctor_warnings_of_status(struct findings *findings, const json_t *status);
 
 void doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_ms);
+/* The same for a listener at "HOST:PORT", where no gateway need be running. */
+void doctor_running_gateway(struct findings *findings, const char *address, uint64_t timeout_ms);
+
+/* Checks an idem.conf, its store, API and issuer, and the gateway if it is running.  nginx may be NULL. */
+void doctor_gateway(struct findings *findings, const char *path, const char *nginx, uint64_t timeout_ms);
+
+/* Returns a file in memory, for output that may have passwords; or NULL, and errno says why. */
+FILE *doctor_open_scratch(void);
 
 #endif

@@ -2,6 +2,7 @@ doctor_sources = files(
   'doubts.c',
   'dump.c',
   'findings.c',
+  'gateway.c',
   'lmdb.c',
   'master.c',
   'memory.c',

@@ -127,7 +127,7 @@ take_errors(struct findings *findings, FILE *errors)
 		line[strcspn(line, "\n")] = '\0';
 		if (strstr(line, "[emerg]") != NULL)
 			found_problem(findings, cure_of(line), "%s", line);
-		else if (strstr(line, "[warn]") != NULL || strstr(line, "[level-missing]") != NULL)
+		else if (doctor_is_start_warning(line))
 			doctor_start_warning(findings, line);
 	}
 	findings->has_start_warnings = true;
@@ -218,8 +218,8 @@ look_at_path(struct findings *findings, const char *nginx, const char *path, uin
 	look(findings, nginx, whole, timeout_ms, outputs);
 }
 
-static FILE *
-open_output(void)
+FILE *
+doctor_open_scratch(void)
 {
 	int fd = memfd_create("idem-doctor", MFD_CLOEXEC);
 	FILE *file = fd != -1 ? fdopen(fd, "w+") : NULL;
@@ -239,7 +239,7 @@ close_output(FILE *file)
 void
 doctor_nginx(struct findings *findings, const char *nginx, const char *path, uint64_t timeout_ms)
 {
-	struct outputs outputs = {open_output(), open_output(), open_output()};
+	struct outputs outputs = {doctor_open_scratch(), doctor_open_scratch(), doctor_open_scratch()};
 
 	if (outputs.report == NULL || outputs.dump == NULL || outputs.errors == NULL)
 		found_problem(findings, NULL, "cannot create a temporary file: %s", strerror(errno));

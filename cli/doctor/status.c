@@ -6,6 +6,8 @@
 
 #include "doctor/doctor.h"
 #include "doctor/tokens.h"
+#include "io/libcurl.h"
+#include "io/pool.h"
 
 #define STATUS_MAX_BYTES ((size_t)16 << 20)
 /* The page shows a loss of keys for as long. */
@@ -128,7 +130,8 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 	if (json_is_array(json_object_get(status, "scope_warnings"))) {
 		check_stores(findings, status);
 		doctor_warnings_of_status(findings, status);
-		doctor_doubts_of_status(findings, status);
+		if (!findings->is_of_gateway) /* that check reads the store itself */
+			doctor_doubts_of_status(findings, status);
 		doctor_tokens_of_status(findings, status);
 	} else {
 		findings->unusable++;
@@ -137,4 +140,34 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 		              "the status page cannot be read: %s", why_no_status(status));
 	}
 	json_decref(status);
+}
+
+/* get_status() would repeat a refused connection until its deadline. */
+static bool
+refuses_connections(const char *url, uint64_t timeout_ms)
+{
+	CURL *curl = libcurl_open(NULL);
+	bool refuses = curl != NULL && curl_easy_setopt(curl, CURLOPT_URL, url) == CURLE_OK &&
+	               curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK &&
+	               curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L) == CURLE_OK &&
+	               curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms) == CURLE_OK &&
+	               curl_easy_perform(curl) == CURLE_COULDNT_CONNECT;
+
+	curl_easy_cleanup(curl);
+	return refuses;
+}
+
+void
+doctor_running_gateway(struct findings *findings, const char *address, uint64_t timeout_ms)
+{
+	const char *url = pool_printf("http://%s/", address);
+
+	if (strncmp(address, "unix:", 5) == 0)
+		found_warning(findings, "give it a port on loopback",
+		              "cannot read a status page on a Unix socket");
+	else if (refuses_connections(url, timeout_ms))
+		found_ok(findings, "no gateway is running at %s, so warnings about requests were not checked",
+		         address);
+	else
+		doctor_status_page(findings, url, timeout_ms);
 }

@@ -10,11 +10,30 @@
 #include "doctor/master.h"
 #include "doctor/tokens.h"
 #include "io/pool.h"
+#include "report/lines.h"
 #include "warnings/catalog.h"
 
 #define ALL_WELL "the running nginx has no warnings about scopes"
 
 typedef void take_fn(struct findings *findings, json_t *warning);
+
+/* Scripts rely on the exit codes for an nginx.conf and a status page, so there none of these is a problem. */
+static void
+found_gateway_warning(struct findings *findings, const char *code, const char *cure, const char *text)
+{
+	enum idem_warning warning;
+	bool is_harmful = idem_warning_find(IDEM_HOST_MODULE, idem_bytes_of(code), &warning) &&
+	                  idem_warning_blocks(warning);
+
+	if (is_harmful && strstr(idem_warnings[warning].cured_by, "scope") != NULL)
+		findings->has_scope_warning = true;
+	if (findings->is_of_gateway && cure != NULL)
+		cure = advice_for_file(cure);
+	if (is_harmful && findings->is_of_gateway)
+		found_problem(findings, cure, "%s", text);
+	else
+		found_warning(findings, cure, "%s", text);
+}
 
 /* Takes one of scope_warnings.  Their codes, words and grades are released, and do not change. */
 static void
@@ -28,39 +47,41 @@ take_listed(struct findings *findings, json_t *warning)
 		              "nginx reports a warning in an unknown format");
 	else if (strcmp(code, "no-record") == 0 || strcmp(code, "key-not-found") == 0 ||
 	         strcmp(code, "body-varies") == 0)
-		found_warning(findings, cure,
-		              "location \"%s\" of server \"%s\" can execute a request twice: %s", location,
-		              server, problem);
+		found_gateway_warning(
+			findings, code, cure,
+			pool_printf("location \"%s\" of server \"%s\" can execute a request twice: %s",
+		                    location, server, problem));
 	else
-		found_problem(findings, cure,
+		found_problem(findings, findings->is_of_gateway ? advice_for_file(cure) : cure,
 		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
 		              server, problem);
 }
 
-static void
-found_gateway_warning(struct findings *findings, const char *code, const char *cure, const char *text)
+/* Returns the last word in brackets, or "". */
+static const char *
+find_code(const char *line)
 {
-	enum idem_warning warning;
-	bool is_harmful = idem_warning_find(IDEM_HOST_MODULE, idem_bytes_of(code), &warning) &&
-	                  idem_warning_blocks(warning);
+	const char *bracket = strrchr(line, '[');
 
-	if (is_harmful && strstr(idem_warnings[warning].cured_by, "scope") != NULL)
-		findings->has_scope_warning = true;
-	found_warning(findings, cure, "%s", text);
+	return bracket != NULL ? pool_copy(bracket + 1, strcspn(bracket + 1, "]")) : "";
 }
 
-/* The code is the last word in brackets. */
+bool
+doctor_is_start_warning(const char *line)
+{
+	enum idem_warning warning;
+
+	return strstr(line, "[warn]") != NULL ||
+	       idem_warning_find(IDEM_HOST_MODULE, idem_bytes_of(find_code(line)), &warning);
+}
+
 void
 doctor_start_warning(struct findings *findings, const char *line)
 {
-	const char *bracket = strrchr(line, '['), *code = "";
-
-	if (bracket != NULL)
-		code = pool_copy(bracket + 1, strcspn(bracket + 1, "]"));
-	found_gateway_warning(findings, code, NULL, line);
+	found_gateway_warning(findings, find_code(line), NULL, line);
 }
 
-/* Takes one of all warnings.  None changes the exit code, on which scripts rely. */
+/* Takes one of all warnings. */
 static void
 take_unlisted(struct findings *findings, json_t *warning)
 {

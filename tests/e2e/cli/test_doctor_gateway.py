@@ -1,4 +1,4 @@
-"""What idem doctor says about a running gateway."""
+"""What idem doctor says about a gateway."""
 import pytest
 
 from harness.client import request
@@ -6,6 +6,7 @@ from harness.idem import idem, run_doctors
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
+from observer import new_key, user_fixture  # noqa: F401
 
 pytestmark = pytest.mark.memory_only("each scenario has its own store")
 
@@ -46,8 +47,8 @@ PAGE = "location /idem/ { idempotency_status; }"
 
 @pytest.mark.level("0.5")
 def test_every_warning_is_shown_once_without_changing_the_exit_code(guarded, key):
-    gateway = guarded("idempotency_scope X-Api-Key; idempotency_label $arg_to;", PAGE)
-    request(gateway, "/a?to=ann@example.com", key)
+    gateway = guarded("idempotency_scope X-Api-Key; idempotency_label $uri;", PAGE)
+    request(gateway, "/a/ann@example.com", key)
     for text in run_doctors(gateway, 0):
         assert text.count("[scope-constant]") == text.count("[label-sensitive]") == 1
         assert "no warnings" not in text and "level-missing" not in text
@@ -58,3 +59,35 @@ def test_a_forgotten_level_is_named_once(guarded):
     for text in run_doctors(guarded("", PAGE), 0):
         line, = (line for line in text.splitlines() if "idempotency_defaults 0.5" in line)
         assert line.startswith("warning") and "executed again" in line
+
+
+def list_troubles(text):
+    return [line for line in text.splitlines() if line.startswith(("warning", "problem"))]
+
+
+def test_a_correct_file_has_no_trouble_before_its_first_start(user):
+    user.write_file("caller header X-Api-Key", "route POST /pay")
+    for command in ("idem doctor idem.conf", "idem doctor --config idem.conf", "idem doctor"):
+        text = user.shell(command)
+        assert list_troubles(text) == [] and "the API at" in text and "can start" in text and "no gateway is running" in text
+    assert {sent.method for sent in user.api.requests} == {"HEAD"} and [path.name for path in user.home.iterdir()] == ["idem.conf"]
+
+
+@pytest.mark.parametrize("line, code, expected", [
+    ("ttl 7days", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope X-Api-Key", 1, "[scope-constant]"),
+    ("upstream http://127.0.0.1:CLOSED", 1, "no answer from the API"), ("caller oidc http://127.0.0.1:CLOSED/ audience=a", 1, "no signing keys"),
+    ("store redis://:hunter2@127.0.0.1:CLOSED", 3, "problem  store:"), ("caller whoami /never-ran /id", 0, "/never-ran, answers 404")])
+def test_each_part_of_a_setup_is_checked(user, line, code, expected):
+    if line.startswith("store"):
+        del user.settings["STORE"]
+    user.write_file(line.replace("CLOSED", str(free_port())))
+    text = user.shell("idem doctor idem.conf --timeout 2s", code)
+    assert expected in text and list_troubles(text) and "hunter2" not in text and "nginx.conf" not in text
+
+
+def test_the_file_leads_to_the_warnings_of_its_running_gateway(user):
+    user.write_file("caller header Authorization")
+    with user.serve_file():
+        assert "a test key was claimed" in user.shell("idem doctor idem.conf")
+        user.post(new_key(), target="/https-only", X_Forwarded_Proto="https")
+        assert '"trusted-proxy" 127.0.0.1' in user.shell("idem doctor idem.conf", 1)
