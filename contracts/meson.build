@@ -5,6 +5,7 @@ contracts_dep = declare_dependency(
       'a2a.conf',
       'acp.conf',
       'cloudevents.conf',
+      'double-submit.conf',
       'draft.conf',
       'github-webhooks.conf',
       'jsonrpc.conf',

@@ -86,6 +86,7 @@ module_sources = files(
   'request/part.c',
   'request/passage.c',
   'request/question.c',
+  'request/submit.c',
   'request/try.c',
   'request/waiters.c',
   'request/whoami.c',

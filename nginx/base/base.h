@@ -194,6 +194,8 @@ void ngx_http_idempotency_run(ngx_http_idempotency_ctx_t *ctx,
 
 /* fields.c */
 
+struct idem_fields ngx_http_idempotency_list_fields(ngx_pool_t *pool,
+    ngx_list_t *list);
 struct idem_bytes ngx_http_idempotency_single_field(ngx_http_request_t *r,
     ngx_str_t name);
 ngx_uint_t ngx_http_idempotency_count_fields(ngx_http_request_t *r,

@@ -193,3 +193,33 @@ ngx_http_idempotency_find_credential(ngx_http_request_t *r)
 
     return found;
 }
+
+
+/* Without memory there are none, and "all" is NULL. */
+
+struct idem_fields
+ngx_http_idempotency_list_fields(ngx_pool_t *pool, ngx_list_t *list)
+{
+    size_t              n;
+    ngx_table_elt_t    *h;
+    struct idem_field  *all;
+
+    n = 0;
+
+    ngx_http_idempotency_each_field(h, list) {
+        n++;
+    }
+
+    all = ngx_palloc(pool, n * sizeof(struct idem_field));
+    n = 0;
+
+    ngx_http_idempotency_each_field(h, list) {
+
+        if (all && h->hash) {
+            all[n].name = ngx_http_idempotency_bytes(&h->key);
+            all[n++].value = ngx_http_idempotency_bytes(&h->value);
+        }
+    }
+
+    return (struct idem_fields) { all, n };
+}

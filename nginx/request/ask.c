@@ -18,7 +18,8 @@ ngx_uint_t
 ngx_http_idempotency_may_ask(ngx_http_idempotency_ctx_t *ctx)
 {
     return ctx->conf->in_doubt == IDEM_HTTP_DOUBT_ASK
-           && !ctx->conf->observe && !ctx->refused && ctx->ask == NULL;
+           && !ctx->conf->observe && !ctx->refused && ctx->ask == NULL
+           && !ngx_http_idempotency_is_keyless_submit(ctx);
 }
 
 

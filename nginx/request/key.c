@@ -30,7 +30,10 @@ static ngx_int_t ngx_http_idempotency_key_invalid(
     ngx_http_idempotency_finding_t *found, enum idem_key_fault fault);
 
 
-/* NGX_OK; NGX_DECLINED, and *found says why; or NGX_ERROR. */
+/*
+ * NGX_OK; NGX_DECLINED, and *found says why; NGX_ERROR; or NGX_DONE: it has
+ * none, and "idempotency_double_submit" applies.
+ */
 
 ngx_int_t
 ngx_http_idempotency_find_key(ngx_http_request_t *r,
@@ -64,6 +67,12 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
         i += part[i].count;
 
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
+
+    if (rc == NGX_DONE && ctx->conf->settings.stops_double_submits
+        && !ngx_http_idempotency_needs_key(r, ctx->conf))
+    {
+        return NGX_DONE;
+    }
 
     if (rc == NGX_DONE && found->detail == NULL
         && ctx->body_searched && !ctx->body_parsed
@@ -135,7 +144,9 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     ngx_uint_t                    i, j;
     ngx_http_idempotency_key_t   *key;
 
-    if (ngx_http_idempotency_needs_key(r, conf)) {
+    if (conf->settings.stops_double_submits
+        || ngx_http_idempotency_needs_key(r, conf))
+    {
         return 0;
     }
 

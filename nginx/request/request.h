@@ -165,6 +165,12 @@ ngx_int_t ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
     ngx_str_t *value);
 void ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask);
 
+/* submit.c */
+
+ngx_int_t ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
+    ngx_uint_t has_key, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found);
+
 /* try.c */
 
 void ngx_http_idempotency_wrap_handler(ngx_http_request_t *r,

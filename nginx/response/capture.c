@@ -122,6 +122,12 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     ngx_http_idempotency_watch(r, ex->ctx);
     ngx_http_idempotency_watch_sender(r, ex->conf);
 
+    if (ex->ctx->submit) {
+        idem_http_keep_cookies(ex->ctx->submit,
+             ngx_http_idempotency_list_fields(r->pool, &r->headers_out.headers),
+             ex->ctx->guard);
+    }
+
     if (ngx_http_idempotency_receive_header(ex) != NGX_OK) {
         return NGX_ERROR;
     }

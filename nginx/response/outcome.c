@@ -43,6 +43,10 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
         ngx_http_idempotency_note_redirect(ex, e);
     }
 
+    if (ex->ctx->submit && e->whole) {
+        idem_http_judge_submit(ex->ctx->submit, e);
+    }
+
     /* it has a copy of the body, which need not wait for a slow client */
 
     idem_content_free(ex->content);

@@ -125,6 +125,15 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
         }
     }
 
+    run = idem_guard_cookies(ctx->guard);
+
+    while (idem_response_next(&run, &field)) {
+
+        if (ngx_http_idempotency_replay_field(r, response, &field) != NGX_OK) {
+            return NULL;
+        }
+    }
+
     if (ngx_http_idempotency_replay_trailers(r, response) != NGX_OK
         || ngx_http_idempotency_tell_outcome(r, ctx, outcome) != NGX_OK)
     {

@@ -426,7 +426,7 @@ ngx_http_idempotency_save_hidden(ngx_http_request_t *r,
         if (h->hash == 0
             || !(ngx_http_idempotency_is_among(&h->key, ex->conf->hide_headers)
                  || idem_http_hides_session(&ex->conf->rules, each)
-                 || (ex->conf->rules.hides_cookies
+                 || ((ex->conf->rules.hides_cookies || ex->ctx->submit)
                      && ngx_http_idempotency_key_is(h->key, "Set-Cookie")))
             || idem_response_field_left_out(each.name))
         {

@@ -88,7 +88,10 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
              ? ngx_http_idempotency_make_record(ex, &len) : NULL;
 
     if (record) {
-        ngx_http_idempotency_note_expiry(ctx, ex->conf->settings.ttl_ms);
+        ngx_http_idempotency_note_expiry(ctx,
+                                    ngx_http_idempotency_is_keyless_submit(ctx)
+                                    ? ex->conf->settings.window_ms
+                                    : ex->conf->settings.ttl_ms);
 
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
                       ? NGX_HTTP_IDEMPOTENCY_EXECUTED

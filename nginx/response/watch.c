@@ -15,8 +15,6 @@ static void ngx_http_idempotency_describe_caller(ngx_http_request_t *r,
 static void ngx_http_idempotency_take_warning(void *data,
     enum idem_warning kind, struct idem_bytes subject);
 static struct idem_fields ngx_http_idempotency_request_fields(void *data);
-static struct idem_fields ngx_http_idempotency_copy_fields(ngx_pool_t *pool,
-    ngx_list_t *list);
 
 
 #define ngx_http_idempotency_facts(ctx)                                       \
@@ -49,7 +47,12 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         facts.label = ngx_http_idempotency_bytes(&ctx->label);
     }
 
-    if (!ctx->refused) {
+    /* these warnings are about configured scopes, and about keys */
+
+    if (!ctx->refused
+        && !(ctx->submit
+             && (ctx->submit->visitor.data || !ctx->submit->has_key)))
+    {
         ngx_http_idempotency_describe_caller(r, ctx, &facts);
 
         facts.scope = ngx_http_idempotency_bytes(&ctx->scope);
@@ -70,7 +73,7 @@ ngx_http_idempotency_watch(ngx_http_request_t *r,
         if (ngx_http_idempotency_key_is(h->key, "Set-Cookie")
             && facts.response_fields.all == NULL)
         {
-            facts.response_fields = ngx_http_idempotency_copy_fields(r->pool,
+            facts.response_fields = ngx_http_idempotency_list_fields(r->pool,
                                                        &r->headers_out.headers);
         }
     }
@@ -185,26 +188,29 @@ ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
 static void
 ngx_http_idempotency_watch_keys(ngx_http_idempotency_ctx_t *ctx)
 {
+    enum idem_warning              kind;
     struct idem_facts              facts;
     ngx_http_request_t            *r;
     ngx_http_idempotency_watch_t  *watch;
 
     r = ctx->request;
     watch = ctx->conf->watch;
+    kind = idem_keyless_warning(&ctx->conf->rules);
 
     if (ctx->has_id) {
 
         if (idem_detect_key(&watch->detector,
-                            ngx_http_idempotency_holds(watch->warnings,
-                                                      IDEM_WARN_KEY_NOT_FOUND)))
+                            ngx_http_idempotency_holds(watch->warnings, kind)))
         {
-            ngx_http_idempotency_withdraw(watch->warnings,
-                                          IDEM_WARN_KEY_NOT_FOUND);
+            ngx_http_idempotency_withdraw(watch->warnings, kind);
         }
 
-    } else if (ctx->lacks_key) {
+    } else if (ctx->lacks_key
+               && !(ctx->relayed && kind == IDEM_WARN_CALLER_NOT_FOUND))
+    {
         facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
         facts.status = ngx_max(r->headers_out.status, r->err_status);
+        facts.rules = &ctx->conf->rules;
 
         idem_detect_keyless(&facts);
     }
@@ -255,36 +261,6 @@ ngx_http_idempotency_request_fields(void *data)
 {
     ngx_http_idempotency_ctx_t  *ctx = data;
 
-    return ngx_http_idempotency_copy_fields(ctx->request->pool,
+    return ngx_http_idempotency_list_fields(ctx->request->pool,
                                             &ctx->request->headers_in.headers);
-}
-
-
-/* Without memory there are none, and a later request raises the warning. */
-
-static struct idem_fields
-ngx_http_idempotency_copy_fields(ngx_pool_t *pool, ngx_list_t *list)
-{
-    size_t              n;
-    ngx_table_elt_t    *h;
-    struct idem_field  *all;
-
-    n = 0;
-
-    ngx_http_idempotency_each_field(h, list) {
-        n++;
-    }
-
-    all = ngx_palloc(pool, n * sizeof(struct idem_field));
-    n = 0;
-
-    ngx_http_idempotency_each_field(h, list) {
-
-        if (all && h->hash) {
-            all[n].name = ngx_http_idempotency_bytes(&h->key);
-            all[n++].value = ngx_http_idempotency_bytes(&h->value);
-        }
-    }
-
-    return (struct idem_fields) { all, n };
 }

@@ -158,6 +158,8 @@ ngx_uint_t ngx_http_idempotency_is_place(ngx_str_t *name);
 
 /* value.c */
 
+ngx_uint_t ngx_http_idempotency_scope_has_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope);
 ngx_uint_t ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope);
 ngx_int_t ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,

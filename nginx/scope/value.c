@@ -11,6 +11,8 @@ static ngx_uint_t ngx_http_idempotency_is_complete(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *fallback);
 static ngx_uint_t ngx_http_idempotency_covers_bearer(ngx_http_request_t *r,
     ngx_str_t *scope);
+static ngx_int_t ngx_http_idempotency_find_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope);
 
 
 /* NGX_OK: ctx->scope is set; NGX_DECLINED, and *found says why; NGX_ERROR. */
@@ -210,12 +212,31 @@ ngx_uint_t
 ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
     ngx_http_idempotency_key_t *scope)
 {
-    ngx_uint_t                        *index, empty;
+    return ngx_http_idempotency_find_caller(r, scope) == NGX_DECLINED;
+}
+
+
+ngx_uint_t
+ngx_http_idempotency_scope_has_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope)
+{
+    return ngx_http_idempotency_find_caller(r, scope) == NGX_OK;
+}
+
+
+/* NGX_OK: such a variable has a value.  NGX_DONE: the scope has none. */
+
+static ngx_int_t
+ngx_http_idempotency_find_caller(ngx_http_request_t *r,
+    ngx_http_idempotency_key_t *scope)
+{
+    ngx_int_t                          rc;
+    ngx_uint_t                        *index;
     ngx_http_variable_value_t         *value;
     ngx_http_idempotency_main_conf_t  *mcf;
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-    empty = 0;
+    rc = NGX_DONE;
 
     for (index = scope->value->flushes;
          index && *index != (ngx_uint_t) -1;
@@ -230,11 +251,11 @@ ngx_http_idempotency_scope_empty(ngx_http_request_t *r,
         value = ngx_http_get_indexed_variable(r, *index);
 
         if (value && !value->not_found && value->len) {
-            return 0;
+            return NGX_OK;
         }
 
-        empty = 1;
+        rc = NGX_DECLINED;
     }
 
-    return empty;
+    return rc;
 }

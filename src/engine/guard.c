@@ -71,7 +71,8 @@ phase_after_failure(const struct idem_guard *guard)
 static bool
 may_have_won(const struct idem_guard *guard)
 {
-	if (guard->pin.upkeep != IDEM_PIN_NO_UPKEEP || guard->hops_ahead > 0)
+	if (guard->pin.upkeep != IDEM_PIN_NO_UPKEEP || guard->hops_ahead > 0 ||
+	    (guard->submit != NULL && idem_guard_submit_is_busy(guard)))
 		return false;
 	if (guard->pin.stage != IDEM_PIN_IDLE)
 		return guard->pin.verdict == IDEM_EXECUTE;

@@ -67,6 +67,45 @@ idem_pin_hash_host(const struct idem_id *key, struct idem_bytes host, struct ide
 	return hash('N', key->b, host, ret_owner->b);
 }
 
+bool
+idem_pin_name_for_alias(const struct idem_id *key, struct idem_id *ret_pin)
+{
+	return hash_id('A', key->b, (struct idem_bytes){"", 0}, ret_pin);
+}
+
+bool
+idem_pin_name_for_turn(const struct idem_id *key, struct idem_id *ret_pin)
+{
+	return hash_id('T', key->b, (struct idem_bytes){"", 0}, ret_pin);
+}
+
+static bool
+hash_id_in_scope(uint8_t purpose, const struct idem_id *key, struct idem_bytes text, struct idem_id *ret_id)
+{
+	if (!hash_id(purpose, key->b, text, ret_id))
+		return false;
+	memcpy(ret_id->b, key->b, IDEM_ID_LEN / 2);
+	return true;
+}
+
+bool
+idem_turn_name_cell(const struct idem_id *key, const struct idem_tag *turn,
+                    const struct idem_fingerprint *request, struct idem_id *ret_id)
+{
+	uint8_t text[IDEM_FINGERPRINT_LEN + IDEM_TAG_LEN - COUNTER_LEN];
+
+	memcpy(text, request->b, IDEM_FINGERPRINT_LEN);
+	memcpy(text + IDEM_FINGERPRINT_LEN, turn->b + COUNTER_LEN, IDEM_TAG_LEN - COUNTER_LEN);
+	return hash_id_in_scope('R', key, (struct idem_bytes){text, sizeof text}, ret_id);
+}
+
+bool
+idem_cookies_name_cell(const struct idem_id *key, const struct idem_fingerprint *request,
+                       struct idem_id *ret_id)
+{
+	return hash_id_in_scope('K', key, (struct idem_bytes){request->b, sizeof request->b}, ret_id);
+}
+
 /* LMDB's index spreads cells by the end of their ids, and has room for only 120 that end alike. */
 struct idem_id
 idem_pin_name_for_route(uint64_t path)

@@ -39,7 +39,8 @@ is_listed_as_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
 	for (size_t i = 0; i < rules->hidden_count; i++)
 		if (is_same_name(name, rules->hidden[i]))
 			return true;
-	return rules->hides_cookies && IS_NAMED(name, "Set-Cookie");
+	return (rules->hides_cookies || rules->settings->stops_double_submits) &&
+	       IS_NAMED(name, "Set-Cookie");
 }
 
 #endif

@@ -105,6 +105,13 @@ void idem_detect_duplicate(const struct idem_facts *facts); /* a replay or a mis
 /* Notes a request that has passed for lack of a key.  One thread may do so, beside that of the above. */
 void idem_detect_keyless(const struct idem_facts *facts);
 
+/* Returns the warning of these two.  A route that stops double submits needs no key, but a caller. */
+static inline enum idem_warning
+idem_keyless_warning(const struct idem_http_rules *rules)
+{
+	return rules->settings->stops_double_submits ? IDEM_WARN_CALLER_NOT_FOUND : IDEM_WARN_KEY_NOT_FOUND;
+}
+
 /* Notes a request with a key, on any thread.  True: key-not-found was given, and no longer holds. */
 bool idem_detect_key(struct idem_detector *detector, bool has_warned);
 

@@ -80,6 +80,6 @@ idem_detect_keyless(const struct idem_facts *facts)
 		return;
 	cost = *balance <= 0 ? examine_headers(facts) : 1;
 	if (atomic_fetch_sub(balance, cost) - cost <= -MARGIN)
-		facts->warn(facts->request, IDEM_WARN_KEY_NOT_FOUND,
+		facts->warn(facts->request, idem_keyless_warning(facts->rules),
 		            idem_bytes_of(names[0] != '\0' ? names : "none"));
 }

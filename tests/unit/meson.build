@@ -21,6 +21,7 @@ unit_tests = {
     'guard/test_leaving.c',
     'guard/test_meter.c',
     'guard/test_pins.c',
+    'guard/test_submits.c',
     'guard/test_randomness.c',
     'guard/test_replacing.c',
     'guard/test_service_records.c',

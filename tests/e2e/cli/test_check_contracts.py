@@ -17,6 +17,7 @@ REQUESTS = {
     "a2a": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":{"messageId":"m","parts":[{"text":"pay"}]}}}'),
     "acp": (*ALICE, *CHARGE),
     "cloudevents": EVENT,
+    "double-submit": (*ALICE, *CHARGE),
     "draft": (*ALICE, *CHARGE),
     "github-webhooks": (*EVENT, "-H", "X-GitHub-Delivery: 1"),
     "jsonrpc": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"pay","arguments":{"amount":1}}}'),

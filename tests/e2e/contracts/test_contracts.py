@@ -46,7 +46,8 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
     now = email.utils.formatdate(usegmt=True)
 
     def story(directives):
-        gateway = guarded(directives + "set $args $http_x_script; add_header X-Id $idempotency_id always;",
+        # Without a key, the id of a double submit is random.
+        gateway = guarded(directives + "set $args $http_x_script; if ($http_idempotency_key) { add_header X-Id $idempotency_id always; }",
                           "location = /policy { idempotency_policy /; }", workers=1)
         told = [policy(gateway)]
         for key, script, amount in (("", "", 1), ("a", "", 1), ("a", "", 1), ("a", "", 2), ("b", "status=500", 1), ("b", "", 1),
@@ -56,7 +57,8 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
             body = {"id": key or None, "data": amount, "jsonrpc": "2.0", "method": "SendMessage" if name == "a2a" else "tools/call",
                     "params": {"message": {"messageId": key}}}
             answer = request(gateway, "/", body=json.dumps(body).encode(),
-                             headers=[("X-Script", script + "&is=same"), ("Repeatability-First-Sent", now), *((each, f'"{key}"') for each in names if key)])
+                             headers=[("X-Script", script + "&is=same"), ("Repeatability-First-Sent", now), ("Cookie", "sid=alice"),
+                                      *((each, f'"{key}"') for each in names if key)])
             told.append((answer.status, answer.body, sorted(field for field in answer.headers if field[0] != "Date")))
         assert any(("Idempotent-Replayed", "true") in fields for _, _, fields in told[1:])
         return told

@@ -26,7 +26,7 @@ def shop(nginx, tally, browser):
             recipe = recipe.replace(old, new)
         # The shop's only page also serves as the route for the current user.
         recipe = recipe.replace("location / {", f"location = /api/me {{ proxy_pass http://127.0.0.1:{page}; }} location / {{")
-        nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie a=1; return 200 '{USER}';", http=store_line() + recipe)
+        nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie sid=alice; return 200 '{USER}';", http=store_line() + recipe)
         browser.open(f"http://127.0.0.1:{page}/")
         return f"http://127.0.0.1:{api}"
 
@@ -42,12 +42,12 @@ def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, brows
                 .then(answer => answer.headers.get("Idempotent-Replayed") ?? answer.status, String)); }})()""")
         browser.wait("seen.length === 3")
         assert browser.value("seen") == [200, "true", 422], browser.complaints
-    assert tally.requests[-1].header("Cookie") == ["a=1"]
+    assert tally.requests[-1].header("Cookie") == ["sid=alice"]
 
 
 @pytest.mark.parametrize("query,field", [("&idempotency_key=k", ""), ("", "<input type=hidden name=idempotency_key value=k>")])
 def test_a_person_whose_second_click_is_refused_gets_a_page(shop, browser, tally, query, field):
-    api = shop(FORM)
+    api = shop(FORM.replace("/orders", "/a"))
     browser.value(f"""document.body.innerHTML = '<form method=post action="{api}/a?nobody=204{query}">{field}<input name=n></form>'""")
     browser.value("document.forms[0].submit()")
     wait_until(lambda: tally.count("/a"))

@@ -82,3 +82,16 @@ def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
     gateway = guarded(LEVEL + "idempotency_namespace shop;")
     assert request(gateway, "/pay", key, body=b"{}", headers=HEADERS).status == 200
     assert read_cells(gateway)[PIN + pin] == content
+
+
+def test_a_visitor_keeps_the_ids_of_a_form(guarded):
+    """With a key: its record, its cookies and its alias. Without: the turn and the alias, as the other two are random."""
+    gateway = guarded("idempotency_defaults off; idempotency_contract double-submit; idempotency_window 1m;")
+    for key in "k1", None:
+        assert request(gateway, "/pay?h=Set-Cookie:sid=two", key, body=b"{}", headers=[("Cookie", "sid=one; _ga=1; a=1"), HEADERS[1]]).status == 200
+    assert set(read_cells(gateway)) > {
+        PIN + "08def9c9f7e48b89809ce701b8294714",
+        PIN + "7457c1c0fc29bec0c653db5651ac7e87",
+        PIN + "f9878e2f46905d633278ba3c017133ea",
+        "71274cbefcfdc62fceb80565c1298c8a662b96f51abce4886fe5ead66900b4f7",
+        "71274cbefcfdc62fceb80565c1298c8aecba22a0d880f8bed4ac304d76a06357"}

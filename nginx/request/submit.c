@@ -1,0 +1,150 @@
+
+/*
+ * "idempotency_double_submit": gives src/http/submit.h the facts of a request.
+ */
+
+
+#include "request.h"
+
+
+static enum idem_http_named ngx_http_idempotency_whom_scope_names(
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_int_t ngx_http_idempotency_describe_submit(
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit);
+
+
+/*
+ * Sets ctx->scope, and *key if the request has none.  Returns as
+ * ngx_http_idempotency_identify().  A request without a key is never refused
+ * for its credentials: that is left to the backend.
+ */
+
+ngx_int_t
+ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
+    ngx_uint_t has_key, struct idem_key *key,
+    ngx_http_idempotency_finding_t *found)
+{
+    ngx_int_t                 rc;
+    enum idem_http_step       step;
+    struct idem_http_submit  *submit;
+
+    rc = ctx->fallback
+         ? NGX_OK
+         : ngx_http_idempotency_check_token(ctx->request, ctx->conf, found);
+
+    if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_find_user(ctx, found);
+    }
+
+    if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_find_scope(ctx, found);
+    }
+
+    if (rc != NGX_OK && rc != NGX_DECLINED) {
+        return rc;
+    }
+
+    submit = ngx_pcalloc(ctx->request->pool, sizeof(struct idem_http_submit));
+
+    if (submit == NULL
+        || ngx_http_idempotency_describe_submit(ctx, submit) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    if (rc == NGX_OK) {
+        submit->scope = ngx_http_idempotency_bytes(&ctx->scope);
+        submit->named = ngx_http_idempotency_whom_scope_names(ctx);
+    }
+
+    if (has_key) {
+        submit->has_key = 1;
+        submit->key = *key;
+    }
+
+    step = idem_http_identify_submit(submit);
+
+    if (step == IDEM_HTTP_PASS) {
+        ctx->keyless = 1;
+        ctx->lacks_key = 1;
+
+        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_BYPASS,
+                                            IDEM_PROBLEM_KEY_MISSING, NULL);
+    }
+
+    if (step != IDEM_HTTP_CLAIM) {
+        return NGX_ERROR;
+    }
+
+    if (submit->visitor.data) {
+        ctx->scope.data = (u_char *) submit->visitor_text;
+        ctx->scope.len = submit->visitor.len;
+        ctx->trust = IDEM_TRUST_COMPETING;
+
+    } else if (rc != NGX_OK) {
+        return rc;
+    }
+
+    if (!has_key) {
+        *key = submit->key;
+        ngx_str_set(&ctx->key, IDEM_HTTP_NO_KEY);
+        ctx->lenient = NULL;
+    }
+
+    ctx->submit = submit;
+
+    return NGX_OK;
+}
+
+
+static enum idem_http_named
+ngx_http_idempotency_whom_scope_names(ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->scope.len == 0
+        || !(ctx->fallback
+             || ngx_http_idempotency_scope_has_caller(ctx->request,
+                                                      ctx->conf->scope)))
+    {
+        return IDEM_HTTP_NAMES_NOBODY;
+    }
+
+    return (ctx->trust == IDEM_TRUST_VERIFIED) ? IDEM_HTTP_NAMES_VERIFIED
+                                               : IDEM_HTTP_NAMES_UNVERIFIED;
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_describe_submit(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_http_submit *submit)
+{
+    ngx_str_t                          host;
+    ngx_http_request_t                *r;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    r = ctx->request;
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+
+    submit->fields = ngx_http_idempotency_list_fields(r->pool,
+                                                      &r->headers_in.headers);
+
+    if (submit->fields.all == NULL
+        || ngx_http_idempotency_client_host(r, &host) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    submit->rules = &ctx->conf->rules;
+    submit->method = ngx_http_idempotency_bytes(&ctx->method);
+    submit->target = ngx_http_idempotency_bytes(&r->unparsed_uri);
+    submit->host = ngx_http_idempotency_bytes(&host);
+    submit->has_outer = ctx->relayed;
+
+    /* "idem serve" spells the default out */
+
+    submit->has_default_scope =
+            ctx->conf->scope == mcf->scope
+            || ngx_http_idempotency_key_is(ctx->conf->scope->text,
+                                           "$http_authorization");
+
+    return NGX_OK;
+}

@@ -1,0 +1,292 @@
+/*
+ * The ios that guard_submit.h describes, around those of idem_step():
+ *
+ *   read the alias -> take the turn -> claim -> for a recent record, read its cookies
+ *   write the cookies -> write the alias -> record
+ */
+#include <stdlib.h>
+
+#include "guard_internal.h"
+
+/* A turn must outlive its request's execution and the window.  Equal requests renew it now and then. */
+#define TURN_MS (UINT64_C(60) * 60 * 1000)
+#define RENEW_AFTER_MS (UINT64_C(60) * 1000)
+
+enum stage { IDLE, READING_ALIAS, TAKING_TURN, READING_COOKIES, WRITING };
+
+struct idem_submit_state {
+	struct idem_submit given;
+	enum stage stage;
+	bool has_begun, has_sought_cookies;
+	bool owes_cookies, owes_alias;
+	struct idem_id caller_id; /* the id before the turn has changed it */
+	struct idem_id next_id;
+	void *cookies; /* a record, or NULL */
+	size_t cookies_len;
+};
+
+bool
+idem_guard_submit_new(struct idem_guard *guard, const struct idem_submit *submit)
+{
+	guard->submit = calloc(1, sizeof *guard->submit);
+	if (guard->submit != NULL)
+		guard->submit->given = *submit;
+	return guard->submit != NULL;
+}
+
+void
+idem_guard_submit_free(struct idem_guard *guard)
+{
+	free(guard->submit->cookies);
+	free(guard->submit);
+}
+
+bool
+idem_guard_submit_is_busy(const struct idem_guard *guard)
+{
+	return guard->submit->stage != IDLE;
+}
+
+static enum idem_submit_next
+read_cell(struct idem_guard *guard, enum stage stage, const struct idem_id *id)
+{
+	guard->submit->stage = stage;
+	guard->op.status = IDEM_PENDING;
+	guard->op.verdict = IDEM_UNDECIDED;
+	idem_guard_restart_timeout(guard);
+	idem_guard_prepare_read(guard, id);
+	return IDEM_SUBMIT_PERFORM;
+}
+
+/* The cell has a pin's form, and is expected to be absent. */
+static enum idem_submit_next
+write_cell(struct idem_guard *guard, enum stage stage, const struct idem_id *id, const void *fingerprint,
+           uint64_t retain_ms)
+{
+	struct idem_fingerprint copy;
+
+	memcpy(copy.b, fingerprint, sizeof copy.b);
+	(void)read_cell(guard, stage, id);
+	guard->io.expect = (struct idem_tag){0};
+	guard->io.write = idem_pin_make_cell(&guard->op.fresh, &copy, retain_ms);
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static enum idem_submit_next
+overwrite(struct idem_io *io)
+{
+	io->expect = io->seen.state != IDEM_ABSENT ? io->seen.tag : (struct idem_tag){0};
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static enum idem_submit_next
+end(struct idem_guard *guard, int status, enum idem_verdict verdict)
+{
+	guard->op.status = status;
+	guard->op.verdict = verdict;
+	return IDEM_SUBMIT_END;
+}
+
+static enum idem_submit_next
+resume(struct idem_guard *guard)
+{
+	guard->submit->stage = IDLE;
+	idem_guard_restart_timeout(guard);
+	return IDEM_SUBMIT_RESUME;
+}
+
+/* ---- before the claim ---- */
+
+static bool
+name_turns_cell(const struct idem_guard *guard, const struct idem_tag *turn, struct idem_id *ret_id)
+{
+	return idem_turn_name_cell(&guard->submit->caller_id, turn, &guard->op.fingerprint, ret_id);
+}
+
+static enum idem_submit_next
+write_turn(struct idem_guard *guard)
+{
+	const struct idem_submit_state *submit = guard->submit;
+	const struct idem_tag tag = idem_pin_make_cell(&guard->op.fresh, &guard->op.fingerprint, 0).tag;
+	struct idem_id turn, cell;
+
+	if (!idem_pin_name_for_turn(&submit->caller_id, &turn) || !name_turns_cell(guard, &tag, &cell))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	(void)write_cell(guard, TAKING_TURN, &turn, cell.b, TURN_MS + submit->given.window_ms);
+	if (submit->given.kind == IDEM_SUBMIT_EDIT)
+		guard->io.write = (struct idem_cell){.state = IDEM_ABSENT};
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static enum idem_submit_next
+begin_turn(struct idem_guard *guard)
+{
+	guard->submit->caller_id = guard->op.id;
+	return guard->submit->given.kind == IDEM_SUBMIT_WITH_KEY ? resume(guard) : write_turn(guard);
+}
+
+static enum idem_submit_next
+join_turn(struct idem_guard *guard, const struct idem_cell *turn)
+{
+	memcpy(guard->op.id.b, turn->fingerprint.b, IDEM_ID_LEN);
+	return resume(guard);
+}
+
+static enum idem_submit_next
+follow_turn(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+	uint64_t until_ms = guard->op_until_ms;
+	struct idem_id cell;
+
+	if (guard->submit->given.kind == IDEM_SUBMIT_EDIT)
+		return io->applied ? end(guard, IDEM_OK, IDEM_MISMATCH) : overwrite(io);
+	if (io->applied)
+		return join_turn(guard, &io->write);
+	if (!name_turns_cell(guard, &io->seen.tag, &cell))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	if (io->seen.state == IDEM_ABSENT || memcmp(cell.b, io->seen.fingerprint.b, IDEM_ID_LEN) != 0) {
+		/* The write may have been a renewal of the earlier turn. */
+		if (write_turn(guard) == IDEM_SUBMIT_END)
+			return IDEM_SUBMIT_END;
+		guard->op_until_ms = until_ms;
+		return overwrite(io);
+	}
+	if (io->seen.age_ms < RENEW_AFTER_MS)
+		return join_turn(guard, &io->seen);
+	idem_pin_prepare_renewal(io, io->write.retain_ms);
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static enum idem_submit_next
+begin_claim(struct idem_guard *guard)
+{
+	struct idem_id alias;
+
+	guard->submit->has_begun = true;
+	if (!guard->submit->given.may_have_alias)
+		return begin_turn(guard);
+	if (!idem_pin_name_for_alias(&guard->op.id, &alias))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	return read_cell(guard, READING_ALIAS, &alias);
+}
+
+static enum idem_submit_next
+follow_alias(struct idem_guard *guard)
+{
+	if (guard->io.seen.state != IDEM_ABSENT)
+		memcpy(guard->op.id.b, guard->io.seen.fingerprint.b, IDEM_ID_LEN);
+	return begin_turn(guard);
+}
+
+/* ---- cookies ---- */
+
+bool
+idem_guard_submit_seek_cookies(struct idem_guard *guard)
+{
+	struct idem_submit_state *submit = guard->submit;
+	const struct idem_op *op = &guard->op;
+	struct idem_id id;
+
+	if (op->verb != IDEM_CLAIM || op->verdict != IDEM_REPLAY || guard->detached ||
+	    submit->has_sought_cookies || op->found.age_ms >= submit->given.window_ms ||
+	    !idem_cookies_name_cell(&op->id, &op->fingerprint, &id) || !idem_guard_keep_found(guard))
+		return false;
+	submit->has_sought_cookies = true;
+	(void)read_cell(guard, READING_COOKIES, &id);
+	guard->io.write.fingerprint = submit->given.session;
+	guard->io.want_payload = true;
+	return true;
+}
+
+/* A replay without its cookies is better than an error. */
+static enum idem_submit_next
+follow_cookies(struct idem_guard *guard)
+{
+	struct idem_submit_state *submit = guard->submit;
+	const struct idem_io *io = &guard->io;
+
+	if (io->status == IDEM_OK && io->seen.state == IDEM_STORED && io->seen.payload.len > 0)
+		submit->cookies = malloc(io->seen.payload.len);
+	if (submit->cookies != NULL) {
+		submit->cookies_len = io->seen.payload.len;
+		memcpy(submit->cookies, io->seen.payload.data, submit->cookies_len);
+	}
+	return end(guard, IDEM_OK, IDEM_REPLAY);
+}
+
+struct idem_bytes
+idem_guard_cookies(const struct idem_guard *guard)
+{
+	const struct idem_submit_state *submit = guard->submit;
+	struct idem_response record;
+
+	if (submit == NULL || submit->cookies == NULL || guard->verdict != IDEM_REPLAY ||
+	    idem_response_decode((struct idem_bytes){submit->cookies, submit->cookies_len}, &record) !=
+	            IDEM_OK)
+		return (struct idem_bytes){0};
+	return record.field_run;
+}
+
+void
+idem_guard_keep_cookies(struct idem_guard *guard, void *record, size_t len, const struct idem_id *next_id)
+{
+	struct idem_submit_state *submit = guard->submit;
+
+	free(submit->cookies);
+	submit->cookies = record;
+	submit->cookies_len = len;
+	submit->owes_cookies = record != NULL;
+	submit->owes_alias = next_id != NULL && memcmp(next_id, &submit->caller_id, IDEM_ID_LEN) != 0;
+	if (submit->owes_alias)
+		submit->next_id = *next_id;
+}
+
+/* Both go before the record, which wakes the duplicates.  Each is tried once, so that the record follows. */
+static enum idem_submit_next
+write_what_is_owed(struct idem_guard *guard)
+{
+	struct idem_submit_state *submit = guard->submit;
+	uint64_t ttl_ms = guard->op.policy.ttl_ms;
+	struct idem_id id;
+
+	if (submit->owes_cookies && idem_cookies_name_cell(&guard->op.id, &guard->op.fingerprint, &id)) {
+		submit->owes_cookies = false;
+		(void)write_cell(guard, WRITING, &id, submit->given.session.b, submit->given.window_ms);
+		guard->io.write.payload = (struct idem_bytes){submit->cookies, submit->cookies_len};
+		return IDEM_SUBMIT_PERFORM;
+	}
+	if (submit->owes_alias && idem_pin_name_for_alias(&submit->next_id, &id)) {
+		submit->owes_alias = false;
+		return write_cell(guard, WRITING, &id, submit->caller_id.b, ttl_ms + TURN_MS);
+	}
+	return resume(guard);
+}
+
+/* ---- what the guard calls ---- */
+
+enum idem_submit_next
+idem_guard_submit_begin(struct idem_guard *guard)
+{
+	/* Without a key, a request that follows a redirect has a turn of its own. */
+	if (guard->submit->given.kind != IDEM_SUBMIT_WITH_KEY)
+		guard->redirects = false;
+	if (guard->op.verb == IDEM_COMPLETE || guard->op.verb == IDEM_REFUSE)
+		return write_what_is_owed(guard);
+	return guard->submit->has_begun ? resume(guard) : begin_claim(guard);
+}
+
+enum idem_submit_next
+idem_guard_submit_step(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+	enum stage stage = guard->submit->stage;
+
+	if (stage == READING_COOKIES)
+		return follow_cookies(guard);
+	if (stage == WRITING)
+		return io->status == IDEM_OK && !io->applied ? overwrite(io) : write_what_is_owed(guard);
+	if (io->status != IDEM_OK || guard->detached)
+		return end(guard, io->status, IDEM_UNDECIDED);
+	return stage == READING_ALIAS ? follow_alias(guard) : follow_turn(guard);
+}

@@ -1,0 +1,207 @@
+/* Reads Cookie and Set-Cookie (RFC 6265).  Stored ids depend on which cookies count, and on their order. */
+#include "jar.h"
+
+#include <stdlib.h>
+
+#include "fields.h"
+
+/* A value of this length is an id or a signed state, whatever its name. */
+#define UNIQUE_MIN 16
+
+static bool
+starts_with(struct idem_bytes text, const char *start)
+{
+	return idem_ascii_is(idem_bytes_take(&text, strlen(start)), start);
+}
+
+static bool
+ends_with(struct idem_bytes text, const char *end)
+{
+	(void)idem_bytes_take(&text, text.len > strlen(end) ? text.len - strlen(end) : 0);
+	return idem_ascii_is(text, end);
+}
+
+/* Scripts and proxies change these between two clicks, or give many visitors the same value. */
+static bool
+is_ignored(struct idem_bytes name)
+{
+	static const char *const names[] = {"_ga",
+	                                    "_gid",
+	                                    "_gat",
+	                                    "_fbp",
+	                                    "_fbc",
+	                                    "_clck",
+	                                    "_clsk",
+	                                    "_dd_s",
+	                                    "_uetsid",
+	                                    "_uetvid",
+	                                    "route",
+	                                    "serverid",
+	                                    "gclb",
+	                                    "ingresscookie",
+	                                    "awselb",
+	                                    "optanonconsent",
+	                                    "optanonalertboxclosed",
+	                                    "cookieconsent",
+	                                    "euconsent-v2",
+	                                    "cookieyes-consent"};
+	static const char *const starts[] = {
+		"_ga_",       "_gat_",   "_gcl_", "__utm",  "_hj",         "_pk_",
+		"__hs",       "ph_phc_", "__cf",  "awsalb", "arraffinity", "applicationgatewayaffinity",
+		"bigipserver"};
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (idem_ascii_is(name, names[i]))
+			return true;
+	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+		if (starts_with(name, starts[i]))
+			return true;
+	return ends_with(name, "_mixpanel");
+}
+
+static struct idem_field
+take_pair(struct idem_bytes *list)
+{
+	struct idem_bytes value = idem_bytes_split(list, ';'), name = idem_bytes_split(&value, '=');
+
+	return (struct idem_field){idem_bytes_trim(name), idem_bytes_trim(value)};
+}
+
+static void
+add(struct idem_jar *jar, struct idem_field cookie)
+{
+	if (cookie.value.len == 0 || is_ignored(cookie.name))
+		return;
+	if (jar->count < IDEM_JAR_MAX)
+		jar->cookies[jar->count++] = cookie;
+	else
+		jar->is_overfull = true;
+}
+
+static int
+compare_bytes(struct idem_bytes a, struct idem_bytes b)
+{
+	if (a.len != b.len)
+		return a.len < b.len ? -1 : 1;
+	return a.len > 0 ? memcmp(a.data, b.data, a.len) : 0;
+}
+
+static int
+compare_cookies(const void *left, const void *right)
+{
+	const struct idem_field *a = left, *b = right;
+	int order = compare_bytes(a->name, b->name);
+
+	return order != 0 ? order : compare_bytes(a->value, b->value);
+}
+
+void
+idem_jar_read(struct idem_jar *jar, struct idem_fields request)
+{
+	jar->count = 0;
+	jar->is_overfull = false;
+	for (size_t i = 0; i < request.count; i++) {
+		if (!IS_NAMED(request.all[i].name, "Cookie"))
+			continue;
+		for (struct idem_bytes list = request.all[i].value; list.len > 0;)
+			add(jar, take_pair(&list));
+	}
+	qsort(jar->cookies, jar->count, sizeof *jar->cookies, compare_cookies);
+}
+
+/* ---- Set-Cookie ---- */
+
+static bool
+covers(struct idem_bytes cookie_path, struct idem_bytes path)
+{
+	if (!starts_with(cookie_path, "/"))
+		return true;
+	return idem_bytes_equal(idem_bytes_take(&path, cookie_path.len), cookie_path) &&
+	       (path.len == 0 || starts_with(path, "/") || ends_with(cookie_path, "/"));
+}
+
+static bool
+deletes(struct idem_field attribute)
+{
+	if (IS_NAMED(attribute.name, "Max-Age"))
+		return idem_bytes_is(attribute.value, "0") || starts_with(attribute.value, "-");
+	return IS_NAMED(attribute.name, "Expires") && idem_ascii_contains(attribute.value, "1970");
+}
+
+static void
+set(struct idem_jar *jar, struct idem_bytes line, struct idem_bytes path)
+{
+	struct idem_field cookie = take_pair(&line);
+	size_t kept = 0;
+
+	while (line.len > 0) {
+		struct idem_field attribute = take_pair(&line);
+
+		if (IS_NAMED(attribute.name, "Path") && !covers(attribute.value, path))
+			return;
+		if (deletes(attribute))
+			cookie.value.len = 0;
+	}
+	for (size_t i = 0; i < jar->count; i++)
+		if (!idem_bytes_equal(jar->cookies[i].name, cookie.name))
+			jar->cookies[kept++] = jar->cookies[i];
+	jar->count = kept;
+	add(jar, cookie);
+}
+
+void
+idem_jar_update(struct idem_jar *jar, struct idem_fields response, struct idem_bytes path)
+{
+	for (size_t i = 0; i < response.count; i++)
+		if (IS_NAMED(response.all[i].name, "Set-Cookie"))
+			set(jar, response.all[i].value, path);
+	qsort(jar->cookies, jar->count, sizeof *jar->cookies, compare_cookies);
+}
+
+/* ---- visitors ---- */
+
+static bool
+is_preference(struct idem_bytes name)
+{
+	static const char *const words[] = {
+		"consent", "gdpr",     "privacy",  "pref",       "setting", "lang",     "locale", "culture",
+		"zone",    "theme",    "currency", "country",    "region",  "affinity", "sticky", "utm",
+		"refer",   "campaign", "landing",  "experiment", "variant", "flash",    "message"};
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (idem_ascii_contains(name, words[i]))
+			return true;
+	return idem_ascii_is(name, "tz");
+}
+
+static bool
+looks_like_session(struct idem_field cookie)
+{
+	static const char *const ends[] = {"sess", "session", "sid", "sessionid", "session_id", "token"};
+
+	if (is_preference(cookie.name) || cookie.value.len < 3 || idem_ascii_is(cookie.value, "true") ||
+	    idem_ascii_is(cookie.value, "false"))
+		return false;
+	for (size_t i = 0; i < sizeof ends / sizeof *ends; i++)
+		if (ends_with(cookie.name, ends[i]))
+			return true;
+	return cookie.value.len >= UNIQUE_MIN;
+}
+
+bool
+idem_jar_names_visitor(const struct idem_jar *jar)
+{
+	for (size_t i = 0; i < jar->count && !jar->is_overfull; i++)
+		if (looks_like_session(jar->cookies[i]))
+			return true;
+	return false;
+}
+
+struct idem_bytes
+idem_jar_find(const struct idem_jar *jar, struct idem_bytes name)
+{
+	for (size_t i = 0; i < jar->count; i++)
+		if (idem_bytes_equal(jar->cookies[i].name, name))
+			return jar->cookies[i].value;
+	return (struct idem_bytes){0};
+}

@@ -1,0 +1,62 @@
+/*
+ * The rules of the setting double_submit: who sends a form, and which of their requests are duplicates
+ * without a key.  engine/guard_submit.h describes what is stored.
+ *
+ * A host calls these in their order, for each guarded request of such a route, with or without a key.  The
+ * route's records have no Set-Cookie, so the host adds idem_guard_cookies() to a replay.
+ */
+#ifndef IDEM_HTTP_SUBMIT_H
+#define IDEM_HTTP_SUBMIT_H
+
+#include "../engine/guard_setup.h"
+#include "rules.h"
+
+/* How much the route's scope says about a request. */
+enum idem_http_named {
+	IDEM_HTTP_NAMES_NOBODY, /* it is empty, or the same for all callers */
+	IDEM_HTTP_NAMES_UNVERIFIED,
+	IDEM_HTTP_NAMES_VERIFIED,
+};
+
+/* It must not move.  What it points to must stay valid until the response is judged. */
+struct idem_http_submit {
+	/* The host zeroes it, and sets these. */
+	const struct idem_http_rules *rules;
+	struct idem_fields fields;
+	struct idem_bytes method, target;
+	struct idem_bytes host; /* in lower case, without a port */
+	struct idem_bytes scope;
+	enum idem_http_named named;
+	bool has_default_scope; /* the route configures none */
+	bool has_outer;         /* its client is another Idem */
+	bool has_key;
+	struct idem_key key; /* with its namespace */
+
+	/* If this has data, it stands for the scope, and is unverified. */
+	struct idem_bytes visitor;
+
+	char visitor_text[sizeof "visitor " + 2 * sizeof(struct idem_fingerprint)];
+	struct idem_submit for_guard;
+};
+
+/* What stands for the key in the label and the log of a request without one. */
+#define IDEM_HTTP_NO_KEY "double-submit"
+
+/*
+ * Sets visitor, and for a request without a key, the key.  Returns CLAIM; PASS if such a request names
+ * nobody, or another Idem guards it; or FAIL if memory is short.
+ */
+enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
+
+/* Changes a setup that is otherwise complete.  False: memory is short. */
+bool idem_http_set_up_submit(struct idem_http_submit *submit, struct idem_guard_setup *setup) IDEM_MUST_CHECK;
+
+/* Gives the guard the cookies among all the fields of its response.  Without memory, a duplicate gets none.
+ */
+void idem_http_keep_cookies(const struct idem_http_submit *submit, struct idem_fields response,
+                            struct idem_guard *guard);
+
+/* Completes the evidence of a whole response. */
+void idem_http_judge_submit(const struct idem_http_submit *submit, struct idem_evidence *evidence);
+
+#endif

@@ -1,0 +1,52 @@
+"""Real double clicks in Chromium, whose two requests reach two gateways."""
+import pathlib
+import sys
+
+import pytest
+
+from harness.node import find_modules
+from harness.ports import free_port
+from harness.status import store
+from harness.tools import Server
+from harness.wait import wait_until
+
+pytestmark = [pytest.mark.extra, pytest.mark.disk_only]
+APPS = pathlib.Path(__file__).parents[1] / "apps"
+COMMANDS = {"django": [sys.executable, f"{APPS}/cart_django.py"], "express": ["node", f"{APPS}/cart_express.js"]}
+
+
+@pytest.fixture(params=COMMANDS)
+def shop(request, nginx, tally, tmp_path):
+    """Returns a balancer, and its two gateways, which take orders in turn."""
+    port = free_port()
+    app = Server(COMMANDS[request.param], port, env={**find_modules(), "PORT": str(port), "TALLY": f"http://127.0.0.1:{tally.port}"})
+    proxy = "proxy_http_version 1.1; proxy_set_header Host $http_host;"
+    gateways = [nginx(f"""{proxy} location /idem/ {{ idempotency_status; }}
+        location / {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}""",
+                      http=f"idempotency_store keys lmdb:{tmp_path}/shared?size=8m;") for _ in range(2)]
+    servers = "".join(f"server 127.0.0.1:{gateway.port};" for gateway in gateways)
+    yield nginx(f"{proxy} location / {{ proxy_pass http://127.0.0.1:{port}; }} location /orders {{ proxy_pass http://gateways; }}",
+                http=f"upstream gateways {{ zone gateways 64k; {servers} }}"), gateways
+    app.stop()
+
+
+def click(browser, count):
+    """A page answers no question while it navigates, so the button's place is fixed."""
+    for kind in ("mousePressed", "mouseReleased"):
+        browser.ask("Input.dispatchMouseEvent", type=kind, x=25, y=18, button="left", clickCount=count)
+
+
+@pytest.mark.parametrize("query", ["", "idempotency_key=KEY"], ids=["keyless", "with a key"])
+@pytest.mark.parametrize("slow", ["order", "receipt"])
+def test_a_double_click_orders_once_and_shows_the_page_of_a_single_click(shop, browser, tally, key, slow, query):
+    """While the receipt is slow, the browser has already stored the order's cookies, and sends them with the second click."""
+    balancer, (_, second) = shop
+    tally.open("receipt" if slow == "order" else "order")
+    browser.open(f"http://127.0.0.1:{balancer.port}/?{query.replace('KEY', key)}")
+    click(browser, 1)
+    wait_until(lambda: tally.count(f"/{slow}") == 1, what="the first click")
+    click(browser, 2)
+    wait_until(lambda: store(second)["waiting"] == 1 or tally.count(f"/{slow}") == 2, what="the second click")
+    tally.open(slow)
+    browser.wait("document.querySelector('h1')")
+    assert (browser.text("h1"), tally.count("/order")) == ("Thank you: 0 in the cart", 1)

@@ -1,0 +1,174 @@
+"""The contract double-submit stops duplicates that have no key, and swallows nothing else."""
+import concurrent.futures
+
+import pytest
+
+from harness.client import Http1, request
+from harness.outcomes import describe
+from harness.status import store
+from harness.tokens import Signer, bearer, publish
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.level("0.5")
+RAN, REPLAYED = "200", "200 replayed"
+ALICE, BOB = "sessionid=alice-0123456789abcdef", "sessionid=bob-0123456789abcdef"
+RENEWED = "sessionid=alice-fedcba9876543210"
+RENEWING = f"/a?h=Set-Cookie:{RENEWED}%3BHttpOnly"
+
+
+@pytest.fixture
+def shop(guarded):
+    def start(more="", server="", **parts):
+        return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
+                       "location /idem/ { idempotency_status; }" + server, **parts)
+
+    return start
+
+
+def post(gateway, target="/a", body=b"n=1", cookie=ALICE, key=None, method="POST", **headers):
+    fields = {"Content_Type": "application/x-www-form-urlencoded", "Cookie": cookie, **headers}
+    return request(gateway, target, key, method=method, body=body,
+                   headers=[(name.replace("_", "-"), value) for name, value in fields.items() if value])
+
+
+def send(*what, **more):
+    return describe(post(*what, **more))
+
+
+@pytest.mark.each_store
+def test_racing_duplicates_run_once_and_all_get_the_cookies(shop, tally):
+    gateway = shop()
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        answers = list(pool.map(lambda _: post(gateway, RENEWING + "&sleep=0.05"), range(12)))
+    assert sorted(map(describe, answers)) == [RAN] + [REPLAYED] * 11 and tally.count("/a") == 1
+    assert {tuple(answer.all("Set-Cookie")) for answer in answers} == {(f"{RENEWED};HttpOnly",)}
+    assert tally.requests[0].header("Idempotency-Key") == []
+
+
+@pytest.mark.each_store
+def test_no_edit_is_swallowed(shop):
+    gateway = shop()
+    assert [send(gateway, body=b"n=%d" % number) for number in (1, 1, 2, 1, 1)] == [RAN, REPLAYED, RAN, RAN, REPLAYED]
+    assert [send(gateway, f"/b?n={number}") for number in (1, 2, 1)] == [RAN] * 3
+    assert [send(gateway, "/like", method=method) for method in ("POST", "DELETE", "DELETE", "POST", "PUT", "POST")] == [RAN] * 6
+    assert [send(gateway, "/c", X_Tenant_Id=tenant) for tenant in "122"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, path) for path in ("/d", "/beacon", "/d")] == [RAN, RAN, REPLAYED]
+
+
+def test_an_edit_waits_for_nothing_and_takes_no_response_from_a_waiting_duplicate(shop, tally):
+    gateway = shop()
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        clicks = [pool.submit(send, gateway, "/a?gate=1") for _ in range(2)]
+        wait_until(lambda: store(gateway)["waiting"] == 1 and tally.count("/a"), what="the duplicate to wait")
+        assert send(gateway, "/a?edit") == RAN
+        again = pool.submit(send, gateway, "/a?gate=1")
+        wait_until(lambda: tally.count("/a") == 3, what="the repeated edit")
+        tally.open("1")
+        assert sorted(click.result() for click in clicks) == [RAN, REPLAYED] and again.result() == RAN
+
+
+def test_a_rejected_request_can_be_sent_again_at_once(shop):
+    gateway = shop()
+    for code in "400 402 404 409 422 429".split():
+        assert [send(gateway, f"/a?status={code}") for _ in range(2)] == [code] * 2
+    for code in "302 303 500".split():
+        assert [send(gateway, f"/a?status={code}&h=Location:/a") for _ in range(2)] == [code, f"{code} replayed"]
+
+
+def test_a_client_that_resends_after_its_timeout_gets_the_first_response(shop, tally):
+    gateway = shop()
+    with Http1(gateway.port) as client:
+        client.send("/a?gate=1", None, body=b"{}", headers=[("X-Api-Key", "one"), ("X-Request-Id", "1")])
+        wait_until(lambda: tally.count("/a"))
+    tally.open("1")
+    assert send(gateway, "/a?gate=1", b"{}", None, Content_Type=None, X_Api_Key="one", X_Request_Id="2") == REPLAYED
+
+
+@pytest.mark.each_store
+def test_only_a_keys_record_outlasts_the_window_and_without_its_cookies(shop, key, tally):
+    gateway = shop("idempotency_window 2s; idempotency_in_doubt ask=/ask;")
+    assert [post(gateway, RENEWING, key=key).all("Set-Cookie") for _ in range(2)] == [[f"{RENEWED};HttpOnly"]] * 2
+    assert [send(gateway, "/b") for _ in range(2)] == [RAN, REPLAYED]
+    assert [send(gateway, "/c?status=504") for _ in range(2)] == ["504", "409 outcome-unknown"]
+    wait_until(lambda: send(gateway, "/c?status=504") == "504", what="the doubt to end")
+    assert send(gateway, "/b") == RAN and tally.count("/ask") == 0
+    for cookie in ALICE, RENEWED:
+        late = post(gateway, RENEWING, key=key, cookie=cookie)
+        assert late.replayed and late.all("Set-Cookie") == []
+
+
+@pytest.mark.disk_only
+def test_cookies_are_encrypted_like_records(shop, tmp_path):
+    (tmp_path / "secret").write_text("ab" * 32)
+    (tmp_path / "secret").chmod(0o600)
+    gateway = shop(http=f"idempotency_store keys lmdb:{tmp_path}/keys?size=8m key_file={tmp_path}/secret;")
+    assert [bool(post(gateway, RENEWING).all("Set-Cookie")) for _ in range(2)] == [True] * 2
+    assert RENEWED.encode() not in (tmp_path / "keys/data.mdb").read_bytes()
+
+
+def test_a_key_takes_precedence_wherever_it_is(shop):
+    gateway = shop()
+    assert [send(gateway, key=key) for key in "aba"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, f"/a?idempotency_key={key}") for key in "cdc"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, body=f"idempotency_key={key}".encode()) for key in "efe"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, body=b"n=2", key="a"), send(gateway, key="a", cookie=BOB)] == ["422 key-reused", RAN]
+    assert send(gateway, key="a", cookie=None) == "400 scope-missing"
+
+
+def test_adopting_the_contract_hides_no_record(shop, tally, key):
+    gateway = shop(server=f"idempotency_fingerprint same; location /before {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    assert [send(gateway, path, key=key, Authorization="one") for path in ("/before", "/a")] == [RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("scope", ["", "idempotency_scope shop;", "idempotency_scope $host;"])
+def test_two_visitors_never_share_a_response(shop, scope):
+    gateway = shop(scope)
+    for cookie in (None, "lang=en; sidebar=open; has_session=true", f"ARRAffinity={'a' * 64}", "cookie_consent=necessary,statistics,marketing"):
+        assert [send(gateway, cookie=cookie) for _ in range(2)] == [RAN] * 2
+    assert [send(gateway, cookie=cookie, Authorization="Basic staging") for cookie in (ALICE, BOB, ALICE)] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, cookie=None, Authorization=token) for token in "aba"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, X_Forwarded_For=address) for address in ("192.0.2.1:5", "192.0.2.2", "192.0.2.1:6, 10.0.0.1")] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, Host=f"{name}.example") for name in "aba"] == [RAN, RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("scope", ["", 'idempotency_scope "shop $cookie_sessionid";'])
+def test_a_visitor_stays_the_same_with_the_cookies_of_the_first_response(shop, scope):
+    gateway, target = shop(scope), RENEWING + "&h=Set-Cookie:cart=%3BMax-Age=0&h=Set-Cookie:other=1%3BPath=/ab"
+    before, after = f"_ga_X=1; cart=7; lang=en; {ALICE}", f"{RENEWED}; _ga_X=2; lang=en"
+    assert [send(gateway, target, cookie=cookie) for cookie in (before, after, before, BOB)] == [RAN, REPLAYED, REPLAYED, RAN]
+    assert [send(gateway, "/b" + target[2:], b"n=%d" % number, cookie) for number, cookie in ((1, before), (2, after), (1, before))] == [RAN] * 3
+
+
+def test_another_session_of_a_known_user_gets_no_cookies_and_guests_are_still_guarded(shop, tally):
+    backend = f"proxy_pass http://127.0.0.1:{tally.port}/me?text=[7];"
+    gateway = shop("idempotency_whoami /me /0;", f"""location = /me {{ proxy_pass http://127.0.0.1:$server_port/user; }}
+        location = /user {{ if ($http_cookie ~ bob) {{ return 401; }} {backend} }}""")
+    answers = [post(gateway, RENEWING, cookie=cookie) for cookie in (ALICE, "sessionid=alice-on-her-phone", ALICE, BOB, BOB)]
+    assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 0), (True, 1), (False, 1), (True, 1)]
+
+
+def test_only_a_request_with_a_key_needs_a_valid_token(shop, tmp_path):
+    signer = Signer("HS256")
+    publish(tmp_path / "jwks.json", signer.jwk)
+    gateway = shop(f"idempotency_token {tmp_path}/jwks.json;")
+    assert [send(gateway, cookie=None, **dict(bearer(signer.token(jti=name)))) for name in "ab"] == [RAN, REPLAYED]
+    assert [send(gateway, cookie=None), send(gateway), send(gateway, key="a")] == [RAN, RAN, "401 token-invalid"]
+
+
+def test_cookies_that_are_hidden_on_purpose_stay_hidden(shop):
+    gateway = shop("idempotency_hide_header Set-Cookie;")
+    assert [len(post(gateway, RENEWING).all("Set-Cookie")) for _ in range(2)] == [1, 0]
+
+
+def test_a_second_gateway_does_not_wait_for_the_first(shop):
+    gateway = shop(server="""location /outer { idempotency keys; idempotency_contract double-submit; proxy_http_version 1.1;
+        if ($http_x_inner) { rewrite ^ /a last; } proxy_set_header X-Inner 1; proxy_pass http://127.0.0.1:$server_port; }""")
+    assert [send(gateway, "/outer") for _ in range(2)] == [RAN, REPLAYED]
+
+
+def test_a_route_of_idem_serve_takes_the_contract_and_raises_no_warning(serve, tmp_path):
+    (tmp_path / "idem.conf").write_text("defaults 0.5\nroute POST /a contract=double-submit window=10s\n")
+    gateway = serve("--config", str(tmp_path / "idem.conf")).ready()
+    for key in None, "a":
+        assert [send(gateway, RENEWING, cookie=cookie, key=key) for cookie in (ALICE, RENEWED, BOB)] == [RAN, REPLAYED, RAN]
+    assert "[warn]" not in gateway.said() and "[error]" not in gateway.said()
