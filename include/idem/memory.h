@@ -29,7 +29,7 @@
 extern "C" {
 #endif
 
-/* The smallest region that can be formatted.  With small bodies, a record takes about 512 bytes. */
+/* The smallest region that can be formatted.  A small record takes about 512 bytes, and a pin 192. */
 #define IDEM_MEMORY_MIN_BYTES ((size_t)1 << 20)
 
 /* A large region is faster if its address and its offset in its file are multiples of this. */

@@ -160,11 +160,12 @@ static void
 ngx_http_idempotency_meter_record(ngx_http_idempotency_store_t *store,
     const struct idem_op *op)
 {
-    size_t              len;
+    struct idem_bytes   payload;
     struct idem_writes  writes;
 
-    len = (op->verb == IDEM_GIVE_UP) ? op->label.len : op->payload.len;
-    writes = idem_capacity_weigh(store->kind, len, op->policy.ttl_ms);
+    payload = (op->verb == IDEM_GIVE_UP) ? op->label : op->payload;
+    writes = idem_capacity_weigh(store->kind, store->env.store, payload,
+                                 idem_metered_op_pin(op), op->policy.ttl_ms);
 
     ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_WRITTEN,
                              writes.bytes);

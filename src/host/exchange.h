@@ -17,7 +17,7 @@ void idem_exchange_watch_answer(struct idem_exchange *exchange, enum idem_judgem
                                 struct idem_bytes body);
 void idem_exchange_watch_replay(struct idem_exchange *exchange, unsigned status);
 void idem_exchange_watch_store(struct idem_exchange *exchange);
-void idem_exchange_count_record(const struct idem_exchange *exchange, size_t len);
+void idem_exchange_count_record(const struct idem_exchange *exchange, struct idem_bytes record);
 
 /* ---- reply.c ---- */
 

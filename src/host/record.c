@@ -85,7 +85,7 @@ idem_exchange_take_record(struct idem_exchange *exchange)
 
 	exchange->offered_body = from == &exchange->with_body;
 	*from = (struct idem_encoded){0};
-	idem_exchange_count_record(exchange, record.len);
+	idem_exchange_count_record(exchange, (struct idem_bytes){record.bytes, record.len});
 	return record;
 }
 

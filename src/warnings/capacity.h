@@ -7,6 +7,7 @@
 
 #include <stdatomic.h>
 
+#include "../engine/pin.h"
 #include "../stores/kinds.h"
 #include "catalog.h"
 
@@ -51,8 +52,9 @@ struct idem_capacity {
 	char advice[128]; /* empty unless it is filling or too small */
 };
 
-/* Returns what a response or a doubt with a payload of len bytes adds to the store. */
-struct idem_writes idem_capacity_weigh(const struct store_kind *kind, size_t len, uint64_t ttl_ms);
+/* Returns what a response or a doubt adds to the store, together with its key's pin. */
+struct idem_writes idem_capacity_weigh(const struct store_kind *kind, struct idem_store *store,
+                                       struct idem_bytes payload, enum idem_pin_kind pin, uint64_t ttl_ms);
 
 /* Ends the open window if it is long enough.  writes is the sum of all so far. */
 void idem_capacity_measure(struct idem_growth *growth, const struct idem_capacity *capacity,

@@ -29,7 +29,7 @@ idem_lmdb_estimate_limit(const char *path, size_t size, const struct idem_lmdb_u
 	return MIN(usage->bytes_total, MAX(available, usage->bytes_used));
 }
 
-/* A record takes a cell, and either a share of a page or whole pages: see docs/lmdb.md. */
+/* A record takes at least a cell, and either a share of a page or whole pages. */
 size_t
 idem_lmdb_estimate_footprint(size_t payload_bytes)
 {

@@ -12,7 +12,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import ROOT, settle
-from harness.status import LOCATION
+from harness.status import LOCATION, store
 from harness.stores import ON_SERVER, STORE, line_to, own_server
 
 pytestmark = [pytest.mark.each_store, pytest.mark.level("0.5")]
@@ -142,3 +142,20 @@ def test_it_also_holds_them_while_keys_expire(sized, keys):
         due = time.monotonic() + CLIENTS / rate
         assert next(bursts, None), "the store is full"
         settle(max(0, due - time.monotonic()))
+
+
+@pytest.mark.sweep
+@pytest.mark.memory_only("its usage is exact to the byte")
+@pytest.mark.parametrize("keys", [Keys(80, PINNED), Keys(80, VERIFIED), Keys(80, PINNED, is_encrypted=True)], ids=str)
+def test_the_prediction_counts_pins_and_encryption(sized, keys):
+    """It is read after the store has stopped growing, when only the estimate for each write can tell."""
+    rate, ttl = 200, 5
+    gateway = sized(2 << 20, keys, f"idempotency_ttl {ttl}s; idempotency_lease 1s;")
+    began, empty = time.monotonic(), store(gateway)["bytes"]["used"]
+    bursts = send_bursts(gateway, keys)
+    count = next(bursts)
+    key_bytes = (store(gateway)["bytes"]["used"] - empty) / count
+    while count < 4 * ttl * rate:
+        settle(max(0, began + count / rate - time.monotonic()))
+        count = next(bursts)
+    assert store(gateway)["capacity"]["needed"] == pytest.approx(key_bytes * rate * ttl, rel=0.2)
