@@ -107,6 +107,7 @@ idem_command = executable('idem', [
     'serve/summary.c',
     'serve/translate.c',
     'serve/upstream.c',
+    'serve/warnings.c',
   ],
   link_with: schema_part,
   dependencies: [idem_dep, contracts_dep, tokens_dep, dependency('libcurl', version: '>= 7.85'), dependency('zlib')],

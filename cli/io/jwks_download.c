@@ -11,12 +11,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "io/libcurl.h"
 #include "io/message.h"
 #include "io/show.h"
 #include "io/text.h"
 #include "stores/address.h"
 #include "tokens/keyset.h"
+#include "warnings/catalog.h"
 
 #define MAX_REDIRECTS 5L
 
@@ -61,22 +63,33 @@ jwks_is_url(const char *text)
 	return is_https(text) || strncasecmp(text, "http://", 7) == 0;
 }
 
-void
-jwks_warn_of_plain_http(const char *url)
+bool
+jwks_is_exposed(const char *url)
 {
 	CURLU *parts = curl_url();
 	char *host = NULL;
 	struct in_addr address;
+	bool is_exposed =
+		!is_https(url) && parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+		curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+		strcasecmp(host, "localhost") != 0 && strcmp(host, "[::1]") != 0 &&
+		(inet_pton(AF_INET, host, &address) != 1 || ntohl(address.s_addr) >> 24 != IN_LOOPBACKNET);
 
-	if (!is_https(url) && parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-	    strcasecmp(host, "localhost") != 0 && strcmp(host, "[::1]") != 0 &&
-	    (inet_pton(AF_INET, host, &address) != 1 || ntohl(address.s_addr) >> 24 != IN_LOOPBACKNET))
-		say("%s is not encrypted: anybody on the network path can replace the keys and pose as any "
-		    "caller; use https://",
-		    PUBLIC_ADDRESS(url));
 	curl_free(host);
 	curl_url_cleanup(parts);
+	return is_exposed;
+}
+
+void
+jwks_warn_of_plain_http(const char *url)
+{
+	struct idem_wording words;
+
+	if (!jwks_is_exposed(url))
+		return;
+	idem_warning_word(IDEM_WARN_JWKS_WITHOUT_TLS, IDEM_HOST_SERVE, (struct idem_bytes){0},
+	                  idem_bytes_of(PUBLIC_ADDRESS(url)), &words);
+	say("%s; %s", words.cause, words.cure);
 }
 
 void

@@ -20,7 +20,8 @@ struct jwks_download;
 
 bool jwks_is_url(const char *text);
 
-/* Prints a warning if anybody on the network could replace the keys from this URL. */
+/* Tells whether anybody on the network could replace the keys from this URL.  The second says so. */
+bool jwks_is_exposed(const char *url);
 void jwks_warn_of_plain_http(const char *url);
 
 /*

@@ -5,6 +5,7 @@
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/plan.h"
+#include "serve/warnings.h"
 
 #define OWN_PREFIX_LEN (sizeof "idempotency_" - 1)
 
@@ -13,9 +14,10 @@ static bool
 add_cure(char **cure, const struct directive *contract, const char *name, const char *value)
 {
 	char *word = NULL;
-	bool good = set_shell_word(&word, "contract %.*s %s=%s", (int)contract->path_len, contract->path,
-	                           name, value) &&
-	            set_text(cure, "%s --set %s", *cure != NULL ? *cure : "", word);
+	bool good =
+		set_shell_word(&word, "contract %.*s %s=%s", (int)contract->path_len, contract->path, name,
+	                       value) &&
+		set_text(cure, "%s%s--set %s", *cure != NULL ? *cure : "", *cure != NULL ? " " : "", word);
 
 	free(word);
 	return good;
@@ -34,6 +36,14 @@ inherited(const struct block *route, const char *name, const char *option)
 	return value != NULL && strcmp(value, "off") != 0 ? value : NULL;
 }
 
+static const char *
+describe_refusal(bool needs_token)
+{
+	if (needs_token)
+		return "get 401 unless they carry a token\nnone";
+	return "are refused if their scope is empty\nno credentials";
+}
+
 /* Senders sign their deliveries, and seldom have the credentials of the API's callers. */
 static bool
 note_inherited_callers(struct serve *serve, const struct block *route)
@@ -44,7 +54,7 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	bool user = scope != NULL && strstr(scope, "idempotency_user") != NULL;
 	char *cure = NULL;
 
-	if (!serve_is_for_webhooks(contract) ||
+	if (!serve_is_for_webhooks(contract) || serve->caller != NULL ||
 	    (!token && !user && (scope == NULL || !serve_split_scope(scope).required)))
 		return true;
 	/* Without the token, nginx refuses a fallback scope, and any (former) scope that uses the token's
@@ -57,12 +67,24 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	        add_cure(&cure, contract, "fallback_scope", "off")) &&
 	       ((!token && !user) || inherited(route, "idempotency_former_scope", NULL) == NULL ||
 	        add_cure(&cure, contract, "former_scope", "off")) &&
-	       words_add(&serve->notes, "webhooks to %.*s %s, add%s", (int)contract->path_len, contract->path,
-	                 token ? "get 401 unless they carry a token; if they have none"
-	                       : "are refused if their scope is empty; if they have no credentials",
-	                 cure);
+	       serve_warn(serve, IDEM_WARN_WEBHOOKS_REFUSED, "%.*s\n%s\n%s", (int)contract->path_len,
+	                  contract->path, describe_refusal(token), cure);
 	free(cure);
 	return good;
+}
+
+/* The same for a line "route". */
+static bool
+note_route_callers(struct serve *serve, const struct plan *plan, const struct block *route)
+{
+	struct callers callers = plan_get_callers(plan, route);
+
+	if (!route->guarded || route->caller != CALLER_INHERITED || !serve_is_for_webhooks(route->contract))
+		return true;
+	if (callers.token == NULL && (callers.scope == NULL || !serve_split_scope(callers.scope).required))
+		return true;
+	return serve_warn(serve, IDEM_WARN_WEBHOOKS_REFUSED, "%s\n%s\ncaller=shared to the route",
+	                  route->line->pattern, describe_refusal(callers.token != NULL));
 }
 
 /* On a command line, a general setting looks as if it stood beside the contract. */
@@ -78,12 +100,13 @@ note_overridden(struct serve *serve, const struct block *route, const struct dir
 		return true;
 	name = directive->name + OWN_PREFIX_LEN;
 	/* Webhooks need no scope only because of their contract's namespace. */
-	good = ((serve_is_for_webhooks(contract) && strcmp(name, "namespace") == 0) ||
-	        add_cure(&cure, contract, name, directive->value)) &&
-	       words_add(&serve->notes,
-	                 "--set %s does not apply under %.*s, because the contract sets it%s%s", name,
-	                 (int)contract->path_len, contract->path, cure != NULL ? "; to keep it, add" : "",
-	                 cure != NULL ? cure : "");
+	if (serve_is_for_webhooks(contract) && strcmp(name, "namespace") == 0)
+		return words_add(&serve->notes,
+		                 "--set namespace does not apply under %.*s, because the contract sets it",
+		                 (int)contract->path_len, contract->path);
+	good = add_cure(&cure, contract, name, directive->value) &&
+	       serve_warn(serve, IDEM_WARN_CONTRACT_OVERRIDES, "%.*s\n%s\n%s", (int)contract->path_len,
+	                  contract->path, name, cure);
 	free(cure);
 	return good;
 }
@@ -140,10 +163,8 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 	if (directive->path_len < contract->path_len && strstr(directive->value, "$http_") != NULL)
 		return true;
 	good = add_cure(&cure, contract, name, directive->value) &&
-	       words_add(&serve->notes,
-	                 "warning: the %s that is set for %.*s also applies outside its contract, to %s*, "
-	                 "where one caller may get another's response; replace that --set with%s",
-	                 name, (int)directive->path_len, directive->path, exposed, cure);
+	       serve_warn(serve, IDEM_WARN_SETTING_ESCAPES, "%.*s\n%s\n%s*\n%s", (int)directive->path_len,
+	                  directive->path, name, exposed, cure);
 	free(cure);
 	return good;
 }
@@ -193,10 +214,7 @@ note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct b
 	route = plan_get_route(plan, shorter, true);
 	good = route.guarded || plan_find(&route, "idempotency") != NULL ||
 	       plan_differs_from_prefix(plan, &route) ||
-	       words_add(&serve->notes,
-	                 "warning: %s itself is not guarded, because it has a --set of its own; to guard it, "
-	                 "give that --set the path %s",
-	                 shorter, longer->path);
+	       serve_warn(serve, IDEM_WARN_PATH_UNGUARDED, "%s", shorter);
 	free(shorter);
 	return good;
 }
@@ -213,6 +231,10 @@ serve_note_routes(struct serve *serve)
 		good = (!is_start_of_contract(&route) || note_contract(serve, route)) &&
 		       note_unguarded_twin(serve, &plan, &route);
 	}
+	for (size_t i = 0; good && i < plan.route_count; i++)
+		good = plan.routes[i].is_partial || note_route_callers(serve, &plan, &plan.routes[i].block);
+	good = good && (serve_can_verify(serve) ||
+	                serve_warn(serve, IDEM_WARN_UPSTREAM_UNNAMED, "\n%s", serve->upstreams.all[0]));
 	good = good && note_escaped(serve, &plan, "idempotency_token") &&
 	       note_escaped(serve, &plan, "idempotency_scope");
 	plan_free(&plan);

@@ -8,6 +8,7 @@
 #include "io/message.h"
 #include "io/secrets.h"
 #include "serve/serve.h"
+#include "serve/warnings.h"
 #include "stores/address.h"
 
 #define PREFIX "IDEM_SERVE_"
@@ -165,10 +166,7 @@ note_store_uri(struct serve *serve)
 	if (serve->store != NULL)
 		return words_add(&serve->notes, "IDEM_STORE_URI is ignored: the gateway uses %s",
 		                 PUBLIC_ADDRESS(serve->store));
-	return words_add(&serve->notes, "error: IDEM_STORE_URI is set, but \"idem serve\" does not read it. "
-	                                "This gateway keeps its keys in a "
-	                                "private store, so a retry that reaches another replica is executed "
-	                                "again. Set IDEM_SERVE_STORE or pass --store");
+	return serve_warn(serve, IDEM_WARN_STORE_PRIVATE, "\n");
 }
 
 /* They are not refused: scripts have variables of their own, and Kubernetes adds some for each Service. */

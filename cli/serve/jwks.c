@@ -16,6 +16,7 @@
 #include "io/secrets.h"
 #include "io/text.h"
 #include "serve/serve.h"
+#include "serve/warnings.h"
 #include "stores/address.h"
 
 #define DEFAULT_REFRESH_MS 60000
@@ -101,6 +102,10 @@ serve_replace_jwks_urls(struct serve *serve)
 
 	for (size_t i = 0; good && i < serve->routes.count; i++)
 		good = replace_in_sets(serve, &serve->sorted_routes[i].sets);
+	for (size_t i = 0; good && i < serve->jwks_urls.count; i++)
+		if (jwks_is_exposed(serve->jwks_urls.all[i]))
+			good = serve_warn(serve, IDEM_WARN_JWKS_WITHOUT_TLS, "\n%s",
+			                  PUBLIC_ADDRESS(serve->jwks_urls.all[i]));
 	if (!good || serve->jwks_urls.count > 0 ||
 	    (serve->jwks_dir == NULL && serve->jwks_ca == NULL && serve->jwks_refresh == NULL))
 		return good;
@@ -207,7 +212,6 @@ add(struct serve_jwks **all, const char *url, const char *dir)
 		return out_of_memory();
 	one->next = *all;
 	*all = one;
-	jwks_warn_of_plain_http(url);
 	return set_text(&one->url, "%s", url) && name_file(dir, url, &one->path);
 }
 

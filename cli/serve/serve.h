@@ -41,6 +41,7 @@ struct serve {
 	struct words trusted;   /* addresses and CIDRs of balancers */
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
+	struct words warnings;  /* and these too; see warnings.c */
 	char *store, *store_file, *status, *policy;
 	char *admin, *admin_token_file, *admin_tls, *admin_tls_key;
 	char *caller, *former_caller; /* see caller_read() */
@@ -178,6 +179,9 @@ bool serve_read_value_files(struct serve *serve);
 /* Takes out of *said what *serve does not have, and notes the rest.  source: where *said is from.  False,
  * said why. */
 bool serve_join(struct serve *serve, struct serve *said, const char *source);
+
+/* warnings.c */
+
 void serve_say_notes(const struct serve *serve);
 
 /* environment.c */
@@ -381,7 +385,7 @@ struct serve_upstream {
 bool serve_read_upstream(const char *url, struct serve_upstream *ret);
 /* False, said why: they do not fit together. */
 bool serve_read_upstreams(const struct serve *serve, struct serve_upstream *ret_first);
-/* False, said why: there is no name to look for in the API's certificate. */
+/* False: there is no name to look for in the API's certificate. */
 bool serve_can_verify(const struct serve *serve);
 /* The host and the port of an upstream's URL. */
 struct serve_server {

@@ -252,10 +252,3 @@ serve_join(struct serve *serve, struct serve *said, const char *source)
 	}
 	return good;
 }
-
-void
-serve_say_notes(const struct serve *serve)
-{
-	for (size_t i = 0; i < serve->notes.count; i++)
-		say("%s", serve->notes.all[i]);
-}

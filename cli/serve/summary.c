@@ -157,12 +157,6 @@ say_callers(struct summary *summary, const struct block *route)
 
 	summary->observes |= observed;
 	summary->guards |= !observed;
-	if (route->line != NULL && route->caller == CALLER_INHERITED &&
-	    serve_is_for_webhooks(route->contract) &&
-	    (callers.token != NULL || (callers.scope != NULL && serve_split_scope(callers.scope).required)))
-		say("%s: webhooks are refused unless they sign in like other callers; add caller=shared to "
-		    "the route",
-		    route->line->name);
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);

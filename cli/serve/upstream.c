@@ -160,9 +160,6 @@ serve_can_verify(const struct serve *serve)
 		if (strstr(serve->sets.all[i], "_ssl_name=") != NULL ||
 		    strstr(serve->sets.all[i], "_ssl_verify=off") != NULL)
 			return true;
-	say("--upstream: \"%s\" has no name, and nginx does not check the addresses in a certificate: pass "
-	    "--upstream-name NAME",
-	    serve->upstreams.all[0]);
 	return false;
 }
 

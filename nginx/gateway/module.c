@@ -88,7 +88,7 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       NULL },
 
     { ngx_string("idem_serve_warning"),
-      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE3,
+      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE2,
       ngx_http_idempotency_set_warning,
       NGX_HTTP_MAIN_CONF_OFFSET,
       0,

@@ -164,7 +164,7 @@ def test_a_setting_that_a_contract_overrides_is_kept_for_that_contract_alone(ser
     words = ["--policy", "/told", "--contract", "/v1/hooks stripe-webhooks", "--contract", "/v1/hooks2 github-webhooks",
              "--set", "ttl=1h", "--set", "/v1 ttl=2h", "--set", "fingerprint='$request_method'", "--set", "namespace=$uri"]
     words += advice(notes(*words), "under /v1/hooks, .*to keep it, add (.*)")
-    assert re.findall(r"--set (\w+) does not apply under /v1/hooks,(.*)", notes(*words)) == [("namespace", " because the contract sets it")]
+    assert re.findall(r"--set (\w+) does not apply under /v1/hooks,(.*)", notes(*words)) == [("namespace", " because the contract sets it [option-ignored]")]
     served = serve(*words, scope=None).ready()
     assert [json.loads(request(served, f"/told{path}", method="GET", body=None, headers=[("Accept", "application/json")]).body)["expires_after_seconds"]
             for path in ("/v1/hooks/", "/v1/hooks2/")] == [7200, 7 * 86400]

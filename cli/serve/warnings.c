@@ -1,0 +1,137 @@
+/* Keeps the warnings about the options until "silence" is known, and then passes them on. */
+#define _GNU_SOURCE /* vasprintf() */
+#include "serve/warnings.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "io/message.h"
+#include "serve/plan.h"
+
+struct warning {
+	enum idem_warning kind;
+	struct idem_particulars about;
+	char line[sizeof(struct idem_wording)];
+};
+
+bool
+serve_warn(struct serve *serve, enum idem_warning warning, const char *format, ...)
+{
+	va_list arguments;
+	char *text;
+	bool good;
+
+	va_start(arguments, format);
+	good = vasprintf(&text, format, arguments) != -1;
+	va_end(arguments);
+	if (!good)
+		return out_of_memory();
+	good = words_add(&serve->warnings, "%d\n%s", (int)warning, text);
+	free(text);
+	return good;
+}
+
+static bool
+silences(const struct words *sets, const char *code)
+{
+	static const char separators[] = " \t\"'";
+
+	for (size_t i = 0; i < sets->count; i++) {
+		struct directive directive = serve_parse_directive(sets->all[i]);
+
+		if (strcmp(directive.name, "idempotency_silence") != 0)
+			continue;
+		for (const char *word = directive.value; *word != '\0'; word += strspn(word, separators)) {
+			size_t len = strcspn(word, separators);
+
+			if (idem_bytes_is((struct idem_bytes){word, len}, code))
+				return true;
+			word += len;
+		}
+	}
+	return false;
+}
+
+bool
+serve_is_silenced(const struct serve *serve, enum idem_warning warning)
+{
+	for (size_t i = 0; serve->sorted_routes != NULL && i < serve->routes.count; i++)
+		if (silences(&serve->sorted_routes[i].sets, idem_warning_code(warning)))
+			return true;
+	return silences(&serve->sets, idem_warning_code(warning));
+}
+
+static void
+make_line(struct warning *warning)
+{
+	const struct idem_warning_row *row = &idem_warnings[warning->kind];
+	const char *prefix = row->prefix != NULL ? row->prefix : "";
+	struct idem_wording words;
+
+	idem_warning_word_at(warning->kind, IDEM_HOST_SERVE, &warning->about, &words);
+	/* A cure that ends with options to copy must end the line. */
+	if (strchr(row->gateway, '{') != NULL)
+		(void)snprintf(warning->line, sizeof warning->line, "%s%s [%s]%s%s", prefix, words.cause,
+		               words.code, words.joint, words.cure);
+	else
+		(void)snprintf(warning->line, sizeof warning->line, "%s%s%s%s [%s]", prefix, words.cause,
+		               words.joint, words.cure, words.code);
+}
+
+/* Finds the next that is not silenced.  *next starts at 0.  Each note is the warning option-ignored. */
+static bool
+find_next(const struct serve *serve, size_t *next, struct warning *warning)
+{
+	while (*next < serve->notes.count + serve->warnings.count) {
+		size_t i = (*next)++;
+
+		*warning = (struct warning){.kind = IDEM_WARN_OPTION_IGNORED};
+		if (i < serve->notes.count) {
+			warning->about.detail = idem_bytes_of(serve->notes.all[i]);
+		} else {
+			char *end;
+
+			warning->kind = (enum idem_warning)strtol(serve->warnings.all[i - serve->notes.count],
+			                                          &end, 10);
+			warning->about.detail = idem_bytes_of(end + 1);
+			warning->about.subject = idem_bytes_split(&warning->about.detail, '\n');
+		}
+		if (!serve_is_silenced(serve, warning->kind)) {
+			make_line(warning);
+			return true;
+		}
+	}
+	return false;
+}
+
+void
+serve_say_notes(const struct serve *serve)
+{
+	struct warning warning;
+
+	for (size_t next = 0; find_next(serve, &next, &warning);)
+		say("%s", warning.line);
+}
+
+void
+serve_put_warning_comments(FILE *out, const struct serve *serve)
+{
+	struct warning warning;
+
+	for (size_t next = 0; find_next(serve, &next, &warning);)
+		(void)fprintf(out, "# %.*s\n", (int)strcspn(warning.line, "\r\n"), warning.line);
+}
+
+/* A detail can quote a secret value, and the status page has no login.  So the module gets none. */
+void
+serve_put_warnings(FILE *out, const struct serve *serve)
+{
+	struct warning warning;
+
+	for (size_t next = 0; find_next(serve, &next, &warning);) {
+		(void)fprintf(out, "    idem_serve_warning %s ", idem_warning_code(warning.kind));
+		put_quoted(out, warning.about.subject.data, warning.about.subject.len);
+		(void)fputs(";\n", out);
+	}
+}
