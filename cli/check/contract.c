@@ -45,6 +45,8 @@ read_directive(const char *const *words, struct terms *terms, struct answer *fal
 		terms->requirement = strcmp(words[1], "on") == 0 ? KEY_REQUIRED : KEY_OPTIONAL;
 	} else if (strcmp(name, "namespace") == 0) {
 		terms->events = words[2] != NULL && strcmp(words[2], "body") == 0;
+	} else if (strcmp(name, "double_submit") == 0) {
+		terms->stops_double_submits = strcmp(words[1], "on") == 0;
 	} else if (strcmp(name, "jsonrpc") == 0) {
 		terms->json_rpc = strcmp(words[1], "off") != 0;
 	} else if (strcmp(name, "conflict_status") == 0) {

@@ -21,8 +21,9 @@ struct terms {
 	const struct outcome_rule {
 		const struct outcome_rule *next;
 		const char *const *conditions;
-	} * undone;    /* responses that are no success, whatever their status */
-	bool events;   /* deliveries of a sender, which accepts any refusal */
+	} * undone;  /* responses that are no success, whatever their status */
+	bool events; /* deliveries of a sender, which accepts any refusal */
+	bool stops_double_submits;
 	bool json_rpc; /* the request must be a JSON-RPC call */
 	struct answer {
 		unsigned status;

@@ -393,6 +393,7 @@ judge_missing_key(const struct trial *trial)
 	const struct step *step = &trial->missing;
 	const char *what = "a request without a key", *difference = difference_in(trial, step);
 	struct facts facts = facts_of(trial, step);
+	bool both_ran;
 
 	if (refused_for_other_reasons(trial, &facts))
 		return FINDING(UNTOLD, "%s got %s, perhaps for another reason", what, facts.got);
@@ -408,12 +409,16 @@ judge_missing_key(const struct trial *trial)
 	if (facts.accepted && terms->requirement == KEY_REQUIRED)
 		return breach(pool_printf("%s got %s", what, facts.got),
 		              pool_printf("the contract %s requires a key", terms->name));
-	if (facts.accepted &&
-	    (facts.executions == 2 || (facts.executions == NOT_COUNTED && difference != NULL)))
+	both_ran = facts.executions == 2 || (facts.executions == NOT_COUNTED && difference != NULL);
+	if (facts.accepted && terms->stops_double_submits)
+		return both_ran ? FINDING(FAILED, "two equal requests without a key were both executed")
+		                : FINDING(PASSED, "two equal requests without a key counted as one");
+	if (facts.accepted && both_ran)
 		return FINDING(PASSED, "two requests without a key were both executed: keys are optional");
 	if (facts.executions == 1 && facts.accepted && is_accepted(&trial->baseline, &step->replies[1]) &&
 	    trial_executions(trial, &trial->second) > 0)
-		return FINDING(FAILED, "two requests without a key succeeded, but only one was executed");
+		return FINDING(FAILED, "two requests without a key succeeded, but only one was executed; if "
+		                       "that is meant, add --contract double-submit");
 	return FINDING(UNTOLD, "two requests without a key (%s) did not show two executions",
 	               statuses_of(step));
 }
