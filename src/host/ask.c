@@ -1,4 +1,6 @@
 /* Judges the response that a program's ask() has returned, by the setting ask_rule. */
+#include <stdio.h>
+
 #include "exchange.h"
 
 static struct idem_evidence
@@ -40,6 +42,16 @@ denies_execution(const struct idem_evidence *evidence)
 	       (evidence->status / 100 == 2 || evidence->status == 404);
 }
 
+/* A lookup hardly answers with a payment's decline, a form's errors or its result page. */
+static bool
+may_describe_lookup(const struct idem_evidence *evidence)
+{
+	unsigned status = evidence->status;
+
+	return evidence->said == IDEM_JUDGED_NONE && evidence->configured == IDEM_JUDGED_NONE &&
+	       (status / 100 != 2 || status == 206) && status != 303 && status != 402 && status != 422;
+}
+
 /*
  * A response that would not be recorded from the handler, such as a 503, is usually an error of the system
  * that was asked, and proves nothing about the attempt.
@@ -48,6 +60,7 @@ static enum idem_http_found
 judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *answer)
 {
 	struct idem_evidence evidence = read_answer(exchange, answer);
+	char status[16];
 
 	if (denies_execution(&evidence))
 		return IDEM_HTTP_FOUND_DENIAL;
@@ -57,6 +70,10 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 		evidence.configured = IDEM_JUDGED_UNKNOWN;
 	if (!idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence)))
 		return IDEM_HTTP_FOUND_DOUBT;
+	if (may_describe_lookup(&evidence)) {
+		(void)snprintf(status, sizeof status, "%u", evidence.status);
+		idem_exchange_warn(exchange, IDEM_WARN_ASK_CONFLICT, status);
+	}
 	return IDEM_HTTP_FOUND_RESPONSE;
 }
 

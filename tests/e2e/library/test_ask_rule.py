@@ -6,6 +6,7 @@ import pytest
 from harness.client import request
 from harness.node import NodeService
 from harness.outcomes import describe
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.extra
 
@@ -52,3 +53,11 @@ def test_both_hosts_judge_each_answer_alike(guarded, tally, node):
 
 def test_a_bare_404_releases_no_key_in_node_without_a_level(node):
     assert retry_doubt(node(askRule="gateway", defaults="off"), 404) == DOUBT
+
+
+def test_the_released_rule_warns_when_it_records_what_may_describe_the_lookup(node):
+    service = node()
+    assert [retry_doubt(service, 402), retry_doubt(service, 409, "Idempotency-Outcome:executed")] == ["402 replayed", "409 replayed"]
+    assert "askRule" not in service.said()
+    assert retry_doubt(service, 409) == "409 replayed"
+    wait_until(lambda: "status 409" in service.said() and "askRule" in service.said(), what="the warning")
