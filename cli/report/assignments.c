@@ -134,15 +134,6 @@ assignment_applies(const struct assignment *assignment, const char *place)
 	return takes_requests_of(path_of_place(assignment->place), place);
 }
 
-bool
-names_have(const char *names, const char *name)
-{
-	for (struct idem_bytes rest = idem_bytes_of(names); rest.len > 0;)
-		if (idem_bytes_is(idem_bytes_split(&rest, ' '), name))
-			return true;
-	return false;
-}
-
 const char *
 show_place(const char *place)
 {

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/bytes.h"
+
 struct assignment {
 	const struct assignment *next;
 	const char *place; /* a prefix of paths, a route such as "POST /users/{id}", or "" for everywhere */
@@ -17,8 +19,16 @@ const struct assignment *assignments_read(const char *option, const char *value)
 bool assignment_applies(const struct assignment *assignment, const char *place);
 /* Returns a place as a sentence names it. */
 const char *show_place(const char *place);
+
 /* names has spaces between them. */
-bool names_have(const char *names, const char *name);
+static inline bool
+names_have(const char *names, const char *name)
+{
+	for (struct idem_bytes rest = idem_bytes_of(names); rest.len > 0;)
+		if (idem_bytes_is(idem_bytes_split(&rest, ' '), name))
+			return true;
+	return false;
+}
 
 static inline bool
 is_route(const char *place)

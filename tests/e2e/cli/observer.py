@@ -9,8 +9,6 @@ import socket
 import subprocess
 import uuid
 
-import pytest
-
 from harness.client import request
 from harness.gateway import MODULE, ROOT
 from harness.idem import IDEM
@@ -118,8 +116,8 @@ class User:
         assert self.api.count() - self.api.count("/me") - before == 2
 
 
-@pytest.fixture(name="user")
-def user_fixture(tmp_path):
+def start_user(tmp_path):
+    """The fixture "user" of the files that use this one."""
     one = User(tmp_path)
     yield one
     one.api.close()

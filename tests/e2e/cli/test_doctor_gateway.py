@@ -6,9 +6,10 @@ from harness.idem import idem, run_doctors
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
-from observer import new_key, user_fixture  # noqa: F401
+from observer import new_key, start_user
 
 pytestmark = pytest.mark.memory_only("each scenario has its own store")
+user = pytest.fixture(start_user, name="user")
 
 
 @pytest.fixture

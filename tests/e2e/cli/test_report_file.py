@@ -6,9 +6,10 @@ import pytest
 
 from harness.client import request
 from harness.tokens import ISSUER, Signer, publish
-from observer import REPORT, new_key, user_fixture  # noqa: F401
+from observer import REPORT, new_key, start_user
 
 pytestmark = pytest.mark.memory_only("the file has its own store")
+user = pytest.fixture(start_user, name="user")
 
 CALLER, REFUNDS = "caller header Authorization", "route POST /users/{id}/refunds"
 

@@ -7,9 +7,10 @@ from harness.client import Http1, request
 from harness.ports import free_port
 from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
-from observer import REPORT, new_key, user_fixture  # noqa: F401
+from observer import REPORT, new_key, start_user
 
 pytestmark = pytest.mark.memory_only("the manual's command has its own store")
+user = pytest.fixture(start_user, name="user")
 
 
 def fail_once(user, status):

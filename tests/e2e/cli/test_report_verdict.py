@@ -13,9 +13,10 @@ from harness.client import Http1, request
 from harness.idem import IDEM
 from harness.tokens import ISSUER, Signer, publish
 from harness.wait import wait_until
-from observer import REPORT, new_key, user_fixture  # noqa: F401
+from observer import REPORT, new_key, start_user
 
 pytestmark = pytest.mark.memory_only("the manual's command has its own store")
+user = pytest.fixture(start_user, name="user")
 
 
 @pytest.mark.parametrize("key", [new_key, lambda: "invoice-1"], ids=["random keys", "other keys"])
