@@ -38,7 +38,7 @@
 /* Why a step lets a request go no further.  The flow acts on it. */
 
 typedef struct {
-    ngx_http_idempotency_result_e    result;   /* BYPASS: it is not refused */
+    enum idem_result                 result;   /* BYPASS: it is not refused */
     enum idem_problem_code           code;
     const char                      *detail;   /* NULL: that of the code */
     char                             text[IDEM_HTTP_DETAIL_MAX];
@@ -78,9 +78,6 @@ typedef struct {
 
 
 typedef ngx_int_t (*ngx_http_idempotency_as_pt)(ngx_conf_t *cf, void *data);
-
-
-extern char  *ngx_http_idempotency_results[];
 
 
 static ngx_inline ngx_uint_t
@@ -186,9 +183,9 @@ ngx_int_t ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
 ngx_int_t ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_key_t *expression, ngx_str_t *value);
 void ngx_http_idempotency_unpause(ngx_http_idempotency_exec_t *ex);
+ngx_int_t ngx_http_idempotency_bypass(ngx_http_idempotency_finding_t *found);
 ngx_int_t ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
-    ngx_http_idempotency_result_e result, enum idem_problem_code code,
-    const char *detail);
+    enum idem_problem_code code, const char *detail);
 void ngx_http_idempotency_run(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_handler_pt handler);
 

@@ -9,23 +9,6 @@
 static void ngx_http_idempotency_cleanup_ctx(void *data);
 
 
-char  *ngx_http_idempotency_results[] = {
-    "none",
-    "executed",
-    "replayed",
-    "in_progress",
-    "mismatch",
-    "missing",
-    "invalid",
-    "in_doubt",
-    "released",
-    "not_kept",
-    "store_error",
-    "bypass",
-    NULL
-};
-
-
 ngx_http_idempotency_ctx_t *
 ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf)
@@ -47,7 +30,7 @@ ngx_http_idempotency_create_ctx(ngx_http_request_t *r,
      * set by ngx_memzero():
      *
      *     ctx->state = NGX_HTTP_IDEMPOTENCY_ROUTING;
-     *     ctx->result = NGX_HTTP_IDEMPOTENCY_NONE;
+     *     ctx->result = IDEM_RESULT_NONE;
      *     ctx->body = NULL;
      *     ctx->guard = NULL;
      *     ctx->exec = NULL;
@@ -242,11 +225,19 @@ ngx_http_idempotency_unpause(ngx_http_idempotency_exec_t *ex)
 /* For a step to return. */
 
 ngx_int_t
-ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
-    ngx_http_idempotency_result_e result, enum idem_problem_code code,
-    const char *detail)
+ngx_http_idempotency_bypass(ngx_http_idempotency_finding_t *found)
 {
-    found->result = result;
+    found->result = IDEM_RESULT_BYPASS;
+
+    return NGX_DECLINED;
+}
+
+
+ngx_int_t
+ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
+    enum idem_problem_code code, const char *detail)
+{
+    found->result = idem_result_of_problem(code);
     found->code = code;
     found->detail = detail;
 

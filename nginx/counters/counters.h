@@ -55,8 +55,8 @@ typedef enum {
 
 enum {
     NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS = 0,
-    NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED = NGX_HTTP_IDEMPOTENCY_RESULTS,
-    NGX_HTTP_IDEMPOTENCY_CELL_ASKS = 2 * NGX_HTTP_IDEMPOTENCY_RESULTS,
+    NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED = IDEM_RESULT_COUNT,
+    NGX_HTTP_IDEMPOTENCY_CELL_ASKS = 2 * IDEM_RESULT_COUNT,
     NGX_HTTP_IDEMPOTENCY_CELL_FIRST = NGX_HTTP_IDEMPOTENCY_CELL_ASKS
                                       + NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS,
     NGX_HTTP_IDEMPOTENCY_CELL_AGAIN,
@@ -132,11 +132,11 @@ struct ngx_http_idempotency_watch_s {
 
 /* The names of cells that follow each other, up to a NULL. */
 
-extern char  *ngx_http_idempotency_attempt_names[];
-extern char  *ngx_http_idempotency_ask_names[];
-extern char  *ngx_http_idempotency_op_names[];
-extern char  *ngx_http_idempotency_outcome_names[];
-extern char  *ngx_http_idempotency_loss_names[];
+extern const char  *ngx_http_idempotency_attempt_names[];
+extern const char  *ngx_http_idempotency_ask_names[];
+extern const char  *ngx_http_idempotency_op_names[];
+extern const char  *ngx_http_idempotency_outcome_names[];
+extern const char  *ngx_http_idempotency_loss_names[];
 
 
 /* meter.c */
@@ -157,7 +157,7 @@ enum idem_eviction ngx_http_idempotency_store_eviction(
 ngx_int_t ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 void ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
-    ngx_http_idempotency_result_e result);
+    enum idem_result result);
 ngx_uint_t ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
     ngx_uint_t *counts);
 const char *ngx_http_idempotency_oldest_level(

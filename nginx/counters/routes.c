@@ -38,7 +38,7 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
         return NGX_OK;
     }
 
-    stride = ngx_align(n * NGX_HTTP_IDEMPOTENCY_RESULTS,
+    stride = ngx_align(n * IDEM_RESULT_COUNT,
                        ngx_cacheline_size / sizeof(*cells));
 
     cells = ngx_http_idempotency_alloc_shared(cf,
@@ -73,7 +73,7 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
             continue;
         }
 
-        route->cells = cells + i * NGX_HTTP_IDEMPOTENCY_RESULTS;
+        route->cells = cells + i * IDEM_RESULT_COUNT;
         route->stride = stride;
         route->next = mcf->routes;
         mcf->routes = route;
@@ -132,7 +132,7 @@ ngx_http_idempotency_compare_routes(const void *one, const void *two)
 
 void
 ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
-    ngx_http_idempotency_result_e result)
+    enum idem_result result)
 {
     size_t  stripe;
 
@@ -156,7 +156,7 @@ ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
 
     total = 0;
 
-    for (result = 0; result < NGX_HTTP_IDEMPOTENCY_RESULTS; result++) {
+    for (result = 0; result < IDEM_RESULT_COUNT; result++) {
         counts[result] = 0;
 
         for (stripe = 0; stripe < NGX_HTTP_IDEMPOTENCY_STRIPES; stripe++) {

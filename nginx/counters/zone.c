@@ -64,19 +64,23 @@ static ngx_atomic_t *ngx_http_idempotency_cells(
     ngx_http_idempotency_row_t *row, ngx_uint_t slot);
 
 
-char  *ngx_http_idempotency_attempt_names[] = { "first", "again", NULL };
+const char  *ngx_http_idempotency_attempt_names[] = {
+    "first", "again", NULL
+};
 
-char  *ngx_http_idempotency_ask_names[] = {
+const char  *ngx_http_idempotency_ask_names[] = {
     "executed", "not_executed", "unknown", NULL
 };
 
-char  *ngx_http_idempotency_op_names[] = { "claim", "settle", "renew", NULL };
+const char  *ngx_http_idempotency_op_names[] = {
+    "claim", "settle", "renew", NULL
+};
 
-char  *ngx_http_idempotency_outcome_names[] = {
+const char  *ngx_http_idempotency_outcome_names[] = {
     "ok", "full", "unavailable", "indoubt", "corrupt", "failed", NULL
 };
 
-char  *ngx_http_idempotency_loss_names[] = {
+const char  *ngx_http_idempotency_loss_names[] = {
     "evicted", "data_lost", "server_changed", NULL
 };
 

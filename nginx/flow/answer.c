@@ -14,7 +14,7 @@ static void ngx_http_idempotency_log_answer(ngx_http_request_t *r,
 
 ngx_int_t
 ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_result_e result)
+    enum idem_result result)
 {
     /* a client that has left already stays ignored until the response */
 
@@ -35,7 +35,7 @@ ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
 
 ngx_int_t
 ngx_http_idempotency_refuse(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_result result,
     enum idem_problem_code code, const char *detail)
 {
     struct idem_problem  problem;
@@ -92,7 +92,7 @@ ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
 
 ngx_int_t
 ngx_http_idempotency_answer(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_result result,
     const struct idem_problem *problem)
 {
     ngx_int_t     rc;
@@ -110,7 +110,7 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
                           &ctx->method, idem_problem_name(problem->code));
         }
 
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
+        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
     }
 
     ngx_http_idempotency_log_answer(r, ctx, problem);
@@ -119,7 +119,7 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 
         /* a guard would ask the backend, and nobody knows what that says */
 
-        if (result != NGX_HTTP_IDEMPOTENCY_IN_DOUBT
+        if (result != IDEM_RESULT_IN_DOUBT
             || ctx->conf->in_doubt != IDEM_HTTP_DOUBT_ASK)
         {
             ctx->withheld = idem_problem_name(problem->code);
@@ -195,10 +195,10 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
         ngx_log_error(NGX_LOG_INFO, r->connection->log, 0,
                       "idempotency: would have replayed a response");
 
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_REPLAYED);
+        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_REPLAYED);
     }
 
-    ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;
+    ctx->result = IDEM_RESULT_REPLAYED;
 
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
 

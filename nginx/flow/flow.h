@@ -20,12 +20,12 @@
 /* answer.c */
 
 ngx_int_t ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
-    ngx_http_idempotency_result_e result);
+    enum idem_result result);
 ngx_int_t ngx_http_idempotency_refuse(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_result result,
     enum idem_problem_code code, const char *detail);
 ngx_int_t ngx_http_idempotency_answer(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_result_e result,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_result result,
     const struct idem_problem *problem);
 ngx_int_t ngx_http_idempotency_replay(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_response *response);

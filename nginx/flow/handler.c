@@ -176,7 +176,7 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
 
         /* the body could not be read, and an error_page leads here */
 
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
+        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
 
     case NGX_HTTP_IDEMPOTENCY_RETRACING:
 
@@ -222,7 +222,7 @@ static ngx_int_t
 ngx_http_idempotency_guard_here(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
-    ctx->result = NGX_HTTP_IDEMPOTENCY_BYPASS;
+    ctx->result = IDEM_RESULT_BYPASS;
 
     if (ctx->off || !ngx_http_idempotency_guards_method(r, ctx)) {
         return NGX_DECLINED;
@@ -236,10 +236,10 @@ ngx_http_idempotency_guard_here(ngx_http_request_t *r,
     if (ngx_http_idempotency_keyless(r, ctx->conf)) {
         ctx->keyless = 1;
         ctx->lacks_key = 1;
-        return ngx_http_idempotency_pass(ctx, NGX_HTTP_IDEMPOTENCY_BYPASS);
+        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
     }
 
-    ctx->result = NGX_HTTP_IDEMPOTENCY_NONE;
+    ctx->result = IDEM_RESULT_NONE;
 
     if (ngx_http_idempotency_note_lenient(ctx) != NGX_OK) {
         return NGX_ERROR;
@@ -312,7 +312,7 @@ ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
 
     if (ctx->waiting && ctx->conf->observe) {
         /* it has overtaken the first request, whose response it would await */
-        ctx->result = NGX_HTTP_IDEMPOTENCY_REPLAYED;
+        ctx->result = IDEM_RESULT_REPLAYED;
     }
 
     ngx_http_idempotency_turn_leave(ctx);
@@ -326,7 +326,7 @@ ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
     } else if (ctx->guard && idem_guard_verdict(ctx->guard) == IDEM_EXECUTE
                && idem_guard_release(ctx->guard) != IDEM_E_INVALID)
     {
-        ctx->result = NGX_HTTP_IDEMPOTENCY_RELEASED;
+        ctx->result = IDEM_RESULT_RELEASED;
     }
 
     if (ctx->exec ? ctx->exec->evidence.recorded

@@ -147,7 +147,7 @@ static ngx_int_t
 ngx_http_idempotency_logged_cause(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    if (ctx && ctx->exec && ctx->result == NGX_HTTP_IDEMPOTENCY_IN_DOUBT) {
+    if (ctx && ctx->exec && ctx->result == IDEM_RESULT_IN_DOUBT) {
         ngx_http_idempotency_set_text(value, ctx->exec->cause);
     }
 

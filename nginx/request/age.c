@@ -41,8 +41,7 @@ ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
         return NGX_OK;
     }
 
-    return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-               IDEM_PROBLEM_KEY_INVALID,
+    return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                rule->date ? "The request must say when it was first sent, as "
                             "an HTTP date such as Sun, 06 Nov 1994 08:49:37 GMT."
                           : "The key is not a UUID of version 7.");

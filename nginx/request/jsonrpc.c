@@ -69,12 +69,10 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
 
         ctx->keyless = 1;
 
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_BYPASS,
-                                            IDEM_PROBLEM_KEY_MISSING, NULL);
+        return ngx_http_idempotency_bypass(found);
 
     case IDEM_JSONRPC_BATCH:
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_KEY_INVALID,
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                    "A key cannot guard a call within a batch. Send each call "
                    "in a request of its own.");
 

@@ -86,7 +86,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     }
 
     if (rc == NGX_DONE
-        || (rc == NGX_DECLINED && found->result == NGX_HTTP_IDEMPOTENCY_INVALID
+        || (rc == NGX_DECLINED && found->result == IDEM_RESULT_INVALID
             && !ctx->repeated && ngx_http_idempotency_refuses_no_id(ctx->conf)))
     {
         return ngx_http_idempotency_key_missing(r, ctx, found);
@@ -313,8 +313,8 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
                              found->text, sizeof(found->text));
 
     if (rc == IDEM_E_INVALID) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                                        IDEM_PROBLEM_KEY_INVALID, found->text);
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
+                                        found->text);
     }
 
     return (rc == IDEM_OK) ? NGX_OK : NGX_ERROR;
@@ -367,8 +367,7 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ctx->lacks_key = 1;
 
     if (!ctx->keyless && !ctx->conf->settings.required) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_KEY_INVALID,
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                    "A request that says when it was first sent needs a key.");
     }
 
@@ -376,10 +375,12 @@ ngx_http_idempotency_key_missing(ngx_http_request_t *r,
         ngx_http_idempotency_warn_unreadable(r, ctx, found->detail);
     }
 
-    return ngx_http_idempotency_decline(found,
-                                    ctx->keyless ? NGX_HTTP_IDEMPOTENCY_BYPASS
-                                                 : NGX_HTTP_IDEMPOTENCY_MISSING,
-                                    IDEM_PROBLEM_KEY_MISSING, found->detail);
+    if (ctx->keyless) {
+        return ngx_http_idempotency_bypass(found);
+    }
+
+    return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_MISSING,
+                                        found->detail);
 }
 
 
@@ -410,6 +411,6 @@ ngx_http_idempotency_key_invalid(ngx_http_idempotency_loc_conf_t *conf,
     (void) idem_key_fault_text(fault, &conf->rules.key, found->text,
                                sizeof(found->text));
 
-    return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                                        IDEM_PROBLEM_KEY_INVALID, found->text);
+    return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
+                                        found->text);
 }

@@ -88,8 +88,7 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
         if (n > 1) {
             ctx->repeated = 1;
 
-            return ngx_http_idempotency_decline(found,
-                       NGX_HTTP_IDEMPOTENCY_INVALID, IDEM_PROBLEM_KEY_INVALID,
+            return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                        idem_http_key_sent_twice);
         }
 
@@ -153,8 +152,7 @@ ngx_http_idempotency_read_member(ngx_http_request_t *r,
         return NGX_OK;
 
     case IDEM_MEMBER_NOT_TEXT:
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_KEY_INVALID,
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                    "The member of the request body that holds the key is "
                    "neither a string nor an integer.");
 
@@ -220,8 +218,7 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
         return NGX_DONE;
 
     case IDEM_FORM_AMBIGUOUS:
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_KEY_INVALID,
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
                    "The form field that holds the key has several values.");
 
     default:

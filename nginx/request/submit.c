@@ -68,8 +68,7 @@ ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
         ctx->keyless = 1;
         ctx->lacks_key = 1;
 
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_BYPASS,
-                                            IDEM_PROBLEM_KEY_MISSING, NULL);
+        return ngx_http_idempotency_bypass(found);
     }
 
     if (step != IDEM_HTTP_CLAIM) {

@@ -73,14 +73,13 @@ ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
     }
 
     if (ctx->whoami_failed) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
+        return ngx_http_idempotency_decline(found,
                                         IDEM_PROBLEM_CALLER_UNAVAILABLE, NULL);
     }
 
     if (ctx->whoami) {
         return ngx_http_idempotency_lacks_user(ctx, ctx->conf->scope)
                ? ngx_http_idempotency_decline(found,
-                                              NGX_HTTP_IDEMPOTENCY_MISSING,
                                               IDEM_PROBLEM_SCOPE_MISSING, NULL)
                : NGX_OK;
     }

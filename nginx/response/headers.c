@@ -63,7 +63,7 @@ ngx_http_idempotency_is_recorded(ngx_http_idempotency_ctx_t *ctx)
     ex = ctx->exec;
 
     if (ex == NULL) {
-        return ctx->result == NGX_HTTP_IDEMPOTENCY_REPLAYED;
+        return ctx->result == IDEM_RESULT_REPLAYED;
     }
 
     return ctx->problem == NULL && ex->state >= NGX_HTTP_IDEMPOTENCY_JUDGED

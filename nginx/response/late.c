@@ -280,7 +280,7 @@ ngx_http_idempotency_answer_early(ngx_http_idempotency_exec_t *ex)
     rc = ngx_http_idempotency_scratch_begin(r, &scratch);
 
     if (rc == NGX_OK) {
-        ex->ctx->result = NGX_HTTP_IDEMPOTENCY_IN_PROGRESS;
+        ex->ctx->result = IDEM_RESULT_IN_PROGRESS;
         ex->answering = 1;
 
         rc = ngx_http_idempotency_send_in_progress(r, ex->ctx);

@@ -18,7 +18,7 @@ static ngx_int_t ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_http_answer *plan,
     struct idem_bytes docs_url);
 static ngx_int_t ngx_http_idempotency_challenge(ngx_http_request_t *r,
-    ngx_http_idempotency_result_e result);
+    enum idem_result result);
 static void ngx_http_idempotency_docs_url(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf, ngx_str_t *url);
 static ngx_http_idempotency_answer_t ngx_http_idempotency_configured_answer(
@@ -238,12 +238,12 @@ ngx_http_idempotency_problem_headers(ngx_http_request_t *r,
 
 static ngx_int_t
 ngx_http_idempotency_challenge(ngx_http_request_t *r,
-    ngx_http_idempotency_result_e result)
+    enum idem_result result)
 {
     char               *value;
     struct idem_field   field;
 
-    value = (result == NGX_HTTP_IDEMPOTENCY_MISSING)
+    value = (result == IDEM_RESULT_MISSING)
             ? "Bearer" : "Bearer error=\"invalid_token\"";
 
     field = ngx_http_idempotency_field("WWW-Authenticate", value,

@@ -94,8 +94,8 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
                                     : ex->conf->settings.ttl_ms);
 
         ctx->result = (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT)
-                      ? NGX_HTTP_IDEMPOTENCY_EXECUTED
-                      : NGX_HTTP_IDEMPOTENCY_NOT_KEPT;
+                      ? IDEM_RESULT_EXECUTED
+                      : IDEM_RESULT_NOT_KEPT;
 
         /*
          * A POST may take the key that a lenient method has used first.  No
@@ -109,7 +109,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
              : idem_guard_complete(ctx->guard, record, len);
 
     } else if (ex->outcome == IDEM_JUDGED_NOT_EXECUTED) {
-        ctx->result = NGX_HTTP_IDEMPOTENCY_RELEASED;
+        ctx->result = IDEM_RESULT_RELEASED;
         rc = idem_guard_release(ctx->guard);
 
     } else if (ex->cut_by_observing) {
@@ -119,12 +119,12 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
          * nothing to a retry, and a doubt would refuse it after switching on.
          */
 
-        ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
+        ctx->result = IDEM_RESULT_EXECUTED;
         rc = idem_guard_release(ctx->guard);
 
     } else {
         ex->outcome = IDEM_JUDGED_UNKNOWN;
-        ctx->result = NGX_HTTP_IDEMPOTENCY_IN_DOUBT;
+        ctx->result = IDEM_RESULT_IN_DOUBT;
 
         /* only the store knows what a backend with the claim has recorded */
 
@@ -223,7 +223,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
 
     facts.status = status;
     facts.verdict = idem_guard_settled_verdict(ctx->guard);
-    facts.offered_body = (ctx->result == NGX_HTTP_IDEMPOTENCY_EXECUTED);
+    facts.offered_body = (ctx->result == IDEM_RESULT_EXECUTED);
     facts.lost = ex->lost;
     facts.lease_expired = (status != IDEM_OK
                            && idem_guard_lease_is_over(ctx->guard));
@@ -264,7 +264,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
 
         ex->evidence.recorded = 1;
         ex->outcome = IDEM_JUDGED_EXECUTED;
-        ctx->result = NGX_HTTP_IDEMPOTENCY_EXECUTED;
+        ctx->result = IDEM_RESULT_EXECUTED;
 
         return NGX_OK;
     }
@@ -274,7 +274,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     }
 
     if (status != IDEM_OK) {
-        ctx->result = NGX_HTTP_IDEMPOTENCY_STORE_ERROR;
+        ctx->result = IDEM_RESULT_STORE_ERROR;
 
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency store \"%V\" failed to record the end of "

@@ -174,7 +174,7 @@ ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx)
         ngx_http_idempotency_watch_keys(ctx);
     }
 
-    if (ctx->result == NGX_HTTP_IDEMPOTENCY_REPLAYED && !ctx->conf->observe) {
+    if (ctx->result == IDEM_RESULT_REPLAYED && !ctx->conf->observe) {
         facts = (struct idem_facts) ngx_http_idempotency_facts(ctx);
         facts.status = ctx->request->headers_out.status;
 

@@ -47,15 +47,14 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     }
 
     if (ctx->scope.len == 0 && conf->scope_required) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
-                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_SCOPE_MISSING,
+                                            NULL);
     }
 
     /* a "map" or "set" hides from check_token() which claim is needed */
 
     if (ctx->scope.len == 0 && conf->verifier) {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_INVALID,
-                   IDEM_PROBLEM_TOKEN_INVALID,
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_TOKEN_INVALID,
                    "The token names no caller: its scope is empty.");
     }
 
@@ -69,8 +68,8 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     if (ngx_http_idempotency_refuses_anonymous(conf)
         && ngx_http_idempotency_scope_empty(ctx->request, conf->scope))
     {
-        return ngx_http_idempotency_decline(found, NGX_HTTP_IDEMPOTENCY_MISSING,
-                                            IDEM_PROBLEM_SCOPE_MISSING, NULL);
+        return ngx_http_idempotency_decline(found, IDEM_PROBLEM_SCOPE_MISSING,
+                                            NULL);
     }
 
     return NGX_OK;

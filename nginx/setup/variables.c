@@ -142,10 +142,10 @@ static ngx_int_t
 ngx_http_idempotency_get_result(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value)
 {
-    value->data = (u_char *) ngx_http_idempotency_results[ctx->result];
+    value->data = (u_char *) idem_result_names[ctx->result];
     value->len = ngx_strlen(value->data);
 
-    return (ctx->result == NGX_HTTP_IDEMPOTENCY_NONE) ? NGX_DECLINED : NGX_OK;
+    return (ctx->result == IDEM_RESULT_NONE) ? NGX_DECLINED : NGX_OK;
 }
 
 
@@ -227,9 +227,9 @@ ngx_http_idempotency_get_expires(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value)
 {
     if (ctx->expires == 0 || ctx->outer || (ctx->exec && ctx->exec->lost)
-        || (ctx->result != NGX_HTTP_IDEMPOTENCY_EXECUTED
-            && ctx->result != NGX_HTTP_IDEMPOTENCY_REPLAYED
-            && ctx->result != NGX_HTTP_IDEMPOTENCY_NOT_KEPT))
+        || (ctx->result != IDEM_RESULT_EXECUTED
+            && ctx->result != IDEM_RESULT_REPLAYED
+            && ctx->result != IDEM_RESULT_NOT_KEPT))
     {
         return NGX_DECLINED;
     }

@@ -40,7 +40,7 @@ static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
     char *member, ngx_http_idempotency_row_t *row, ngx_uint_t cell,
-    char **names);
+    const char *const *names);
 static void ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_route_t *route);
 
@@ -500,10 +500,10 @@ ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_json_cells(text, "requests", row,
                                     NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS,
-                                    ngx_http_idempotency_results);
+                                    idem_result_names);
     ngx_http_idempotency_json_cells(text, "observed", row,
                                     NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED,
-                                    ngx_http_idempotency_results);
+                                    idem_result_names);
     ngx_http_idempotency_json_cells(text, "executions", row,
                                     NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
                                     ngx_http_idempotency_attempt_names);
@@ -521,7 +521,7 @@ ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
 
 static void
 ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text, char *member,
-    ngx_http_idempotency_row_t *row, ngx_uint_t cell, char **names)
+    ngx_http_idempotency_row_t *row, ngx_uint_t cell, const char *const *names)
 {
     ngx_uint_t  i;
 
@@ -540,7 +540,7 @@ static void
 ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_route_t *route)
 {
-    ngx_uint_t  i, n, counts[NGX_HTTP_IDEMPOTENCY_RESULTS];
+    ngx_uint_t  i, n, counts[IDEM_RESULT_COUNT];
 
     for (n = 0; route; route = route->next) {
 
@@ -559,9 +559,9 @@ ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
                                           idem_level_names[route->level]);
         ngx_http_idempotency_print(text, ",\"requests\":{");
 
-        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
+        for (i = 0; i < IDEM_RESULT_COUNT; i++) {
             ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",
-                                    ngx_http_idempotency_results[i], counts[i]);
+                                    idem_result_names[i], counts[i]);
         }
 
         ngx_http_idempotency_print(text, "}}");

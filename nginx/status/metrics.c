@@ -37,7 +37,7 @@ typedef struct {
     /* a cell; or, from that one on, a cell for each value of a label */
     ngx_uint_t     cell;
     char          *label;
-    char         **values;
+    const char    *const *values;
 
     /* or samples of another kind */
     void         (*print)(ngx_http_idempotency_samples_t *out);
@@ -513,7 +513,7 @@ ngx_http_idempotency_warning_counts(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_route_requests(ngx_http_idempotency_samples_t *out)
 {
-    ngx_uint_t                     i, counts[NGX_HTTP_IDEMPOTENCY_RESULTS];
+    ngx_uint_t                     i, counts[IDEM_RESULT_COUNT];
     ngx_http_idempotency_route_t  *route;
 
     for (route = out->mcf->routes; route; route = route->next) {
@@ -522,7 +522,7 @@ ngx_http_idempotency_route_requests(ngx_http_idempotency_samples_t *out)
             continue;
         }
 
-        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_RESULTS; i++) {
+        for (i = 0; i < IDEM_RESULT_COUNT; i++) {
             ngx_http_idempotency_print(out->text, "%s{store=\"%V\",zone=",
                                        out->name, &route->row->store);
             ngx_http_idempotency_print_json(out->text, &route->row->zone);
@@ -531,7 +531,7 @@ ngx_http_idempotency_route_requests(ngx_http_idempotency_samples_t *out)
             ngx_http_idempotency_print(out->text,
                                     ",mode=\"%s\",result=\"%s\"} %ui\n",
                                     route->mode,
-                                    ngx_http_idempotency_results[i], counts[i]);
+                                    idem_result_names[i], counts[i]);
         }
     }
 }

@@ -60,8 +60,8 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
     }
 
     found->result = (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_ABSENT)
-                    ? NGX_HTTP_IDEMPOTENCY_MISSING
-                    : NGX_HTTP_IDEMPOTENCY_INVALID;
+                    ? IDEM_RESULT_MISSING
+                    : IDEM_RESULT_INVALID;
     found->code = (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_UNKNOWN_KEY)
                   ? IDEM_PROBLEM_TOKEN_KEY_UNKNOWN
                   : IDEM_PROBLEM_TOKEN_INVALID;

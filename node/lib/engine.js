@@ -15,6 +15,7 @@ const FAILURE = {
   status: 0,
   isRepeat: false,
   kind: 0,
+  result: 0,
   id: "",
   code: "",
   reason: "",

@@ -36,6 +36,7 @@ const EMPTY = Buffer.alloc(0);
  * @property {number} status
  * @property {boolean} isRepeat
  * @property {number} kind Of a job's result.
+ * @property {number} result Of the last reply, for counters.js; otherwise 0.
  * @property {string} id
  * @property {string} code
  * @property {string} reason
@@ -193,6 +194,7 @@ class Reader {
       status: this.number(),
       isRepeat: this.number() === 1,
       kind: this.number(),
+      result: this.number(),
       id: this.text(),
       code: this.text(),
       reason: this.text(),

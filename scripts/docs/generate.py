@@ -33,6 +33,7 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     settings = [Setting(**row) for row in tables["settings"]]
     yield "node/index.d.ts", declarations.node_types(settings)
     yield "node/lib/options.js", declarations.node_checks(settings)
+    yield "node/lib/counters.js", {"results": "\n".join(f'  "{row["name"]}",' for row in tables["results"])}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
     yield "docs/admin-api.md", page_admin.blocks()
     yield "docs/causes.md", page_codes.causes(tables["causes"])

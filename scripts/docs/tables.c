@@ -8,6 +8,7 @@
 #include <idem/problem.h>
 
 #include "src/admin/causes.h"
+#include "src/http/result.h"
 #include "src/http/settings.h"
 
 static const char *const host_names[] = {"module", "serve", "adapter", "node", "job"}; /* by their bits */
@@ -116,6 +117,8 @@ int
 main(void)
 {
 	print_settings();
+	for (const char *const *name = idem_result_names; *name != NULL; name++)
+		print_row("results", json_pack("{ss}", "name", *name));
 	print_warnings();
 	print_metrics();
 	for (unsigned code = 0; code < IDEM_PROBLEM_COUNT; code++)

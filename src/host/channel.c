@@ -43,6 +43,20 @@ flush(struct idem_timer *timer)
 	channel->deliver(channel, out.bytes, out.len);
 }
 
+static enum idem_result
+find_result(const struct idem_exchange *exchange, const struct idem_reply *reply)
+{
+	if (reply->type < IDEM_REPLY_PASS)
+		return IDEM_RESULT_NONE;
+	if (reply->code != NULL)
+		return reply->result;
+	if (exchange->outcome != IDEM_JUDGED_NONE)
+		return idem_result_of_outcome(exchange->outcome);
+	if (reply->type == IDEM_REPLY_PASS)
+		return IDEM_RESULT_BYPASS;
+	return reply->type == IDEM_REPLY_REPLACE ? IDEM_RESULT_REPLAYED : IDEM_RESULT_NONE;
+}
+
 static void
 write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 {
@@ -55,7 +69,8 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	                            base->outcome,
 	                            reply->status,
 	                            reply->is_repeat,
-	                            idem_job_read_record(reply)};
+	                            idem_job_read_record(reply),
+	                            find_result(base, reply)};
 	struct idem_writer *out = &channel->outbox;
 	char id[IDEM_ID_TEXT_LEN] = "";
 

@@ -16,8 +16,8 @@
  *   head     line, key, operation, label, user, the scope and the former one, fields
  *   scope    bytes, is_text, enum idem_trust_setting
  *
- * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result,
- * the key's id, code, reason, fields, coding and body.
+ * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
+ * idem_result, the key's id, code, reason, fields, coding and body.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H

@@ -66,7 +66,9 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 {
 	struct idem_http_answer answer = idem_http_plan_answer(
 		&exchange->route->rules, problem.code, exchange->evidence.sent || exchange->was_asked);
-	struct idem_reply reply = {.type = type, .code = idem_problem_name(problem.code)};
+	struct idem_reply reply = {.type = type,
+	                           .code = idem_problem_name(problem.code),
+	                           .result = idem_result_of_problem(problem.code)};
 	struct idem_doubt note;
 	char *json;
 

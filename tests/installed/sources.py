@@ -66,7 +66,7 @@ def variables():
 
 
 def results():
-    array = re.search(r"ngx_http_idempotency_results\[\w*\] = {(.*?)};", module_source(), re.S)[1]
+    array = re.search(r"idem_result_names\[\w*\] = {(.*?)};", engine_source("../http/result.c"), re.S)[1]
     return re.findall(r'"(\w+)"', array)[1:]  # "none" is no result
 
 
