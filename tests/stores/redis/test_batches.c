@@ -371,6 +371,25 @@ TEST(a_server_that_stops_taking_writes_applies_nothing)
 	stage_free(&stage);
 }
 
+TEST(a_master_that_has_become_a_replica_is_left_and_gets_batches_again_when_it_is_promoted)
+{
+	struct redis_server master = {0};
+
+	begin();
+	redis_server_start(&master, NULL);
+	assert_string_equal(SAY("REPLICAOF 127.0.0.1 %u", master.port), "OK");
+	make_claims(3);
+	(void)run(3);
+	for (size_t i = 0; i < 3; i++)
+		assert_true(await(i) < 0 && !offers[i].is_confirmed);
+	scene_await_report(&stage.scene, "it is a replica");
+	assert_string_equal(SAY("REPLICAOF NO ONE"), "OK");
+	(void)scene_recover(&stage.scene);
+	assert_true(warm_up(40));
+	redis_server_free(&master);
+	stage_free(&stage);
+}
+
 TEST(after_the_scripts_were_flushed_nothing_fails_and_batches_resume)
 {
 	begin();
