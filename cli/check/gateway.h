@@ -1,10 +1,10 @@
-/* Finds the URL of a path at the gateway that a configuration file describes. */
+/* Aims the check at the gateway that a configuration file describes. */
 #ifndef IDEM_CLI_CHECK_GATEWAY_H
 #define IDEM_CLI_CHECK_GATEWAY_H
 
-#include <argp.h>
+#include "check/options.h"
 
-/* config may be NULL for the usual file.  The result is in the pool.  Exits if there is no such URL. */
-const char *gateway_find_url(const char *config, const char *path, const struct argp_state *state);
+/* Returns the URL of options->path, and takes its route's contract if none is given.  Exits on failure. */
+const char *gateway_aim(struct check_options *options, const struct argp_state *state);
 
 #endif

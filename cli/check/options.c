@@ -321,7 +321,7 @@ parse(int key, char *argument, struct argp_state *state)
 		break;
 	case ARGP_KEY_END:
 		if (options->path != NULL)
-			pasted_url(options, gateway_find_url(options->config, options->path, state), state);
+			pasted_url(options, gateway_aim(options, state), state);
 		else if (options->config != NULL)
 			argp_error(state, "with --config, give only a path, such as /charges");
 		options->has_unique = unique_prepare(&options->request, &options->other_body);

@@ -191,7 +191,7 @@ put_route_location(FILE *out, const struct plan *plan, size_t number)
 		return serve_blame(plan->serve, "route", line->text);
 	}
 	(void)fprintf(out, "\n        location @route%zu {\n            idem_serve_route %s ", number + 1,
-	              line->methods);
+	              location->is_for_edits ? EDITS : line->methods);
 	put_quoted(out, line->pattern, strlen(line->pattern));
 	if (location->is_partial) {
 		(void)fputc(' ', out);

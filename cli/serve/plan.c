@@ -113,7 +113,7 @@ add_route_location(struct plan *plan, const struct route *line, const char *path
 		next = each;
 	}
 	all[plan->route_count++] =
-		(struct route_location){plan_get_line(plan, line, own), own, path != line->pattern};
+		(struct route_location){plan_get_line(plan, line, own), own, path != line->pattern, false};
 	return true;
 }
 
@@ -164,6 +164,39 @@ list_routes(struct plan *plan)
 }
 
 bool
+plan_stops_double_submits(const struct block *block)
+{
+	struct directive on = serve_parse_directive("double_submit=on");
+	const struct directive *own = plan_find(block, on.name);
+
+	if (own != NULL && !plan_contract_overrides(block, own))
+		return strcmp(own->value, on.value) == 0;
+	return block->guarded && serve_contract_sets(block->contract, &on);
+}
+
+/* After an edit of its path, the same POST is a new request.  So its route takes those that no other has. */
+static bool
+add_edits(struct plan *plan)
+{
+	for (size_t i = 0, count = plan->route_count; i < count; i++) {
+		struct block block = plan->routes[i].block;
+		struct route_location *added;
+
+		if (!plan_stops_double_submits(&block) ||
+		    !is_listed(block.line->methods, "POST", strlen("POST")))
+			continue;
+		if (!add_route_location(plan, block.line, block.path))
+			return false;
+		added = &plan->routes[plan->route_count - 1];
+		added->is_for_edits = true;
+		for (size_t n = 0; n < block.line->sets.count; n++)
+			if (strcmp(added->own[n].name, "idempotency_methods") == 0)
+				added->own[n].value = "PUT PATCH DELETE";
+	}
+	return true;
+}
+
+bool
 plan_make(struct plan *plan, const struct serve *serve)
 {
 	*plan = (struct plan){.serve = serve};
@@ -181,7 +214,7 @@ plan_make(struct plan *plan, const struct serve *serve)
 	qsort(plan->all, plan->count, sizeof *plan->all, compare_directives);
 	plan->includes_sizes = plan_includes_sizes(plan);
 	return link_directives(plan) && lookup_add_words(&plan->guards, &serve->guards) && list_paths(plan) &&
-	       list_routes(plan);
+	       list_routes(plan) && add_edits(plan);
 }
 
 void

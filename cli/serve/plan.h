@@ -49,6 +49,7 @@ struct route_location {
 	struct block block;
 	struct directive *own;
 	bool is_partial;
+	bool is_for_edits; /* it has the methods EDITS in the place of those of its line */
 };
 
 /* block.c */
@@ -73,6 +74,8 @@ enum idem_level plan_find_level(const struct block *block);
 
 /* plan.c */
 
+#define EDITS "PUT,PATCH,DELETE"
+
 /* Builds the plan.  Logs the cause and returns false on failure.  Call plan_free() in either case. */
 bool plan_make(struct plan *plan, const struct serve *serve);
 void plan_free(struct plan *plan);
@@ -80,6 +83,8 @@ void plan_free(struct plan *plan);
 bool plan_contract_overrides(const struct block *block, const struct directive *directive);
 /* Tells whether a more specific directive sets the same thing in the block. */
 bool plan_is_overridden(const struct block *block, const struct directive *directive);
+/* Tells whether the block recognizes duplicates that have no key. */
+bool plan_stops_double_submits(const struct block *block);
 /* Writes the block's directives to out. */
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 

@@ -43,6 +43,9 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 
 	if (!route->guarded)
 		return set_text(text, "not guarded");
+	if (plan_stops_double_submits(route))
+		return set_text(text, "%s double submits, which need no key",
+		                observed ? "only observing" : "stopping");
 	good = get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
 	       get_value(route, "idempotency_required", plan_find_default(route, "required"), &required) &&
 	       get_value(route, "idempotency_key", usual_key, &key);
@@ -157,6 +160,8 @@ say_callers(struct summary *summary, const struct block *route)
 
 	summary->observes |= observed;
 	summary->guards |= !observed;
+	if (callers.by_default && plan_stops_double_submits(route))
+		return true;
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
@@ -205,7 +210,8 @@ serve_say_summary(const struct serve *serve)
 		good = say_route(&summary, &route);
 	}
 	for (size_t i = 0; good && i < plan.route_count; i++)
-		good = plan.routes[i].is_partial || say_line(&summary, &plan.routes[i].block);
+		good = plan.routes[i].is_partial || plan.routes[i].is_for_edits ||
+		       say_line(&summary, &plan.routes[i].block);
 	if (serve->guards.count == 0)
 		say("requests that match no route pass unguarded");
 	if (summary.routes > ROUTES_SHOWN)

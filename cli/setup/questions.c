@@ -8,6 +8,7 @@
 #include "stores/kinds.h"
 
 #define USUAL_CALLER "header Authorization"
+#define DOUBLE_SUBMIT "contract=double-submit"
 
 static bool
 is_none(const char *answer)
@@ -46,8 +47,14 @@ ask_whoami(void)
 static bool
 ask_caller(struct serve *serve)
 {
-	const char *answer = terminal_demand("Choose 1 to 4");
+	const char *answer = terminal_demand("Choose 1 to 5");
 
+	if (strcmp(answer, "5") == 0) {
+		if (serve->routes.count == 0 && serve->guards.count == 0)
+			return true;
+		say("that needs " DOUBLE_SUBMIT " in each --route, and no --guard");
+		return false;
+	}
 	if (strcmp(answer, "1") == 0)
 		answer = ask_header();
 	else if (strcmp(answer, "2") == 0)
@@ -84,15 +91,26 @@ ask_store(struct serve *serve)
 	       (secrets_remember(uri) && serve_has_form("store", uri) && serve_set_once(serve, "store", uri));
 }
 
+/* Without a caller, only double submits are stopped, and never on all routes. */
+static const char *
+ask_route(const struct serve *serve)
+{
+	if (serve->routes.count > 0)
+		return terminal_ask("Another route [done]");
+	return serve->caller != NULL ? terminal_ask("Route [all]") : terminal_demand("Route");
+}
+
 static bool
 ask_routes(struct serve *serve)
 {
 	for (;;) {
-		const char *route =
-			terminal_ask(serve->routes.count == 0 ? "Route [all]" : "Another route [done]");
+		const char *route = ask_route(serve);
 
 		if (route[0] == '\0' || strcmp(route, serve->routes.count == 0 ? "all" : "done") == 0)
-			return true;
+			return serve->caller != NULL || serve->routes.count > 0;
+		if (serve->caller == NULL && strstr(route, " contract=") == NULL &&
+		    !is_listed(route, "off", strlen("off")))
+			route = pool_printf("%s " DOUBLE_SUBMIT, route);
 		if (!words_have(&serve->routes, route))
 			(void)serve_set_once(serve, "route", route); /* it says what to type instead */
 	}
@@ -111,7 +129,7 @@ ask_live(struct serve *serve)
 static bool
 check_caller(struct setup *setup)
 {
-	return setup_check_caller(setup, setup->serve.caller);
+	return setup->serve.caller == NULL || setup_check_caller(setup, setup->serve.caller);
 }
 
 static bool
@@ -152,14 +170,16 @@ static const struct question {
          "   1  with a fixed API key or password\n"
          "   2  with OAuth or OpenID Connect tokens (JWTs)\n"
          "   3  with a session cookie, or another token that changes\n"
-         "   4  not at all"},
+         "   4  not at all\n"
+         "   5  it does not matter: only stop double clicks in browsers"},
 	{"trusted-proxy", "", NULL, ask_proxies, check_api,
          "Will a load balancer or another proxy stand before Idem?"},
 	{"store", "store-file", NULL, ask_store, check_store,
          "If you run more than one replica of Idem, which store will they share?"},
 	{"route", "guard", NULL, ask_routes, NULL,
          "Which routes must never run twice?\n"
-         "   Write them like POST /users/{id}/refunds. \"All\" would include a login."},
+         "   Write them like POST /users/{id}/refunds. \"All\" would include a login.\n"
+         "   For a form without a key, add " DOUBLE_SUBMIT "."},
 	{"observe", "", "on", ask_live, NULL,
          "Does the API have live clients?\n"
          "   If so, Idem only observes at first, and refuses nothing."},
@@ -185,6 +205,16 @@ passes(struct setup *setup, const struct question *question)
 	return setup->no_check || question->check == NULL || question->check(setup);
 }
 
+/* That contract finds the caller by itself. */
+static bool
+has_only_double_submits(const struct serve *serve)
+{
+	for (size_t i = 0; i < serve->routes.count; i++)
+		if (strstr(serve->routes.all[i], " " DOUBLE_SUBMIT) == NULL)
+			return false;
+	return serve->routes.count > 0 && serve->guards.count == 0;
+}
+
 static bool
 settle(struct setup *setup, const struct question *question)
 {
@@ -193,6 +223,8 @@ settle(struct setup *setup, const struct question *question)
 	if (serve_find_origin(serve, question->option, NULL) != NULL ||
 	    serve_find_origin(serve, question->other_option, NULL) != NULL)
 		return passes(setup, question);
+	if (question->ask == ask_caller && has_only_double_submits(serve))
+		return true;
 	if (setup->yes)
 		return (question->usual == NULL ||
 		        serve_set_once(serve, question->option, question->usual)) &&

@@ -123,6 +123,15 @@ def test_an_api_that_demands_https_needs_its_balancer_named(site, tmp_path):
     assert not lines & {"observe on", "required off"}
 
 
+def test_a_site_that_only_stops_double_clicks_needs_no_caller(site, tmp_path):
+    words = [site.url, "--no-check", "--observe=off", "--store", "lmdb:keys"]
+    route = "POST /orders contract=double-submit"
+    assert converse(words, ("Choose", "5\n"), ("addresses", "\n"), ("Route", "all\n"), ("Route", "POST /orders\n"), ("Another", "\n"))[0] == 0
+    idem("setup", *words, "--yes", "--route", route, "-c", "other.conf")
+    for name in ("idem.conf", "other.conf"):
+        assert [line for line in lines_of(tmp_path / name) if line.startswith(("caller", "route"))] == [f"route {route}"]
+
+
 @pytest.mark.parametrize("typed,ending", [("\x03", -signal.SIGINT), ("\x04", 1)], ids=["interrupt", "end"])
 def test_leaving_at_the_hidden_prompt_restores_the_terminal_and_writes_nothing(site, typed, ending):
     assert converse([site.url], ("Choose", "1\n"), ("header", "\n"), ("hidden", typed))[0] == ending

@@ -62,6 +62,20 @@ def test_the_most_specific_route_has_its_own_settings_beside_a_guard(serve):
         assert policy["expires_after_seconds"] == 7 * 86400 and "418" in str(policy["not_kept_statuses"])
 
 
+@pytest.mark.parametrize("caller", ["", "caller header Authorization"])
+def test_a_route_for_double_submits_sees_the_edits_of_its_path(serve, tmp_path, caller):
+    with serve(f"{caller}\nroute POST /posts/:id/like contract=double-submit\nroute PUT /posts/*") as gateway:
+        got = [request(gateway, "/posts/1/like", method=method, headers=[("Cookie", "session=alice")])
+               for method in ("POST", "POST", "DELETE", "POST", "PUT")]
+    assert [(each.status, each.replayed) for each in got] == [(200, False), (200, True), (200, False), (200, False), (400, False)]
+
+
+def test_a_check_takes_the_contract_of_its_route(tmp_path):
+    (tmp_path / "idem.conf").write_text(f"listen {free_ports(1)[0]}\nroute POST /hooks/:id contract=stripe-webhooks\n")
+    plan = idem("check", "/hooks/1", "--json", '{"id":"evt_1"}', cwd=tmp_path, stdin=subprocess.DEVNULL, code=1)
+    assert "/id in the body" in plan + idem.said
+
+
 def test_an_exception_alone_leaves_the_rest_guarded(serve):
     with serve("route POST /login off") as gateway:
         assert is_guarded(gateway, "POST /orders") and not is_guarded(gateway, "POST /login")
