@@ -117,7 +117,7 @@ static int
 try_file(void)
 {
 	struct serve written = {0};
-	bool good = serve_read_file(setup.file, &written) && serve_complete(&written) &&
+	bool good = serve_load(&written, setup.file) && serve_complete(&written) &&
 	            (setup.no_check || check_quietly(&written));
 
 	if (good)
