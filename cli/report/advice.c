@@ -58,7 +58,7 @@ list_gaps(struct report *report)
 	bool has_renewals =
 		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
 
-	mention(list, counts[REQUESTS] - counts[WITH_KEY], "request", "without a key.");
+	mention(list, counts[REQUESTS] - counts[WITH_KEY] - counts[SUBMIT], "request", "without a key.");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
 	        "repeated with a new credential, and so as another caller. Observe again with --token for "
@@ -85,6 +85,8 @@ list_gaps(struct report *report)
 	        "twice. Raise wait= for in-progress, and max_response= for response-not-kept. For "
 	        "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution "
 	        "does no harm.");
+	mention(list, report->submits_held_back, "double submit",
+	        "had no response to replay. A guard refuses these until their window ends.");
 	mention(list, report->changed_callers, "request",
 	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
 	        "these, pass --token or --whoami; if the hosts are tenants, add the host to the scope.");
@@ -105,7 +107,7 @@ list_gaps(struct report *report)
 		    "old one as %s for one ttl. Otherwise retries of earlier requests are "
 		    "executed again.",
 		    report_may_name_caller(report) ? "--former-caller" : "former_scope=");
-	if (report->keys_guarded == 0)
+	if (report->keys_guarded + report->submits_guarded == 0)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
 
@@ -130,14 +132,21 @@ accept_decisions(struct report *report)
 	}
 }
 
+/* A retry that has overcome an error or a doubt need not be a duplicate. */
+static uint64_t
+count_duplicates(const uint64_t counts[FACTS])
+{
+	uint64_t keyed = counts[KEYED] - counts[RECOVERED] - counts[BLOCKED] - counts[WOULD_ASK];
+
+	return keyed + counts[KEYLESS] + counts[RESUBMIT_STOPPED];
+}
+
 void
 report_advise(struct report *report)
 {
 	bool has_traffic = report->counts[OBSERVED] + report->counts[GUARDED] > 0;
 	const uint64_t *counts = report->counts;
-	uint64_t duplicates = counts[KEYED] - counts[RECOVERED] - counts[BLOCKED] - counts[WOULD_ASK] +
-	                      counts[KEYLESS],
-		 refused;
+	uint64_t refused;
 
 	history_compare(&report->history);
 	report_gather_options(report);
@@ -161,13 +170,17 @@ report_advise(struct report *report)
 	if (report->file != NULL)
 		report_list_changes(report);
 	refused = report->outages + report->held_back + report->turned_away + report->changed_callers +
-	          report->strays + report->failures;
+	          report->strays + report->failures + report->submits_held_back;
 	report->refuses = refused;
 	report->effect = pool_printf(
-		"This refuses %s of the logged requests. It guards %s of the %s with a key, and prevents %s "
+		"This refuses %s of the logged requests. It guards %s of the %s with a key%s, and prevents "
+	        "%s "
 		"of %s.",
 		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
 		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),
+		report->submits_guarded > 0
+			? pool_printf(" and %s without", count_of(report->submits_guarded, NULL))
+			: "",
 		count_of(report->preventable - report->preventable_in_doubt, NULL),
-		count_of(duplicates, "duplicate"));
+		count_of(count_duplicates(counts), "duplicate"));
 }

@@ -11,6 +11,8 @@
 #define KEY_LIFE_S 86400
 /* Two callers may well choose the same key if it is shorter. */
 #define UNIQUE_KEY_LEN 16
+/* The default window of the contract double-submit. */
+#define SUBMIT_WINDOW_S 5
 #define ID_BITS 0x7ffffU
 #define ERROR_BITS 0x3ffU
 
@@ -18,8 +20,9 @@
 struct trace {
 	uint32_t last;
 	union {
-		uint32_t file; /* of a line */
-		uint32_t host; /* of an id or a caller: its row in the table of hosts */
+		uint32_t file;      /* of a line */
+		uint32_t submitted; /* of a sender and a path: the digest that a duplicate has, or 0 */
+		uint32_t host;      /* of an id or a caller: its row in the table of hosts */
 		struct {
 			uint32_t first, key;
 			bool was_repeated, lost_response;
@@ -318,6 +321,30 @@ compare_digest(struct report *report, struct request *request)
 	return facts | FACT(KEYLESS) | FACT(NEW_KEY);
 }
 
+/* Follows the rules of the contract double-submit, as far as the log shows them. */
+static unsigned
+compare_submit(struct report *report, const struct request *request)
+{
+	const struct entry *entry = request->entry;
+	const char *sender = is(entry->caller, "") ? entry->credential : entry->caller;
+	bool is_submit = is(entry->method, "POST") && is(entry->key, "") && !is(entry->digest, "");
+	uint32_t digest = (uint32_t)hash_text(0, entry->digest) | 1;
+	struct trace *first;
+
+	if (is(entry->credential, "") || (request->facts & FACT(SUBMIT)))
+		return 0;
+	first = recall(&digests, hash_text(hash_text(3, sender), request->path.normal), is_submit,
+	               (int64_t)entry->second - SUBMIT_WINDOW_S, &report->forgot_requests);
+	if (first == NULL)
+		return 0;
+	if (is_submit && first->submitted == digest &&
+	    entry->second - strtod(entry->seconds, NULL) <= (double)first->last + SUBMIT_WINDOW_S)
+		return (request->facts & FACT(KEYLESS)) ? FACT(STOPPABLE) : 0;
+	first->last = entry->second;
+	first->submitted = is_submit && may_have_run(entry) ? digest : 0;
+	return 0;
+}
+
 /* A try in doubt has often not reached a handler, so its retry does not count as a double execution. */
 static unsigned
 classify_retry(const struct request *request)
@@ -346,7 +373,9 @@ report_compare(struct report *report, struct request *request)
 	const struct entry *entry = request->entry;
 	const char *tenant = name_tenant(entry);
 
-	if (!is(tenant, "") && !is(entry->id, "")) {
+	if (request->facts & FACT(RESUBMIT))
+		return;
+	if (!is(tenant, "") && !is(entry->id, "") && !(request->facts & FACT(SUBMIT))) {
 		const struct row *host = table_get(&report->hosts, tenant, "", "");
 
 		compare_host(report, request, host);
@@ -358,5 +387,5 @@ report_compare(struct report *report, struct request *request)
 		if (!is(entry->digest, "") && !(request->facts & FACT(RECOGNISED)) && !request->is_parted)
 			request->facts = compare_digest(report, request);
 	}
-	request->facts |= classify_retry(request);
+	request->facts |= classify_retry(request) | compare_submit(report, request);
 }

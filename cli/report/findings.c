@@ -165,8 +165,10 @@ report_note_findings(struct report *report, const struct request *request)
 
 	report_note_warnings(report, request);
 	note_key_header(report, request);
-	report->unrandom_keys += !is(entry->id, "") && !entry->lacks_warnings &&
+	report->unrandom_keys += !is(entry->id, "") && !(facts & FACT(SUBMIT)) && !entry->lacks_warnings &&
 	                         !entry_has_trait(entry, "random") && !is(entry->caller, "");
+	if (facts & FACT(STOPPABLE))
+		(void)note(report, request, DOUBLE_SUBMIT, "");
 	if (request->earlier_host != NULL) {
 		report->forwarded_hosts |= entry_has_trait(entry, "forwarded");
 		(void)get_finding(report, request, TENANTS, request->earlier_host);

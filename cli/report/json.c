@@ -61,6 +61,7 @@ counts_json(const uint64_t *counts)
 		{RECOVERED, true, "recovered"},
 		{BLOCKED, true, "blocked"},
 		{WOULD_ASK, true, "would_ask"},
+		{RESUBMIT, true, "double_submits"},
 		{RESUMED, true, "resumed"},
 	};
 	json_t *object = json_object(), *duplicates = json_object();
@@ -156,6 +157,7 @@ report_print_json(const struct report *report)
 
 	set(all, "ready", json_boolean(report->decisions == NULL));
 	set(all, "decisions", decisions_json(report->decisions));
+	set(all, "offers", decisions_json(report->offer));
 	set(all, "from", json_string(date_of(report->first)));
 	set(all, "to", json_string(date_of(report->last)));
 	set(all, "window_seconds", json_integer(report->window_s));

@@ -127,10 +127,9 @@ print_figures(const struct report *report)
 	put_markup("<div class=figures>", "\n");
 	print_figure(report->counts[DOUBLED], "red", "double execution", "double executions",
 	             "retries that reached the API again with the same key");
-	print_figure(report->counts[KEYLESS], "amber", "probable one", "probable ones",
-	             pool_printf("equal requests within %" PRIu32
-	                         " s, which no guard stops until they share a key",
-	                         report->window_s));
+	print_figure(
+		report->counts[KEYLESS], "amber", "probable one", "probable ones",
+		pool_printf("equal requests within %" PRIu32 " s, without a common key", report->window_s));
 	if (report->counts[GUARDED] > 0)
 		print_figure(report->counts[AVERTED], "green", "prevented one", "prevented ones",
 		             "retries that the guard kept from the API");
@@ -146,13 +145,34 @@ print_figures(const struct report *report)
 static const char *
 show_option(const struct report *report, const struct serve_option *option)
 {
+	const char *(*show)(const struct serve_option *option) =
+		report->file != NULL ? option_as_line : option_as_flag;
+
 	if (report->for_nginx)
 		return option_as_directive(option);
-	if (report->file == NULL)
-		return option_as_flag(option);
 	if (option->replaces == NULL)
-		return option_as_line(option);
-	return pool_printf("# instead of: %s\n%s", option_as_line(option->replaces), option_as_line(option));
+		return show(option);
+	return pool_printf("# instead of: %s\n%s", show(option->replaces), show(option));
+}
+
+static const char *
+show_options(const struct report *report, const struct decision *decision)
+{
+	const char *lines = "";
+
+	for (const struct serve_option *each = decision->options.first; each != NULL; each = each->next)
+		lines = pool_printf("%s%s\n", lines, show_option(report, each));
+	return lines;
+}
+
+static void
+print_offer(const struct report *report)
+{
+	if (report->offer == NULL)
+		return;
+	put_heading(pool_printf("Optional: %s", report->offer->title));
+	put_paragraph("  ", report->offer->text);
+	put_code("      ", show_options(report, report->offer));
 }
 
 static void
@@ -164,7 +184,7 @@ print_decisions(const struct report *report)
 		return;
 	put_heading("Decide before you switch the guard on");
 	for (const struct decision *each = report->decisions; each != NULL; each = each->next) {
-		const char *code = each->sample != NULL ? each->sample : "";
+		const char *code = each->sample != NULL ? each->sample : show_options(report, each);
 
 		put_markup("<article><h3>", "\n  ");
 		put_text(pool_printf("%zu. %s", ++number, each->title));
@@ -177,9 +197,6 @@ print_decisions(const struct report *report)
 			put_code("         ", pool_printf("--accept %s", each->code));
 			put_paragraph("     ", each->risk);
 		}
-		for (const struct serve_option *option = each->options.first; option != NULL;
-		     option = option->next)
-			code = pool_printf("%s%s\n", code, show_option(report, option));
 		if (!is(code, ""))
 			put_code("         ", code);
 		if (each->examples.count > 0)
@@ -341,6 +358,7 @@ report_print(const struct report *report, bool as_html)
 	print_verdict(report);
 	print_figures(report);
 	print_decisions(report);
+	print_offer(report);
 	if (as_html)
 		report_plot(report);
 	print_requests("Double executions to look up in your API's log", &report->doubled, false);

@@ -50,6 +50,7 @@ enum topic {
 	NO_RESPONSE,
 	OTHER_KEY,      /* a header */
 	OTHER_CONTRACT, /* its name */
+	DOUBLE_SUBMIT,
 	TOPICS
 };
 
@@ -121,6 +122,7 @@ struct report {
 
 	/* The recommendation.  It is ready if there is no decision. */
 	struct decision *decisions;
+	struct decision *offer; /* a choice that "Ready" does not wait for, or NULL */
 	struct options options; /* those that were given or logged, and in the end the recommended ones */
 	bool has_api_words;     /* the user has named callers or routes, or has a file with such lines */
 	const char *file;       /* that file, or NULL */
@@ -131,8 +133,9 @@ struct report {
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
 	uint64_t preventable_in_doubt; /* a guard holds these back, although they may be no duplicates */
-	struct words outdated;         /* the codes of findings that later settings may have cured */
-	struct words unseen;           /* the kinds of requests that only earlier settings have served */
+	uint64_t submits_guarded, submits_held_back; /* by the contract double-submit */
+	struct words outdated; /* the codes of findings that later settings may have cured */
+	struct words unseen;   /* the kinds of requests that only earlier settings have served */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
 		failures;          /* the refusals that remain */
 	struct examples refused;   /* of turned_away and strays */

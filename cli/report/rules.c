@@ -20,7 +20,17 @@
 #define NEEDS_MAX 64
 
 /* The reasons for a refusal.  ANY counts all requests, by their kind of credential. */
-enum obstacle { ANY, OUTAGE, CHANGED_CALLER, NO_KEY, HELD_BACK, TURNED_AWAY, REJECTED, BLOCKING };
+enum obstacle {
+	ANY,
+	OUTAGE,
+	CHANGED_CALLER,
+	NO_KEY,
+	RESUBMITTED,
+	HELD_BACK,
+	TURNED_AWAY,
+	REJECTED,
+	BLOCKING
+};
 
 /* The requests of a place that met one obstacle under the same settings. */
 struct need {
@@ -116,6 +126,8 @@ name_obstacle(const struct request *request, const char *code)
 		return CHANGED_CALLER;
 	if (is(code, "key-missing"))
 		return NO_KEY;
+	if (request->facts & FACT(RESUBMIT))
+		return RESUBMITTED;
 	if ((request->facts & FACT(RECOGNISED)) && !(request->facts & FACT(REUSED)))
 		return HELD_BACK; /* to let it pass would execute it twice */
 	if (was_turned_away(entry))
@@ -206,6 +218,7 @@ is_outdated(const struct need *need, const char *path)
 		[OUTAGE] = "store token whoami",
 		[CHANGED_CALLER] = CALLER_CURES " namespace",
 		[NO_KEY] = "guard route",
+		[RESUBMITTED] = "guard contract",
 		[HELD_BACK] = "guard in_doubt outcome unknown retryable max_response wait waiters",
 	};
 
@@ -271,6 +284,7 @@ weigh_needs(struct report *report, const struct row *row)
 		[OUTAGE] = &report->outages,
 		[CHANGED_CALLER] = &report->changed_callers,
 		[NO_KEY] = &place->lacking,
+		[RESUBMITTED] = &report->submits_held_back,
 		[HELD_BACK] = &place->held_back,
 		[TURNED_AWAY] = &place->turned_away,
 		[REJECTED] = report->level >= IDEM_LEVEL_0_5 ? &place->turned_away : &place->blocking,
@@ -327,10 +341,12 @@ add_up(struct report *report, const struct row *row)
 	struct place *place = row->data;
 
 	if (place->observer != NULL) {
-		place->observer->keys_lost += row->counts[WITH_KEY];
+		place->observer->keys_lost += row->counts[WITH_KEY] + row->counts[SUBMIT];
 	} else {
 		report->keys_guarded += row->counts[WITH_KEY];
-		report->preventable += row->counts[RECOGNISED] - row->counts[RECOVERED];
+		report->preventable +=
+			row->counts[RECOGNISED] - row->counts[RECOVERED] + row->counts[RESUBMIT];
+		report->submits_guarded += row->counts[SUBMIT];
 		report->preventable_in_doubt += row->counts[BLOCKED] + row->counts[WOULD_ASK];
 		report->held_back += place->held_back;
 		if (place->optional)
@@ -401,7 +417,7 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->blocking = 0;
 	} else if (place->blame != NULL || untried) {
 		place->observer = place;
-	} else if (row->counts[WITH_KEY] == 0 || !may_guard(row)) {
+	} else if (row->counts[WITH_KEY] + row->counts[SUBMIT] == 0 || !may_guard(row)) {
 		place->observer = above->observer;
 	}
 	place->optional = above->optional || place->lacking > 0;

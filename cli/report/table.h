@@ -36,6 +36,10 @@ enum fact {
 	AVERTED,    /* PREVENTED, and not BLOCKED */
 	SECOND_KEY, /* NEW_KEY, and the first repeat of its request */
 	AFTER_LOSS, /* NEW_KEY, and the client did not get the response to the earlier try */
+	SUBMIT,     /* it has no key, but the contract double-submit covers it */
+	RESUBMIT,   /* SUBMIT, and the gateway took it for a duplicate */
+	RESUBMIT_STOPPED, /* RESUBMIT under a guard, whereas an observed one is KEYLESS */
+	STOPPABLE,        /* KEYLESS, and that contract would have stopped it */
 	FACTS
 };
 

@@ -3,6 +3,19 @@
 
 #define EXAMPLES_PER_ROUTE 2
 
+/* These have an id without a key.  Their doubts end by themselves, so they are not counted. */
+static unsigned
+read_submit(const struct entry *entry, bool is_duplicate)
+{
+	unsigned facts = FACT(SUBMIT);
+
+	if (is_duplicate && is(entry->mode, "guard"))
+		facts |= FACT(RESUBMIT) | FACT(RESUBMIT_STOPPED) | FACT(PREVENTED) | FACT(AVERTED);
+	else if (is_duplicate)
+		facts |= FACT(RESUBMIT) | FACT(KEYLESS);
+	return facts;
+}
+
 /* What the line says by itself.  Only a request that Idem let execute has an attempt. */
 static unsigned
 read_facts(const struct entry *entry)
@@ -12,16 +25,20 @@ read_facts(const struct entry *entry)
 	unsigned facts = FACT(REQUESTS) | (guarded               ? FACT(GUARDED)
 	                                   : is(entry->mode, "") ? 0
 	                                                         : FACT(OBSERVED));
+	bool is_duplicate = is(result, "replayed") ||
+	                    (!executed &&
+	                     (is(result, "in_progress") || is(result, "in_doubt") || is(result, "not_kept")));
 
-	if (!is(entry->key, "") || !is(entry->id, ""))
+	if (!executed && !is(entry->code, ""))
+		facts |= FACT(REFUSED) | (is(entry->code, "key-reused") ? FACT(REUSED) : 0);
+	if (is(entry->key, "") && !is(entry->id, ""))
+		return facts | read_submit(entry, is_duplicate);
+	if (!is(entry->key, ""))
 		facts |= FACT(WITH_KEY) | (is(entry->mode, "") ? FACT(OUTSIDE) : 0);
-	if (is(result, "replayed") ||
-	    (!executed && (is(result, "in_progress") || is(result, "in_doubt") || is(result, "not_kept"))))
+	if (is_duplicate)
 		facts |= FACT(KEYED) | FACT(RECOGNISED) | (guarded ? FACT(PREVENTED) : 0);
 	if (is(entry->code, "caller-changed"))
 		facts |= FACT(KEYED) | FACT(RECOGNISED) | (guarded ? FACT(PREVENTED) : 0);
-	if (!executed && !is(entry->code, ""))
-		facts |= FACT(REFUSED) | (is(entry->code, "key-reused") ? FACT(REUSED) : 0);
 	return facts | (is(entry->cause, "") ? 0 : FACT(DOUBTS));
 }
 

@@ -222,6 +222,54 @@ judge_contracts(struct report *report, const struct summary *found)
 	return decision;
 }
 
+/* A route has only one contract, and webhooks need their own. */
+static bool
+has_other_contract(const struct report *report, const struct finding *finding)
+{
+	for (const struct finding *each = report->findings[OTHER_CONTRACT]; each != NULL; each = each->next)
+		if (is(each->path, finding->path))
+			return true;
+	return options_find_at(&report->options, finding->path, "contract") != NULL;
+}
+
+/* Only the user knows whether equal requests are intended, so the recommendation never has this. */
+static struct decision *
+offer_double_submit(struct report *report, const struct summary *found)
+{
+	struct decision *offer = pool_alloc(sizeof *offer);
+	struct words routes = {0};
+	uint64_t count = 0;
+
+	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
+		if (each->route == NULL || has_other_contract(report, each))
+			continue;
+		if (report->for_nginx)
+			suggest_setting(report, offer, each, "contract", "double-submit");
+		else
+			report_change_route(report, &offer->options, each->route, "contract",
+			                    "double-submit");
+		ADD(&routes, "%s on %s", count_of(each->count, NULL), each->route);
+		count += each->count;
+	}
+	if (count > 0) {
+		offer->code = "double-submit";
+		offer->title = "Stop double clicks, which have no key";
+		offer->text = pool_printf("The contract double-submit would have stopped about %s of %s: %s. "
+		                          "With it, two equal "
+		                          "requests of one caller within five seconds count as one, even if "
+		                          "both were intended. "
+		                          "So choose it for each route: for a checkout, but not for a login "
+		                          "or a button that adds "
+		                          "one more item (docs/double-submit.md).",
+		                          count_of(count, NULL),
+		                          count_of(report->counts[KEYLESS], "probable duplicate"),
+		                          list_words(&routes));
+		report->offer = offer;
+	}
+	words_free(&routes);
+	return NULL;
+}
+
 const struct topic_row topics[TOPICS] = {
 	[TENANTS] = {report_judge_tenants, "host-ignored", .cures = TENANT_CURES},
 	[JWT_RENEWED] = {report_judge_jwts, "token-expires", .cures = CALLER_CURES},
@@ -244,4 +292,6 @@ const struct topic_row topics[TOPICS] = {
 	[NO_RESPONSE] = {judge_missing_responses, "", .cures = "", .failure = "no-response"},
 	[OTHER_KEY] = {judge_key_headers, "key-not-found", .cures = "key contract"},
 	[OTHER_CONTRACT] = {judge_contracts, "contract", .cures = "contract", .is_cured_by_route = true},
+	[DOUBLE_SUBMIT] = {offer_double_submit, "double-submit", .cures = "contract",
+                           .is_cured_by_route = true},
 };

@@ -164,18 +164,18 @@ report_judge_traffic(struct report *report)
 		(void)report_add_decision(
 			report, "no-traffic", "Observe some traffic",
 			"No request was observed or guarded. Check --guard, or observe for longer.");
-	else if (counts[WITH_KEY] == 0 && report->findings[OTHER_KEY] == NULL &&
+	else if (counts[WITH_KEY] + counts[SUBMIT] == 0 && report->findings[OTHER_KEY] == NULL &&
 	         report->findings[OTHER_CONTRACT] == NULL)
 		ask_for_keys(report, "no-keys", "Have your clients send keys",
 		             "No request had a key, so a guard would prevent nothing.");
-	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY])
+	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY] + counts[SUBMIT])
 		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
 		                          pool_printf("One of them failed for %s, which a guard would have "
 		                                      "refused with 503. The gateway's error log says why. "
 		                                      "After the repair, leave these lines out with --since.",
 		                                      count_of(report->outages, "request")));
 	/* Any earlier decision would explain these two better. */
-	if (report->decisions == NULL && report->keys_guarded == 0)
+	if (report->decisions == NULL && report->keys_guarded + report->submits_guarded == 0)
 		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
 		                          "No request with a key came for a guarded path and method. Observe "
 		                          "again with a --guard for their paths and methods.");

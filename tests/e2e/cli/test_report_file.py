@@ -162,3 +162,27 @@ def test_a_route_with_a_secret_path_keeps_it_out_of_the_report(user):
             user.post(key, target=f"/hooks/{secret}")
     text = user.read_ready_report()
     assert secret not in text and "route POST /hooks/*** ttl=7d required=off" in text and "No request matched" not in text
+
+
+def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
+    def click(caller):
+        before = user.api.count()
+        for body, status in [(b"1", "201"), (b"1", "201"), (b"2", "201"), (b"1", "201"), (b"3", "409"), (b"3", "201"), (b"4", "502"), (b"4", "201")]:
+            user.post(None, caller, body=body, X_Status=status)
+        return 8 - (user.api.count() - before)
+
+    user.write_file(CALLER, "required off", "route POST /pay")
+    with user.serve_file():
+        click("ann")
+        click("")
+    offer, = user.report()["offers"]
+    assert "about 2 of 6 probable duplicates" in offer["text"] and user.report()["recommendation"]["lines"]["add"] == ["observe off"]
+    user.edit_file(offer["lines"])
+    (user.home / "idem.log").unlink()
+    with user.serve_file():
+        click("bob")
+    text = user.read_ready_report()
+    assert "prevents 2 of 3" in text and not re.search("unguarded|GUARDS NONE|in doubt|Optional|UUID", text), text
+    with switch_on(user):
+        assert click("eve") == 2
+    assert " 2 prevented ones" in user.read_ready_report()

@@ -173,6 +173,14 @@ def test_many_notes_hide_no_harmful_warning_and_a_cut_code_is_none():
     assert decisions(report([*notes, keyed(warnings=f"scope-constant={'x' * 235};level")])) == ["scope-constant"]
 
 
+@pytest.mark.parametrize("log, stopped", [
+    ([line(), line(4)], 1), ([line(), line(7)], 0), ([line(), line(4), line(8)], 1), ([line(), line(20, seconds=18.0)], 1),
+    ([line(), line(method="PUT", digest="e"), line()], 0), ([line(), line(uri="/other", digest="e"), line()], 1), ([line(method="PUT"), line(method="PUT")], 0)],
+    ids=["soon", "late", "window of the first", "slow", "edit between", "other path between", "no POST"])
+def test_the_offer_of_double_submit_follows_its_rules(log, stopped):
+    assert [f"about {stopped} of" in offer["text"] for offer in report(log)["offers"]] == [True] * stopped
+
+
 def test_logs_may_overlap_and_come_in_any_order(tmp_path):
     one, other = [line(second) for second in (0, 500, 1000)], [line(second, zone=2) for second in (60, 561, 941)]
     for name, lines in (("a", one), ("b", other), ("c", one[1:])):
