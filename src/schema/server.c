@@ -123,8 +123,8 @@ postgres_server_look(struct postgres_server *server, int *ret_version)
 		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
 		"AND p.proname IN ('swap_fast', 'swap_one', 'swap_many', 'claim_one') "
 		"AND NOT has_function_privilege(p.oid, 'EXECUTE')), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = "
-	        "'update_doubts'), "
+		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
+		"AND p.proname = 'update_doubts'), "
 		"(SELECT count(DISTINCT p.proname) = 2 FROM pg_proc p WHERE p.pronamespace = n.oid "
 		"AND p.proname IN ('swap_many', 'claim_one')) "
 		"FROM pg_namespace n WHERE n.nspname = '%s'",
