@@ -3,8 +3,10 @@
 const { OutgoingMessage } = require("node:http");
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
+const { addOrigin } = require("./options");
 const { IdemError } = require("./report");
 const { applyWhole, chooseOutcome, getHeaders, listFields } = require("./response");
+const { digestOrigin } = require("./sources");
 const { getState } = require("./state");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -103,6 +105,7 @@ async function identify(settings, req, view, key, readBody) {
   const scope = options.scope?.(...args);
   identity.scope = toScope("the result of scope()", isThenable(scope) ? await scope : scope);
   if (identity.scope.name.length === 0) return identity;
+  if (settings.needsOrigin) addOrigin(settings, digestOrigin(options.scope, identity.scope.name, view, req.headers));
   if (settings.needsUser && (!identity.scope.trust || options.formerScope))
     identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {

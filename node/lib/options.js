@@ -1,6 +1,6 @@
 // Gives options to the driver by name, which checks them and adds their defaults. index.d.ts describes each.
 "use strict";
-const { createHash } = require("node:crypto");
+const { digestSource } = require("./sources");
 const { Reader, Writer } = require("./wire");
 
 /** @typedef {import("..").Options} Options */
@@ -18,6 +18,7 @@ const { Reader, Writer } = require("./wire");
  * @property {string} keyHeader In lower case.
  * @property {boolean} streams
  * @property {boolean} needsUser
+ * @property {boolean} needsOrigin Until addOrigin() is called.
  * @property {boolean} watchesErrors
  * @property {boolean} refusesLocalStore
  * @property {boolean} keepsResults Of a job, also after notExecuted().
@@ -103,9 +104,6 @@ const TYPES = {
 const NAMES = new Map(Object.keys(TYPES).map((name) => [name, name.replace(/[A-Z]/g, "_$&").toLowerCase()]));
 NAMES.set("key", "key_header");
 
-// A comment, a property, a string, or a piece of a template's text.
-const SOURCE_TOKEN = /\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'|[`}][^`{}()\n]*?(\$\{|`)/g;
-
 // An arrow function that returns a fixed string, or a list of those.
 const CONSTANT_FUNCTION = /^[\w\s(),]*=>([\s[\],]|"[^"\\]*"|'[^'\\]*'|`[^`$\\]*`)+$/;
 
@@ -143,25 +141,16 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
 }
 
 /**
- * Returns a digest of the properties and strings in a function, which formatters and minifiers keep.
- * @param {unknown} option
- */
-function digestSource(option) {
-  if (typeof option !== "function") return "-";
-  const tokens = String(option).match(SOURCE_TOKEN) ?? [];
-  const words = tokens.filter((token) => token[0] !== "/").map((token) => token.replace(/["'.]/g, "").toLowerCase());
-  const text = words.filter((word) => !/^(get|headers?)$/.test(word)).join(" ");
-  return createHash("sha256").update(text).digest("hex").slice(0, 8);
-}
-
-/**
  * Lists the names and values of the options, as the driver spells them.
  * @param {Options} options
+ * @param {string} [origin] The result of digestOrigin().
  */
-function spell(options) {
+function spell(options, origin = "") {
   const fields = [];
-  if (options.scope)
-    fields.push("sources", [options.scope, options.key, options.fingerprint].map(digestSource).join(" "));
+  if (options.scope) {
+    const digests = [options.scope, options.key, options.fingerprint].map(digestSource);
+    fields.push("sources", [...digests, origin].join(" ").trimEnd());
+  }
   if (options.formerScope) fields.push("former_scope", "on");
   if (options.ask) fields.push("ask", "on");
   if (typeof options.key === "function") fields.push("computed_key", "on");
@@ -180,6 +169,12 @@ function spell(options) {
   return fields;
 }
 
+/** @type {(isJob: boolean, fields: import("./wire").Fields) => Buffer} */
+function encode(isJob, fields) {
+  const out = new Writer(128).number(isJob).fields(fields);
+  return out.buffer.subarray(0, out.length);
+}
+
 /**
  * @param {import("./binding").Binding} binding
  * @param {boolean} isJob
@@ -187,8 +182,7 @@ function spell(options) {
  * @returns {Resolved}
  */
 function resolve(binding, isJob, fields) {
-  const out = new Writer(128).number(isJob).fields(fields);
-  const encoded = out.buffer.subarray(0, out.length);
+  const encoded = encode(isJob, fields);
   const result = new Reader(binding.check(encoded));
   const fault = result.text();
   if (fault) {
@@ -208,6 +202,7 @@ function resolve(binding, isJob, fields) {
     keyHeader: values.key_header.toLowerCase(),
     streams: values.stream === "on",
     needsUser: values.sent_scope === "unverified",
+    needsOrigin: values.store_checks === "on",
     watchesErrors: values.foreign_errors === "record",
     refusesLocalStore: values.local_store === "refuse",
     keepsResults: values.not_executed === "if-thrown",
@@ -234,4 +229,10 @@ function configureJob(binding, options) {
   return { ...resolved, options };
 }
 
-module.exports = { configureJob, configureRoute, inherit };
+/** @type {(settings: Settings, origin: string) => void} Completes a route's settings at its first request. */
+function addOrigin(settings, origin) {
+  settings.needsOrigin = false;
+  settings.encoded = encode(false, spell(settings.options, origin));
+}
+
+module.exports = { addOrigin, configureJob, configureRoute, inherit };
