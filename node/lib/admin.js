@@ -18,9 +18,10 @@ async function call(engine, command, write) {
   if (whyWasm) throw new IdemError("wasm", `WebAssembly cannot list or resolve keys, and it runs because ${whyWasm}`);
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed");
   /** @type {import("./wire").Reply} */
-  const { type, status, body } = await new Promise((receive) =>
-    engine.send(command, engine.add({ receive, withdraw() {} }), write),
-  );
+  const { type, status, body } = await new Promise((receive) => {
+    const { channel, number } = engine.add({ receive, withdraw() {} });
+    channel.send(command, number, write);
+  });
   if (type === REPLY.FAIL)
     throw new IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.");
   const answer = body.length > 0 ? JSON.parse(body.toString()) : undefined;
@@ -104,11 +105,13 @@ async function resolveKey(engine, key, answer, query) {
 /** @type {(engine: Engine) => Promise<import("..").Stats>} */
 async function getStats(engine) {
   const store = { kind: engine.kind, up: !engine.isClosed };
+  /** @param {Error} error */
+  const noteFailure = ({ message }) => Object.assign(store, { up: false, error: message });
   let more;
+  if (store.up) await engine.connect().opened.catch(noteFailure);
+  store.up &&= !engine.isClosed;
   if (store.up && !engine.binding.whyWasm) {
-    const probe = getKey(engine, "0".repeat(64)).catch(({ message }) =>
-      Object.assign(store, { up: false, error: message }),
-    );
+    const probe = getKey(engine, "0".repeat(64)).catch(noteFailure);
     [more] = await Promise.all([call(engine, COMMAND.STATS), probe]);
   }
   return { ...structuredClone(engine.counters), ...more, store: { ...store, ...more?.store } };

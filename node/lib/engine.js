@@ -1,203 +1,168 @@
-// An open store. It sends commands to the driver in batches, and hands each reply to its exchange.
+// One Idem object's use of a store: when it opens the store, what it needs of it, and when it lets it go.
 "use strict";
-const { clearTimeout, setImmediate, setTimeout } = require("node:timers");
+const { AsyncResource } = require("node:async_hooks");
+const cluster = require("node:cluster");
+const { clearTimeout, setTimeout } = require("node:timers");
+const { isPostgres } = require("./binding");
+const { expectBodies, startTapping, stopTapping } = require("./body");
+const { Channel } = require("./channel");
 const { Counters } = require("./counters");
-const { IdemError, publishWarning, warn } = require("./report");
-const { EMPTY, REPLY, Reader, Writer } = require("./wire");
+const { IdemError, warn } = require("./report");
 
-const OUTBOX_BYTES = 64 * 1024;
-// So many commands go at once, so that the store works on them while JavaScript reads more requests.
-const BATCH = 32;
-const FAILURE = {
-  type: REPLY.FAIL,
-  attempt: 0,
-  outcome: undefined,
-  status: 0,
-  isRepeat: false,
-  kind: 0,
-  result: 0,
-  id: "",
-  code: "",
-  reason: "",
-  fields: [],
-  coding: "",
-  body: EMPTY,
-};
+/** @typedef {import("./options").Settings} Settings */
 
-/** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void }} Receiver */
+/** @type {Map<string, Channel>} The stores of createIdem() by their URIs, so that a hot reload opens none again. */
+const shared = new Map();
 
-/** @type {Set<Engine>} */
-const running = new Set();
-const stopAll = () => running.forEach((engine) => engine.stop());
+/** @type {(uri: string | Error, settings: Settings) => Channel} A store must not keep its first request's context. */
+const openChannel = AsyncResource.bind((uri, settings) => new Channel(uri, settings));
+
+/** @param {string} uri */
+function findKind(uri) {
+  return isPostgres(uri) ? "postgres" : (/^(memory|lmdb):/.exec(uri)?.[1] ?? (uri && "redis"));
+}
+
+function mayHaveReplicas() {
+  const { KUBERNETES_SERVICE_HOST, NODE_ENV } = process.env;
+  return Boolean(KUBERNETES_SERVICE_HOST || NODE_ENV === "production" || Reflect.get(cluster, "isWorker"));
+}
 
 class Engine {
-  kind = "";
-  encrypted = false;
-  schema = "idem";
   counters = new Counters();
-  /** @type {any} Undefined once the engine is stopped. */
-  #handle;
-  /** @type {(Receiver | undefined)[]} */
-  #exchanges = [];
-  /** @type {number[]} */
-  #freeNumbers = [];
+  /** @type {Map<string, string>} The source of the work, by the ids of recent jobs. */
+  recentWork = new Map();
+  /** @type {Channel | undefined} */
+  #channel;
+  #needs = { transactions: false, sharedStore: false };
   #active = 0;
-  #outbox = new Writer(OUTBOX_BYTES);
-  #queued = 0;
   /** @type {Promise<void> | undefined} */
   #closing;
+  #isOverdue = false;
   #whenIdle = () => {};
-  #whenAbandoned = () => {};
+  #uri;
+  #hasKeyFile;
+  #isLazy;
 
   /**
-   * @param {import("./binding").Binding} binding
-   * @param {import("./options").Settings} settings Those of open().
+   * @param {string} uri It is empty if none was given.
+   * @param {import("./binding").Binding} binding It checks options and summarizes bodies, which needs no store.
+   * @param {Settings} settings
+   * @param {boolean} isLazy For createIdem(): the store is opened whenever it is needed, and is shared.
    */
-  constructor(binding, settings) {
+  constructor(uri, binding, settings, isLazy) {
+    const query = new URLSearchParams(uri.slice(uri.lastIndexOf("?")));
     this.binding = binding;
     this.settings = settings;
+    this.kind = findKind(uri);
+    this.schema = query.get("schema") ?? "idem";
+    this.#uri = uri;
+    this.#hasKeyFile = query.has("key_file");
+    this.#isLazy = isLazy;
+    this.#needs.sharedStore = settings.refusesLocalStore;
+    startTapping(binding);
+    expectBodies(settings);
   }
 
-  /** @param {string} uri */
-  async open(uri) {
-    ({
-      handle: this.#handle,
-      kind: this.kind,
-      encrypted: this.encrypted,
-    } = await this.binding.open(uri, this.#receive));
-    this.schema = new URLSearchParams(uri.slice(uri.lastIndexOf("?"))).get("schema") ?? this.schema;
-    if (running.add(this).size === 1) process.on("exit", stopAll);
+  // ---- what the store must offer ----
+
+  /** @param {{ transactions?: boolean, sharedStore?: boolean }} needs */
+  #findFault({ transactions, sharedStore }) {
+    if (!this.#uri) {
+      return new TypeError(
+        'idem: the option store is empty. Set it to a URI such as "redis://localhost", or to "memory:" in development.',
+      );
+    }
+    if (transactions && (this.kind !== "postgres" || this.#hasKeyFile || this.#channel?.isEncrypted))
+      return new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
+    if (sharedStore && this.kind === "memory" && mayHaveReplicas()) {
+      return new TypeError(
+        "idem: in production, in a cluster or under Kubernetes, each process would have its own memory: store and " +
+          'execute each key again. Use LMDB, Redis or PostgreSQL, or set the option localStore to "allow".',
+      );
+    }
+    return undefined;
   }
 
   /** Throws unless a transaction can write this store's records. */
   requireTransactions() {
-    if (this.kind !== "postgres" || this.encrypted)
-      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
+    const fault = this.#findFault({ transactions: true });
+    if (fault) throw fault;
   }
+
+  /**
+   * Throws if the store does not fit a route. Before its first use, that fails the opening instead, since a build
+   * loads the routes without the real store.
+   * @param {Settings} settings
+   */
+  addRoute(settings) {
+    const needs = { transactions: Boolean(settings.options.transaction), sharedStore: settings.refusesLocalStore };
+    const fault = this.#channel?.hasEnded === false && this.#findFault(needs);
+    if (fault) throw fault;
+    this.#needs.transactions ||= needs.transactions;
+    this.#needs.sharedStore ||= needs.sharedStore;
+    if (!this.#closing) expectBodies(settings);
+  }
+
+  // ---- opening ----
 
   get isClosed() {
-    return this.#closing !== undefined || !this.#handle;
+    return this.#closing !== undefined || (!this.#isLazy && Boolean(this.#channel?.hasEnded));
   }
 
+  refuseIfClosed() {
+    if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
+  }
+
+  /** Returns a channel that is open, or is being opened. */
+  connect() {
+    this.refuseIfClosed();
+    if (this.#channel && !this.#channel.hasEnded) return this.#channel;
+    const fault = this.#findFault(this.#needs);
+    const mayShare = this.#isLazy && !fault;
+    let channel = mayShare ? shared.get(this.#uri) : undefined;
+    if (!channel || channel.hasEnded) channel = openChannel(fault ?? this.#uri, this.settings);
+    if (mayShare) shared.set(this.#uri, channel);
+    channel.settings = this.settings;
+    channel.users++;
+    return (this.#channel = channel);
+  }
+
+  // ---- exchanges ----
+
   /**
-   * Returns the number of a new exchange, which keeps Node running until its last reply.
-   * @param {Receiver} exchange
+   * Begins an exchange, for which close() waits.
+   * @param {import("./channel").Receiver} exchange
    */
   add(exchange) {
-    if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
-    const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
-    this.#exchanges[number] = exchange;
-    if (this.#active++ === 0) this.binding.ref(this.#handle, true);
-    return number;
+    const channel = this.connect();
+    this.#active++;
+    return { channel, number: channel.add(exchange, this) };
   }
 
-  /** @param {number} number Of an exchange that has ended, or has sent nothing. */
-  remove(number) {
-    this.#exchanges[number] = undefined;
-    this.#freeNumbers.push(number);
-    if (--this.#active > 0) return;
-    if (this.#handle) this.binding.ref(this.#handle, false);
-    this.#whenIdle();
+  noteEnd() {
+    if (--this.#active === 0) this.#whenIdle();
   }
 
-  /**
-   * @param {number} command
-   * @param {number} number
-   * @param {(out: Writer) => void} [writeRest]
-   * @param {boolean} [mayThrow] The caller copes with a command that cannot be encoded. Otherwise that stops the engine.
-   */
-  send(command, number, writeRest, mayThrow = false) {
-    const out = this.#outbox;
-    const length = out.length;
-    try {
-      const start = out.number(command).number(number).open();
-      writeRest?.(out);
-      out.close(start);
-    } catch (error) {
-      out.length = length;
-      if (mayThrow) throw error;
-      this.#fail(error);
-    }
-    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.flush();
-    else if (this.#queued === 1) setImmediate(this.flush);
+  flush() {
+    this.#channel?.flush();
   }
 
-  flush = () => {
-    const { buffer, length } = this.#outbox;
-    this.#outbox.length = this.#queued = 0;
-    if (buffer.length > OUTBOX_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
-    try {
-      if (length > 0 && this.#handle) this.binding.send(this.#handle, buffer, length);
-    } catch (error) {
-      this.#fail(error);
-    }
-  };
+  // ---- closing ----
 
-  /** @param {Buffer | string | null} message */
-  #receive = async (message) => {
-    if (message === null) return this.#fail();
-    if (typeof message === "string")
-      return warn(this.settings, "store", message.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init"));
-    for (const reader = new Reader(message); reader.hasMore;) {
-      const reply = reader.reply();
-      this.#dispatch(reply);
-      // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
-      if (reply.type === REPLY.EXECUTE) await undefined;
-    }
-  };
-
-  /** @param {import("./wire").Reply} reply */
-  #dispatch(reply) {
-    const exchange = this.#exchanges[reply.number];
-    if (reply.type === REPLY.WARN) {
-      return publishWarning(
-        { code: reply.code, message: reply.body.toString(), id: reply.id || undefined },
-        reply.isRepeat,
-      );
-    }
-    exchange?.receive(reply);
-    if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
+  /** @param {number} graceMs */
+  async #close(graceMs) {
+    stopTapping();
+    if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
+    const channel = this.#channel;
+    if (!channel || --channel.users > 0) return;
+    if (shared.get(this.#uri) === channel) shared.delete(this.#uri);
+    if (this.#isOverdue) channel.abandon();
+    await channel.close(graceMs);
   }
 
-  /**
-   * After a lost message the two sides disagree about their exchanges, so all of them end.
-   * @param {unknown} [error]
-   */
-  #fail(error) {
-    warn(this.settings, "stopped", "Idem ran out of memory and refuses all requests. Restart the process.", { error });
-    this.#abandon();
-  }
-
-  #abandon() {
-    this.stop();
-    this.#whenAbandoned();
-    this.#exchanges.forEach((_, number) => this.#dispatch({ ...FAILURE, number }));
-  }
-
-  #takeHandle() {
-    const handle = this.#handle;
-    this.#handle = undefined;
-    if (running.delete(this) && running.size === 0) process.off("exit", stopAll);
-    return handle;
-  }
-
-  /** Closes at once. Responses are still recorded, and only the keys of running handlers are left in doubt. */
-  stop() {
-    for (const exchange of this.#exchanges) exchange?.withdraw();
-    this.flush();
-    if (!this.#handle) return;
-    this.binding.ref(this.#handle, false);
-    this.binding.stop(this.#takeHandle());
-  }
-
-  /** @param {number} graceMs How long the engine may go on with records that the store has failed to take. */
+  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
   close(graceMs) {
-    return (this.#closing ??= (async () => {
-      if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
-      const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
-      if (this.#handle) await Promise.race([this.binding.close(this.#handle, graceMs), abandoned]);
-      this.#takeHandle(); // only now, so that an exit can stop the wait
-    })());
+    return (this.#closing ??= this.#close(graceMs));
   }
 
   /** @param {number} timeoutMs After it, the keys of running handlers are left in doubt. */
@@ -207,7 +172,9 @@ class Engine {
         `close() has reached its timeout with ${this.counters.requestsInFlight} requests or jobs unfinished. ` +
         'Find the keys that are left in doubt with "npx idem-middleware list --state in_doubt".';
       warn(this.settings, "closed-early", message);
-      this.#abandon();
+      this.#isOverdue = true;
+      if (this.#channel && this.#channel.users > 1) this.#channel.giveUp(this);
+      else this.#channel?.abandon();
     }, timeoutMs);
     return this.close(timeoutMs + this.settings.lease).finally(() => clearTimeout(timer));
   }

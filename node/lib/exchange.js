@@ -72,7 +72,8 @@ function writeRecording(out, recording) {
  */
 function noteKeyless(engine, { route, encoded }, status, line, fields) {
   if (engine.isClosed) return;
-  engine.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).bytes(line).fields(fields));
+  const channel = engine.connect();
+  channel.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).bytes(line).fields(fields));
 }
 
 class Exchange {
@@ -82,6 +83,7 @@ class Exchange {
   onTimeout;
   #engine;
   #settings;
+  #channel;
   #number;
   #request;
   #isAsking = false;
@@ -101,11 +103,11 @@ class Exchange {
     this.#engine = engine;
     this.#settings = settings;
     this.#request = request;
-    this.#number = engine.add(this);
+    ({ channel: this.#channel, number: this.#number } = engine.add(this));
     try {
       this.#send(COMMAND.BEGIN, (out) => writeRequest(out, settings, identity), true);
     } catch (error) {
-      engine.remove(this.#number);
+      this.#channel.remove(this.#number);
       throw error;
     }
     engine.counters.requestsInFlight++;
@@ -118,7 +120,7 @@ class Exchange {
    * @param {boolean} [mayThrow]
    */
   #send(command, writeRest, mayThrow) {
-    if (!this.#last) this.#engine.send(command, this.#number, writeRest, mayThrow);
+    if (!this.#last) this.#channel.send(command, this.#number, writeRest, mayThrow);
   }
 
   /** @param {Recording} recording */
@@ -190,6 +192,12 @@ class Exchange {
     if (this.stage !== "claiming") return;
     this.stage = "withdrawn";
     this.#send(COMMAND.WITHDRAW);
+  }
+
+  /** Ends the exchange without its handler. */
+  giveUp() {
+    this.withdraw();
+    this.settle(NO_RESPONSE);
   }
 
   /** Stops a duplicate's wait. A first request is still executed, as it would be without Idem. */

@@ -22,8 +22,6 @@ const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
-/** @type {Map<string, string>} The source of the work, by the ids of recent keys. */
-const recentWork = new Map();
 
 /** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
 function configure(engine, { scope, key, step, label, input, retryOn, transaction, ...own }) {
@@ -72,8 +70,8 @@ async function ask(job, settings, attempt) {
   return toRecording(answer.result, settings);
 }
 
-/** @type {(settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
-function compareWork(settings, { type, id }, work) {
+/** @type {(engine: import("./engine").Engine, settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
+function compareWork({ recentWork }, settings, { type, id }, work) {
   if (!id) return;
   const source = `${work.name} ${work}`;
   if (type === REPLY.REPLACE && (recentWork.get(id) ?? source) !== source) {
@@ -173,7 +171,7 @@ async function once(engine, job, work) {
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
   if (verdict.type === REPLY.FAIL)
     throw new IdemError("store-unavailable", "Idem was closed or has run out of memory, so the job was not executed");
-  compareWork(settings, verdict, work);
+  compareWork(engine, settings, verdict, work);
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label);
   if (job.transaction) work = addTransaction(job.transaction, engine.schema, settings, verdict.body.toString(), work);
   if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});

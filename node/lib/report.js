@@ -9,6 +9,7 @@ const REPEAT_MS = 60_000;
 /** @type {Set<string>} */
 const recent = new Set();
 let recentSince = 0;
+let hasNamedLevel = false;
 
 class IdemError extends Error {
   /** @type {string | undefined} */
@@ -72,6 +73,20 @@ function warn({ options }, code, message, about) {
 }
 
 /**
+ * Says once that the level was forgotten. It is not published, because older programs raise alerts from that channel.
+ * @param {import("..").Options} options
+ */
+function nameMissingLevel({ defaults, silence }) {
+  if (defaults !== undefined || silence?.includes("no-level") || hasNamedLevel) return;
+  hasNamedLevel = true;
+  const message =
+    "Idem runs without the defaults of level 0.5. So a retry can be executed again after its credential was renewed, " +
+    "or after its handler threw another API's error, and PUT and DELETE are not guarded. " +
+    'Use createIdem(), or set defaults: "0.5"; docs/levels.md lists the changes. To stay as you are, set defaults: "off".';
+  process.emitWarning(message, { type: "IdemWarning", code: "no-level" });
+}
+
+/**
  * @param {import("./wire").Reply} reply The last one of its exchange.
  * @param {boolean} executed
  * @param {unknown} request
@@ -93,4 +108,4 @@ function publishResult({ type, code, id, attempt, outcome, status }, executed, r
   });
 }
 
-module.exports = { IdemError, publishResult, publishWarning, toError, warn };
+module.exports = { IdemError, nameMissingLevel, publishResult, publishWarning, toError, warn };

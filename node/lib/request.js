@@ -139,6 +139,7 @@ async function guardRequest(engine, settings, req, res, framework) {
     if (key !== undefined || (settings.required && !isOptional(settings, req))) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
+      engine.refuseIfClosed();
       markGuarded(req);
       checkUploads(settings, framework.args[0]);
       const identity = await identify(settings, req, framework, key, readBody);

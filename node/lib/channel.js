@@ -1,0 +1,269 @@
+// A store and its driver. It sends commands in batches, and hands each reply to its exchange.
+"use strict";
+const { setImmediate } = require("node:timers");
+const { choose } = require("./binding");
+const { RESULTS } = require("./counters");
+const { publishWarning, warn } = require("./report");
+const { EMPTY, REPLY, Reader, Writer } = require("./wire");
+
+const OUTBOX_BYTES = 64 * 1024;
+// So many commands go at once, so that the store works on them while JavaScript reads more requests.
+const BATCH = 32;
+const FAILURE = {
+  type: REPLY.FAIL,
+  attempt: 0,
+  outcome: undefined,
+  status: 0,
+  isRepeat: false,
+  kind: 0,
+  result: 0,
+  id: "",
+  code: "",
+  reason: "",
+  fields: [],
+  coding: "",
+  body: EMPTY,
+};
+// What a driver answers while its store is down. A store that cannot be opened has no driver.
+const UNAVAILABLE = {
+  ...FAILURE,
+  type: REPLY.REPLACE,
+  status: 503,
+  result: RESULTS.indexOf("store_error"),
+  code: "store-unavailable",
+  fields: ["Content-Type", "application/problem+json", "Content-Language", "en", "Retry-After", "1"],
+  body: Buffer.from(
+    JSON.stringify({
+      type: "urn:idem:problem:store-unavailable",
+      title: "Idempotency cannot be guaranteed at the moment",
+      status: 503,
+      detail:
+        "This attempt was not executed, because the store of keys cannot be opened. The service's log says why. " +
+        "Retry later with the same key.",
+      code: "store-unavailable",
+    }),
+  ),
+};
+// As IDEM_REPORT_NEW_STORE: a report with these words is no fault.
+const NEW_STORE = "there was no store, so a new, empty one was made";
+
+/** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void, giveUp?(): void }} Receiver */
+/** @typedef {{ noteEnd(): void }} Owner Is told of the end of each of its exchanges. */
+
+/** @type {Set<Channel>} */
+const running = new Set();
+const stopAll = () => running.forEach((channel) => channel.stop());
+
+class Channel {
+  /** @type {import("./binding").Binding | undefined} */
+  binding;
+  isEncrypted = false;
+  /** The number of engines that use it. */
+  users = 0;
+  /** It has failed to open, or is stopped. */
+  hasEnded = false;
+  /** @type {any} Is set while the store is open. */
+  #handle;
+  /** @type {(Receiver | undefined)[]} */
+  #exchanges = [];
+  /** @type {(Owner | undefined)[]} */
+  #owners = [];
+  /** @type {number[]} */
+  #freeNumbers = [];
+  #active = 0;
+  #outbox = new Writer(OUTBOX_BYTES);
+  #queued = 0;
+  #whenAbandoned = () => {};
+
+  /**
+   * Begins to open the store. Commands wait in the outbox meanwhile, and are refused if that fails.
+   * @param {string | Error} uri Or the reason why no store may be opened.
+   * @param {import("./options").Settings} settings For warnings.
+   */
+  constructor(uri, settings) {
+    this.settings = settings;
+    this.opened = this.#open(uri);
+    this.opened.catch((error) => {
+      this.hasEnded = true;
+      if (this.#active > 0) warn(this.settings, "store", `Requests and jobs are refused. ${error.message}`);
+      this.#answerAll(UNAVAILABLE);
+    });
+  }
+
+  /** @param {string | Error} uri */
+  async #open(uri) {
+    if (typeof uri !== "string") throw uri;
+    try {
+      this.binding = choose(uri);
+      ({ handle: this.#handle, encrypted: this.isEncrypted } = await this.binding.open(uri, this.#receive));
+    } catch (error) {
+      failToOpen(/** @type {Error} */ (error));
+    }
+    if (this.hasEnded) return this.stop();
+    if (running.add(this).size === 1) process.on("exit", stopAll);
+    this.#keepNodeRunning(this.#active > 0);
+    this.flush();
+    if (uri.startsWith("memory:")) this.#warnOfMemory();
+  }
+
+  #warnOfMemory() {
+    const whyWasm = this.binding?.whyWasm;
+    if (whyWasm)
+      warn(this.settings, "wasm", `Idem runs as WebAssembly, which is for development and tests, because ${whyWasm}.`);
+    const message =
+      "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
+      "In production, use LMDB, Redis or PostgreSQL.";
+    warn(this.settings, "memory-store", message);
+  }
+
+  /** @param {boolean} keepsAlive */
+  #keepNodeRunning(keepsAlive) {
+    if (this.#handle) this.binding?.ref(this.#handle, keepsAlive);
+  }
+
+  /**
+   * Returns the number of a new exchange, which keeps Node running until its last reply.
+   * @param {Receiver} exchange
+   * @param {Owner} owner
+   */
+  add(exchange, owner) {
+    const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
+    this.#exchanges[number] = exchange;
+    this.#owners[number] = owner;
+    if (this.#active++ === 0) this.#keepNodeRunning(true);
+    return number;
+  }
+
+  /** @param {number} number Of an exchange that has ended, or has sent nothing. */
+  remove(number) {
+    this.#owners[number]?.noteEnd();
+    this.#exchanges[number] = this.#owners[number] = undefined;
+    this.#freeNumbers.push(number);
+    if (--this.#active === 0) this.#keepNodeRunning(false);
+  }
+
+  /**
+   * @param {number} command
+   * @param {number} number
+   * @param {(out: Writer) => void} [writeRest]
+   * @param {boolean} [mayThrow] The caller copes with a command that cannot be encoded. Otherwise that stops the channel.
+   */
+  send(command, number, writeRest, mayThrow = false) {
+    const out = this.#outbox;
+    const length = out.length;
+    try {
+      const start = out.number(command).number(number).open();
+      writeRest?.(out);
+      out.close(start);
+    } catch (error) {
+      out.length = length;
+      if (mayThrow) throw error;
+      this.#fail(error);
+    }
+    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.flush();
+    else if (this.#queued === 1) setImmediate(this.flush);
+  }
+
+  flush = () => {
+    if (!this.#handle && !this.hasEnded) return;
+    const { buffer, length } = this.#outbox;
+    this.#outbox.length = this.#queued = 0;
+    if (buffer.length > OUTBOX_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
+    try {
+      if (length > 0 && this.#handle) this.binding?.send(this.#handle, buffer, length);
+    } catch (error) {
+      this.#fail(error);
+    }
+  };
+
+  /** @param {Buffer | string | null} message */
+  #receive = async (message) => {
+    if (message === null) return this.#fail();
+    if (typeof message === "string") return this.#report(message);
+    for (const reader = new Reader(message); reader.hasMore;) {
+      const reply = reader.reply();
+      this.#dispatch(reply);
+      // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
+      if (reply.type === REPLY.EXECUTE) await undefined;
+    }
+  };
+
+  /** @param {string} sentence */
+  #report(sentence) {
+    if (!sentence.includes(NEW_STORE))
+      warn(this.settings, "store", sentence.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init"));
+  }
+
+  /** @param {import("./wire").Reply} reply */
+  #dispatch(reply) {
+    const exchange = this.#exchanges[reply.number];
+    if (reply.type === REPLY.WARN) {
+      return publishWarning(
+        { code: reply.code, message: reply.body.toString(), id: reply.id || undefined },
+        reply.isRepeat,
+      );
+    }
+    exchange?.receive(reply);
+    if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
+  }
+
+  /**
+   * After a lost message the two sides disagree about their exchanges, so all of them end.
+   * @param {unknown} [error]
+   */
+  #fail(error) {
+    const message =
+      "Idem ran out of memory or crashed. With createIdem(), the next request opens the store again. " +
+      "With Idem.open(), all requests are refused until you restart the process.";
+    warn(this.settings, "stopped", message, { error });
+    this.abandon();
+  }
+
+  abandon() {
+    this.stop();
+    this.#whenAbandoned();
+    this.#answerAll(FAILURE);
+  }
+
+  /** @param {Owner} owner Its exchanges end, and the keys of its running handlers are left in doubt. */
+  giveUp(owner) {
+    for (const [number, exchange] of this.#exchanges.entries())
+      if (this.#owners[number] === owner) exchange?.giveUp?.();
+  }
+
+  /** @param {Omit<import("./wire").Reply, "number">} reply */
+  #answerAll(reply) {
+    this.#exchanges.forEach((_, number) => this.#dispatch({ ...reply, number }));
+  }
+
+  #takeHandle() {
+    const handle = this.#handle;
+    this.#handle = undefined;
+    if (running.delete(this) && running.size === 0) process.off("exit", stopAll);
+    return handle;
+  }
+
+  /** Closes at once. Responses are still recorded, and only the keys of running handlers are left in doubt. */
+  stop() {
+    for (const exchange of this.#exchanges) exchange?.withdraw();
+    this.hasEnded = true;
+    this.flush();
+    this.#keepNodeRunning(false);
+    if (this.#handle) this.binding?.stop(this.#takeHandle());
+  }
+
+  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
+  async close(graceMs) {
+    const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
+    if (!this.#handle && !this.hasEnded) await Promise.race([Promise.allSettled([this.opened]), abandoned]);
+    if (this.#handle) await Promise.race([this.binding?.close(this.#handle, graceMs), abandoned]);
+    this.#takeHandle(); // only now, so that an exit can stop the wait
+  }
+}
+
+/** @type {(error: Error) => never} */
+function failToOpen(error) {
+  throw new Error(`idem: cannot open the store: ${error.message}`);
+}
+
+module.exports = { Channel, failToOpen };
