@@ -1,5 +1,6 @@
 // The conversation with the driver about one request or job. src/host/driver.h draws its stages.
 "use strict";
+const { changeAnswer } = require("./answers");
 const { publishResult, warn } = require("./report");
 const { COMMAND, REPLY } = require("./wire");
 
@@ -141,6 +142,7 @@ class Exchange {
 
   /** @param {Reply} reply */
   receive(reply) {
+    if (reply.code) reply = changeAnswer(this.#settings, reply);
     this.#engine.counters.count(reply, this.#isAsking);
     this.#isAsking = reply.type === REPLY.ASK;
     if (reply.type >= REPLY.PASS) this.#last = reply;

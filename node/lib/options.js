@@ -1,5 +1,6 @@
 // Gives options to the driver by name, which checks them and adds their defaults. index.d.ts describes each.
 "use strict";
+const { ANSWERS } = require("./answers");
 const { digestSource } = require("./sources");
 const { Reader, Writer } = require("./wire");
 
@@ -55,6 +56,7 @@ const TYPES = {
   },
   fingerprint: CALLBACK,
   label: CALLBACK,
+  answers: ANSWERS,
   outcome: CALLBACK,
   loginPage: {
     expected: "a path or a URL, or an array of those",
@@ -137,6 +139,7 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
     Object.assign(merged, { [name]: value });
   }
   if (outer.silence && options.silence) merged.silence = [...outer.silence, ...options.silence];
+  if (outer.answers && options.answers) merged.answers = { ...outer.answers, ...options.answers };
   return merged;
 }
 
@@ -156,7 +159,7 @@ function spell(options, origin = "") {
   if (typeof options.key === "function") fields.push("computed_key", "on");
   for (const [name, value] of Object.entries(options)) {
     const type = TYPES[/** @type {keyof Options} */ (name)];
-    if (value === undefined || (type !== TEXT && typeof value === "function")) continue;
+    if (value === undefined || type === ANSWERS || (type !== TEXT && typeof value === "function")) continue;
     fields.push(String(NAMES.get(name)));
     if (type === FLAG) fields.push(value ? "on" : "off");
     else if (type !== TEXT && Array.isArray(value)) fields.push(value.join(" "));
