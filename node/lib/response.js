@@ -10,6 +10,9 @@ const { OUTCOMES } = require("./wire");
 /** @typedef {Map<string, [name: string, value: import("node:http").OutgoingHttpHeader]>} Headers By their names in lower case. */
 /** @typedef {{ status: number, reason: string, headers: Headers }} Head */
 
+// fetch() asks only for these.
+const DECODED_BY_FETCH = /^(x-gzip|gzip|deflate|br)$/i;
+
 /** @param {import("node:http").OutgoingHttpHeader | undefined} value */
 const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
 
@@ -125,6 +128,21 @@ const hasBody = (status) => status !== 204 && status !== 304;
 /** @type {(value: any) => value is globalThis.Response} Frameworks replace or extend that class. */
 const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typeof value.status === "number";
 
+/** @type {(response: globalThis.Response) => boolean} fetch() decodes a body, but keeps the headers of its encoded form. */
+function isDecoded(response) {
+  const coding = response.headers.get("content-encoding");
+  return coding !== null && /^(basic|cors)$/.test(response.type) && DECODED_BY_FETCH.test(coding);
+}
+
+/**
+ * Lists the headers of a Response that still hold when its body is sent anew.
+ * @param {globalThis.Response} response
+ */
+function listWebHeaders(response) {
+  const stale = ["transfer-encoding", ...(isDecoded(response) ? ["content-encoding", "content-length"] : [])];
+  return [...response.headers].filter(([name]) => !stale.includes(name));
+}
+
 /** @type {(headers: Headers) => boolean} */
 const isEventStream = (headers) => /^text\/event-stream\s*(;|$)/i.test(String(headers.get("content-type")?.[1]));
 
@@ -136,7 +154,7 @@ const isEventStream = (headers) => /^text\/event-stream\s*(;|$)/i.test(String(he
  */
 function applyReturned(res, returned) {
   if (isWebResponse(returned))
-    returned = { status: returned.status, headers: returned.headers, body: returned.body ?? undefined };
+    returned = { status: returned.status, headers: listWebHeaders(returned), body: returned.body ?? undefined };
   const names = Object.keys(returned ?? {});
   if (names.length === 0 || names.some((name) => name !== "status" && name !== "headers" && name !== "body")) {
     throw new TypeError("idem: return a Response, or { status, headers, body }");
@@ -230,6 +248,7 @@ module.exports = {
   isWebResponse,
   mergeHeaders,
   listFields,
+  listWebHeaders,
   resetHeaders,
   setHeaders,
 };
