@@ -82,6 +82,8 @@ class Exchange {
   stage = "claiming";
   /** @type {((reply: Reply) => void) | undefined} Gets LATE and CLOSE. */
   onTimeout;
+  /** A second guard has stopped the request before any code of the application. */
+  hasRunNothing = false;
   #engine;
   #settings;
   #channel;
@@ -221,6 +223,7 @@ class Exchange {
   settle(recording) {
     if (this.stage !== "executing") return;
     this.stage = "settling";
+    if (this.hasRunNothing && "status" in recording && recording.status === 500) recording.outcome = "not-executed";
     this.#respond(recording);
   }
 

@@ -6,6 +6,7 @@ const { expectExpressErrors, noteError } = require("./errors");
 const { toError, warn } = require("./report");
 const { guardRequest } = require("./request");
 const { applyReturned, getHeaders } = require("./response");
+const { leaveGuard } = require("./twice");
 const { findFramework, passError, refuseCall } = require("./wiring");
 
 /** @typedef {(req: import("./request").Request, res: import("./response").Response, next: (error?: unknown) => void) => void} Middleware */
@@ -59,7 +60,7 @@ function makeGuard(engine, settings, run = runNext) {
 /** @type {(execution: import("./execution").Execution | undefined, ...args: Parameters<Middleware>) => void} */
 function runNext(execution, _req, _res, next) {
   execution?.capture();
-  next();
+  leaveGuard(next);
 }
 
 /**

@@ -10,14 +10,13 @@ const {
   identify,
   isOptional,
   listRequestFields,
-  markGuarded,
-  refuseSecondGuard,
   reportKeyless,
 } = require("./identity");
 const { delayShutdown, isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
 const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
+const { leaveGuard, markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 const { findFramework, refuseCall } = require("./wiring");
 
@@ -114,7 +113,7 @@ async function execute(relay, settings, request, framework) {
   const produce = async () => {
     const listCookies = watchCookies(settings, request);
     try {
-      const result = await framework.run(request);
+      const result = await leaveGuard(framework.run, request);
       if (!isWebResponse(result.response)) throw new TypeError("idem: the handler must return a Response");
       return { ...result, cookies: listCookies() };
     } catch (error) {
@@ -155,12 +154,13 @@ async function guardFetch(engine, settings, request, framework) {
     reportKeyless(engine, settings, req, framework, response?.status ?? 500);
     return response;
   }
-  markGuarded(framework.args[0]);
   try {
     const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
     const identity = /** @type {import("./exchange").Identity} */ (found);
     identity.fields = listRequestFields(settings, req, key);
-    const response = follow(new Exchange(engine, settings, identity, framework.args[0]), settings, request, framework);
+    const exchange = new Exchange(engine, settings, identity, framework.args[0]);
+    markGuarded(framework.args[0], exchange);
+    const response = follow(exchange, settings, request, framework);
     delayShutdown(request, response);
     return response;
   } catch (error) {

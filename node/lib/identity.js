@@ -4,10 +4,8 @@ const { OutgoingMessage } = require("node:http");
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { addOrigin } = require("./options");
-const { IdemError } = require("./report");
 const { applyWhole, chooseOutcome, getHeaders, listFields } = require("./response");
 const { digestOrigin } = require("./sources");
-const { getState } = require("./state");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
@@ -22,19 +20,6 @@ const { getState } = require("./state");
 
 /** @type {(value: any) => boolean} Awaiting any other value would cost a promise and a turn of the microtask queue. */
 const isThenable = (value) => typeof value?.then === "function";
-
-/** @param {object} request */
-function refuseSecondGuard(request) {
-  if (getState(request).isGuarded) {
-    throw new IdemError(
-      "guarded-twice",
-      "a request has reached a second guard, which would wait for the first: use one for each route",
-    );
-  }
-}
-
-/** @type {(request: object) => void} */
-const markGuarded = (request) => void (getState(request).isGuarded = true);
 
 /** @type {(settings: Settings, req: Request) => boolean} */
 const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
@@ -157,7 +142,5 @@ module.exports = {
   identify,
   isOptional,
   listRequestFields,
-  markGuarded,
-  refuseSecondGuard,
   reportKeyless,
 };

@@ -2,6 +2,7 @@
 "use strict";
 const { admit } = require("./admit");
 const { noteError, noteReturn } = require("./errors");
+const { leaveGuard } = require("./twice");
 const { findFramework, refuseCall } = require("./wiring");
 
 /** @type {(engine: import("./engine").Engine, settings: import("./options").Settings) => (...args: any[]) => Promise<void>} */
@@ -26,7 +27,7 @@ function makeKoa(engine, settings) {
     if (ctx.req.httpVersionMajor === 2)
       Object.defineProperty(ctx.response, "writable", { configurable: true, get: () => !ctx.res.writableEnded });
     try {
-      await next();
+      await leaveGuard(next);
       noteReturn(ctx.req, ctx.status);
     } catch (error) {
       noteError(ctx.req, error);

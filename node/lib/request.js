@@ -5,18 +5,10 @@ const { decode } = require("./coding");
 const { watch } = require("./connection");
 const { Exchange } = require("./exchange");
 const { Execution } = require("./execution");
-const {
-  ask,
-  findKey,
-  identify,
-  isOptional,
-  listRequestFields,
-  markGuarded,
-  refuseSecondGuard,
-  reportKeyless,
-} = require("./identity");
+const { ask, findKey, identify, isOptional, listRequestFields, reportKeyless } = require("./identity");
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, getHeaders } = require("./response");
+const { markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -140,12 +132,12 @@ async function guardRequest(engine, settings, req, res, framework) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       engine.refuseIfClosed();
-      markGuarded(req);
       checkUploads(settings, framework.args[0]);
       const identity = await identify(settings, req, framework, key, readBody);
       if (!identity) return framework.takeOver?.();
       identity.fields = listRequestFields(settings, req, key);
       exchange = new Exchange(engine, settings, identity, framework.args[0]);
+      markGuarded(req, exchange);
     }
   } catch (error) {
     return framework.fail(toError(error));

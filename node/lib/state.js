@@ -4,7 +4,8 @@
 const STATE = Symbol("idem.state");
 
 class State {
-  isGuarded = false;
+  /** @type {import("./exchange").Exchange | undefined} */
+  exchange;
   /** @type {import("./body").Tap | undefined} */
   tap;
   /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
