@@ -4,15 +4,8 @@ const { exceeds, tooLarge } = require("./body");
 const { decode } = require("./coding");
 const { isForeign } = require("./errors");
 const { Exchange } = require("./exchange");
-const {
-  ask,
-  findKey,
-  identify,
-  isOptional,
-  listRequestFields,
-  reportKeyless,
-} = require("./identity");
-const { delayShutdown, isFromNext, readDigest, watchCookies } = require("./next");
+const { ask, findKey, identify, isOptional, listRequestFields, reportKeyless } = require("./identity");
+const { holdRequest, isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
 const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
@@ -161,7 +154,7 @@ async function guardFetch(engine, settings, request, framework) {
     const exchange = new Exchange(engine, settings, identity, framework.args[0]);
     markGuarded(framework.args[0], exchange);
     const response = follow(exchange, settings, request, framework);
-    delayShutdown(request, response);
+    if (isFromNext(request)) holdRequest(settings, response, request.signal.aborted);
     return response;
   } catch (error) {
     if (!(error instanceof IdemError) || error.status === 500) throw error;

@@ -4,6 +4,7 @@ const { isForeign } = require("./errors");
 const { guardFetch } = require("./fetch");
 const { toHeaderMap } = require("./relay");
 const { formatReply } = require("./response");
+const { checkVersion } = require("./versions");
 const { findFramework, refuseCall } = require("./wiring");
 
 /**
@@ -17,6 +18,7 @@ function dismiss({ env }, reply, earlier) {
 
 /** @type {(engine: import("./engine").Engine, settings: import("./options").Settings) => (...args: any[]) => Promise<void>} */
 function makeHono(engine, settings) {
+  checkVersion(settings, "hono");
   return async function idemGuard(...args) {
     if (findFramework(args) !== "hono") return refuseCall(settings, "idem.hono()", args);
     const [c, next] = args;

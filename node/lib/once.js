@@ -4,27 +4,39 @@ const { clearTimeout, setTimeout } = require("node:timers");
 const { isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
 const { NO_SCOPE, toName, toScope } = require("./names");
+const { holdRequest, isInNext, isNavigation } = require("./next");
 const { configureJob, inherit } = require("./options");
 const { IdemError, warn } = require("./report");
-const { decodeResult, nameError, readResult, serialize, toRecording, toResponse } = require("./result");
+const {
+  decodeResult,
+  isForm,
+  listForm,
+  nameError,
+  readResult,
+  serialize,
+  toRecording,
+  toResponse,
+} = require("./result");
 const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {import("./wire").Reply} Reply */
-/** @typedef {import("..").Job<any> & { transaction?: unknown }} Job */
+/** @typedef {import("..").Job<any> & { transaction?: unknown, codec?: import("./result").Codec }} Job */
 /** @typedef {(run: import("..").Run, tx?: any) => unknown} Work */
 
 const SHARED = ["ttl", "lease", "wait", "maxBody", "maxResponse", "silence", "notExecuted", "firstResult"];
 // Of the store's options, jobs inherit none that could run them twice.
 const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus", "requestIds", "doubtCaller"];
-const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn"];
+const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn", "codec"];
 const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
 
 /** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
-function configure(engine, { scope, key, step, label, input, retryOn, transaction, ...own }) {
+function configure(engine, { scope, key, step, label, input, retryOn, transaction, codec, ...own }) {
+  if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
+    throw new TypeError("idem: the option codec needs the functions encode and decode");
   if (retryOn !== undefined && typeof retryOn !== "function")
     throw new TypeError("idem: the option retryOn must be a function of the error");
   if (transaction !== undefined) {
@@ -67,7 +79,7 @@ async function ask(job, settings, attempt) {
   if (answer === "not-executed") return answer;
   if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
     throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
-  return toRecording(answer.result, settings);
+  return toRecording(answer.result, settings, job.codec);
 }
 
 /** @type {(engine: import("./engine").Engine, settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
@@ -90,9 +102,9 @@ function loadHelper() {
 
 /**
  * Makes work that commits together with its record.
- * @type {(db: unknown, schema: string, settings: Settings, claim: string, work: Work) => Work}
+ * @type {(job: Job, schema: string, settings: Settings, claim: string, work: Work) => Work}
  */
-function addTransaction(db, schema, settings, claim, work) {
+function addTransaction({ transaction: db, codec }, schema, settings, claim, work) {
   return async (run) => {
     const { finish, hasEnded, inTransaction } = loadHelper();
     let result;
@@ -101,7 +113,8 @@ function addTransaction(db, schema, settings, claim, work) {
       if (hasEnded(tx) || (await isLost()))
         throw new Error("idem: the job has returned, but its work is rolled back: throw, or roll back to a savepoint");
       result = value;
-      await finish(tx, { headers: { "idempotency-claim": claim } }, toResponse(result, settings), { schema }).catch(
+      const response = toResponse(result, settings, codec);
+      await finish(tx, { headers: { "idempotency-claim": claim } }, response, { schema }).catch(
         (/** @type {any} */ error) => {
           if (error?.code === NO_SCHEMA)
             error.message += ": Idem's store must be in the database of the job's transaction";
@@ -124,6 +137,18 @@ async function isHarmless({ transaction, retryOn }, settings, error) {
   }
 }
 
+/** @type {(job: Job, settings: Settings, error: any) => Promise<import("./exchange").Recording>} */
+async function judgeError(job, settings, error) {
+  if (job.transaction && isNavigation(error)) {
+    const message = "redirect() or notFound() has rolled back a job's transaction. Call it after once() has returned.";
+    warn(settings, "wrong-form", message);
+  }
+  if (await isHarmless(job, settings, error)) return RELEASE;
+  // A digest is no valid JSON, so readResult() can tell it from every result.
+  if (isNavigation(error)) return { kind: JOB.JSON, body: error.digest };
+  return { kind: JOB.THREW, body: nameError(error) };
+}
+
 /**
  * Calls the work, and gives settle() what became of it.
  * @param {Job} job
@@ -136,8 +161,9 @@ async function execute(job, settings, { id, attempt }, work, settle) {
   let isDenied = false;
   /** @type {import("./exchange").Recording} */
   let recording = NO_RESPONSE;
+  let result;
   try {
-    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
     if (isDenied) {
       const isKept = settings.keepsResults || job.transaction;
       const effect = isKept ? "Its result is recorded. To release its key, throw." : "Its next delivery runs it again.";
@@ -147,23 +173,23 @@ async function execute(job, settings, { id, attempt }, work, settle) {
         return result;
       }
     }
-    const { kind, body } = (recording = toRecording(result, settings));
-    return settings.returnsRecord && body !== undefined ? decodeResult(kind, body) : result;
+    recording = toRecording(result, settings, job.codec);
   } catch (error) {
-    const isReleased = isDenied || (await isHarmless(job, settings, error));
-    recording = isReleased ? RELEASE : { kind: JOB.THREW, body: nameError(error) };
+    recording = isDenied ? RELEASE : await judgeError(job, settings, error);
     throw error;
   } finally {
     settle(recording);
   }
+  const { kind, body } = recording;
+  return settings.returnsRecord && body !== undefined ? decodeResult(kind, body, job.codec) : result;
 }
 
 /** @type {(engine: import("./engine").Engine, job: Job, work: Work) => Promise<any>} */
-async function once(engine, job, work) {
+async function runJob(engine, job, work) {
   if (typeof job !== "object" || job === null || typeof work !== "function")
     throw new TypeError("idem: call once({ scope, key, input }, work)");
   const settings = configure(engine, job);
-  const identity = identify(job, settings);
+  const identity = identify(isForm(job.input) ? { ...job, input: await listForm(job.input) } : job, settings);
   const label = identity.label ?? [identity.key, identity.operation].join(" ").trimEnd();
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
 
@@ -172,8 +198,8 @@ async function once(engine, job, work) {
   if (verdict.type === REPLY.FAIL)
     throw new IdemError("store-unavailable", "Idem was closed or has run out of memory, so the job was not executed");
   compareWork(engine, settings, verdict, work);
-  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label);
-  if (job.transaction) work = addTransaction(job.transaction, engine.schema, settings, verdict.body.toString(), work);
+  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label, job.codec);
+  if (job.transaction) work = addTransaction(job, engine.schema, settings, verdict.body.toString(), work);
   if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});
 
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.
@@ -188,11 +214,18 @@ async function once(engine, job, work) {
   const reply = await exchange.end();
   clearTimeout(timer);
   // A commit can succeed although its answer is lost.
-  if (job.transaction && reply.type === REPLY.REPLACE && !reply.code) return readResult(reply, label);
+  if (job.transaction && reply.type === REPLY.REPLACE && !reply.code) return readResult(reply, label, job.codec);
   if (job.transaction && reply.type === REPLY.FAIL)
     throw new IdemError("in-progress", "the job has exceeded its timeout, or Idem was closed. Deliver it again.");
   if (endedInTime) await working;
-  return reply.type === REPLY.RELEASE ? working : readResult(reply, label);
+  return reply.type === REPLY.RELEASE ? working : readResult(reply, label, job.codec);
+}
+
+/** @type {typeof runJob} */
+function once(engine, job, work) {
+  const result = runJob(engine, job, work);
+  if (isInNext()) holdRequest(engine.settings, result);
+  return result;
 }
 
 module.exports = { once };

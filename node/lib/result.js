@@ -1,11 +1,14 @@
 // Converts between the results and errors of jobs and the driver's messages. src/host/job.c makes their records.
 "use strict";
+const { createHash } = require("node:crypto");
 const { isUint8Array } = require("node:util").types;
+const { isNavigation } = require("./next");
 const { IdemError, warn } = require("./report");
 const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {import("./wire").Bytes} Bytes */
+/** @typedef {import("..").Codec<any, any>} Codec */
 
 /**
  * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
@@ -22,36 +25,82 @@ function refuseOpaque(_name, value) {
   return value;
 }
 
-/** @param {unknown} value */
-const serialize = (value) => (isUint8Array(value) ? value : (JSON.stringify(value, refuseOpaque) ?? ""));
+/** @type {(value: unknown, replacer?: typeof refuseOpaque) => Bytes} */
+const serialize = (value, replacer = refuseOpaque) =>
+  isUint8Array(value) ? value : (JSON.stringify(value, replacer) ?? "");
 
-/** @type {(result: unknown, settings: Settings) => { kind: number, body: Bytes }} */
-function encodeResult(result, { maxResponse }) {
-  const body = serialize(result);
+/** @type {(value: any) => value is FormData} */
+const isForm = (value) => value?.[Symbol.toStringTag] === "FormData";
+
+/**
+ * Returns a form's fields as a value for JSON. Stored fingerprints depend on it.
+ * @param {FormData} form
+ */
+async function listForm(form) {
+  const fields = [];
+  for (const [name, value] of [...form]) {
+    if (name.startsWith("$ACTION_")) continue; // React's own fields change with each build.
+    if (typeof value === "string") {
+      fields.push([name, value]);
+    } else {
+      const hash = createHash("sha256").update(Buffer.from(await value.arrayBuffer()));
+      fields.push([name, value.name, hash.digest("hex")]);
+    }
+  }
+  return fields;
+}
+
+/** @type {(settings: Settings, value: unknown) => void} A serializer such as Nest's hides fields by their object's class. */
+function warnOfClass(settings, value) {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return;
+  const name = Object.getPrototypeOf(value)?.constructor?.name;
+  if (name === undefined || name === "Object") return;
+  const message =
+    `A job's result holds an instance of ${name || "a class"}, which becomes a plain object. ` +
+    "Fields that its class hides, as with @Exclude(), are stored and can reach clients. " +
+    "Return plain data, or give the job a codec.";
+  warn(settings, "result-class", message);
+}
+
+/** @type {(result: unknown, settings: Settings, codec?: Codec) => { kind: number, body: Bytes }} */
+function encodeResult(original, settings, codec) {
+  const { maxResponse } = settings;
+  const result = codec ? codec.encode(original) : original;
+  const body = serialize(result, (name, value) => {
+    refuseOpaque(name, value);
+    if (!codec) warnOfClass(settings, value);
+    return value;
+  });
   if (Buffer.byteLength(body) > maxResponse) throw new RangeError("idem: the job's result exceeds maxResponse");
   return { kind: isUint8Array(result) ? JOB.BYTES : JOB.JSON, body };
 }
 
 /** @type {(kind: number, body: Bytes) => unknown} */
-function decodeResult(kind, body) {
+function parseResult(kind, body) {
   if (kind === JOB.BYTES) return Buffer.from(body);
   return body.length > 0 ? JSON.parse(body.toString()) : undefined;
 }
 
-/** @type {(result: unknown, settings: Settings) => import("..").Response} For a record that is written past the driver. */
-function toResponse(result, settings) {
-  const { kind, body } = encodeResult(result, settings);
+/** @type {(stored: unknown, codec?: Codec) => unknown} */
+const restore = (stored, codec) => (codec ? codec.decode(stored) : stored);
+
+/** @type {(kind: number, body: Bytes, codec?: Codec) => unknown} */
+const decodeResult = (kind, body, codec) => restore(parseResult(kind, body), codec);
+
+/** @type {(result: unknown, settings: Settings, codec?: Codec) => import("..").Response} For a record that is written past the driver. */
+function toResponse(result, settings, codec) {
+  const { kind, body } = encodeResult(result, settings, codec);
   const type = kind === JOB.BYTES ? "application/octet-stream" : "application/json";
   return { status: 200, headers: { "Content-Type": type }, body };
 }
 
 /**
  * The work is done, so a result that cannot be kept must still be recorded as done.
- * @type {(result: unknown, settings: Settings) => { kind: number, body: Bytes | undefined }}
+ * @type {(result: unknown, settings: Settings, codec?: Codec) => { kind: number, body: Bytes | undefined }}
  */
-function toRecording(result, settings) {
+function toRecording(result, settings, codec) {
   try {
-    return encodeResult(result, settings);
+    return encodeResult(result, settings, codec);
   } catch (error) {
     warn(
       settings,
@@ -77,8 +126,9 @@ function nameError(error) {
 /**
  * @param {import("./wire").Reply} reply
  * @param {string} label
+ * @param {Codec} [codec]
  */
-function readResult({ type, id, code, status, kind, reason, body }, label) {
+function readResult({ type, id, code, status, kind, reason, body }, label, codec) {
   /** @type {(name: string, text: string) => IdemError} */
   const explain = (name, text) =>
     Object.assign(new IdemError(name, id ? `${text} The key's id is ${id}.` : text), { id: id || undefined });
@@ -92,14 +142,18 @@ function readResult({ type, id, code, status, kind, reason, body }, label) {
   }
   if (code) throw explain(code, JSON.parse(body.toString()).detail);
   if (kind === JOB.FAILED) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
+  let stored;
   try {
-    return decodeResult(kind, body);
+    stored = parseResult(kind, body);
   } catch {
+    const digest = body.toString();
+    if (isNavigation({ digest })) throw Object.assign(new Error(digest.split(";")[0]), { digest });
     throw explain(
       "response-not-kept",
       'The job is done, but its record is not JSON. Correct it with "npx idem-middleware resolve --result FILE --replace".',
     );
   }
+  return restore(stored, codec);
 }
 
-module.exports = { decodeResult, nameError, readResult, serialize, toRecording, toResponse };
+module.exports = { decodeResult, isForm, listForm, nameError, readResult, serialize, toRecording, toResponse };
