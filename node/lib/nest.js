@@ -1,12 +1,16 @@
 // The module and the decorator for NestJS. An interceptor claims the key, so Nest's guards have run by then.
 //
-// Nest's own decorators only write metadata, so this file does the same and needs none of its packages.
+// Nest's own decorators only write metadata, so this file does the same.
 "use strict";
 const { admit } = require("./admit");
 const { noteArrival } = require("./body");
+const { Engine } = require("./engine");
 const { noteError, noteReturn } = require("./errors");
 const { getReplyHeaders } = require("./fastify");
-const { IdemError, warn } = require("./report");
+const { configureJob, inherit } = require("./options");
+const { IdemError, makeStandIn, warn } = require("./report");
+const { getState } = require("./state");
+const { makeAppRequire } = require("./versions");
 
 /** @typedef {import("./options").Options} Options */
 /** @typedef {import("./options").Settings} Settings */
@@ -15,8 +19,51 @@ const { IdemError, warn } = require("./report");
 const metadata = Reflect;
 const INTERCEPTORS = "__interceptors__";
 const OPTIONS = "idem:options";
-// Nest shows this name if the module is missing.
 const GUARDS = "the store of IdemModule.forRoot()";
+
+/** @type {{ type: Function, name?: string | symbol }[]} The uses of the decorator that no start has checked yet. */
+const unchecked = [];
+/** @type {(new (message: string, status: number) => Error) | undefined} */
+let HttpException;
+
+function findHttpException() {
+  for (const load of [makeAppRequire(), require]) {
+    try {
+      return load("@nestjs/common").HttpException;
+    } catch {
+      // A bundle hides it. Clients still get the right answers, but Nest logs them.
+    }
+  }
+  return undefined;
+}
+
+/** @param {IdemError} error Nest and its usual filters take every other class for a crash. */
+function toHttpError(error) {
+  return HttpException ? makeStandIn(new HttpException(error.message, error.status), error) : error;
+}
+
+/** @type {(type: Function, name: string | symbol) => boolean} */
+function isRoute({ prototype }, name) {
+  const method = Object.getOwnPropertyDescriptor(prototype, name)?.value;
+  return typeof method === "function" && metadata.hasMetadata("path", method);
+}
+
+/** @param {Function} type A class without methods can be the base of controllers. */
+function mayBeController(type) {
+  const names = Object.getOwnPropertyNames(type.prototype); // The constructor has a controller's path.
+  return names.length === 1 || names.some((name) => isRoute(type, name));
+}
+
+/** @param {Settings} settings Nest calls interceptors only for routes. */
+function warnOfMisplaced(settings) {
+  for (const { type, name } of unchecked.splice(0)) {
+    if (name ? isRoute(type, name) : mayBeController(type)) continue;
+    const message =
+      `@Idempotent() does not guard ${name ? `${type.name}.${String(name)}()` : type.name}, because it is only for ` +
+      "the routes of HTTP controllers. Inject Idem, and call idem.once({ scope, key }, work).";
+    warn(settings, "wrong-form", message);
+  }
+}
 
 /** @param {any} context Tells whether the handler has @Res() or @Next(), so that Nest sends nothing. */
 function answersItself(context) {
@@ -36,6 +83,7 @@ function watchResult(source, req, res) {
       complete: () => subscriber.complete(),
       error(/** @type {unknown} */ error) {
         noteError(req, error);
+        getState(req).failure = { error };
         subscriber.error(error);
       },
     }),
@@ -48,10 +96,26 @@ async function intercept(engine, settings, context, next) {
   const isFastify = typeof response.hijack === "function";
   const [req, res] = isFastify ? [request.raw, response.raw] : [request, response];
   const getHeaders = isFastify ? () => getReplyHeaders(response) : undefined;
-  const { runs, status, code, value } = await admit(engine, settings, req, res, { args: [request], getHeaders });
+  const state = getState(req);
+  if (state.failure) {
+    const message =
+      "An outer interceptor has retried a request, which Idem does not execute twice. " +
+      "To retry within one execution, put @UseInterceptors() above @Idempotent() on the handler.";
+    warn(settings, "wrong-form", message);
+    throw state.failure.error;
+  }
+  const admission = admit(engine, settings, req, res, { args: [request], getHeaders });
+  const { runs, status, code, value } = await admission.catch((error) => {
+    throw error instanceof IdemError && error.status !== 500 ? toHttpError(error) : error;
+  });
   if (runs) return watchResult(next.handle(), req, res);
-  if (!status) throw new IdemError("withdrawn", "the request has ended before its handler was called", 400);
-  if (status >= 400) throw new IdemError(code || "replayed", `the request gets ${code || "a recorded error"}`, status);
+  if (!status || status >= 400) {
+    const error = status
+      ? new IdemError(code || "replayed", `the request gets ${code || "a recorded error"}`, status)
+      : new IdemError("withdrawn", "the request has ended before its handler was called", 400);
+    state.failure = { error: toHttpError(error) };
+    throw state.failure.error;
+  }
   res.statusCode = status;
   if (answersItself(context)) response.send();
   return [value]; // RxJS takes an array for an Observable.
@@ -60,10 +124,24 @@ async function intercept(engine, settings, context, next) {
 /** @type {(controller: Function, own: Options | undefined) => Function} A handler has its own options, and a controller none. */
 function makeInterceptor(controller, own) {
   class IdemInterceptor {
-    /** @param {Guards} guards */
-    constructor({ engine, configure }) {
-      this.engine = engine;
-      this.settings = configure(own, configure(metadata.getMetadata(OPTIONS, controller) || undefined));
+    #guard;
+
+    /** @param {Guards} [guards] A controller's unit test has none, or a mock. */
+    constructor(guards) {
+      if (!(guards?.engine instanceof Engine)) return;
+      const { engine, configure } = guards;
+      const options = inherit(engine.settings.options, metadata.getMetadata(OPTIONS, controller) || undefined);
+      this.#guard = { engine, settings: configure(own, { ...engine.settings, options }) };
+    }
+
+    #requireGuard() {
+      if (this.#guard) return this.#guard;
+      throw new TypeError(`idem: @Idempotent() in ${controller.name} needs ${GUARDS}: import that module`);
+    }
+
+    /** Nest calls this when an application starts, but not when a test only compiles a module. */
+    onModuleInit() {
+      this.#requireGuard();
     }
 
     /** @type {(context: any, next: any) => unknown} */
@@ -72,15 +150,17 @@ function makeInterceptor(controller, own) {
         throw new IdemError("wrong-form", "@Idempotent() guards only HTTP controllers. Use idem.once() here.");
       if (!own && metadata.hasMetadata(OPTIONS, context.getHandler())) return next.handle();
       const { method } = context.getArgs()[0];
-      if (this.settings.methods.includes(method)) return intercept(this.engine, this.settings, context, next);
+      const { engine, settings } = this.#requireGuard();
+      if (settings.methods.includes(method)) return intercept(engine, settings, context, next);
       if (own) {
         const name = `${controller.name}.${context.getHandler().name}()`;
-        warn(this.settings, "not-guarded", `${name} is not guarded: add ${method} to the option methods.`);
+        warn(settings, "not-guarded", `${name} is not guarded: add ${method} to the option methods.`);
       }
       return next.handle();
     }
   }
   metadata.defineMetadata("self:paramtypes", [{ index: 0, param: GUARDS }], IdemInterceptor);
+  metadata.defineMetadata("optional:paramtypes", [0], IdemInterceptor);
   return IdemInterceptor;
 }
 
@@ -89,9 +169,10 @@ function Idempotent(options = {}) {
   if (arguments.length > 1 || typeof options === "function")
     throw new TypeError("idem: call the decorator: @Idempotent()");
   if (!metadata.defineMetadata) throw new TypeError('idem: @Idempotent() is for NestJS: import "@nestjs/common" first');
-  return (/** @type {any} */ target, /** @type {unknown} */ _name, /** @type {any} */ descriptor) => {
+  return (/** @type {any} */ target, /** @type {string | undefined} */ name, /** @type {any} */ descriptor) => {
     const owner = descriptor?.value ?? target;
     metadata.defineMetadata(OPTIONS, options, owner);
+    if (options) unchecked.push({ type: typeof target === "function" ? target : target.constructor, name });
     // A subclass's decorator replaces the inherited one.
     const others = (metadata.getMetadata(INTERCEPTORS, owner) ?? []).filter(
       (/** @type {any} */ each) => each.name !== "IdemInterceptor",
@@ -110,28 +191,40 @@ function Idempotent(options = {}) {
 
 /**
  * @param {{ open(uri: string, options: Options): Promise<unknown> }} Idem
+ * @param {(options: any) => unknown} createIdem
  * @param {(idem: any) => Guards} getGuards
  */
-function makeModule(Idem, getGuards) {
+function makeModule(Idem, createIdem, getGuards) {
   return class IdemModule {
-    /** @param {Options & { uri: string }} options */
+    /** @param {import("..").ModuleOptions} options */
     static forRoot(options) {
       return this.forRootAsync({ useFactory: () => options });
     }
 
     /** @param {{ imports?: unknown[], inject?: unknown[], useFactory: Function }} source */
     static forRootAsync({ imports, inject, useFactory }) {
-      /** @type {unknown} */
+      /** @type {Options["timeout"]} */
       let timeout;
       const open = async (/** @type {unknown[]} */ ...injected) => {
         const { uri, closeTimeout, ...options } = (await useFactory(...injected)) ?? {};
-        if (!uri) throw new TypeError("idem: IdemModule needs { uri, scope }, with the URI of a store");
         timeout = closeTimeout;
-        return Idem.open(uri, options);
+        if (uri) return Idem.open(uri, options);
+        if ("store" in options) return createIdem(options);
+        throw new TypeError("idem: IdemModule needs the options { store, scope }, with the URI of a store");
       };
       const wrap = (/** @type {any} */ idem) => {
-        getGuards(idem).configure(/** @type {Options} */ ({ timeout })); // so that a wrong one stops the start
-        return { ...getGuards(idem), onApplicationShutdown: () => idem.close({ timeout }) };
+        const { engine, configure } = getGuards(idem);
+        configureJob(engine.binding, { timeout }); // so that a wrong one stops the start
+        return {
+          engine,
+          configure,
+          async onModuleInit() {
+            HttpException ??= findHttpException();
+            warnOfMisplaced(engine.settings);
+            await engine.connect().opened;
+          },
+          onApplicationShutdown: () => idem.close({ timeout }),
+        };
       };
       const providers = [
         { provide: Idem, inject, useFactory: open },

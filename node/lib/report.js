@@ -11,7 +11,15 @@ const recent = new Set();
 let recentSince = 0;
 let hasNamedLevel = false;
 
+/** @type {WeakSet<object>} Errors of a framework's class that count as an IdemError too. */
+const standIns = new WeakSet();
+
 class IdemError extends Error {
+  /** @param {any} value */
+  static [Symbol.hasInstance](value) {
+    return super[Symbol.hasInstance](value) || standIns.has(value);
+  }
+
   /** @type {string | undefined} */
   id;
   /** @type {string | undefined} */
@@ -35,6 +43,12 @@ class IdemError extends Error {
   get isTemporary() {
     return this.code === "in-progress" || this.code === "store-unavailable";
   }
+}
+
+/** @type {(other: Error, error: IdemError) => Error} Gives the other error all that callers expect of this one. */
+function makeStandIn(other, error) {
+  standIns.add(other);
+  return Object.assign(other, error, { isTemporary: error.isTemporary });
 }
 
 /**
@@ -77,13 +91,13 @@ function warn({ options }, code, message, about) {
  * @param {import("..").Options} options
  */
 function nameMissingLevel({ defaults, silence }) {
-  if (defaults !== undefined || silence?.includes("no-level") || hasNamedLevel) return;
+  if (defaults !== undefined || silence?.includes("level-missing") || hasNamedLevel) return;
   hasNamedLevel = true;
   const message =
     "Idem runs without the defaults of level 0.5. So a retry can be executed again after its credential was renewed, " +
     "or after its handler threw another API's error, and PUT and DELETE are not guarded. " +
     'Use createIdem(), or set defaults: "0.5"; docs/levels.md lists the changes. To stay as you are, set defaults: "off".';
-  process.emitWarning(message, { type: "IdemWarning", code: "no-level" });
+  process.emitWarning(message, { type: "IdemWarning", code: "level-missing" });
 }
 
 /**
@@ -108,4 +122,4 @@ function publishResult({ type, code, id, attempt, outcome, status }, executed, r
   });
 }
 
-module.exports = { IdemError, nameMissingLevel, publishResult, publishWarning, toError, warn };
+module.exports = { IdemError, makeStandIn, nameMissingLevel, publishResult, publishWarning, toError, warn };

@@ -10,6 +10,8 @@ class State {
   tap;
   /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
   execution;
+  /** @type {{ error: unknown } | undefined} What the interceptor for NestJS has thrown. */
+  failure;
   /** @type {any} The values behind the accessors of errors.js. */
   watched;
 }
