@@ -2,9 +2,11 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import types
+import urllib.request
 
 import pytest
 
@@ -20,22 +22,52 @@ pytestmark = pytest.mark.sweep
 NEXT_FILES = {
     "package.json": "{}",
     "next.config.mjs": EXAMPLES["next.config.mjs"].replace("{", '{ output: "standalone",'),
-    "idem.js": EXAMPLES["idem.js"],
-    "login.js": 'export const findUser = async (request) => ({ id: request.headers.get("Authorization") });',
-    "app/charges/route.js": EXAMPLES["route.js"],
+    "tsconfig.json": json.dumps({"compilerOptions": {"strict": True, "types": ["node"]}, "exclude": ["node_modules", "main.mts"]}),
+    "idem.ts": EXAMPLES["idem.ts"],
+    "login.ts": """
+        import { headers } from "next/headers";
+        export async function findUser() {
+          const id = (await headers()).get("Authorization");
+          return id ? { id } : undefined;
+        }""",
+    "shop.ts": """
+        import { appendFileSync } from "node:fs";
+        import { cookies } from "next/headers";
+        import { redirect } from "next/navigation";
+        import { after } from "next/server";
+
+        export class SoldOut extends Error {}
+        export async function outliveClient(name: string) {
+          after(() => appendFileSync("ledger", `after ${name}\\n`));
+          appendFileSync("ledger", `began ${name}\\n`);
+          await new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 1000)));
+          after(() => appendFileSync("ledger", `after ${name}\\n`));
+          (await cookies()).set("late", "1");
+        }
+        export async function placeOrder(_user: string, form: FormData) {
+          if (form.get("item") === "rare") throw new SoldOut();
+          if (form.get("item") === "redirects") redirect(`/orders/${crypto.randomUUID()}`);
+          if (form.get("item") === "slow") await outliveClient("action");
+          return crypto.randomUUID();
+        }""",
+    "app/layout.js": "export default function Layout({ children }) { return <html><body>{children}</body></html>; }",
+    "app/order/page.tsx": EXAMPLES["page.tsx"],
+    "app/order/actions.ts": EXAMPLES["actions.ts"],
+    "app/charges/route.ts": EXAMPLES["route.ts"],
     "app/ways/[way]/route.js": """
         import { appendFileSync } from "node:fs";
         import { cookies } from "next/headers";
         import { notFound, redirect } from "next/navigation";
         import { NextResponse } from "next/server";
-        import { idem } from "../../../idem.js";
+        import { idem } from "../../../idem";
+        import { outliveClient } from "../../../shop";
 
         export const POST = idem.fetch(async (request, { params }) => {
           const { way } = await params;
           appendFileSync("ledger", `${way}\\n`);
           (await cookies()).set("cart", crypto.randomUUID()).set("session", "1");
           if (way === "throws") throw new Response("no", { status: 429 });
-          if (way === "slow") await new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 1000)));
+          if (way === "slow") await outliveClient("route");
           if (way === "missing") notFound();
           if (way === "redirects") redirect("/thanks;1");
           if (way === "returns") return NextResponse.redirect(new URL("/thanks", request.nextUrl));
@@ -116,7 +148,7 @@ def start_next(home):
 def site(project, tmp_path_factory):
     home = tmp_path_factory.mktemp("site") / "standalone"
     subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=project, check=True, timeout=900,
-                   env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1", "IDEM_STORE_URI": f"unix:{project}/absent"})
+                   env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1"})
     shutil.move(project / ".next/standalone", home)
     (home / "ledger").touch()
     with start_next(home) as server:
@@ -127,10 +159,49 @@ def test_next_stops_only_after_a_handler_whose_client_has_left(site, key):
     with start_next(site.home) as old:
         with Http1(old.port) as client:
             client.send("/ways/slow", key, headers=[("Authorization", "alice")])
-            wait_until(lambda: "slow" in (site.home / "ledger").read_text(), 60)
+            wait_until(lambda: "began route" in (site.home / "ledger").read_text(), 60)
         old.process.terminate()
         old.process.wait(60)
     assert describe(request(site, "/ways/slow", key, headers=[("Authorization", "alice")])) == "200 replayed"
+    assert (site.home / "ledger").read_text().count("after route") == 2
+
+
+def load_form(site):
+    """Returns a function that makes the request which a browser without JavaScript sends for the page's form."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{site.port}/order", timeout=60) as page:
+        hidden = re.findall(r'<input type="hidden" name="(.*?)"(?: value="(.*?)")?', page.read().decode())
+
+    def fill_in(item, user="alice"):
+        parts = [f'--part\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n' for name, value in [*hidden, ("item", item)]]
+        return {"body": "".join([*parts, "--part--\r\n"]).encode(),
+                "headers": [("Authorization", user), ("Content-Type", "multipart/form-data; boundary=part")]}
+    return fill_in
+
+
+def submit(site, form):
+    answer = request(site, "/order", None, **form)
+    return answer.get("Location") or str(answer.status)
+
+
+@pytest.mark.parametrize("item", ["tea", "redirects"])
+def test_a_server_action_runs_once_after_the_login(site, item):
+    fill_in = load_form(site)
+    assert submit(site, fill_in("rare")) == "500"
+    first = submit(site, fill_in(item))
+    assert [submit(site, form) for form in (fill_in(item), fill_in("jam"), fill_in(item, ""))] == [first, "500", "/login"]
+    orders = {first, submit(site, fill_in(item, "bob")), submit(site, load_form(site)(item))}
+    assert [order.startswith("/orders/") for order in orders] == [True] * 3
+
+
+def test_next_stops_only_after_an_action_whose_client_has_left(site):
+    form = load_form(site)("slow")
+    with start_next(site.home) as old:
+        with Http1(old.port) as client:
+            client.send("/order", None, **form)
+            wait_until(lambda: "began action" in (site.home / "ledger").read_text(), 60)
+        old.process.terminate()
+        old.process.wait(60)
+    assert submit(site, form).startswith("/orders/") and (site.home / "ledger").read_text().count("after action") == 2
 
 
 @pytest.mark.parametrize("path, status, has_cookies", [("charges", 201, False), ("ways/answers", 200, True), ("ways/returns", 307, True),

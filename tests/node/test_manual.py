@@ -45,9 +45,11 @@ def is_part_of(example, file):
 
 def test_the_other_examples():
     assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
-                             "hono", "koa", "nest", "next.config.mjs", "idem.js", "route.js", "init", "find", "resolve",
-                             "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add"}
-    assert is_part_of("transaction", "shop.js")
+                             "hono", "koa", "nest", "next.config.mjs", "idem.ts", "route.ts", "init", "find", "resolve",
+                             "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add",
+                             "answers", "page.tsx", "actions.ts", "trpc", "codec"}
+    assert is_part_of("transaction", "shop.js") and is_part_of("answers", "create.test.js")
+    assert not [name for name, text in EXAMPLES.items() if "Idem.open" in text]
     assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
         let runs = 0;
         const charge = async () => String(++runs), search = charge, ship = charge, message = { id: 1, body: {} };
@@ -72,7 +74,7 @@ def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
         %(ordered)s
         for (const id of [1, 2, 3, 4, 5, 1, 2]) await consume({ id });
         await Promise.all([6, 6].map((id) => consume({ id })));
-    })""" % EXAMPLES).split() == ["1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
+    })""" % {**EXAMPLES, "ordered": EXAMPLES["ordered"].replace(": Message", "")}).split() == ["1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
 
 
 @pytest.mark.sweep

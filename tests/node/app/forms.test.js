@@ -179,3 +179,46 @@ test("a stream with a length is complete only once it is recorded", async () => 
     assert.deepEqual([await (await send(key)).text(), await (await send(key)).text()], ["paid", "paid"], key);
   }
 });
+
+test("a stream or another API's response is sent as valid HTTP", async () => {
+  const idem = await open();
+  const text = "paid".repeat(50);
+  const callChunked = await listen((_req, res) => res.write(text, () => res.end()));
+  const callGzip = await listen((_req, res) => res.setHeader("Content-Encoding", "gzip").end(require("node:zlib").gzipSync(text)));
+  const inHono = (handler) => getRequestListener(new Hono().post("/charges", idem.hono(), handler).fetch);
+  const listeners = [
+    inHono((c) => require("hono/streaming").streamText(c, (stream) => stream.write(text))),
+    ...[() => callChunked("k"), () => callGzip("k")].flatMap((call) => [inHono(call), toListener(idem.fetch(call)), express().use(idem.route(call))]),
+  ];
+  for (const [key, listener] of listeners.entries()) {
+    const send = await listen(listener);
+    assert.deepEqual([await (await send(key)).text(), await (await send(key)).text()], [text, text]);
+  }
+});
+
+test("hono: a form can be parsed before the guard, and an error keeps the headers of CORS", async () => {
+  const app = new Hono().use(require("hono/cors").cors(), (c, next) => c.req.parseBody().then(next));
+  app.post("/", (await open()).hono(), () => Promise.reject(new HTTPException(404)));
+  const send = () => app.request("/", post("k", new URLSearchParams("a=1")));
+  for (const { status, headers } of [await send(), await send()]) assert.deepEqual([status, headers.get("Access-Control-Allow-Origin")], [404, "*"]);
+});
+
+test("a key runs once a second guard is removed, unless code ran between the two", async () => {
+  const idem = await open();
+  const inExpress = (make) => (...more) => make().set("env", "test").use(idem.guard()).post("/charges", ...more, (_req, res) => res.end());
+  const forms = [
+    [idem.guard(), inExpress(express)],
+    [idem.route(() => ({ status: 200 })), inExpress(require("express4"))],
+    [idem.hono(), (...more) => toListener(new Hono().onError((_error, c) => c.body(null, 500)).use(idem.hono(), ...more, (c) => c.text("")).fetch)],
+    [idem.koa(), (...more) => [idem.koa(), ...more, (ctx) => (ctx.body = "")].reduce((app, each) => app.use(each), new Koa().on("error", () => {})).callback()],
+  ];
+  const atOnce = (...args) => args.at(-1)();
+  const later = (...args) => Promise.resolve().then(args.at(-1));
+  let key = 0;
+  for (const [second, makeApp] of forms) {
+    for (const [between, status] of [[[], 200], [[atOnce], 500], [[later], 500]]) {
+      const [wrong, corrected] = [await listen(makeApp(...between, second)), await listen(makeApp())];
+      assert.deepEqual([(await wrong(++key)).status, (await corrected(key)).status], [500, status], `case ${key}`);
+    }
+  }
+});

@@ -1,0 +1,196 @@
+// createIdem(): when it opens its store, what it shares, and what close() leaves. DIRECTORY is an empty one.
+"use strict";
+const assert = require("node:assert/strict");
+const { hasSubscribers, subscribe } = require("node:diagnostics_channel");
+const fs = require("node:fs");
+const { test } = require("node:test");
+const { Idem, createIdem } = require("idem-middleware");
+
+const { DIRECTORY } = process.env;
+const scope = () => "alice";
+const lmdb = (name) => `lmdb:${DIRECTORY}/${name}?size=8m&sync=process&timeout=30s`;
+const job = { scope: "orders", key: 1 };
+const never = () => assert.fail("the work has run");
+const pay = () => new Response("paid");
+const makeRequest = (key, body = "{}", method = "POST") =>
+  Object.assign(new Request("http://shop/charges", { method, headers: key ? { "Idempotency-Key": key } : {}, body }), { user: { id: 7 } });
+
+const warnings = [];
+subscribe("idem:warning", (warning) => warning.code === "memory-store" || warnings.push(warning));
+const takeCodes = () => warnings.splice(0).map(({ code }) => code);
+
+function create(t, options) {
+  const idem = createIdem({ store: "memory:", ...options });
+  warnings.length = 0;
+  t.after(() => idem.close());
+  return idem;
+}
+
+test("close() leaves nothing in the process, and neither does a failed open()", async () => {
+  const look = () => [hasSubscribers("http.server.request.start"), process.listenerCount("exit"),
+    Object.getOwnPropertySymbols(globalThis).filter(({ description }) => /idem/.test(description))];
+  const before = look();
+  const all = [createIdem({ store: "memory:" }), createIdem({ store: lmdb("closed") }), await Idem.open("memory:", { scope })];
+  const running = all.map((idem) => idem.once(job, () => 1));
+  assert.notDeepEqual(look(), before);
+  await Promise.all([...all, createIdem({ store: undefined })].map((idem) => idem.close()));
+  await assert.rejects(Idem.open("memory:?colour=1", { scope }));
+  assert.deepEqual([await Promise.all(running), look()], [[1, 1, 1], before]);
+  await assert.rejects(all[0].once(job, never), { code: "store-unavailable" });
+});
+
+test("the store is opened at the first use, quietly and at level 0.5", async (t) => {
+  let runs = 0;
+  const handle = create(t, { store: lmdb("first"), scope }).fetch(() => Response.json(++runs));
+  await new Promise(setImmediate);
+  assert.equal(fs.existsSync(`${DIRECTORY}/first`), false);
+  const answers = await Promise.all(Array.from({ length: 50 }, async () => (await handle(makeRequest("k", "{}", "PUT"))).json()));
+  assert.deepEqual([answers, takeCodes()], [Array(50).fill(1), []]);
+});
+
+test("a failed opening refuses the request, and is tried again", async (t) => {
+  fs.writeFileSync(`${DIRECTORY}/blocked`, "");
+  const idem = create(t, { store: lmdb("blocked"), scope, storeError: "pass" });
+  const refusal = await idem.fetch(never)(makeRequest("k"));
+  assert.deepEqual([refusal.status, refusal.headers.get("Retry-After"), (await refusal.json()).code], [503, "1", "store-unavailable"]);
+  assert.match(warnings[0].message, /cannot open the store.*blocked/);
+  await assert.rejects(idem.once(job, never), { isTemporary: true });
+  await assert.rejects(idem.ready(), /blocked/);
+  assert.equal((await idem.stats()).store.up, false);
+  fs.rmSync(`${DIRECTORY}/blocked`);
+  assert.equal((await idem.fetch(pay)(makeRequest("k"))).status, 200);
+  await idem.ready();
+});
+
+test("a build can load routes with a store that requests could not use", async (t) => {
+  process.env.NODE_ENV = "production";
+  t.after(() => delete process.env.NODE_ENV);
+  for (const [store, options, message] of [[undefined, { transaction: true }, /store is empty/], ["memory:", {}, /in production/],
+    [lmdb("plain"), { transaction: true }, /needs a PostgreSQL/], [`unix:${DIRECTORY}/absent?timeout=100ms`, {}, /does not answer/]]) {
+    const idem = create(t, { store, scope });
+    assert.equal((await idem.fetch(never, options)(makeRequest("k"))).status, 503);
+    await assert.rejects(idem.ready(), message);
+  }
+});
+
+test("wrong options throw at once, and only routes need a scope", async (t) => {
+  for (const wrong of [undefined, "memory:", { uri: "memory:" }, { store: 1 }, { store: "memory:", ttl: 1 }]) assert.throws(() => createIdem(wrong), TypeError);
+  const idem = create(t);
+  assert.equal(await idem.once(job, () => 1), 1);
+  for (const form of ["guard", "hono", "koa"]) assert.throws(() => idem[form](), /scope is required/);
+  assert.equal((await idem.fetch(pay, { scope })(makeRequest("k"))).status, 200);
+});
+
+test("a reloaded module keeps the keys, takes its new options, and starts no thread", async (t) => {
+  await create(t, { scope }).fetch(pay)(makeRequest("k"));
+  const threads = fs.readdirSync("/proc/self/task").length;
+  const edited = create(t, { scope, required: false });
+  assert.equal(await (await edited.fetch(never)(makeRequest("k"))).text(), "paid");
+  assert.equal((await edited.fetch(pay)(makeRequest())).status, 200);
+  assert.ok(fs.readdirSync("/proc/self/task").length <= threads);
+});
+
+test("close() gives up only its own work, and the last one ends the store", async (t) => {
+  const [first, second] = [create(t), create(t)];
+  let finish;
+  const other = second.once({ ...job, key: 2 }, () => new Promise((resolve) => (finish = resolve)));
+  await assert.rejects(first.once(job, () => first.close({ timeout: "100ms" })), { code: "outcome-unknown" });
+  await assert.rejects(second.once(job, never), { code: "outcome-unknown" });
+  finish(2);
+  assert.equal(await other, 2);
+  await second.close();
+  assert.equal(await create(t).once(job, () => 1), 1);
+});
+
+test("ask() does not take a lookup's 409 for the answer", async (t) => {
+  const idem = create(t, { scope });
+  await idem.fetch(pay, { outcome: () => "unknown" })(makeRequest("k"));
+  const retry = async (answer) => (await idem.fetch(never, { ask: () => answer })(makeRequest("k"))).text();
+  assert.match(await retry({ status: 409, body: "still running" }), /outcome-unknown/);
+  assert.equal(await retry({ status: 201, body: "paid" }), "paid");
+});
+
+test("a reworded scope is no change", async () => {
+  const cases = [
+    [(req) => req.user.id, ({ user: { id } }) => ({ verified: `${id}` }), []],
+    [(req) => `shop:${req.user.id}`, ({ user }) => "shop:" + user.id.toString(), []],
+    [(req) => [req.user.org, req.user.id], ({ user }) => [user?.org, user?.id], []],
+    [(req) => req.user.id, ({ user }) => user.org, ["settings-changed"]],
+    [(req) => req.user.id, ({ user }) => user.team ?? user.id, ["settings-changed"]],
+    [(req) => req.user.org, (req) => req.user.org.toLowerCase(), ["settings-changed"]],
+  ];
+  for (const [number, [before, after, codes]] of cases.entries()) {
+    takeCodes();
+    for (const [id, scope] of [before, after].entries()) {
+      const idem = createIdem({ store: lmdb(`reworded-${number}`), scope });
+      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}` } }));
+      await idem.close();
+    }
+    assert.deepEqual(takeCodes(), codes, String(after));
+  }
+});
+
+test("Idem's own answers can have another status and body", async (t) => {
+  process.env.IDEM_STORE_URI = "memory:";
+  const idem = createIdem({
+    store: process.env.IDEM_STORE_URI,
+    scope: (req) => ({ verified: req.user.id }),
+    answers: {
+      default: { body: ({ code, detail }) => ({ error: code, text: detail }) },
+      "key-reused": { status: 409 },
+    },
+  });
+  t.after(() => idem.close());
+  const send = async (answers, ...what) => {
+    const response = await idem.fetch(() => Response.json({ status: "paid" }), { answers })(makeRequest(...what));
+    const { error, status } = await response.json();
+    return `${response.status} ${response.headers.get("Content-Type").split(";")[0]} ${error ?? status}`;
+  };
+  assert.deepEqual([await send({}, "k"), await send({}, "k")], Array(2).fill("200 application/json paid"));
+  assert.equal(await send({}, "k", "other"), "409 application/json key-reused");
+  assert.equal(await send({ default: {} }, "k", "other"), "409 application/problem+json 409");
+  assert.equal(await send({ "key-missing": { headers: { "Content-Type": "text/json" } } }), "400 text/json key-missing");
+  takeCodes();
+  for (const body of [never, async () => never()]) {
+    assert.deepEqual([await send({ default: { body } }), takeCodes()], ["400 application/problem+json 400", ["answer-failed"]]);
+  }
+  for (const answers of [{ reused: {} }, { default: 409 }, { default: { status: 99 } }, { default: { text: "" } }, { default: { headers: { A: "\n" } } }]) {
+    assert.throws(() => idem.guard({ answers }), TypeError);
+  }
+});
+
+test("a result with a class needs a codec, whose failure never repeats the work", async (t) => {
+  class User {
+    id = 7;
+  }
+  const idem = create(t);
+  await idem.once({ ...job, key: "plain" }, () => [{ at: new Date() }, Object.create(null)]);
+  assert.deepEqual(takeCodes(), []);
+  await idem.once({ ...job, key: "class" }, () => ({ users: [new User()] }));
+  assert.deepEqual(takeCodes(), ["result-class"]);
+  const codec = { encode: ({ id }) => id, decode: (id) => Object.assign(new User(), { id }) };
+  const work = t.mock.fn(() => new User());
+  await assert.rejects(idem.once({ ...job, codec: { ...codec, decode: never } }, work), assert.AssertionError);
+  assert.deepEqual([await idem.once({ ...job, codec }, work), await idem.once(job, work), takeCodes()], [new User(), 7, []]);
+  assert.deepEqual(await idem.once({ ...job, key: 2, codec: { ...codec, encode: never } }, work), new User());
+  await assert.rejects(idem.once({ ...job, key: 2, codec }, work), { code: "response-not-kept" });
+  assert.equal(work.mock.callCount(), 2);
+});
+
+test("a form is compared by its fields and files", async (t) => {
+  const idem = create(t);
+  const submit = (item, file, work) => {
+    const input = new FormData();
+    for (const field of [["item", item], ["file", new Blob([file])], ["$ACTION_KEY", Math.random()]]) input.append(...field);
+    return idem.once({ ...job, input }, work).catch(({ code }) => code);
+  };
+  assert.deepEqual([await submit("a", "x", () => 1), await submit("a", "x", never), await submit("b", "x", never), await submit("a", "y", never)],
+    [1, 1, "key-reused", "key-reused"]);
+});
+
+test("a job's redirect is replayed, and no result can pass for one", async (t) => {
+  const idem = create(t);
+  const digest = "NEXT_REDIRECT;push;/thanks;307;";
+  for (const work of [() => Promise.reject({ digest }), never]) await assert.rejects(idem.once(job, work), { digest });
+  for (const work of [() => digest, never]) assert.equal(await idem.once({ ...job, key: 2 }, work), digest);
+});

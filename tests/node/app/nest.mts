@@ -1,0 +1,85 @@
+// Idem among the filters, interceptors, services and unit tests of NestJS.
+import assert from "node:assert/strict";
+import { subscribe } from "node:diagnostics_channel";
+import { test } from "node:test";
+import { Controller, HttpException, Injectable, NotFoundException, Post, UseInterceptors } from "@nestjs/common";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import { Test } from "@nestjs/testing";
+import { IdemError, IdemModule, Idempotent } from "idem-middleware";
+import { retry, tap } from "rxjs";
+
+const warnings: string[] = [];
+subscribe("idem:warning", ({ code, message }: any) => code === "wrong-form" && warnings.push(message));
+const retrying = { intercept: (_: any, next: any) => next.handle().pipe(retry(1)) };
+const importIdem = () => [IdemModule.forRoot({ store: "memory:", scope: () => "alice", maxBody: 10 })];
+let runs = 0;
+
+function fail() {
+  runs++;
+  throw new NotFoundException();
+}
+
+@Idempotent()
+class Base {}
+
+@Controller()
+class Orders extends Base {
+  @Post("missing") missing() { fail(); }
+  @Post("outer") @Idempotent() @UseInterceptors(retrying) outer() { fail(); }
+  @Post("inner") @UseInterceptors(retrying) @Idempotent() inner() { fail(); }
+}
+
+@Injectable()
+class Payments {
+  @Idempotent() charge() {}
+}
+
+@Injectable()
+@Idempotent()
+class Processor {
+  process() {}
+}
+
+test("a decorator outside of a route is named at the start", async () => {
+  const module = await Test.createTestingModule({ imports: importIdem(), controllers: [Orders], providers: [Payments, Processor] }).compile();
+  await (await module.init()).close();
+  assert.deepEqual(warnings.map((text) => /guard (\S+),.*idem\.once/.exec(text)?.[1]), ["Payments.charge()", "Processor"]);
+});
+
+test("a controller's unit test needs no module, but an application does", async () => {
+  const build = () => Test.createTestingModule({ controllers: [Orders] });
+  for (const builder of [build(), build().useMocker(() => ({}))]) {
+    const module = await builder.compile();
+    assert.throws(() => module.get(Orders).missing(), NotFoundException);
+    await assert.rejects(module.init(), /IdemModule.forRoot/);
+  }
+});
+
+test("an application does not start without its store", async () => {
+  const module = await Test.createTestingModule({ imports: [IdemModule.forRoot({ store: undefined })] }).compile();
+  await assert.rejects(module.init(), /store is empty/);
+});
+
+for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
+  test(`${Adapter.name}: refusals are ordinary errors, and only an inner retry runs again`, async (t) => {
+    const logged: unknown[] = [];
+    const errors: unknown[] = [];
+    const module = await Test.createTestingModule({ imports: importIdem(), controllers: [Orders] }).compile();
+    const app = module.createNestApplication(new Adapter(), { logger: { log() {}, warn() {}, error: (error) => logged.push(error) } });
+    t.after(() => app.close());
+    app.useGlobalInterceptors({ intercept: (_, next) => next.handle().pipe(tap({ error: (error) => errors.push(error) })) });
+    await app.listen(0, "127.0.0.1");
+    const send = async (path: string, key = path, body = "{}") => {
+      const headers = { "Content-Type": "application/json", ...(key && { "Idempotency-Key": key }) };
+      return (await fetch(`${await app.getUrl()}/${path}`, { method: "POST", headers, body })).status;
+    };
+    assert.deepEqual([await send("missing"), await send("missing"), await send("missing", ""), await send("missing", "k", "[123456789012]")], [404, 404, 400, 413]);
+    assert.deepEqual(errors.map((error) => error instanceof IdemError && Object(error) instanceof HttpException && error.code),
+      [false, "replayed", "key-missing", "body-too-large"]);
+    runs = 0;
+    assert.deepEqual([await send("outer"), await send("outer"), runs], [404, 404, 1]);
+    assert.deepEqual([await send("inner"), await send("inner"), runs], [404, 404, 3]);
+    assert.deepEqual(logged, []);
+  });
+}

@@ -1,0 +1,100 @@
+"""Every recipe compiles in strict TypeScript, and those that need its compiler run."""
+import json
+import shutil
+import subprocess
+
+import pytest
+
+from harness.node import APP, EXAMPLES, find_modules
+
+pytestmark = pytest.mark.sweep
+
+IDEM = 'import { createIdem, IdemError } from "idem-middleware"; const idem = createIdem({ store: "memory:" });'
+EXPRESS = 'import express from "express"; const app = express(); declare const login: express.Handler, charge: express.Handler;'
+PROGRAMS = {
+    "readme": EXPRESS + "%(readme)s",
+    "first": "%(app.mjs)s declare function refund(order: object): Promise<object>; %(route)s",
+    "answers": 'import { createIdem } from "idem-middleware"; %(answers)s',
+    "transaction": IDEM + """import express from "express"; import pg from "pg"; import { exactlyOnce } from "idem-transaction";
+        const app = express(), pool = new pg.Pool(), charge = (_req: express.Request, res: express.Response) => res.end(); %(transaction)s""",
+    "fastify": IDEM + 'import make from "fastify"; const fastify = make(), charge = () => "", search = charge; %(fastify)s',
+    "hono": IDEM + 'import { Hono, type Handler } from "hono"; const app = new Hono(); declare const login: Handler, charge: Handler; %(hono)s',
+    "koa": IDEM + 'import Koa from "koa"; const app = new Koa(); declare const login: Koa.Middleware, charge: Koa.Middleware; %(koa)s',
+    "jobs": IDEM + """import { setTimeout as sleep } from "node:timers/promises";
+        type Message = { id: string; body: object };
+        declare const message: Message, ship: (...given: unknown[]) => Promise<Date>;
+        const job = { scope: "a", key: 1 }, charge = ship, handle = ship, setAside = ship;
+        %(job)s parcel satisfies string; %(steps)s %(ordered)s""",
+    "worker": "%(bullmq-open)s %(job-transaction)s %(bullmq)s %(bullmq-add)s",
+    "metrics": IDEM + 'import { Counter, Gauge } from "prom-client"; %(metrics)s',
+    "codec": IDEM + """import { Exclude, instanceToPlain, plainToInstance } from "class-transformer";
+        class User { id?: number; @Exclude() hash?: string; greet() { return `user ${this.id}`; } }
+        let runs = 0;
+        const job = { scope: "a", key: 1 }, createUser = async () => Object.assign(new User(), { id: ++runs, hash: "s3cret" });
+        for (const _ of [1, 2]) { %(codec)s console.log(JSON.stringify([user.greet(), instanceToPlain(user)])); }
+        console.log((await idem.get(job))?.response?.body);""",
+    "trpc": IDEM + """import { createTRPCClient, httpBatchLink, httpBatchStreamLink } from "@trpc/client";
+        import { initTRPC, TRPCError } from "@trpc/server";
+        import { createHTTPServer } from "@trpc/server/adapters/standalone";
+        import { once } from "node:events";
+        import { z } from "zod";
+
+        let runs = 0, caller = "";
+        class SoldOut extends Error {}
+        const placeOrder = async (_user: string, item: string) => (item === "rare" ? Promise.reject(new SoldOut("sold out")) : ++runs);
+        const t = initTRPC.create();
+        const protectedProcedure = t.procedure.use(({ next }) => {
+          if (!caller) throw new TRPCError({ code: "UNAUTHORIZED" });
+          return next({ ctx: { user: { id: caller } } });
+        });
+        %(trpc)s
+        const router = t.router({ order }), server = createHTTPServer({ router }).listen(0, "127.0.0.1");
+        await once(server, "listening");
+        const url = `http://127.0.0.1:${(server.address() as any).port}`;
+        for (const link of [httpBatchLink, httpBatchStreamLink]) {
+          const client = createTRPCClient<typeof router>({ links: [link({ url })] }), keys = [0, 1].map(() => crypto.randomUUID());
+          const send = (key: number, item: string, user = "alice") => {
+            caller = user;
+            return client.order.mutate({ key: keys[key], item }).catch((error) => error.message);
+          };
+          runs = 0;
+          const batch = await Promise.all([send(0, "tea"), send(0, "tea"), send(1, "rare")]);
+          console.log(JSON.stringify([...batch, await send(0, "tea"), await send(0, "jam"), await send(1, "tea"),
+                                      await send(0, "tea", "bob"), await send(0, "tea", "")]));
+        }
+        server.close();""",
+}
+IN_APPLICATIONS = {"next.config.mjs", "idem.ts", "route.ts", "page.tsx", "actions.ts", "nest"}
+FOR_THE_SHELL = {"request", "init", "find", "resolve"}
+
+
+@pytest.fixture(scope="module")
+def compiled(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("typescript")
+    (directory / "node_modules").symlink_to(find_modules(for_sweep=True)["NODE_PATH"])
+    shutil.copy(APP / "nest.mts", directory)
+    for name, text in PROGRAMS.items():
+        (directory / f"{name}.mts").write_text(text % EXAMPLES)
+    subprocess.run("node_modules/.bin/tsc --strict --skipLibCheck --preserveSymlinks --module nodenext --target es2022 --experimentalDecorators *.mts",
+                   shell=True, cwd=directory, check=True)
+    return directory
+
+
+def run(program):
+    return [json.loads(line) for line in subprocess.check_output(["node", program], timeout=120).splitlines()]
+
+
+def test_no_recipe_is_left_out():
+    assert {name for name in EXAMPLES if f"%({name})s" not in "".join(PROGRAMS.values())} == IN_APPLICATIONS | FOR_THE_SHELL
+
+
+def test_a_codec_neither_stores_nor_returns_a_hidden_field(compiled):
+    assert run(compiled / "codec.mjs") == [["user 1", {"id": 1}]] * 2 + [{"id": 1}]
+
+
+def test_trpc_claims_each_call_after_the_login(compiled):
+    assert run(compiled / "trpc.mjs") == [[1, 1, "sold out", 1, "key-reused", 2, 3, "UNAUTHORIZED"]] * 2
+
+
+def test_idem_fits_into_nest(compiled):
+    subprocess.run(["node", compiled / "nest.mjs"], check=True, timeout=120)
