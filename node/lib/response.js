@@ -10,8 +10,9 @@ const { OUTCOMES } = require("./wire");
 /** @typedef {Map<string, [name: string, value: import("node:http").OutgoingHttpHeader]>} Headers By their names in lower case. */
 /** @typedef {{ status: number, reason: string, headers: Headers }} Head */
 
-// fetch() asks only for these.
-const DECODED_BY_FETCH = /^(x-gzip|gzip|deflate|br)$/i;
+// fetch() asks only for codings that it decodes.
+const DECODED_BY_FETCH = ["gzip", "x-gzip", "deflate", "br"];
+if (Number.parseInt(process.versions.undici ?? "") >= 7) DECODED_BY_FETCH.push("zstd");
 
 /** @param {import("node:http").OutgoingHttpHeader | undefined} value */
 const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
@@ -131,7 +132,7 @@ const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typ
 /** @type {(response: globalThis.Response) => boolean} fetch() decodes a body, but keeps the headers of its encoded form. */
 function isDecoded(response) {
   const coding = response.headers.get("content-encoding");
-  return coding !== null && /^(basic|cors)$/.test(response.type) && DECODED_BY_FETCH.test(coding);
+  return coding !== null && /^(basic|cors)$/.test(response.type) && DECODED_BY_FETCH.includes(coding.toLowerCase());
 }
 
 /**

@@ -2,6 +2,7 @@
 // Stored pins depend on how these digests are made.
 "use strict";
 const { createHash } = require("node:crypto");
+const { isProxy } = require("node:util").types;
 
 // A comment, a property, a string, or a piece of a template's text.
 const SOURCE_TOKEN = /\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'|[`}][^`{}()\n]*?(\$\{|`)/g;
@@ -25,12 +26,13 @@ function digestSource(option) {
 }
 
 /**
- * Yields the paths and texts of the strings and numbers within a value. It calls no getter.
+ * Yields the paths and texts of the strings and numbers within a value. It calls no getter, and enters no proxy such as
+ * the params of Next.js.
  * @type {(value: unknown, path: string, depth: number) => Generator<[path: string, text: string]>}
  */
 function* listValues(value, path, depth) {
   if (["string", "number", "bigint"].includes(typeof value)) yield [path, String(value)];
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || depth === 0) return;
+  if (typeof value !== "object" || value === null || isProxy(value) || ArrayBuffer.isView(value) || depth === 0) return;
   for (const name of Object.keys(value).slice(0, FIELDS_MAX))
     yield* listValues(Object.getOwnPropertyDescriptor(value, name)?.value, `${path}.${name}`, depth - 1);
 }

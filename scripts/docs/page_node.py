@@ -79,8 +79,9 @@ def blocks(settings: list[Setting]) -> dict[str, str]:
     return {
         "Options": paragraphs(*(describe_option(option, settings) for option in read_members("Options"))),
         "Job": paragraphs(list_members("Job"), f"A job can also set {shared}.", read_comment("Job")),
+        "createIdem": read_comment("createIdem"),
         "Idem": bullets(describe_method(method) for method in read_members("Idem") if method.text),
         "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller")),
         **{name: list_members(name) for name in
-           ("Response", "Attempt", "Run", "RequestEvent", "WarningEvent", "InitOptions", "Filter", "Key", "Stats", "IdemError")},
+           ("Response", "OwnAnswer", "Codec", "Attempt", "Run", "RequestEvent", "WarningEvent", "InitOptions", "Filter", "Key", "Stats", "IdemError")},
     }

@@ -123,7 +123,7 @@ test("a reworded scope is no change", async () => {
     takeCodes();
     for (const [id, scope] of [before, after].entries()) {
       const idem = createIdem({ store: lmdb(`reworded-${number}`), scope });
-      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}` } }));
+      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}` } }), { params: new Proxy({}, { ownKeys: never }) });
       await idem.close();
     }
     assert.deepEqual(takeCodes(), codes, String(after));
