@@ -14,8 +14,6 @@ const ID = /^[0-9a-f]{64}$/;
 
 /** @type {(engine: Engine, command: number, write?: (out: import("./wire").Writer) => void) => Promise<any>} */
 async function call(engine, command, write) {
-  const { whyWasm } = engine.binding;
-  if (whyWasm) throw new IdemError("wasm", `WebAssembly cannot list or resolve keys, and it runs because ${whyWasm}`);
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed");
   /** @type {import("./wire").Reply} */
   const { type, status, body } = await new Promise((receive) => {
@@ -110,7 +108,7 @@ async function getStats(engine) {
   let more;
   if (store.up) await engine.connect().opened.catch(noteFailure);
   store.up &&= !engine.isClosed;
-  if (store.up && !engine.binding.whyWasm) {
+  if (store.up) {
     const probe = getKey(engine, "0".repeat(64)).catch(noteFailure);
     [more] = await Promise.all([call(engine, COMMAND.STATS), probe]);
   }

@@ -103,13 +103,15 @@ class Channel {
     if (running.add(this).size === 1) process.on("exit", stopAll);
     this.#keepNodeRunning(this.#active > 0);
     this.flush();
-    if (uri.startsWith("memory:")) this.#warnOfMemory();
+    this.#warnOfLimits(uri);
   }
 
-  #warnOfMemory() {
+  /** @param {string} uri */
+  #warnOfLimits(uri) {
     const whyWasm = this.binding?.whyWasm;
     if (whyWasm)
-      warn(this.settings, "wasm", `Idem runs as WebAssembly, which is for development and tests, because ${whyWasm}.`);
+      warn(this.settings, "wasm", `Idem runs as WebAssembly, which needs more CPU than the addon, because ${whyWasm}.`);
+    if (!uri.startsWith("memory:")) return;
     const message =
       "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
       "In production, use LMDB, Redis or PostgreSQL.";
