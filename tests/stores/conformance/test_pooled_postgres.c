@@ -76,6 +76,7 @@ main(int argc, char **argv)
 	struct pooled_world pooled;
 	struct conformance fixture = {
 		.name = "pooled postgres",
+		.takes_riders = argc == 1 || strcmp(argv[1], "schema-2") == 0,
 		.unit_ms = 350,
 		.payload_max = (size_t)5 << 20,
 		.open = open_handle,
