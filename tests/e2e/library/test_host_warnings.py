@@ -69,7 +69,8 @@ def start(guarded, tmp_path):
     """Returns a host, and a function that reads its log."""
     services = []
 
-    def start_host(kind, settings=None, silence="store-too-small", store="memory:?size=4m"):
+    def start_host(kind, settings=None, silence="store-too-small", store="memory:?size=4m", needs_level=False):
+        silence += " level-missing" * (not needs_level)
         if kind == "module":
             directives = (settings or "").replace("JWKS", str(publish(tmp_path / "jwks.json", SIGNER.jwk)))
             gateway = guarded(directives, http=f"idempotency_store keys {store}; idempotency_silence {silence};")
@@ -115,6 +116,33 @@ def test_a_mistake_is_reported_once_in_the_words_of_its_host(start, kind, mistak
     host, log = start(kind, mistake.settings.get(kind), f"store-too-small {mistake.code}")
     send(host, mistake.requests)
     assert list_codes(log()) == []
+
+
+BY_USER = ["token-expires", "request-signed", "cookie-renewed", "often-empty", "scope-is-address", "scope-incomplete"]
+BY_TENANT = ["host-ignored", "claim-ignored", "header-ignored"]
+OTHER_CURES = {"session-replayed": {"adapter": {"session_cookies": "hide"}}, "label-sensitive": {"node": {"label": "() => 'mail'"}}}
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("kind", EMBEDDED)
+@pytest.mark.parametrize("mistake", [each for each in MISTAKES if each.code in [*BY_USER, *BY_TENANT, *OTHER_CURES]], ids=lambda mistake: mistake.code)
+def test_its_cure_ends_it_in_a_program(start, kind, mistake):
+    """The program's login names the user, and if need be the tenant. test_warning_rows.py has the module's cures."""
+    host, log = start(kind, OTHER_CURES.get(mistake.code, VERIFIED).get(kind))
+    for tenant, (script, key, headers) in enumerate(mistake.requests):
+        account = f"user-of-{tenant if mistake.code in BY_TENANT else 0}"
+        answer = request(host, "/a" + "?" * (script[:1] != "/") + script, key, headers=list({**dict(headers), "X-Account": account}.items()))
+        assert answer.status < 300
+    send(host, [])
+    assert list_codes(log()) == []
+
+
+@pytest.mark.level("off", reason="the missing level is the subject")
+@pytest.mark.parametrize("settings, codes", [({}, ["level-missing"]), ({"defaults": "off"}, []), ({"defaults": "0.5"}, [])])
+def test_an_adapter_without_a_level_says_so_once(start, settings, codes):
+    host, log = start("adapter", settings, needs_level=True)
+    send(host, [("", "NEW", ALICE)] * 2)
+    assert list_codes(log()) == codes
 
 
 @pytest.mark.parametrize("kind", ["module", *EMBEDDED])

@@ -19,16 +19,19 @@ from harness.tokens import publish
 from harness.wait import wait_until
 from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, SIGNER, WORDS, Case, call
 
-pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.level("0.5")]
+pytestmark = pytest.mark.level("0.5")
+in_memory = pytest.mark.memory_only("no store is concerned")
 
 ECHO = load_module("ngx_http_echo")
+CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
 IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-missing", "sender-token", "status-public"}
 
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "path-unguarded",
             "jwks-without-tls", "upstream-unnamed"}  # test_serve_warnings.py
-NEED_MORE = {"store-volatile": "a test below", "no-record": "test_postgres_schemas.py", "redirect-committed": "test_level.py",
-             "store-too-small": "test_capacity.py", "store-on-network": "a network file system", "answered-unguarded": "a foreign module"}
+BELOW = {"store-volatile", "no-record", "redirect-committed"}
+NEED_MORE = {"store-too-small": "seconds of traffic, as in test_capacity.py", "store-on-network": "a network file system",
+             "answered-unguarded": "a foreign module"}
 
 
 def choose(text, is_cured):
@@ -99,11 +102,13 @@ def check(play, case, cure=lambda: None):
 
 @pytest.mark.parametrize("case", [pytest.param(case, id=case.code, marks=[pytest.mark.extra] * (case.code not in IN_MAKE_TEST))
                                   for case in AT_START + IN_REQUESTS])
+@in_memory
 def test_a_warning_is_shown_silenced_and_cured(play, case):
     check(play, case)
 
 
 @pytest.mark.extra
+@in_memory
 def test_so_is_a_redis_that_would_restart_empty(play):
     redis = Redis("--appendonly", "no")
     try:
@@ -113,19 +118,31 @@ def test_so_is_a_redis_that_would_restart_empty(play):
         redis.stop()
 
 
+@pytest.mark.extra
+@pytest.mark.postgres_only
+@pytest.mark.parametrize("case", [
+    Case("no-record", "does not send $idempotency_claim", f"<<{CLAIM}>>>>", [call(key="NEW")]),
+    Case("redirect-committed", "answer 303", CLAIM + "idempotency_silence no-record SILENCED;",
+         [call("status=<<307>>303>>&h=Location:/b", "NEW")])], ids=lambda case: case.code)
+def test_so_is_a_mistake_in_a_transaction(play, case):
+    check(play, case)
+
+
 def read_table(name):
     lines = subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines()
     return [row for row in map(json.loads, lines) if row["table"] == name]
 
 
+@in_memory
 def test_every_code_has_a_case_and_one_harm(nginx):
     rows = read_table("warnings")
     codes = {row["code"] for row in rows if "gateway" in row}
-    assert codes == {case.code for case in AT_START + IN_REQUESTS} | OF_SERVE | set(NEED_MORE)
+    assert codes == {case.code for case in AT_START + IN_REQUESTS} | OF_SERVE | BELOW | set(NEED_MORE)
     assert len({(row["code"], row["harm"]) for row in rows}) == len({row["code"] for row in rows})
     assert codes == set(re.search(r"one of (.*) in /", nginx("idempotency_silence typo;", run=False).test()[1])[1].split(", "))
 
 
+@in_memory
 def test_nothing_else_warns_at_the_start():
     """A line that is logged directly would reach neither the report nor the status page."""
     failures = ("will miss", "is in use in another")  # of the machine, not of the configuration
@@ -134,6 +151,7 @@ def test_nothing_else_warns_at_the_start():
             assert any(words in line for words in failures), f"{path}: give this a row in warnings.def"
 
 
+@in_memory
 def test_a_directive_warns_once_and_only_of_the_locations_that_use_it(nginx, tally):
     own = {"a": "", "b": "", "cured": "idempotency_scope $http_a;", "meant": "idempotency_silence scope-constant;",
            "off": "idempotency off;", "hooks": "idempotency_contract github-webhooks;"}
@@ -143,6 +161,7 @@ def test_a_directive_warns_once_and_only_of_the_locations_that_use_it(nginx, tal
     assert len(re.findall(r"\[scope-constant\] in \S+nginx.conf:\d+\n", gateway.test()[1])) == 1
 
 
+@in_memory
 def test_the_metrics_have_the_labels_that_the_manual_lists(play):
     found = samples(play(Case("", "", "TOKEN;", [call(who={})])))
     for row in read_table("metrics"):
