@@ -36,7 +36,8 @@ function show(status) {
     + (doubts > 0 ? ` The outcome of ${number(doubts)} ${doubts === 1 ? "request" : "requests"} is unknown.` : "");
   say(bad.length ? [...lost, ...bad].join(", ") + ': run "idem doctor" for details' : lost.join(", ") || (status.stores.length ? well : "No store is configured."),
       bad.length + lost.length > 0, doubts + warned.length > 0);
-  at("instance").textContent = `${status.instance}, Idem ${status.version}, ${status.level === "off" ? "no level" : "level " + status.level}`;
+  at("instance").textContent = `${status.instance}, Idem ${status.version}`;
+  at("level").textContent = status.level === "off" ? "(no level)" : `(level ${status.level})`;
   at("when").textContent = new Date(status.time).toLocaleTimeString();
   at("stores").replaceChildren(...status.stores.map(store => card(store, status.time)));
   plotAll();

@@ -11,8 +11,6 @@ enum idem_warning {
 	IDEM_WARN_COUNT
 };
 
-#define IDEM_WARN_ROUTE_COUNT IDEM_WARN_COUNT
-
 /* What follows if a warning is ignored.  The worst is first. */
 enum idem_harm {
 	IDEM_HARM_LEAK = 1, /* somebody gets what is meant for another caller */
