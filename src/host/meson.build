@@ -1,0 +1,15 @@
+host_sources = files(
+  'ask.c',
+  'channel.c',
+  'clues.c',
+  'flow.c',
+  'job.c',
+  'record.c',
+  'reply.c',
+  'request.c',
+  'route.c',
+  'scope.c',
+  'settings.c',
+  'warn.c',
+  'wire.c',
+)

@@ -1,0 +1,18 @@
+http_sources = files(
+  'age.c',
+  'answer.c',
+  'ask.c',
+  'clues.c',
+  'defaults.c',
+  'identify.c',
+  'jar.c',
+  'key_header.c',
+  'next.c',
+  'pin.c',
+  'record.c',
+  'redirect.c',
+  'replay.c',
+  'result.c',
+  'settings.c',
+  'submit.c',
+)
