@@ -56,7 +56,8 @@ test("a failed opening refuses the request, and is tried again", async (t) => {
   assert.match(warnings[0].message, /cannot open the store.*blocked/);
   await assert.rejects(idem.once(job, never), { isTemporary: true });
   await assert.rejects(idem.ready(), /blocked/);
-  assert.equal((await idem.stats()).store.up, false);
+  const { store, requests } = await idem.stats();
+  assert.deepEqual([store.up, requests.store_error], [false, 2]);
   fs.rmSync(`${DIRECTORY}/blocked`);
   assert.equal((await idem.fetch(pay)(makeRequest("k"))).status, 200);
   await idem.ready();
