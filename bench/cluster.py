@@ -32,7 +32,7 @@ class Cluster:
         self.gateway.warm_up("first", CONNECTIONS)
 
     def cpu_seconds(self) -> float:
-        return sum(cpu_seconds(node.process) for node in self.nodes)
+        return sum(cpu_seconds(node.process.pid) for node in self.nodes)
 
     def add_round(self) -> None:
         before = self.cpu_seconds()

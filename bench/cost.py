@@ -11,7 +11,7 @@ import pathlib
 import sys
 import time
 
-from load import MANY, NEW, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
+from load import MANY, NEW, Round, alternating, check_recorded, cpu_ratio, measure, per_request, rate, ratio, store_keys, table
 from servers import cpu_seconds
 from setups import BARE, FOR_REFERENCE, GUARDED, GUARDS, IDEM, LIBRARIES, LUA, MIDDLEWARE, PEERS, PROXY, ROUTE, Kind, Setup
 
@@ -21,51 +21,59 @@ WARM_UP = 20000  # requests; until then, V8 is still compiling
 ORDER = [*LIBRARIES, BARE, IDEM, LUA, *FOR_REFERENCE]
 
 
-def checked_round(setup: Setup, keys: int) -> Round:
+def checked_round(setup: Setup, keys: int, connections: int = CONNECTIONS) -> Round:
     """A guard must not be fast because it skips its work."""
-    executions, store, total = setup.executions(), cpu_seconds(setup.redis.process), sum(map(cpu_seconds, setup.processes))
-    result = measure([setup.url], keys, CONNECTIONS)
-    result.store_cpu = cpu_seconds(setup.redis.process) - store
-    result.total_cpu = sum(map(cpu_seconds, setup.processes)) - total
+    executions, store, total = setup.executions(), cpu_seconds(setup.redis.process.pid), setup.read_total_cpu()
+    result = measure([setup.url], keys, connections)
+    result.store_cpu = cpu_seconds(setup.redis.process.pid) - store
+    result.total_cpu = setup.read_total_cpu() - total
     time.sleep(0.05)  # for the requests that wrk has abandoned
     executed = setup.executions() - executions
-    if executed > CONNECTIONS if keys else executed < result.requests:
+    if executed > connections if keys else executed < result.requests:
         sys.exit(f"{setup.kind.title} executed {executed} of {result.requests} {'replays' if keys else 'first requests'}")
     return result
 
 
-def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path) -> dict[Kind, Setup]:
+def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path, kinds: list[Kind]) -> dict[Kind, Setup]:
     processors = os.sched_getaffinity(0)
     stack.callback(os.sched_setaffinity, 0, processors)
     os.sched_setaffinity(0, {max(processors)})
-    setups = {kind: stack.enter_context(Setup(kind, module, installed)) for kind in ORDER if not kind.location}
-    return setups | {kind: stack.enter_context(Setup(kind, module, installed, api=setups[BARE])) for kind in ORDER if kind.location}
+    setups = {kind: stack.enter_context(Setup(kind, module, installed)) for kind in kinds if not kind.location}
+    return setups | {kind: stack.enter_context(Setup(kind, module, installed, api=setups[BARE])) for kind in kinds if kind.location}
+
+
+def warm_up(setup: Setup, quick: bool) -> None:
+    measure([setup.url], NEW, CONNECTIONS)
+    while not quick and setup.executions() < WARM_UP:
+        measure([setup.url], NEW, CONNECTIONS)
+
+
+def check_records(setup: Setup, firsts: list[Round]) -> None:
+    if setup.kind in (ROUTE, MIDDLEWARE) and "not-recorded" in (setup.directory / "log").read_text():
+        sys.exit(f"{setup.kind.title} has failed to record a response")
+    if setup.kind.location == GUARDED:
+        check_recorded([setup.url], sum(each.requests for each in firsts))
 
 
 def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
     firsts: dict[Kind, list[Round]] = collections.defaultdict(list)
     replays: dict[Kind, list[Round]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:
-        setups = start(stack, module, installed)
+        setups = start(stack, module, installed, ORDER)
         guarded = [kind for kind in ORDER if kind != BARE and kind.location != PROXY]
         for kind in guarded:
             store_keys(setups[kind].url, MANY)
         for kind, setup in setups.items():
             if kind in LIBRARIES:
                 measure([setup.url], MANY, CONNECTIONS)
-            measure([setup.url], NEW, CONNECTIONS)
-            while not quick and setup.executions() < WARM_UP:
-                measure([setup.url], NEW, CONNECTIONS)
+            warm_up(setup, quick)
         for kind in alternating(ORDER, 1 if quick else ROUNDS):
             firsts[kind].append(checked_round(setups[kind], NEW))
         # Replays are compared with rounds of Express alone between them.
         for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else ROUNDS):
             replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY))
         for kind in ORDER:
-            if kind in (ROUTE, MIDDLEWARE) and "not-recorded" in (setups[kind].directory / "log").read_text():
-                sys.exit(f"{kind.title} has failed to record a response")
-            if kind.location == GUARDED:
-                check_recorded([setups[kind].url], sum(each.requests for each in firsts[kind]))
+            check_records(setups[kind], firsts[kind])
 
     def row(kind: Kind) -> list[str]:
         return [kind.title, "1" if kind == BARE else ratio(firsts[kind], firsts[BARE]), rate(firsts[kind]),
@@ -76,7 +84,7 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
     def divided(kind: Kind, others: list[Kind], title: str) -> list[str]:
         first, replay = (max((rounds[other] for other in others), key=lambda own: sum(each.requests for each in own)) for rounds in (firsts, replays))
         return [f"{kind.title} divided by {title}", ratio(firsts[kind], first), "", ratio(replays[kind], replay), "",
-                ratio(firsts[kind], first, of=lambda each: each.total_cpu / each.requests), ""]
+                cpu_ratio(firsts[kind], first, lambda each: each.total_cpu), ""]
 
     return table(["", "first requests", "per second", "replays", "per second", "all servers' CPU per first request", "Redis's part"],
                  [*map(row, [BARE, *GUARDS, *FOR_REFERENCE]),

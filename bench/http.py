@@ -8,25 +8,35 @@ All kinds alternate in one run on one machine, and what counts are the ratios:
     replay-many / return    replays of thousands of keys, of which no two simultaneous requests share one
     first / peer            a guarded first request against the same by a program in Go (bench/peer)
 
-Each is the median of the rounds, with their quartiles.
+Each is the median of the rounds, with their quartiles. The ratios of the processor time per request follow it.
 
 With --encrypted, first requests and replays with key_file are compared with the same without it.
 With --baseline, each kind is also measured with another build, which has servers of its own. plain / plain-baseline
-shows the noise. A BUILD is a build directory or a module. PostgreSQL's baseline lacks the schema's fast path.
+shows the noise. A BUILD is a build directory or a module.
 
 Usage: http.py BUILD [--store NAME] [--encrypted] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S]
-                     [--connections C] [--baseline BUILD] [--no-replays] [--no-level]
+                     [--connections C] [--baseline BUILD] [--no-replays] [--no-level] [--only KIND]...
 
 With several gateways, each has the same store and its share of the connections, and rates are added up.
 """
 import argparse
 import contextlib
 
-from load import rate, ratio
-from servers import LEVEL, Postgres, module_of
+from load import cpu_ratio, rate, ratio
+from servers import LEVEL, module_of
 from stores import ENCRYPTED, GUARDED, SIZE, STORES, Results, Servers, of
 
 RATIOS = ["first/plain", "replay-one/return", "replay-many/return", "first/peer", *(f"{kind}-encrypted/{kind}" for kind in GUARDED)]
+
+
+def compare(results: Results, over: str, under: str) -> str:
+    pair = results.rounds[over], results.rounds[under]
+    text = ratio(*pair, 3)
+    if under != "peer":
+        text += f", gateway's CPU {cpu_ratio(*pair, lambda each: each.gateway_cpu)}"
+    if under.startswith(("first", "replay")) and all(each.store_cpu for each in results.rounds[under]):
+        text += f", server's CPU {cpu_ratio(*pair, lambda each: each.store_cpu)}"
+    return text
 
 
 def main() -> None:
@@ -35,6 +45,7 @@ def main() -> None:
     parser.add_argument("--store", choices=STORES, default="memory")
     parser.add_argument("--encrypted", action="store_true")
     parser.add_argument("--no-replays", action="store_true")
+    parser.add_argument("--only", action="append", choices=["plain", "return", *GUARDED], help="send only this kind of request")
     parser.add_argument("--no-level", action="store_true", help="select no level, to compare with a build before 0.5")
     parser.add_argument("--peer")
     parser.add_argument("--baseline")
@@ -45,10 +56,11 @@ def main() -> None:
     parser.add_argument("--size", default=SIZE)
     options = parser.parse_args()
     kinds = ["plain", "first"] if options.no_replays else ["plain", "first", "replay-one", "return", "replay-many"]
+    kinds = options.only or kinds
     if options.encrypted:
         if options.store != "memory":
             parser.error("--encrypted is measured on the memory store, where it weighs most")
-        kinds = [kind for pair in zip(GUARDED, ENCRYPTED) for kind in pair]
+        kinds = [kind for pair in zip(GUARDED, ENCRYPTED) if pair[0] in kinds for kind in pair]
     with contextlib.ExitStack() as stack:
         def start(build: str, peer: str | None) -> Servers:
             return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
@@ -56,8 +68,6 @@ def main() -> None:
 
         servers = start(options.build, options.peer)
         baseline = start(options.baseline, None) if options.baseline else None
-        if baseline and isinstance(baseline.server, Postgres):
-            baseline.server.drop_fast_path()
         targets: dict[str, tuple[Servers, str]] = {}
         for kind in kinds:
             targets |= of(servers, kind) | ({f"{kind}-baseline": (baseline, kind)} if baseline else {})
@@ -71,7 +81,7 @@ def main() -> None:
     for name in [*RATIOS, *(f"{kind}/{kind}-baseline" for kind in kinds)]:
         over, under = name.split("/")
         if over in targets and under in targets:
-            print(f"{name:33} {ratio(results.rounds[over], results.rounds[under], 3)}")
+            print(f"{name:33} {compare(results, over, under)}")
 
 
 main()

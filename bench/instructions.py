@@ -65,7 +65,7 @@ def measure(module: str, store: str, level: str) -> list[int]:
                   "store": uri if kind == "memory" else f"{uri} timeout=60s", "user": "user root;" if os.getuid() == 0 else "",
                   "temp": " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))}
         pathlib.Path(directory, "records.keys").write_text("0123456789abcdef" * 4, "ascii")
-        if server := server_of(uri, directory, counting + ONLY_REQUESTS.get(kind, [])):
+        if server := server_of(kind, directory, counting + ONLY_REQUESTS.get(kind.partition("-")[0], [])):
             running.callback(server.stop)
         for name, text in (("backend", BACKEND), ("gateway", re.sub(".*encrypted.*", "", GATEWAY))):  # with only one store
             wrapper = counting if name == "gateway" else []

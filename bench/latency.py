@@ -71,7 +71,7 @@ def measure(servers: Servers, connections: int, seconds: int) -> tuple[str, str]
 
 def latency_table(module: str, seconds: int) -> str:
     rows = []
-    for store in ("memory", "lmdb", "redis", "postgres"):
+    for store in ("memory", "lmdb", "redis", "redis-durable", "postgres"):
         with Servers(module, store) as servers:
             for kind in ("first", "replay-many"):
                 servers.warm_up(kind, 16)

@@ -29,6 +29,7 @@ class Round:
     p50_us: float
     p99_us: float
     store_cpu: float = 0  # seconds, of the store's server
+    gateway_cpu: float = 0
     total_cpu: float = 0  # of all servers
 
 
@@ -121,6 +122,11 @@ def ratio(over: list[Round], under: list[Round], digits: int = 2, of: Callable[[
     ratios = [of(a) / of(b) for a, b in zip(over, under)]
     low, median, high = statistics.quantiles(ratios, method="inclusive") if len(ratios) > 1 else ratios * 3
     return f"{median:.{digits}f} ({low:.2f}–{high:.2f})"
+
+
+def cpu_ratio(over: list[Round], under: list[Round], seconds: Callable[[Round], float]) -> str:
+    """The same for the processor time per request."""
+    return ratio(over, under, of=lambda each: seconds(each) / each.requests)
 
 
 def per_request(rounds: list[Round], seconds: Callable[[Round], float]) -> str:

@@ -15,13 +15,15 @@ import cluster
 import cost
 import latency
 import level
+import middleware
+import serve
 import setups
 import stores
 import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("behaviour", "cost", "latency", "stores", "level", "workers", "cluster", "parts")
+PARTS = ("behaviour", "cost", "middleware", "latency", "stores", "level", "serve", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -64,14 +66,16 @@ def main() -> None:
     parser.add_argument("--any-node", action="store_true", help=f"use the Node in PATH, even if it is not Node {setups.NODE_LTS}")
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
-    if not options.any_node and {"behaviour", "cost"} & set(options.only or PARTS):
+    if not options.any_node and {"behaviour", "cost", "middleware"} & set(options.only or PARTS):
         setups.select_node(build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
+        "middleware": lambda: {"Node at one connection": middleware.middleware_table(build, 1 if quick else cost.ROUNDS)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
         "stores": lambda: {"Throughput": throughput_table(build, quick)},
         "level": lambda: {"Level 0.5": level.level_table(module, 1 if quick else 15)},
+        "serve": lambda: {"The gateway and its log": serve.serve_table(build, 1 if quick else 15)},
         "workers": lambda: {title: workers.workers_table(build, 1 if quick else 7, options.baseline, slow_flush)
                             for title, slow_flush in (("Workers", False), ("Workers, with a flush of 2 ms", True))},
         "cluster": lambda: {"Redis Cluster": cluster.cluster_table(module, 1 if quick else 7)},

@@ -73,9 +73,9 @@ def children(pid: int) -> list[int]:
     return [*map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split())]
 
 
-def cpu_seconds(process: subprocess.Popen[bytes]) -> float:
+def cpu_seconds(pid: int) -> float:
     """With its threads and its children, including those that have ended."""
-    pid, ticks = process.pid, 0
+    ticks = 0
     for each in [pid, *children(pid)]:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             ticks += sum(map(int, pathlib.Path(f"/proc/{each}/stat").read_text("ascii").rpartition(")")[2].split()[11:15]))
@@ -91,7 +91,7 @@ class Server:
 
 
 class Redis(Server):
-    """Keeps nothing on the disk; on a socket in that directory."""
+    """On a socket in that directory. Without options, it keeps nothing on the disk."""
 
     def __init__(self, directory: str, wrapper: Sequence[str] = (), options: Sequence[str] = ()) -> None:
         path = os.path.join(directory, "redis.socket")
@@ -129,14 +129,11 @@ class Postgres(Server):
                        stdout=subprocess.DEVNULL)
         self.psql = psql
 
-    def drop_fast_path(self) -> None:
-        subprocess.run([*self.psql, "-c", "DROP FUNCTION idem.swap_fast", "postgres"], check=True)
-
-
-SERVERS: dict[str, Callable[[str, Sequence[str]], Server]] = {"unix": Redis, "postgres": Postgres}
-
 
 def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server | None:
-    """The server that a store's URI needs; None: it needs none. wrapper: a command that runs it."""
-    kind = SERVERS.get(store.split(":")[0])
-    return kind(directory, wrapper) if kind is not None else None
+    """Starts the server for a name in stores.STORES; None: it needs none. wrapper: a command that runs it."""
+    if store == "redis":
+        return Redis(directory, wrapper)
+    if store == "redis-durable":  # as docs/redis.md prescribes
+        return Redis(directory, wrapper, ["--appendonly", "yes", "--appendfsync", "always"])
+    return Postgres(directory, wrapper) if store == "postgres" else None

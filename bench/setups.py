@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 
 from load import HERE, Client
-from servers import LEVEL, NGINX, Redis, answers, free_port, wait_for
+from servers import LEVEL, NGINX, Redis, answers, cpu_seconds, free_port, wait_for
 
 SOURCES = pathlib.Path(HERE, "alternatives")
 NODE_LTS = 26
@@ -31,7 +31,8 @@ IDEM = Kind("Idem's gateway", location=GUARDED)
 LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')
 POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
 ROUTE, MIDDLEWARE = Kind("`idem.route()`", "idem.route"), Kind("`idem.guard()`", "idem.guard")
-PEERS = [Kind("`express-idempotency`", "express-idempotency"), POWERTOOLS, Kind("`@node-idempotency/core`", "@node-idempotency/core")]
+CORE = Kind("`@node-idempotency/core`", "@node-idempotency/core")
+PEERS = [Kind("`express-idempotency`", "express-idempotency"), POWERTOOLS, CORE]
 LIBRARIES = [*PEERS, MIDDLEWARE, ROUTE]
 GUARDS = [ROUTE, MIDDLEWARE, IDEM, LUA, *PEERS]
 # They show how much of a gateway's cost is the extra hop, and how much is Redis.
@@ -148,6 +149,9 @@ class Setup(contextlib.ExitStack):
             location=self.kind.location.format(redis=self.redis.socket, lock_ms=self.lock_ms,
                                                in_doubt="retry" if self.lock_ms < DAY_MS else "reject")))
         self.processes.append(self.start(self.port, NGINX, "-e", "stderr", "-p", self.directory, "-c", "nginx.conf"))
+
+    def read_total_cpu(self) -> float:
+        return sum(cpu_seconds(process.pid) for process in self.processes)
 
     def executions(self) -> int:
         """Since the API was started."""

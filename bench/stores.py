@@ -20,7 +20,8 @@ STORES = {
     "lmdb": ("lmdb:{dir}/keys?size={size}", 256, "LMDB"),
     "lmdb-completion": ("lmdb:{dir}/keys?size={size}&sync=completion", 256, "LMDB, `sync=completion`"),
     "lmdb-process": ("lmdb:{dir}/keys?size={size}&sync=process", 256, "LMDB, `sync=process`"),
-    "redis": ("unix:{dir}/redis.socket", 256, "Redis"),
+    "redis": ("unix:{dir}/redis.socket", 256, "Redis, no persistence"),
+    "redis-durable": ("unix:{dir}/redis.socket", 256, "Redis, `appendfsync always`"),
     "postgres": ("postgres://gateway@/postgres?host={dir}/postgres", 256, "PostgreSQL"),
 }
 # kind of request: path, keys
@@ -86,12 +87,12 @@ class Servers:
     def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
                  size: str = SIZE, more: str = "", level: str = LEVEL) -> None:
         """store: a name in STORES, or the URI of a running server."""
-        store = STORES[store][0] if store in STORES else store
+        uri = STORES[store][0] if store in STORES else store
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
         names = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         values = {
             "dir": self.dir, "backend": free_port(), "body": BODY, "workers": 2 if gateways == 1 else 1,
-            "store": store.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
+            "store": uri.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
             "module": module, "more": more, "level": level,
             "user": "user root;" if os.getuid() == 0 else "",
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
@@ -125,13 +126,18 @@ class Servers:
         if subprocess.run([NGINX, "-e", log, "-p", self.dir, "-c", path], stderr=subprocess.DEVNULL, check=False).returncode:
             raise SystemExit(f"nginx did not start:\n{log.read_text()}")
 
+    def read_pid(self, name: str) -> int:
+        """nginx writes this file only after its first process has exited."""
+        path = pathlib.Path(self.dir, name + ".pid")
+        wait_for("nginx", lambda: path.exists() and path.stat().st_size > 0)
+        return int(path.read_text("ascii"))
+
     def __enter__(self) -> "Servers":
         return self
 
     def __exit__(self, *_: object) -> None:
         for name in self.names:
-            with open(os.path.join(self.dir, name + ".pid"), encoding="ascii") as pid:
-                os.kill(int(pid.read()), signal.SIGTERM)
+            os.kill(self.read_pid(name), signal.SIGTERM)
         if self.peer is not None:
             self.peer.terminate()
             self.peer.wait()
@@ -140,8 +146,11 @@ class Servers:
             self.server.stop()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    def cpu_seconds(self) -> float:
-        return cpu_seconds(self.server.process) if self.server else 0
+    def read_store_cpu(self) -> float:
+        return cpu_seconds(self.server.process.pid) if self.server else 0
+
+    def read_gateway_cpu(self) -> float:
+        return sum(cpu_seconds(self.read_pid(name)) for name in self.names if name != "backend")
 
     def warm_up(self, kind: str, connections: int) -> None:
         path, keys = KINDS[kind]
@@ -151,9 +160,11 @@ class Servers:
             store_keys(url + path, keys)
 
     def measure(self, kind: str, connections: int, seconds: int = 1) -> Round:
-        (path, keys), before = KINDS[kind], self.cpu_seconds()
+        path, keys = KINDS[kind]
+        store_cpu, gateway_cpu = self.read_store_cpu(), self.read_gateway_cpu()
         result = measure([url + path for url in ([self.peer_url] if kind == "peer" else self.urls)], keys, connections, seconds)
-        result.store_cpu = self.cpu_seconds() - before
+        result.store_cpu = self.read_store_cpu() - store_cpu
+        result.gateway_cpu = self.read_gateway_cpu() - gateway_cpu
         self.first_requests += result.requests if kind.startswith("first") else 0
         return result
 
@@ -179,7 +190,8 @@ class Results:
         return [ratio(self.rounds[name], self.rounds[against]), rate(self.rounds[name])] if name in self.rounds else ["", ""]
 
     def row(self, title: str, first: str, one: str = "", many: str = "") -> list[str]:
-        return [title, *self.cells(first, "plain"), *self.cells(one, "return"), *self.cells(many, "return"), self.cpu(first)]
+        gateway_cpu = "" if first == "peer" else per_request(self.rounds[first], lambda each: each.gateway_cpu)
+        return [title, *self.cells(first, "plain"), *self.cells(one, "return"), *self.cells(many, "return"), gateway_cpu, self.cpu(first)]
 
 
 def of(servers: Servers, *kinds: str) -> dict[str, tuple[Servers, str]]:
@@ -188,10 +200,10 @@ def of(servers: Servers, *kinds: str) -> dict[str, tuple[Servers, str]]:
 
 def throughput_table(module: str, peer: str, rounds: int, few_rounds: int) -> str:
     rates = []
-    for store in ("memory", "lmdb", "lmdb-completion", "redis", "postgres"):
+    for store in ("memory", "lmdb", "lmdb-completion", "redis", "redis-durable", "postgres"):
         _, connections, title = STORES[store]
         in_memory = store == "memory"
-        same_reads = store == "lmdb-completion"  # as plain LMDB
+        same_reads = store in ("lmdb-completion", "redis-durable")  # as the store before it
         kinds = ["plain", "first", *([] if same_reads else ["replay-one", "return", "replay-many"]),
                  *([*ENCRYPTED, "peer"] if in_memory else [])]
         with Servers(module, store, peer=peer if in_memory else None, encrypted=in_memory) as servers:
@@ -199,9 +211,9 @@ def throughput_table(module: str, peer: str, rounds: int, few_rounds: int) -> st
             rates.append(full.row(title, *GUARDED))
             if in_memory:
                 rates += [full.row("Memory, encrypted", *ENCRYPTED), full.row("Go middleware with a map (`bench/peer`)", "peer")]
-        for gateways in (2, 4) if servers.server else ():
+        for gateways in (2, 4) if store in ("redis", "postgres") else ():
             with Servers(module, store, gateways) as several:
                 full = Results(of(several, "plain", "first"), connections, few_rounds)
             rates.append(full.row(f"{title}, {gateways} gateways", "first"))
     return table(["store", "first requests", "per second", "replays of one key", "per second", "of many keys", "per second",
-                  "server's CPU per first request"], rates)
+                  "gateway's CPU per first request", "server's CPU"], rates)

@@ -9,12 +9,12 @@ import os
 import pathlib
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
 
-from load import NEW, Round, alternating, check_recorded, measure, rate, ratio, table
-from servers import answers, children, free_port, module_of, wait_for
+from load import Round, alternating, rate, ratio, table
+from serve import Served
+from servers import module_of
 from stores import Servers
 
 CONNECTIONS, SECONDS = 16, 2
@@ -22,44 +22,25 @@ TMPFS, TMPFS_MB = "/dev/shm", 512
 SLOW_REQUEST_US = 4 * 2000  # a first request waits for at least four flushes
 
 
-class Gateway:
+class Gateway(Served):
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str,
                  connections: int, level: bool) -> None:
+        store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir=TMPFS if preload else None))
+        super().__init__(stack, build, upstream, workers, ["--store", f"lmdb:{store}/keys", *(["--defaults", "0.5"] if level else [])],
+                         dict(os.environ, LD_PRELOAD=preload) if preload else None)
         self.connections = connections
-        directory = store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench."))
-        environment = dict(os.environ)
-        if preload:
-            store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir=TMPFS))
-            environment["LD_PRELOAD"] = preload
-        usual, spread, status = (f"127.0.0.1:{free_port()}" for _ in range(3))
         self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
-        self.url, self.status_url = f"http://{spread if workers else usual}/charges", f"http://{status}"
         self.rounds: list[Round] = []
         self.busy: list[int] = []
-        log = pathlib.Path(directory, "log")
-        self.process = stack.enter_context(subprocess.Popen(
-            [f"{build}/cli/idem", "serve", "--module", module_of(build), "--upstream", upstream, "--listen", usual, "--status", status,
-             "--store", f"lmdb:{store}/keys", *(["--user", "root"] if os.geteuid() == 0 else []),
-             *(["--defaults", "0.5"] if level else []),
-             *(["--workers", str(workers), "--set", f"server listen={spread} reuseport"] if workers else [])],
-            stdout=stack.enter_context(log.open("ab")), stderr=subprocess.STDOUT, env=environment))
-        stack.callback(self.process.terminate)
-        wait_for("idem serve", lambda: self.process.poll() is not None or answers(usual))
-        if self.process.poll() is not None:
-            sys.exit(f"idem serve did not start:\n{log.read_text()}")
-        self.load(1)
-
-    def load(self, seconds: int) -> Round:
-        return measure([self.url], NEW, self.connections, seconds)
+        self.measure(connections)
 
     def read_workers_cpu(self) -> list[int]:
         """Only of each worker's event loop, without the store's threads."""
-        return [int(pathlib.Path(f"/proc/{worker}/schedstat").read_text("ascii").split()[0])
-                for master in children(self.process.pid) for worker in children(master)]
+        return [int(pathlib.Path(f"/proc/{worker}/schedstat").read_text("ascii").split()[0]) for worker in self.list_workers()]
 
     def add_round(self) -> None:
         before = self.read_workers_cpu()
-        self.rounds.append(self.load(SECONDS))
+        self.rounds.append(self.measure(self.connections, SECONDS))
         used = [now - then for now, then in zip(self.read_workers_cpu(), before)]
         self.busy.append(sum(each > sum(used) / self.connections / 2 for each in used))  # half of one connection's share
 
@@ -78,7 +59,7 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
         for gateway in alternating(gateways, rounds):
             gateway.add_round()
         for gateway in gateways:
-            check_recorded([gateway.status_url], sum(each.requests for each in gateway.rounds), "/metrics")
+            gateway.check_records()
             if slow_flush and any(each.p99_us < SLOW_REQUEST_US for each in gateway.rounds):
                 sys.exit(f"{preload} has not slowed the flushes down")
     return table(["`idem serve`", "busy workers", "first requests", "per second", "p99"],
