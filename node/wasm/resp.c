@@ -140,7 +140,7 @@ read_reply(redisReader *reader, size_t *at, unsigned depth)
 	const char *line = reader->buf + *at, *end = memmem(line, reader->len - *at, "\r\n", 2);
 	long long number;
 
-	if (*at < reader->len && memchr("+-:$*", line[0], 5) == NULL)
+	if (*at < reader->len && (line[0] == '\0' || strchr("+-:$*", line[0]) == NULL))
 		return fail(reader, REDIS_ERR_PROTOCOL);
 	if (end == NULL)
 		return NULL;

@@ -33,21 +33,16 @@ function importOpenssl(heap) {
       return put(bytes, address);
     },
 
-    SHA256_Init(context) {
-      hashes.set(context, crypto.createHash("sha256"));
-      return 1;
-    },
-    SHA256_Update(context, address, length) {
-      hashes.get(context).update(heap.view(address, length));
-      return 1;
-    },
-    SHA256_Final(out, context) {
-      const digest = hashes.get(context).digest();
+    hash_begin: (context) => hashes.set(context, crypto.createHash("sha256")),
+    hash_add: (context, address, length) => hashes.get(context).update(heap.view(address, length)),
+    hash_end(context, out) {
+      put(hashes.get(context).digest(), out);
       hashes.delete(context);
-      return put(digest, out);
     },
     SHA256(address, length, out) {
-      put(crypto.createHash("sha256").update(heap.view(address, length)).digest(), out);
+      // hash() came with Node 20.12. A string costs it less than a Buffer.
+      if (crypto.hash) heap.bytes.write(crypto.hash("sha256", heap.view(address, length), "binary"), out, "binary");
+      else put(crypto.createHash("sha256").update(heap.view(address, length)).digest(), out);
       return out;
     },
     EVP_Digest: (address, length, out, outLength, algorithm) =>
