@@ -54,7 +54,9 @@ wasm_compiler = generator(env_program,
     # The memory store counts in 64 bits, and has 1 GB at most here.
     '-Wno-shorten-64-to-32', '-Wno-tautological-constant-out-of-range-compare',
     '-I', meson.project_source_root() / 'include', '-isystem', meson.current_source_dir() / 'wasm/include',
+    '-I', meson.project_build_root() / 'contracts',
     '-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'],
+  depends: contract_texts,
   depfile: '@BASENAME@.d',
   output: '@BASENAME@.o')
 
@@ -69,6 +71,7 @@ wasm_sources = portable_sources + admin_sources + server_sources + files(
   'wasm/stream.c',
   'wasm/system.c',
   'wasm/threads.c',
+  '../contracts/contracts.c',
   '../src/host/operator.c',
   '../src/schema/init.c',
   '../src/schema/server.c',
