@@ -8,8 +8,29 @@
 #include "serve/serve.h"
 
 static struct {
-	const char *nginx;
+	const char *nginx, *config;
 } options;
+
+/* Other commands take only the store from a file, and fail if it is invalid.  To the doctor that is a
+ * finding. */
+static void
+check(const struct arguments *given, struct argp_state *state)
+{
+	struct arguments *arguments = &((struct context *)state->input)->arguments;
+
+	if (given->config != NULL && !given->uri_given)
+		options.config = given->config;
+	else if (given->uri == NULL)
+		options.config = serve_find_config();
+	if (options.config != NULL) {
+		arguments->uri = options.config;
+		arguments->config = NULL;
+	}
+	if (arguments->uri == NULL || arguments->uri[0] == '\0')
+		argp_error(state,
+		           "no store given: pass its URI or an nginx.conf, or set IDEM_STORE_URI; for a "
+		           "gateway, pass its idem.conf");
+}
 
 /* A URI has a scheme; a path that has a ":" too can be written as ./PATH. */
 static bool
@@ -22,7 +43,7 @@ static int
 run(struct context *context)
 {
 	struct findings findings = {0};
-	const char *what = context->arguments.uri, *config = context->arguments.config;
+	const char *what = context->arguments.uri, *config = options.config;
 
 	if (!secrets_filter(&stdout))
 		return EXIT_NO;
@@ -49,7 +70,7 @@ const struct command command_doctor = {
 	.summary = "check a store or a gateway for problems",
 	.usage = "[STORE|FILE|URL]",
 	.help = "Prints one line per finding, with its fix. Given an idem.conf, it checks that file, its "
-                "store, "
+		"store, "
 		"API and issuer, and the gateway if it is running. It also takes a store, an nginx.conf, or "
 		"the http:// URL of a status page. It claims, records, replays and deletes a test key, and "
 		"changes nothing else.\v"
@@ -63,5 +84,6 @@ const struct command command_doctor = {
                      "Read the configuration with PROGRAM (default: nginx from PATH or an sbin directory)",
                      .text = &options.nginx}},
 	.groups = {&store_place_argp},
+	.check = check,
 	.run = run,
 };

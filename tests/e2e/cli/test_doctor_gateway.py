@@ -74,6 +74,7 @@ def test_a_correct_file_has_no_trouble_before_its_first_start(user):
     assert {sent.method for sent in user.api.requests} == {"HEAD"} and [path.name for path in user.home.iterdir()] == ["idem.conf"]
 
 
+@pytest.mark.extra
 @pytest.mark.parametrize("line, code, expected", [
     ("ttl 7days", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope X-Api-Key", 1, "[scope-constant]"),
     ("upstream http://127.0.0.1:CLOSED", 1, "no answer from the API"), ("caller oidc http://127.0.0.1:CLOSED/ audience=a", 1, "no signing keys"),
@@ -82,7 +83,7 @@ def test_each_part_of_a_setup_is_checked(user, line, code, expected):
     if line.startswith("store"):
         del user.settings["STORE"]
     user.write_file(line.replace("CLOSED", str(free_port())))
-    text = user.shell("idem doctor idem.conf --timeout 2s", code)
+    text = user.shell("idem doctor --config idem.conf --timeout 2s", code)
     assert expected in text and list_troubles(text) and "hunter2" not in text and "nginx.conf" not in text
 
 
