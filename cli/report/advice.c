@@ -174,7 +174,7 @@ report_advise(struct report *report)
 	report->refuses = refused;
 	report->effect = pool_printf(
 		"This refuses %s of the logged requests. It guards %s of the %s with a key%s, and prevents "
-	        "%s "
+		"%s "
 		"of %s.",
 		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
 		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),

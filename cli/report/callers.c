@@ -60,3 +60,38 @@ report_judge_credentials(struct report *report, const struct summary *found)
 	decision->place = found->findings->path;
 	return suggest_option(report, decision, "whoami", "/PATH/OF/CURRENT/USER /id");
 }
+
+/* Other scopes have warnings of their own, or come from a check that the log does not show. */
+static bool
+is_sent_by_client(const struct report *report, const char *place)
+{
+	const char *scope = options_find_at(&report->options, place, "scope");
+	const char *caller = options_find_at(&report->options, place, "caller");
+
+	if (caller != NULL)
+		return strncmp(caller, "header ", 7) == 0 || strncmp(caller, "cookie ", 7) == 0;
+	return scope != NULL && strstr(scope, "$idempotency_") == NULL &&
+	       (strstr(scope, "$http_") != NULL || strstr(scope, "$cookie_") != NULL);
+}
+
+struct decision *
+report_judge_shared_scopes(struct report *report, const struct summary *found)
+{
+	const struct finding *first = found->findings;
+	struct decision *decision;
+
+	while (first != NULL &&
+	       (!is_sent_by_client(report, first->path) || report_find_webhooks(report, first->path) != NULL))
+		first = first->next;
+	if (first == NULL)
+		return NULL;
+	decision = report_add_decision(
+		report, "credential-ignored", "Check what names a caller",
+		pool_printf("Idem took requests with different values of the header %s for one caller's. If "
+	                    "these are different users, one who sends another's key gets that response. If a "
+	                    "proxy of yours checks the credential and then names the user, accept this.",
+	                    first->subject));
+	decision->place = first->path;
+	return suggest_option(report, decision, "scope",
+	                      pool_printf("%s required", header_variable(first->subject)));
+}

@@ -156,6 +156,24 @@ compare_caller(struct report *report, struct request *request, const struct row 
 		request->earlier_host = report->hosts.rows[first->host]->names[0];
 }
 
+/* Cookies change all the time, and a verified caller is meant to have many credentials. */
+static void
+compare_credential(struct request *request)
+{
+	const struct entry *entry = request->entry;
+	uint32_t credential = (uint32_t)hash_text(0, entry->credential);
+	bool forgot = false; /* any later pair of requests shows the same */
+	struct trace *first;
+
+	if (is(entry->id, "") || is(entry->caller, "") || is(entry->credential, "") ||
+	    is(entry->auth, "cookie") || entry->status[0] != '2' || entry_has_trait(entry, "verified"))
+		return;
+	first = recall(&lines, hash_text(hash_text(4, entry->caller), entry->auth), true, 0, &forgot);
+	if (first->last == 0)
+		*first = (struct trace){entry->second, .credential = credential};
+	request->shares_scope = first->credential != credential;
+}
+
 /* An observed retry reaches the API, so its status shows what a replay would have kept from the client. */
 static unsigned
 compare_status(struct request *request, const struct trace *before, struct trace *now)
@@ -375,6 +393,7 @@ report_compare(struct report *report, struct request *request)
 
 	if (request->facts & FACT(RESUBMIT))
 		return;
+	compare_credential(request);
 	if (!is(tenant, "") && !is(entry->id, "") && !(request->facts & FACT(SUBMIT))) {
 		const struct row *host = table_get(&report->hosts, tenant, "", "");
 

@@ -1,5 +1,9 @@
 /* Finds the reasons why these logs cannot vouch for the recommendation. */
+#include "admin/values.h"
 #include "report/report.h"
+
+/* Clients commonly wait this long before they give a request up. */
+#define TTL_MIN_MS 60000
 
 static void
 judge_files(struct report *report)
@@ -125,6 +129,31 @@ judge_stores(struct report *report)
 	}
 }
 
+/* A number without a unit means seconds, whereas people tend to mean hours or days. */
+static void
+judge_ttl(struct report *report, const struct assignment *ttl)
+{
+	bool has_unit = ttl->value[strspn(ttl->value, "0123456789")] != '\0';
+	const char *time = has_unit ? ttl->value : pool_printf("%ss", ttl->value);
+	uint64_t ms;
+
+	if (idem_read_time(time, &ms) && ms <= TTL_MIN_MS)
+		(void)report_add_decision(
+			report, "ttl-short", "Keep keys for longer",
+			pool_printf("The ttl is only %s for %s, so a later retry is executed again. Set one "
+		                    "such as 24h.",
+		                    time, is(ttl->place, "") ? "all paths" : show_place(ttl->place)));
+}
+
+static void
+judge_ttls(struct report *report)
+{
+	for (const struct serve_option *option = report->options.first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, "ttl"))
+				judge_ttl(report, each);
+}
+
 /* These options decide whom a guard refuses, and what it leaks or repeats. */
 static void
 judge_command(struct report *report)
@@ -158,5 +187,6 @@ report_judge_evidence(struct report *report)
 	judge_files(report);
 	judge_settings(report);
 	judge_stores(report);
+	judge_ttls(report);
 	judge_command(report);
 }

@@ -167,6 +167,9 @@ report_note_findings(struct report *report, const struct request *request)
 	note_key_header(report, request);
 	report->unrandom_keys += !is(entry->id, "") && !(facts & FACT(SUBMIT)) && !entry->lacks_warnings &&
 	                         !entry_has_trait(entry, "random") && !is(entry->caller, "");
+	if (request->shares_scope)
+		(void)note(report, request, CREDENTIAL_IGNORED,
+		           is(entry->auth, "jwt") ? "authorization" : entry->auth);
 	if (facts & FACT(STOPPABLE))
 		(void)note(report, request, DOUBLE_SUBMIT, "");
 	if (request->earlier_host != NULL) {

@@ -38,9 +38,10 @@ enum topic {
 	TENANTS, /* a host */
 	JWT_RENEWED,
 	CREDENTIAL_RENEWED,
-	GATEWAY_WARNING, /* that of the warning */
-	ERROR_RETRIED,   /* a status */
-	RETRY_BLOCKED,   /* Idem's code */
+	GATEWAY_WARNING,    /* that of the warning */
+	CREDENTIAL_IGNORED, /* its kind */
+	ERROR_RETRIED,      /* a status */
+	RETRY_BLOCKED,      /* Idem's code */
 	DUPLICATE_MISSED,
 	BODY_TOO_LARGE,
 	HEADER_TOO_LARGE,
@@ -159,6 +160,7 @@ struct request {
 	const struct row *client;
 	struct path path;
 	unsigned facts;
+	bool shares_scope; /* with a request that had another credential */
 
 	/* Of the earlier request with its key or digest. */
 	uint32_t earlier;
@@ -202,6 +204,7 @@ void report_note_outdated(struct report *report, const char *code);
 /* summary.c: makes decisions and warnings of the findings. */
 void report_judge_findings(struct report *report);
 /* callers.c */
+struct decision *report_judge_shared_scopes(struct report *report, const struct summary *found);
 struct decision *report_judge_tenants(struct report *report, const struct summary *found);
 struct decision *report_judge_jwts(struct report *report, const struct summary *found);
 struct decision *report_judge_credentials(struct report *report, const struct summary *found);
@@ -212,6 +215,8 @@ void suggest_setting(const struct report *report, struct decision *decision, con
                      const char *name, const char *value);
 void suggest_tenants(const struct report *report);
 bool report_may_name_caller(const struct report *report);
+/* The senders of webhooks do not inherit the API's caller.  Returns their contract for a place, or NULL. */
+const struct assignment *report_find_webhooks(const struct report *report, const char *place);
 /* Adds the route to changes, with this plain setting, or without it if value is NULL. */
 void report_change_route(const struct report *report, struct options *changes, const char *route,
                          const char *name, const char *value);

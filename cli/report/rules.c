@@ -449,7 +449,8 @@ advise_on_scope(const struct report *report, const char *auth)
 	if (is(auth, ""))
 		return "If a header names it, observe again with that as --scope.";
 	if (is(auth, "cookie") || is(auth, "jwt") || is(auth, "authorization"))
-		return "Observe again with a --whoami that knows it.";
+		return "Check the header or path that names your callers, or observe again with a --whoami "
+		       "that knows this one.";
 	if (report_may_name_caller(report))
 		return pool_printf(
 			"If each caller has its own %s, observe again with the caller \"header %s\".", auth,

@@ -119,9 +119,8 @@ find_caller(const struct report *report, const char *place)
 	return caller != NULL ? caller : USUAL_CALLER;
 }
 
-/* The senders of webhooks do not inherit the API's caller.  Returns their contract for a path, or NULL. */
-static const struct assignment *
-find_webhooks(const struct report *report, const char *place)
+const struct assignment *
+report_find_webhooks(const struct report *report, const char *place)
 {
 	const struct assignment *contract = options_find_assignment(&report->options, place, "contract");
 	struct directive set;
@@ -136,7 +135,7 @@ static bool
 has_own_callers(const struct report *report, const char *place)
 {
 	return is_route(place) && (find_source(&report->options, place, "caller") != NULL ||
-	                           find_webhooks(report, place) != NULL);
+	                           report_find_webhooks(report, place) != NULL);
 }
 
 /* Returns what precedes the name in a --set, if a general option would not reach this place, or else NULL. */
@@ -144,7 +143,7 @@ static const char *
 find_own_prefix(const struct report *report, const char *place, const char *name)
 {
 	const struct assignment *own = options_find_assignment(&report->options, place, name);
-	const struct assignment *webhooks = find_webhooks(report, place);
+	const struct assignment *webhooks = report_find_webhooks(report, place);
 
 	if (is_route(place))
 		return NULL;

@@ -275,6 +275,7 @@ const struct topic_row topics[TOPICS] = {
 	[JWT_RENEWED] = {report_judge_jwts, "token-expires", .cures = CALLER_CURES},
 	[CREDENTIAL_RENEWED] = {report_judge_credentials, "caller-changed", .cures = CALLER_CURES},
 	[GATEWAY_WARNING] = {report_judge_warnings, "", .cures = CALLER_CURES},
+	[CREDENTIAL_IGNORED] = {report_judge_shared_scopes, "credential-ignored", .cures = CALLER_CURES},
 	[ERROR_RETRIED] = {judge_errors, "errors-replayed", .cures = "outcome retryable correctable",
                            .is_cured_by_route = true},
 	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response",

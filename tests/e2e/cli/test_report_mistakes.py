@@ -181,6 +181,31 @@ def test_a_scope_that_callers_can_share_is_not_ready(user, scope, code):
         user.retry_as_two_callers(send)
 
 
+@pytest.mark.parametrize("mistake", [("--caller", "header Apikey"), ("--caller", "cookie lang"), ("--scope", "$http_apikey")])
+def test_a_caller_that_many_users_have_in_common_is_not_ready(user, mistake):
+    def send(key, caller):
+        return user.post(key, caller, Apikey="of-the-app", Cookie="lang=de")
+
+    def observe(*options):
+        with user.observe(*options):
+            for caller in ("ann", "bob"):
+                send(new_key(), caller)
+
+    observe(*mistake)
+    observe(*user.decide("credential-ignored")[1])
+    with user.switch_on():
+        user.retry_as_two_callers(send)
+
+
+def test_a_ttl_without_its_unit_is_not_ready(user):
+    with user.observe("--ttl", "24"):
+        user.post(new_key())
+    assert "only 24s" in user.decide("ttl-short")[0]
+    with user.observe("--ttl", "24h"):
+        user.post(new_key())
+    user.read_ready_report()
+
+
 def test_a_constant_scope_can_be_accepted_or_silenced(user):
     with user.observe("--scope", "billing"):
         user.post(new_key())
