@@ -5,6 +5,16 @@
 #include "../base/utf8.h"
 #include "pointer.h"
 
+/* Its address tells it from a member of that name. */
+static const char every_element[] = "~*";
+
+/* Tells whether that token follows the '/' at p. */
+static bool
+names_every_element(const char *p, size_t len)
+{
+	return len >= 3 && p[0] == '/' && memcmp(p + 1, every_element, 2) == 0 && (len == 3 || p[3] == '/');
+}
+
 static size_t
 count_tokens(const char *p, size_t len)
 {
@@ -17,11 +27,13 @@ count_tokens(const char *p, size_t len)
 
 /* Section 3: '~' stands before '0' or '1' alone. */
 static bool
-well_formed(const char *p, size_t len)
+well_formed(const char *p, size_t len, bool is_pattern)
 {
 	if (len > 0 && p[0] != '/')
 		return false;
 	for (size_t i = 0; i < len; i++) {
+		if (is_pattern && names_every_element(p + i, len - i))
+			i += 2;
 		if (p[i] == '\0')
 			return false;
 		if (p[i] == '~' && (i + 1 == len || (p[i + 1] != '0' && p[i + 1] != '1')))
@@ -40,6 +52,11 @@ split(struct idem_pointer *pointer, const char *p, size_t len)
 	for (size_t n = 0; n < pointer->count; n++) {
 		char *begin = out;
 
+		if (names_every_element(p + i, len - i)) {
+			pointer->tokens[n] = (struct idem_bytes){every_element, 2};
+			i += 3;
+			continue;
+		}
 		for (i++; i < len && p[i] != '/'; i++) {
 			if (p[i] == '~')
 				*out++ = p[++i] == '1' ? '/' : '~';
@@ -51,12 +68,12 @@ split(struct idem_pointer *pointer, const char *p, size_t len)
 	}
 }
 
-int
-idem_pointer_parse(struct idem_bytes text, struct idem_pointer **ret_pointer)
+static int
+parse(struct idem_bytes text, bool is_pattern, struct idem_pointer **ret_pointer)
 {
 	struct idem_pointer *pointer;
 
-	if (!well_formed(text.data, text.len) || !idem_is_utf8(text))
+	if (!well_formed(text.data, text.len, is_pattern) || !idem_is_utf8(text))
 		return IDEM_E_INVALID;
 	pointer = calloc(1, sizeof *pointer);
 	if (pointer == NULL)
@@ -71,6 +88,18 @@ idem_pointer_parse(struct idem_bytes text, struct idem_pointer **ret_pointer)
 	split(pointer, text.data, text.len);
 	*ret_pointer = pointer;
 	return IDEM_OK;
+}
+
+int
+idem_pointer_parse(struct idem_bytes text, struct idem_pointer **ret_pointer)
+{
+	return parse(text, false, ret_pointer);
+}
+
+int
+idem_pointer_parse_pattern(struct idem_bytes text, struct idem_pointer **ret_pointer)
+{
+	return parse(text, true, ret_pointer);
 }
 
 void
@@ -111,6 +140,9 @@ visit(const struct idem_pointer *pointer, size_t depth, const struct idem_json *
 
 	if (depth == pointer->count) {
 		found(value, data);
+	} else if (token->data == every_element) {
+		for (; value->type == IDEM_JSON_ARRAY && part < end; part = idem_json_after(part))
+			visit(pointer, depth + 1, json, part, found, data);
 	} else if (value->type == IDEM_JSON_OBJECT) {
 		for (; part < end; part = idem_json_after(part + 1))
 			if (part->len == token->len &&
