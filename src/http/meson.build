@@ -4,6 +4,7 @@ http_sources = files(
   'ask.c',
   'clues.c',
   'defaults.c',
+  'events.c',
   'identify.c',
   'jar.c',
   'key_header.c',
@@ -14,5 +15,6 @@ http_sources = files(
   'replay.c',
   'result.c',
   'settings.c',
+  'statuses.c',
   'submit.c',
 )

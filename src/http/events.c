@@ -1,0 +1,51 @@
+/* The rules for events.  Stored ids depend on the keys that are made here. */
+#include "events.h"
+
+#include "fields.h"
+
+void
+idem_http_adapt_to_events(struct idem_settings *settings)
+{
+	settings->refuses_anonymous = false;
+	settings->pins_callers = false;
+	settings->pins_hosts = false;
+	settings->keeps_redirects = false;
+	settings->keeps_foreign_errors = false;
+}
+
+bool
+idem_http_takes_any_id(const struct idem_http_rules *rules)
+{
+	const struct idem_key_rules *key = &rules->key;
+
+	return rules->is_for_events && !rules->settings->required && key->syntax != IDEM_KEY_STRICT &&
+	       key->format == IDEM_KEY_ANY && key->min_len == 1 && key->max_len == IDEM_KEY_MAX;
+}
+
+int
+idem_http_make_key(const struct idem_http_rules *rules, const struct idem_bytes *parts, size_t count,
+                   bool last_is_field, struct idem_key *ret_key, char *why, size_t cap)
+{
+	/* With this, an event keeps its record if the route's syntax changes. */
+	static const struct idem_key_rules lenient = IDEM_KEY_RULES_DEFAULT;
+	enum idem_key_fault fault;
+
+	if (count != 1 || !idem_http_takes_any_id(rules))
+		return idem_key_from_parts(&rules->key, parts, count, last_is_field, ret_key, why, cap);
+	fault = last_is_field ? idem_key_parse(&lenient, parts[0], ret_key)
+	                      : idem_key_from_text(&lenient, parts[0], ret_key);
+	if (fault == IDEM_KEY_OK)
+		return IDEM_OK;
+	if (fault != IDEM_KEY_EMPTY)
+		return idem_key_join((struct idem_bytes[]){idem_bytes_of("id"), parts[0]}, 2, ret_key);
+	(void)idem_key_fault_text(fault, &rules->key, why, cap);
+	return IDEM_E_INVALID;
+}
+
+bool
+idem_http_sender_may_change(const struct idem_http_rules *rules, struct idem_bytes authorization,
+                            unsigned status)
+{
+	return rules->is_for_events && status / 100 == 2 &&
+	       IS_NAMED(idem_bytes_take(&authorization, sizeof "Bearer " - 1), "Bearer ");
+}
