@@ -2,6 +2,7 @@
 "use strict";
 const { isUint8Array } = require("node:util").types;
 const { checkStatus, getHeaders, setHeaders } = require("./response");
+const { findMethods } = require("./session");
 
 const CAPTURE = Symbol("idem.capture");
 
@@ -51,16 +52,17 @@ class Capture {
    * @param {Sink} sink
    */
   constructor(res, sink) {
-    const { writeHead, flushHeaders, write, end } = res;
+    const methods = findMethods(res);
+    const { writeHead, flushHeaders, write, end } = methods;
     /** @type {Record<"writeHead" | "flushHeaders" | "write" | "end", Function>} */
     this.real = { writeHead, flushHeaders, write, end };
     this.#res = res;
     this.#sink = sink;
     res[CAPTURE] = this;
-    res.writeHead = this.#divert(writeHead, this.#writeHead);
-    res.flushHeaders = this.#divert(flushHeaders, this.#beginBody);
-    res.write = this.#divert(write, this.#write);
-    res.end = this.#divert(end, this.#end);
+    methods.writeHead = this.#divert(writeHead, this.#writeHead);
+    methods.flushHeaders = this.#divert(flushHeaders, this.#beginBody);
+    methods.write = this.#divert(write, this.#write);
+    methods.end = this.#divert(end, this.#end);
     Object.defineProperty(res, "headersSent", HEADERS_SENT);
     Object.defineProperty(res, "writableEnded", WRITABLE_ENDED);
   }

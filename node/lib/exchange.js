@@ -14,7 +14,7 @@ const { COMMAND, REPLY } = require("./wire");
  * @property {import("./names").Scope} scope
  * @property {import("./names").Scope} formerScope
  * @property {string} user The names from the application's login.
- * @property {Bytes[] | { summary: Buffer }} body
+ * @property {Bytes[] | { summary: Buffer, start?: Buffer }} body
  * @property {string | undefined} key This and the next two are what the options have computed, if anything.
  * @property {string | undefined} operation
  * @property {string | undefined} label

@@ -117,10 +117,11 @@ function sendReturned(settings, res, returned, execution) {
   res.statusCode = status;
   if (typeof body !== "string" && !isUint8Array(body)) {
     sendStream(settings, res, toNodeStream(body), execution);
-  } else if (execution) {
+  } else if (execution && !settings.contract?.isForForms) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);
   } else {
+    execution?.capture(); // A form's record needs what earlier middleware adds on the way out.
     res.end(body);
   }
 }

@@ -11,6 +11,7 @@ const { findFramework, refuseCall } = require("./wiring");
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {(request: any, reply: any, done: (error?: unknown) => void) => void} Hook */
 
+const METHODS = Symbol("idem.methods");
 const IS_GUARD = Symbol("idem.isGuard");
 /** @type {WeakMap<object, import("./execution").Execution>} By their HTTP/2 requests. */
 const executions = new WeakMap();
@@ -90,12 +91,13 @@ function makePlugin(engine, configure) {
         if (chosen.watchesErrors) route.onError = [route.onError ?? [], passOnError].flat();
         if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
       });
-      route.config = { ...route.config, [SETTINGS]: settings };
+      route.config = { ...route.config, [SETTINGS]: settings, [METHODS]: chosen.methods };
     });
     // Unlike onRoute, this hook also reaches the routes that were added earlier.
     app.addHook("onRequest", /** @type {Hook} */ (request, _reply, done) => {
       const { config } = request.routeOptions;
-      if (request.is404 || config.idempotency === false || !(config.idempotency?.methods ?? settings.methods).includes(request.method)) return done();
+      const methods = config[SETTINGS] === settings ? config[METHODS] : (config.idempotency?.methods ?? settings.methods);
+      if (request.is404 || config.idempotency === false || !methods.includes(request.method)) return done();
       if (!config[SETTINGS] && settings.optionalMethods.includes(request.method) && !(settings.keyHeader in request.headers)) return done();
       if (config[SETTINGS] !== request.server[SETTINGS]) { // It would have no guard, or the scope of another registration.
         return done(new IdemError("not-guarded", "this route was added before the plugin: await app.register(idem.fastify) first", 500));

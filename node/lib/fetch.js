@@ -4,7 +4,7 @@ const { exceeds, tooLarge } = require("./body");
 const { decode } = require("./coding");
 const { isForeign } = require("./errors");
 const { Exchange } = require("./exchange");
-const { ask, findKey, identify, isOptional, listRequestFields, reportKeyless } = require("./identity");
+const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless } = require("./identity");
 const { holdRequest, isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
 const { IdemError, warn } = require("./report");
@@ -121,8 +121,16 @@ async function execute(relay, settings, request, framework) {
   return response;
 }
 
-/** @type {(exchange: Exchange, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
-async function follow(exchange, settings, request, framework) {
+/** @type {typeof guardFetch} */
+async function passKeyless(engine, settings, request, framework) {
+  const req = describe(request);
+  const { response } = await framework.run(tellHandler(request));
+  reportKeyless(engine, settings, req, framework, response?.status ?? 500);
+  return response;
+}
+
+/** @type {(engine: Engine, exchange: Exchange, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function follow(engine, exchange, settings, request, framework) {
   const relay = new Relay(exchange, settings, framework.earlier);
   const leave = () => {
     exchange.leave();
@@ -132,6 +140,8 @@ async function follow(exchange, settings, request, framework) {
   else request.signal.addEventListener("abort", leave, { once: true });
   const verdict = await exchange.claim((attempt) => ask(settings, framework.args[0], attempt));
   if (verdict.type === REPLY.EXECUTE) return execute(relay, settings, tellHandler(request, verdict), framework);
+  if (verdict.type === REPLY.PASS && verdict.reason === "keyless")
+    return passKeyless(engine, settings, request, framework);
   if (verdict.type === REPLY.PASS) return (await framework.run(tellHandler(request))).response;
   if (verdict.type !== REPLY.REPLACE) return toResponse({ ...verdict, status: 503 }, framework.earlier);
   return toResponse(verdict.coding ? await decode(settings, verdict) : verdict, framework.earlier);
@@ -142,18 +152,14 @@ async function guardFetch(engine, settings, request, framework) {
   refuseSecondGuard(framework.args[0]);
   const req = describe(request);
   const key = await findKey(settings, req, framework);
-  if (key === undefined && (!settings.required || isOptional(settings, req))) {
-    const { response } = await framework.run(tellHandler(request));
-    reportKeyless(engine, settings, req, framework, response?.status ?? 500);
-    return response;
-  }
+  if (key === undefined && passesKeyless(settings, req)) return passKeyless(engine, settings, request, framework);
   try {
     const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
     const identity = /** @type {import("./exchange").Identity} */ (found);
     identity.fields = listRequestFields(settings, req, key);
     const exchange = new Exchange(engine, settings, identity, framework.args[0]);
     markGuarded(framework.args[0], exchange);
-    const response = follow(exchange, settings, request, framework);
+    const response = follow(engine, exchange, settings, request, framework);
     if (isFromNext(request)) holdRequest(settings, response, request.signal.aborted);
     return response;
   } catch (error) {

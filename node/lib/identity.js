@@ -1,6 +1,7 @@
 // Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
 "use strict";
 const { OutgoingMessage } = require("node:http");
+const { completeIdentity } = require("./contract");
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { addOrigin } = require("./options");
@@ -23,6 +24,9 @@ const isThenable = (value) => typeof value?.then === "function";
 
 /** @type {(settings: Settings, req: Request) => boolean} */
 const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
+
+/** @type {(settings: Settings, req: Request) => boolean} Tells whether a request without a key needs no verdict. */
+const passesKeyless = (settings, req) => !settings.contract && (!settings.required || isOptional(settings, req));
 
 /** @type {(req: Request, view: View) => string} */
 const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUrl ?? req.url}`;
@@ -63,7 +67,7 @@ function findKey({ options, keyHeader }, req, { args }) {
 }
 
 /**
- * Without a key or a scope, the driver refuses the request, so the rest is not computed.
+ * Without a key or a scope, the driver refuses the request, so the rest is computed only for a contract.
  * @param {Settings} settings
  * @param {Request} req
  * @param {View} view
@@ -73,7 +77,7 @@ function findKey({ options, keyHeader }, req, { args }) {
  */
 async function identify(settings, req, view, key, readBody) {
   const { args } = view;
-  const { options } = settings;
+  const { options, contract } = settings;
   /** @type {import("./exchange").Identity} */
   const identity = {
     line: "",
@@ -86,11 +90,13 @@ async function identify(settings, req, view, key, readBody) {
     operation: undefined,
     label: undefined,
   };
-  if (key === undefined) return identity;
+  if (key === undefined && !contract) return identity;
   const scope = options.scope?.(...args);
   identity.scope = toScope("the result of scope()", isThenable(scope) ? await scope : scope);
-  if (identity.scope.name.length === 0) return identity;
-  if (settings.needsOrigin) addOrigin(settings, digestOrigin(options.scope, identity.scope.name, view, req.headers));
+  const hasScope = identity.scope.name.length > 0;
+  if (!hasScope && !contract) return identity;
+  if (hasScope && settings.needsOrigin)
+    addOrigin(settings, digestOrigin(options.scope, identity.scope.name, view, req.headers));
   if (settings.needsUser && (!identity.scope.trust || options.formerScope))
     identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {
@@ -106,8 +112,9 @@ async function identify(settings, req, view, key, readBody) {
   }
   let body = /** @type {any} */ (readBody(req, settings.maxBody));
   if (isThenable(body)) body = await body;
+  if (!body) return undefined;
   identity.body = body;
-  return body && identity;
+  return contract ? completeIdentity(settings, req, identity) : identity;
 }
 
 /**
@@ -131,7 +138,7 @@ async function ask(settings, request, attempt) {
 
 /** @type {(engine: import("./engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
 function reportKeyless(engine, settings, req, view, status) {
-  engine.counters.requests.bypass++;
+  if (!settings.contract) engine.counters.requests.bypass++; // Otherwise its exchange has counted it.
   const line = settings.options.label ? "" : formatLine(req, view); // With that option, paths may hold secrets.
   if (!isOptional(settings, req)) noteKeyless(engine, settings, status, line, listRequestFields(settings, req));
 }
@@ -140,7 +147,7 @@ module.exports = {
   ask,
   findKey,
   identify,
-  isOptional,
   listRequestFields,
+  passesKeyless,
   reportKeyless,
 };

@@ -1,6 +1,7 @@
 // Gives options to the driver by name, which checks them and adds their defaults. index.d.ts describes each.
 "use strict";
 const { ANSWERS } = require("./answers");
+const { inheritWithContract, prepareContract } = require("./contract");
 const { digestSource } = require("./sources");
 const { Reader, Writer } = require("./wire");
 
@@ -13,6 +14,7 @@ const { Reader, Writer } = require("./wire");
  * @typedef {object} Resolved
  * @property {number} route Requests with the same number share their warnings.
  * @property {Buffer} encoded
+ * @property {import("./contract").Contract | undefined} contract With one, the driver finds the key.
  * @property {string[]} methods
  * @property {string[]} optionalMethods Those of them whose requests need no key.
  * @property {boolean} required
@@ -99,6 +101,10 @@ const TYPES = {
   docsUrl: TEXT,
   notExecuted: TEXT,
   firstResult: TEXT,
+  contract: TEXT,
+  eventId: TEXT,
+  ignore: LIST,
+  window: TEXT,
   // end
 };
 
@@ -121,7 +127,7 @@ let routes = 0;
  * @param {string[]} allowed
  * @returns {Options}
  */
-function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
+function merge(outer, options = {}, allowed = Object.keys(TYPES)) {
   if (typeof options !== "object" || options === null) throw new TypeError("idem: the options must be an object");
   const { inDoubt, ask, transaction } = options;
   if ((ask && (inDoubt || transaction)) || (transaction && inDoubt === "reject")) {
@@ -141,6 +147,11 @@ function inherit(outer, options = {}, allowed = Object.keys(TYPES)) {
   if (outer.silence && options.silence) merged.silence = [...outer.silence, ...options.silence];
   if (outer.answers && options.answers) merged.answers = { ...outer.answers, ...options.answers };
   return merged;
+}
+
+/** @type {typeof merge} A contract among the inner options also replaces outer ones. */
+function inherit(outer, options, allowed) {
+  return inheritWithContract(outer, options, (base) => merge(base, options, allowed));
 }
 
 /**
@@ -199,6 +210,7 @@ function resolve(binding, isJob, fields) {
   return {
     route: routes++ >>> 0,
     encoded,
+    contract: prepareContract(values),
     methods: methods.filter((word) => word !== "optional"),
     optionalMethods: methods.includes("optional") ? methods.slice(methods.indexOf("optional") + 1) : [],
     required: values.required === "on",

@@ -5,9 +5,10 @@ const { decode } = require("./coding");
 const { watch } = require("./connection");
 const { Exchange } = require("./exchange");
 const { Execution } = require("./execution");
-const { ask, findKey, identify, isOptional, listRequestFields, reportKeyless } = require("./identity");
+const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless } = require("./identity");
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, getHeaders } = require("./response");
+const { captureSession, keepFirstSession } = require("./session");
 const { markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 
@@ -75,13 +76,14 @@ function answer(settings, res, reply, framework) {
 }
 
 /**
+ * @param {import("./engine").Engine} engine
  * @param {Exchange} exchange
  * @param {Settings} settings
  * @param {Request} req
  * @param {import("./response").Response} res
  * @param {Framework} framework
  */
-async function follow(exchange, settings, req, res, framework) {
+async function follow(engine, exchange, settings, req, res, framework) {
   const { args, run } = framework;
   /** @type {Execution | undefined} */
   let execution;
@@ -100,15 +102,20 @@ async function follow(exchange, settings, req, res, framework) {
     () => !res.headersSent,
   );
   if (verdict.type === REPLY.EXECUTE) {
-    execution = new Execution(exchange, settings, res, framework.getHeaders?.() ?? getHeaders(res), connection);
+    const earlier = framework.getHeaders?.() ?? getHeaders(res);
+    if (settings.contract?.isForForms) captureSession(settings, res, earlier);
+    execution = new Execution(exchange, settings, res, earlier, connection);
     tellHandler(req.headers, verdict);
     run(execution);
     execution.answer(await exchange.end());
     execution = undefined;
   } else if (verdict.type === REPLY.PASS && exchange.stage !== "withdrawn") {
     tellHandler(req.headers);
+    if (verdict.reason === "keyless")
+      res.once("finish", () => reportKeyless(engine, settings, req, framework, res.statusCode));
     run();
   } else {
+    if (settings.contract?.isForForms) keepFirstSession(req, res, verdict);
     answer(settings, res, verdict.coding ? await decode(settings, verdict) : verdict, framework);
   }
   connection?.remove(watcher);
@@ -128,7 +135,7 @@ async function guardRequest(engine, settings, req, res, framework) {
     refuseSecondGuard(req);
     let key = findKey(settings, req, framework);
     if (typeof key === "object") key = await key;
-    if (key !== undefined || (settings.required && !isOptional(settings, req))) {
+    if (key !== undefined || !passesKeyless(settings, req)) {
       if (res.headersSent && !res.writableEnded)
         throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
       engine.refuseIfClosed();
@@ -142,7 +149,7 @@ async function guardRequest(engine, settings, req, res, framework) {
   } catch (error) {
     return framework.fail(toError(error));
   }
-  if (exchange) return await follow(exchange, settings, req, res, framework);
+  if (exchange) return await follow(engine, exchange, settings, req, res, framework);
   tellHandler(req.headers);
   res.once?.("finish", () => reportKeyless(engine, settings, req, framework, res.statusCode));
   return framework.run();
