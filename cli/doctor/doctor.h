@@ -77,6 +77,10 @@ void doctor_running_gateway(struct findings *findings, const char *address, uint
 /* Checks an idem.conf, its store, API and issuer, and the gateway if it is running.  nginx may be NULL. */
 void doctor_gateway(struct findings *findings, const char *path, const char *nginx, uint64_t timeout_ms);
 
+struct serve;
+/* Checks that a gateway can start with these completed settings, and reports its warnings. */
+void doctor_start(struct findings *findings, const struct serve *serve);
+
 /* Returns a file in memory, for output that may have passwords; or NULL, and errno says why. */
 FILE *doctor_open_scratch(void);
 

@@ -62,8 +62,8 @@ refuse_file(struct findings *findings, const char *path)
 	              PUBLIC_ADDRESS(path));
 }
 
-static void
-check_start(struct findings *findings, const struct serve *serve)
+void
+doctor_start(struct findings *findings, const struct serve *serve)
 {
 	FILE *messages = doctor_open_scratch();
 	int code = messages != NULL ? run_check(serve, fileno(messages)) : -1;
@@ -159,7 +159,7 @@ check_all(struct findings *findings, const struct serve *serve, uint64_t timeout
 		check_whoami(findings, serve, timeout_ms);
 	/* Without the issuer's keys, the check of the start would only wait for them. */
 	if (probe_issuer(findings, serve))
-		check_start(findings, serve);
+		doctor_start(findings, serve);
 	check_mode(findings, serve);
 	if (serve->status != NULL)
 		doctor_running_gateway(findings, reach(serve->status), timeout_ms);
