@@ -156,7 +156,7 @@ const struct command command_report = {
 	.help = "Reads the JSON logs of gateways from files or standard input, plain or as gzip. Says "
 		"whether you are ready to switch the guard on, or which decisions are open. Shows double "
 		"executions and refusals by route and client, and ends with the lines to change, or the "
-                "command to run. A COMMAND "
+		"command to run. A COMMAND "
 		"after -- supplies the options that a log lacks.\vExits with 1 if a file cannot be read or "
 		"written, or no line is a request. The verdict does not change that; --json has it as "
 		"\"ready\".\n\n"
@@ -176,7 +176,7 @@ const struct command command_report = {
                     {"write-config", 0, "FILE",
                      "Also write the recommendation to a new configuration FILE for idem serve",
                      .text = &options.new_config},
-                    {"config", 0, "FILE",
+                    {"config", 'c', "FILE",
                      "Read the log-file of the gateway that FILE configures (default, if no log is given: "
                      "./idem.conf)",
                      .text = &options.config},

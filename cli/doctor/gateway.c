@@ -82,25 +82,50 @@ doctor_start(struct findings *findings, const struct serve *serve)
 		(void)fclose(messages);
 }
 
+/* A guest gets an empty user, a redirect to the login, or a refusal. */
+static bool
+is_answer_to_guest(long status)
+{
+	return status / 100 == 2 || status == 302 || status == 303 || status == 307 || status == 401 ||
+	       status == 403;
+}
+
 /* Without a credential, only the existence of the route can be tried. */
 static void
-check_whoami(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
+check_whoami(struct findings *findings, const struct serve *serve, const char *whoami, uint64_t timeout_ms)
 {
 	struct probe_request request = {.upstream = serve->upstreams.all[0],
-	                                .path = pool_copy(serve->whoami, strcspn(serve->whoami, " ")),
+	                                .path = pool_copy(whoami, strcspn(whoami, " ")),
 	                                .as_https = serve->trusted.count > 0 || serve->tls_cert != NULL,
 	                                .timeout_ms = timeout_ms};
 	struct probe_response response;
 
 	if (request.path[0] != '/' || !probe_send(findings, serve, &request, &response))
 		return;
-	if (response.status == 404 || response.status == 405 || response.status >= 500)
-		found_warning(findings, "check that path, unless the API answers so only without a login",
+	if (!is_answer_to_guest(response.status))
+		found_warning(findings,
+		              "check that path; if the API accepts only its public name, or hides the route "
+		              "from guests, it cannot be tried from here",
 		              "the route for the current user, %s, answers %ld", request.path,
 		              response.status);
 	else
 		found_ok(findings, "the route for the current user answers %ld without a login",
 		         response.status);
+}
+
+static void
+check_callers(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
+{
+	if (serve->whoami != NULL)
+		check_whoami(findings, serve, serve->whoami, timeout_ms);
+	for (size_t i = 0; i < serve->routes.count; i++) {
+		const char *text = serve->sorted_routes[i].caller;
+		struct caller caller = {0};
+
+		if (text != NULL && caller_read(text, &caller) && caller.whoami != NULL)
+			check_whoami(findings, serve, caller.whoami, timeout_ms);
+		caller_free(&caller);
+	}
 }
 
 static void
@@ -155,8 +180,8 @@ static void
 check_all(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
 {
 	check_store(findings, serve, timeout_ms);
-	if (probe_api(findings, serve, timeout_ms) && serve->whoami != NULL)
-		check_whoami(findings, serve, timeout_ms);
+	if (probe_api(findings, serve, timeout_ms))
+		check_callers(findings, serve, timeout_ms);
 	/* Without the issuer's keys, the check of the start would only wait for them. */
 	if (probe_issuer(findings, serve))
 		doctor_start(findings, serve);

@@ -102,12 +102,18 @@ report_has_line(struct report *report, const struct entry *entry, uint32_t file)
 	return false;
 }
 
-/* To repeat a request that was turned down is no duplicate.  499 means that the client left. */
+/* To repeat a request that was turned down, or sent to its real URL, is no duplicate. */
 static bool
 may_have_run(const struct entry *entry)
 {
-	return !is(entry->cause, "") ||
-	       (!is(entry->idempotency, "released") && (entry->status[0] != '4' || is(entry->status, "499")));
+	if (!is(entry->cause, ""))
+		return true;
+	if (is(entry->idempotency, "released") || is(entry->status, "301"))
+		return false;
+	/* The client has left.  If Idem has no result for it, it had not yet passed the request on. */
+	if (is(entry->status, "499"))
+		return is(entry->mode, "") || !is(entry->idempotency, "");
+	return entry->status[0] != '4';
 }
 
 /* Returns the host if it tells two equal keys apart, or else "".  A random key comes only from one client. */

@@ -166,6 +166,7 @@ report_print_json(const struct report *report)
 	    json_pack("{sIsIsIsI}", "total", (json_int_t)report->lines, "skipped",
 	              (json_int_t)report->skipped, "repeated", (json_int_t)report->repeated, "reads",
 	              (json_int_t)report->reads));
+	set(all, "check_requests", json_integer((json_int_t)report->checks));
 	set(all, "routes", table_json(&report->routes, true, "route", NULL, NULL));
 	set(all, "clients", table_json(&report->clients, true, "client", "auth", NULL));
 	set(all, "callers", table_json(&report->callers, true, "address", "caller", "client"));

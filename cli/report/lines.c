@@ -134,6 +134,9 @@ advice_for_file(const char *text)
 		    strchr(text, ')') != NULL) {
 			len = strcspn(text, ")") + 1; /* it says the same with a flag */
 			line = "";
+		} else if (skip_prefix(text, "(idem serve: --") != NULL) {
+			len = strlen("(idem serve: --");
+			line = "(in the file: ";
 		} else if (len > 0) {
 			line = name_line(pool_copy(text, len));
 		}

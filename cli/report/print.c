@@ -378,6 +378,9 @@ report_print(const struct report *report, bool as_html)
 	                          count_of(report->counts[HARMLESS], "repeat"),
 	                          count_of(report->repeated, "repeated line"),
 	                          count_of(report->skipped + report->earlier, "other line")));
+	if (report->checks > 0)
+		put_paragraph("  ", pool_printf("The report also leaves out %s of \"idem check\".",
+		                                count_of(report->checks, "request")));
 	print_list("What the recommendation leaves unguarded", &report->unguarded);
 	print_list("Warnings", &report->warnings);
 	print_recommendation(report);

@@ -107,7 +107,8 @@ struct report {
 	struct words accepted; /* the codes of --accept */
 	struct words given;    /* the command after "--" */
 
-	uint64_t lines, skipped, repeated, reads, earlier, old, lacking_warnings, rerouted, counts[FACTS];
+	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
+		counts[FACTS];
 	struct table routes, clients, callers, refusals, outside, doubts, secrets;
 	struct table folders, places, hosts, found; /* of path.c, rules.c, duplicates.c and findings.c */
 	struct history history;
@@ -115,7 +116,8 @@ struct report {
 	struct examples doubled, probably_doubled;
 	struct words unread; /* files, each with the reason */
 	bool forgot_keys, forgot_requests, folded_names, forwarded_hosts;
-	bool failed; /* a file cannot be read */
+	bool check_changed_caller; /* so the gateway's warning of that says nothing about real clients */
+	bool failed;               /* a file cannot be read */
 
 	/* The counts of a second are at second / period_s % PERIODS. */
 	uint32_t first, last, period_s;

@@ -152,20 +152,32 @@ find_own_prefix(const struct report *report, const char *place, const char *name
 	return own != NULL && own->place[0] == '/' ? own->place : NULL;
 }
 
+/* A gateway asks only one route and one issuer, so it cannot keep another of the same kind. */
+static bool
+may_be_former(const char *old, const char *caller)
+{
+	const char *kind = pool_copy(old, strcspn(old, " "));
+
+	return !names_have("whoami oidc", kind) || strncmp(caller, kind, strlen(kind)) != 0 ||
+	       strncmp(caller, old, strlen(old)) == 0;
+}
+
 static void
 suggest_caller(const struct report *report, struct decision *decision, const char *caller)
 {
 	const char *place = decision->place;
+	bool keeps_former =
+		report->history.newest->guards && may_be_former(find_caller(report, place), caller);
 
 	if (has_own_callers(report, place)) {
 		report_change_route(report, &decision->options, place, "caller", caller);
-		if (report->history.newest->guards && find_source(&report->options, place, "caller") != NULL)
+		if (keeps_former && find_source(&report->options, place, "caller") != NULL)
 			report_change_route(report, &decision->options, place, "former-caller",
 			                    find_caller(report, place));
 		return;
 	}
 	add(&decision->options, "caller", caller, find_source(&report->options, "", "caller"));
-	if (report->history.newest->guards)
+	if (keeps_former)
 		add(&decision->options, "former-caller", find_caller(report, place),
 		    find_source(&report->options, "", "former_scope"));
 }

@@ -127,6 +127,12 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	}
 	include_second(report, entry->second);
 	request.settings = history_note(&report->history, entry);
+	/* "idem check" misbehaves on purpose. */
+	if (strncmp(entry->agent, "idem/", 5) == 0) {
+		report->checks++;
+		report->check_changed_caller |= is(entry->code, "caller-changed");
+		return;
+	}
 	report->reads += is_read && !entry->lacks_path;
 	report->skipped += entry->lacks_path;
 	if (is_read)

@@ -136,7 +136,7 @@ judge_warning(struct report *report, const struct finding *first)
 		ask_about_tenants(report, first, "JWT claim", pool_printf(CLAIM_PREFIX "%s", first->subject));
 		break;
 	case IDEM_WARN_CALLER_CHANGED:
-		if (report->findings[JWT_RENEWED] == NULL)
+		if (report->findings[JWT_RENEWED] == NULL && !report->check_changed_caller)
 			judge_by_row(report, first);
 		break;
 	case IDEM_WARN_SETTINGS_CHANGED:

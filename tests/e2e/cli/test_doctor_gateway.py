@@ -78,7 +78,8 @@ def test_a_correct_file_has_no_trouble_before_its_first_start(user):
 @pytest.mark.parametrize("line, code, expected", [
     ("ttl 7days", 3, "idem.conf, line"), ("rout POST /pay", 3, "idem.conf, line"), ("scope X-Api-Key", 1, "[scope-constant]"),
     ("upstream http://127.0.0.1:CLOSED", 1, "no answer from the API"), ("caller oidc http://127.0.0.1:CLOSED/ audience=a", 1, "no signing keys"),
-    ("store redis://:hunter2@127.0.0.1:CLOSED", 3, "problem  store:"), ("caller whoami /never-ran /id", 0, "/never-ran, answers 404")])
+    ("store redis://:hunter2@127.0.0.1:CLOSED", 3, "problem  store:"), ("caller whoami /never-ran /id", 0, "/never-ran, answers 404"),
+    ('route POST /pay caller="whoami /https-only /id"', 0, "/https-only, answers 301")])
 def test_each_part_of_a_setup_is_checked(user, line, code, expected):
     if line.startswith("store"):
         del user.settings["STORE"]
@@ -92,4 +93,4 @@ def test_the_file_leads_to_the_warnings_of_its_running_gateway(user):
     with user.serve_file():
         assert "a test key was claimed" in user.shell("idem doctor idem.conf")
         user.post(new_key(), target="/https-only", X_Forwarded_Proto="https")
-        assert '"trusted-proxy" 127.0.0.1' in user.shell("idem doctor idem.conf", 1)
+        assert "in the file: trusted-proxy 127.0.0.1" in user.shell("idem doctor idem.conf", 1)

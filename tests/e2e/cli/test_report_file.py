@@ -37,7 +37,7 @@ def test_one_line_switches_the_guard_on(user):
         user.post(new_key())
     text = user.shell(REPORT)
     assert text.startswith("Ready: change 1 line") and str(user.home / "idem.conf") in text and "Warnings" not in text
-    assert all(user.shell(f"idem report {words}").startswith(text) for words in ("", "idem.conf", "--config idem.conf"))
+    assert all(user.shell(f"idem report {words}").startswith(text) for words in ("", "idem.conf", "-c idem.conf"))
     with switch_on(user):
         user.retry_as_two_callers()
     assert "needs no change" in user.read_ready_report()

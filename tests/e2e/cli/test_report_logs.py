@@ -194,9 +194,10 @@ def test_logs_may_overlap_and_come_in_any_order(tmp_path):
 @pytest.mark.parametrize("log, expected", [
     ([line(status=422), line()], (0, 0)), ([line(status=499), line()], (0, 1)),
     ([keyed(0, "in_progress"), keyed(1)], (1, 0)), ([keyed(), keyed(100)], (1, 0)), ([keyed(0, "released", status=503), keyed()], (0, 0)),
+    ([keyed(0, "", status=499), keyed()], (0, 0)), ([line(status=301), line(status=301)], (0, 0)),
     ([keyed(), keyed(0, "replayed", key="l:36", secret_id="t")], (1, 0)),
     ([keyed(key="k:1"), keyed(key="k:1", caller="bob", credential="bob", digest="f", id="j")], (0, 0))],
-    ids=["rejected", "client left", "overtaken", "two stores", "released", "two secrets", "two counters"])
+    ids=["rejected", "client left", "overtaken", "two stores", "released", "left before the claim", "moved", "two secrets", "two counters"])
 def test_what_counts_as_a_duplicate(log, expected):
     assert duplicates(report(log)) == expected
 
