@@ -48,12 +48,18 @@ class Rollout:
         return self.run("setup", self.api, "--yes", *answers, "--listen", f"127.0.0.1:{self.ports[0]}", "--status", f"127.0.0.1:{free_port()}",
                         *["--user", "root"] * (os.getuid() == 0), "--credential-file", "-", input=as_lines(credential).encode())
 
+    def copy_file(self, port):
+        """A replica on the same machine needs its own ports."""
+        copy, common = self.home / f"{port}.conf", re.sub(r"^(listen|status) .*", "", self.file.read_text(), flags=re.M)
+        copy.write_text(f"{common}listen 127.0.0.1:{port}\nstatus 127.0.0.1:{free_port()}\n")
+        return copy.name
+
     @contextlib.contextmanager
     def serve(self):
         with contextlib.ExitStack() as stack:
             for port in self.ports:
-                other_ports = ["--listen", f"127.0.0.1:{port}", "--status", f"127.0.0.1:{free_port()}"] * (port != self.ports[0])
-                process = Server([IDEM, "serve", *other_ports], port, cwd=self.home, env=os.environ | self.env).process
+                words = ["--config", self.copy_file(port)] if port != self.ports[0] else []
+                process = Server([IDEM, "serve", *words], port, cwd=self.home, env=os.environ | self.env).process
                 stack.callback(process.wait)
                 stack.callback(process.terminate)
             yield
