@@ -5,6 +5,7 @@
 
 
 #include "request.h"
+#include "../../src/http/events.h"
 
 
 static ngx_uint_t ngx_http_idempotency_needs_key(ngx_http_request_t *r,
@@ -16,18 +17,10 @@ static ngx_int_t ngx_http_idempotency_join_parts(
     ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
     ngx_str_t *value, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);
-static ngx_uint_t ngx_http_idempotency_refuses_no_id(
-    ngx_http_idempotency_loc_conf_t *conf);
-static enum idem_key_fault ngx_http_idempotency_parse_part(
-    ngx_http_idempotency_loc_conf_t *conf, ngx_http_idempotency_part_t *part,
-    ngx_str_t *value, struct idem_key *key);
 static ngx_int_t ngx_http_idempotency_key_missing(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_finding_t *found);
 static void ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, const char *sentence);
-static ngx_int_t ngx_http_idempotency_key_invalid(
-    ngx_http_idempotency_loc_conf_t *conf,
-    ngx_http_idempotency_finding_t *found, enum idem_key_fault fault);
 
 
 /*
@@ -87,7 +80,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
     if (rc == NGX_DONE
         || (rc == NGX_DECLINED && found->result == IDEM_RESULT_INVALID
-            && !ctx->repeated && ngx_http_idempotency_refuses_no_id(ctx->conf)))
+            && !ctx->repeated && idem_http_takes_any_id(&ctx->conf->rules)))
     {
         return ngx_http_idempotency_key_missing(r, ctx, found);
     }
@@ -227,10 +220,9 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_idempotency_part_t *part,
     struct idem_key *key, ngx_http_idempotency_finding_t *found)
 {
-    ngx_int_t            rc;
-    ngx_str_t            value[IDEM_KEY_PARTS_MAX];
-    ngx_uint_t           i, absent, first_absent;
-    enum idem_key_fault  fault;
+    ngx_int_t   rc;
+    ngx_str_t   value[IDEM_KEY_PARTS_MAX];
+    ngx_uint_t  i, absent, first_absent;
 
     absent = 0;
     first_absent = 0;
@@ -265,33 +257,23 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
         return ngx_http_idempotency_key_missing(r, ctx, found);
     }
 
-    if (part->count > 1) {
-        return ngx_http_idempotency_join_parts(ctx->conf, part, value, key,
-                                               found);
-    }
+    rc = ngx_http_idempotency_join_parts(ctx->conf, part, value, key, found);
 
-    fault = ngx_http_idempotency_parse_part(ctx->conf, part, value, key);
-
-    if (fault && fault != IDEM_KEY_EMPTY
-        && ngx_http_idempotency_refuses_no_id(ctx->conf))
+    if (rc != NGX_OK || part->count > 1 || ctx->has_id
+        || idem_http_takes_any_id(&ctx->conf->rules))
     {
-        struct idem_bytes  both[] = {
-            { "id", 2 }, ngx_http_idempotency_bytes(value)
-        };
-
-        return (idem_key_join(both, 2, key) == IDEM_OK) ? NGX_OK : NGX_ERROR;
+        return rc;
     }
 
     /* the backend knows a key by the client's bytes, if it is asked */
 
-    for (i = 0; !fault && !ctx->has_id && i < value->len; i++) {
+    for (i = 0; i < value->len; i++) {
         if (value->data[i] > 0x7f) {
             ctx->key = *value;
         }
     }
 
-    return fault ? ngx_http_idempotency_key_invalid(ctx->conf, found, fault)
-                 : NGX_OK;
+    return NGX_OK;
 }
 
 
@@ -308,9 +290,9 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
         bytes[i] = ngx_http_idempotency_bytes(&value[i]);
     }
 
-    rc = idem_key_from_parts(&conf->rules.key, bytes, part->count,
-                             part[part->count - 1].expression != NULL, key,
-                             found->text, sizeof(found->text));
+    rc = idem_http_make_key(&conf->rules, bytes, part->count,
+                            part[part->count - 1].expression != NULL, key,
+                            found->text, sizeof(found->text));
 
     if (rc == IDEM_E_INVALID) {
         return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
@@ -318,39 +300,6 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
     }
 
     return (rc == IDEM_OK) ? NGX_OK : NGX_ERROR;
-}
-
-
-/* The sender of an event cannot correct its id, so a refusal would lose it. */
-
-static ngx_uint_t
-ngx_http_idempotency_refuses_no_id(ngx_http_idempotency_loc_conf_t *conf)
-{
-    return conf->key_space_body && !conf->settings.required
-           && conf->settings.key_syntax != IDEM_KEY_STRICT
-           && conf->key_format == IDEM_KEY_ANY
-           && conf->key_min == 1 && conf->key_max == IDEM_KEY_MAX;
-}
-
-
-static enum idem_key_fault
-ngx_http_idempotency_parse_part(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_http_idempotency_part_t *part, ngx_str_t *value, struct idem_key *key)
-{
-    struct idem_bytes      bytes;
-    struct idem_key_rules  rules;
-
-    bytes = ngx_http_idempotency_bytes(value);
-    rules = conf->rules.key;
-
-    /* an event's id may be any text already, and keeps its record */
-
-    if (ngx_http_idempotency_refuses_no_id(conf)) {
-        rules.syntax = IDEM_KEY_LENIENT;
-    }
-
-    return part->expression ? idem_key_parse(&rules, bytes, key)
-                            : idem_key_from_text(&rules, bytes, key);
 }
 
 
@@ -401,16 +350,4 @@ ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
     warning.log = r->connection->log;
 
     ngx_http_idempotency_raise(ctx->conf->watch->warnings, &warning);
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_key_invalid(ngx_http_idempotency_loc_conf_t *conf,
-    ngx_http_idempotency_finding_t *found, enum idem_key_fault fault)
-{
-    (void) idem_key_fault_text(fault, &conf->rules.key, found->text,
-                               sizeof(found->text));
-
-    return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
-                                        found->text);
 }

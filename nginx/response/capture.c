@@ -6,6 +6,7 @@
 
 
 #include "response.h"
+#include "../../src/http/events.h"
 
 
 static ngx_int_t ngx_http_idempotency_header_filter(ngx_http_request_t *r);
@@ -184,22 +185,16 @@ static void
 ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_str_t                          scheme;
+    ngx_table_elt_t                   *h;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    if (!conf->key_space_body || r->headers_in.authorization == NULL
-        || r->headers_out.status >= NGX_HTTP_SPECIAL_RESPONSE)
-    {
-        return;
-    }
-
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+    h = r->headers_in.authorization;
 
-    scheme = r->headers_in.authorization->value;
-    scheme.len = ngx_min(scheme.len, sizeof("Bearer ") - 1);
-
-    if (conf->scope == mcf->scope
-        && ngx_http_idempotency_key_is(scheme, "Bearer "))
+    if (h && conf->scope == mcf->scope
+        && idem_http_sender_may_change(&conf->rules,
+                                       ngx_http_idempotency_bytes(&h->value),
+                                       r->headers_out.status))
     {
         ngx_http_idempotency_warn(r, conf->watch, IDEM_WARN_SENDER_TOKEN);
     }

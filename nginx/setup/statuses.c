@@ -6,15 +6,13 @@
 
 #include "setup.h"
 #include "../../contracts/contracts.h"
+#include "../../src/http/statuses.h"
 
 
-static ngx_int_t ngx_http_idempotency_parse_status(ngx_str_t *value);
 static char *ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_set_condition(ngx_conf_t *cf,
     ngx_str_t *value, struct idem_body_test *condition);
-static ngx_int_t ngx_http_idempotency_rule(ngx_conf_t *cf,
-    struct idem_statuses *rule, ngx_array_t *set, ngx_array_t *correctable);
 static ngx_int_t ngx_http_idempotency_disjoint(ngx_conf_t *cf,
     ngx_array_t *set, char *name, struct idem_statuses *rule, char *other);
 static ngx_uint_t ngx_http_idempotency_listed(ngx_array_t *set,
@@ -22,6 +20,7 @@ static ngx_uint_t ngx_http_idempotency_listed(ngx_array_t *set,
 static ngx_uint_t ngx_http_idempotency_always_releases(
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_uint_t status);
+static struct idem_statuses ngx_http_idempotency_statuses(ngx_array_t *set);
 
 
 char *
@@ -55,9 +54,9 @@ ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
 
     for (i = 1; i < cf->args->nelts; i++) {
 
-        n = ngx_http_idempotency_parse_status(&value[i]);
+        n = idem_http_parse_status(ngx_http_idempotency_bytes(&value[i]));
 
-        if (n == NGX_ERROR) {
+        if (n == 0) {
             return ngx_http_idempotency_invalid(cf, &value[i],
                        "it must be a status from 200 to 599, a class from 2xx "
                        "to 5xx, or \"none\" alone");
@@ -72,23 +71,6 @@ ngx_http_idempotency_set_statuses(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     return NGX_CONF_OK;
-}
-
-
-static ngx_int_t
-ngx_http_idempotency_parse_status(ngx_str_t *value)
-{
-    ngx_int_t  n;
-
-    if (value->len == 3 && value->data[0] >= '2' && value->data[0] <= '5'
-        && ngx_strncasecmp(value->data + 1, (u_char *) "xx", 2) == 0)
-    {
-        return IDEM_STATUS_CLASS + (value->data[0] - '0');
-    }
-
-    n = ngx_atoi(value->data, value->len);
-
-    return (n < 200 || n > 599) ? NGX_ERROR : n;
 }
 
 
@@ -146,9 +128,10 @@ ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
 
         } else if (rule->status == 0
                    && ngx_http_idempotency_after(&value[i], "status=", &text)
-                   && ngx_http_idempotency_parse_status(&text) != NGX_ERROR)
+                   && idem_http_parse_status(ngx_http_idempotency_bytes(&text)))
         {
-            rule->status = ngx_http_idempotency_parse_status(&text);
+            rule->status =
+                     idem_http_parse_status(ngx_http_idempotency_bytes(&text));
 
         } else if (ngx_http_idempotency_set_condition(cf, &value[i],
                                                  &each[rule->condition_count++])
@@ -256,48 +239,23 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *prev,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_array_t              *correctable;
-    struct idem_judge_rules  *rules;
+    ngx_array_t               *correctable;
+    struct idem_judge_rules   *rules;
+    struct idem_status_lists  *lists;
 
     correctable = conf->correctable;
 
-    rules = &conf->rules.outcomes;
-    *rules = idem_judge_rules_default;
-
-    if (conf->settings.has_own_lists) {
-
-        /* a status that one list is given leaves the default of the other */
-
-        if (ngx_http_idempotency_rule(cf, &rules->unknown, NULL,
-                                      conf->retryable) != NGX_OK
-            || ngx_http_idempotency_rule(cf, &rules->not_executed, NULL,
-                                         conf->unknown) != NGX_OK)
-        {
-            return NGX_CONF_ERROR;
-        }
-
-        rules->trust_retry_after = !(conf->retryable || conf->unknown);
-
-    } else if (conf->retryable || conf->unknown) {
-
-        /* a configuration that was written for 0.1 keeps its meaning */
-
-        rules->not_executed.entries = idem_outcome_rules_default.retryable;
-        rules->not_executed.count = idem_outcome_rules_default.retryable_count;
-        rules->unknown.entries = idem_outcome_rules_default.unknown;
-        rules->unknown.count = idem_outcome_rules_default.unknown_count;
-        rules->trust_retry_after = 0;
-    }
-
-    if (ngx_http_idempotency_rule(cf, &rules->unknown, conf->unknown,
-                                  correctable) != NGX_OK
-        || ngx_http_idempotency_rule(cf, &rules->not_executed, conf->retryable,
-                                     correctable) != NGX_OK
-        || ngx_http_idempotency_rule(cf, &rules->refused, correctable, NULL)
-           != NGX_OK)
-    {
+    lists = ngx_pcalloc(cf->pool, sizeof(struct idem_status_lists));
+    if (lists == NULL) {
         return NGX_CONF_ERROR;
     }
+
+    lists->unknown = ngx_http_idempotency_statuses(conf->unknown);
+    lists->retryable = ngx_http_idempotency_statuses(conf->retryable);
+    lists->correctable = ngx_http_idempotency_statuses(correctable);
+
+    rules = &conf->rules.outcomes;
+    *rules = idem_http_merge_statuses(lists, conf->settings.has_own_lists);
 
     if (ngx_http_idempotency_disjoint(cf, conf->retryable, "retryable",
                                       &rules->unknown, "unknown") != NGX_OK
@@ -359,45 +317,6 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
         ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_DOUBT_RELEASED,
                                            "");
     }
-}
-
-
-/* The list that is set; else the default, less what is set as correctable. */
-
-static ngx_int_t
-ngx_http_idempotency_rule(ngx_conf_t *cf, struct idem_statuses *rule,
-    ngx_array_t *set, ngx_array_t *correctable)
-{
-    size_t     i, n;
-    uint16_t  *entries;
-
-    if (set) {
-        rule->entries = set->elts;
-        rule->count = set->nelts;
-        return NGX_OK;
-    }
-
-    if (correctable == NULL) {
-        return NGX_OK;
-    }
-
-    entries = ngx_palloc(cf->pool, rule->count * sizeof(uint16_t));
-    if (entries == NULL) {
-        return NGX_ERROR;
-    }
-
-    n = 0;
-
-    for (i = 0; i < rule->count; i++) {
-        if (!ngx_http_idempotency_listed(correctable, rule->entries[i])) {
-            entries[n++] = rule->entries[i];
-        }
-    }
-
-    rule->entries = entries;
-    rule->count = n;
-
-    return NGX_OK;
 }
 
 
@@ -474,4 +393,15 @@ ngx_http_idempotency_always_releases(ngx_http_idempotency_loc_conf_t *conf,
 
     return ngx_http_idempotency_status_means(conf, status)
            == IDEM_JUDGED_NOT_EXECUTED;
+}
+
+
+static struct idem_statuses
+ngx_http_idempotency_statuses(ngx_array_t *set)
+{
+    if (set == NULL) {
+        return (struct idem_statuses) { NULL, 0 };
+    }
+
+    return (struct idem_statuses) { set->elts, set->nelts };
 }
