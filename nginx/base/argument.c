@@ -231,6 +231,14 @@ ngx_http_idempotency_is_name(u_char ch)
 struct idem_pointer *
 ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_str_t *text)
 {
+    return ngx_http_idempotency_parse_pointer(cf, text, idem_pointer_parse);
+}
+
+
+struct idem_pointer *
+ngx_http_idempotency_parse_pointer(ngx_conf_t *cf,
+    ngx_str_t *text, int (*parse)(struct idem_bytes, struct idem_pointer **))
+{
     int                   status;
     struct idem_bytes     bytes;
     struct idem_pointer  *pointer;
@@ -244,7 +252,7 @@ ngx_http_idempotency_pointer(ngx_conf_t *cf, ngx_str_t *text)
     bytes = ngx_http_idempotency_bytes(text);
 
     status = (text->len == 0) ? IDEM_E_INVALID
-                              : idem_pointer_parse(bytes, &pointer);
+                              : parse(bytes, &pointer);
 
     if (status != IDEM_OK) {
         (void) ngx_http_idempotency_invalid(cf, text,

@@ -138,6 +138,8 @@ ngx_uint_t ngx_http_idempotency_is_defined(ngx_conf_t *cf, ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_is_name(u_char ch);
 struct idem_pointer *ngx_http_idempotency_pointer(ngx_conf_t *cf,
     ngx_str_t *text);
+struct idem_pointer *ngx_http_idempotency_parse_pointer(ngx_conf_t *cf,
+    ngx_str_t *text, int (*parse)(struct idem_bytes, struct idem_pointer **));
 ngx_int_t ngx_http_idempotency_parse_time(ngx_str_t *text);
 ngx_str_t *ngx_http_idempotency_public(ngx_str_t *value);
 char *ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value,

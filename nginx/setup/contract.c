@@ -229,7 +229,8 @@ ngx_http_idempotency_check_contract(ngx_conf_t *cf,
                 continue;
             }
 
-            member = ngx_http_idempotency_pointer(cf, &text);
+            member = ngx_http_idempotency_parse_pointer(cf, &text,
+                                                    idem_pointer_parse_pattern);
 
             if (member == NULL
                 || ngx_http_idempotency_append_word(cf, &all, &word) != NGX_OK
