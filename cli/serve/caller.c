@@ -302,12 +302,12 @@ caller_read(const char *text, struct caller *ret_caller)
 	return good;
 }
 
-bool
-caller_add_former(const struct caller *caller, struct words *sets)
+const char *
+caller_get_scope(const struct caller *caller)
 {
-	const char *usual = caller->kind == CALLER_OIDC ? "$idempotency_caller" : "$idempotency_user";
-
-	return words_add(sets, "former_scope=%s", caller->scope != NULL ? caller->scope : usual);
+	if (caller->scope != NULL)
+		return caller->scope;
+	return caller->kind == CALLER_OIDC ? "$idempotency_caller" : "$idempotency_user";
 }
 
 void

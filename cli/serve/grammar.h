@@ -47,8 +47,8 @@ bool caller_read(const char *text, struct caller *ret_caller);
 void caller_free(struct caller *caller);
 /* Returns the value of the first parameter that begins with this "NAME=", or NULL. */
 const char *caller_find(const struct caller *caller, const char *name);
-/* Adds the --set that finds the records of this caller after a change. */
-bool caller_add_former(const struct caller *caller, struct words *sets);
+/* Returns its scope, also if that is the default of its token or whoami. */
+const char *caller_get_scope(const struct caller *caller);
 
 /* route.c */
 

@@ -35,14 +35,52 @@ add_needs(struct serve *serve, const struct caller *caller, struct words *sets)
 	       (!caller->has_underscores || add_once(&serve->sets, "server underscores_in_headers=on"));
 }
 
+/* A location has one whoami and one issuer, which name both the caller and the former one. */
 static bool
-add_former_caller(struct serve *serve, const char *text, struct words *sets)
+share_lookup(struct caller *caller, const struct caller *former)
 {
-	struct caller caller = {0};
-	bool good = text == NULL || (caller_read(text, &caller) && add_needs(serve, &caller, sets) &&
-	                             caller_add_former(&caller, sets));
+	char *const *now = caller->words.all, *const *then = former->words.all;
 
-	caller_free(&caller);
+	if (former->token == NULL && former->whoami == NULL)
+		return true;
+	if (caller->words.count == 0) {
+		say("former-caller %s needs a \"caller\" in the same place", then[0]);
+		return false;
+	}
+	if (caller->kind == former->kind) {
+		if (strcmp(now[1], then[1]) == 0 && (former->whoami == NULL || strcmp(now[2], then[2]) == 0))
+			return true;
+		say("former-caller: Idem cannot use two different \"%s\" at once; unless both give each user "
+		    "the same name, retries of earlier requests would run again, so keep the old caller "
+		    "until none can come",
+		    then[0]);
+		return false;
+	}
+	if (!set_text(&caller->scope, "%s", caller_get_scope(caller)))
+		return false;
+	if (former->token != NULL)
+		return set_text(&caller->token, "%s", former->token);
+	return set_text(&caller->whoami, "%s", former->whoami);
+}
+
+static bool
+read_one(struct serve *serve, const char *text, struct words *sets, struct caller *caller)
+{
+	return caller_read(text, caller) && add_needs(serve, caller, sets) && add_issuer(serve, caller);
+}
+
+/* Reads the caller and the former caller of one place.  Either text may be NULL. */
+static bool
+read_both(struct serve *serve, const char *text, const char *former_text, struct words *sets,
+          struct caller *caller)
+{
+	struct caller former = {0};
+	bool good = text == NULL || read_one(serve, text, sets, caller);
+
+	if (good && former_text != NULL)
+		good = read_one(serve, former_text, sets, &former) && share_lookup(caller, &former) &&
+		       words_add(sets, "former_scope=%s", caller_get_scope(&former));
+	caller_free(&former);
 	return good;
 }
 
@@ -62,12 +100,14 @@ set_from_caller(struct serve *serve, const char *name, char **option, const char
 static bool
 translate_caller(struct serve *serve)
 {
-	struct caller caller;
-	bool good = caller_read(serve->caller, &caller) && add_needs(serve, &caller, &serve->sets) &&
-	            add_issuer(serve, &caller) &&
-	            set_from_caller(serve, "scope", &serve->scope, caller.scope) &&
-	            set_from_caller(serve, "token", &serve->token, caller.token) &&
-	            set_from_caller(serve, "whoami", &serve->whoami, caller.whoami);
+	struct caller caller = {0};
+	bool good = read_both(serve, serve->caller, serve->former_caller, &serve->sets, &caller) ||
+	            serve_blame(serve, "former-caller", NULL);
+
+	if (good && serve->caller != NULL)
+		good = set_from_caller(serve, "scope", &serve->scope, caller.scope) &&
+		       set_from_caller(serve, "token", &serve->token, caller.token) &&
+		       set_from_caller(serve, "whoami", &serve->whoami, caller.whoami);
 
 	caller_free(&caller);
 	return good;
@@ -76,10 +116,9 @@ translate_caller(struct serve *serve)
 static bool
 translate_caller_of(struct serve *serve, struct route *route)
 {
-	struct caller caller;
+	struct caller caller = {0};
 	struct words *sets = &route->sets;
-	bool good = caller_read(route->caller, &caller) && add_issuer(serve, &caller) &&
-	            add_needs(serve, &caller, sets) &&
+	bool good = read_both(serve, route->caller, route->former_caller, sets, &caller) &&
 	            (caller.scope == NULL || words_add(sets, "scope=%s", caller.scope)) &&
 	            (caller.token == NULL || words_add(sets, "token=%s", caller.token)) &&
 	            (caller.whoami == NULL || words_add(sets, "whoami=%s", caller.whoami));
@@ -106,10 +145,8 @@ translate_routes(struct serve *serve)
 		return out_of_memory();
 	serve->sorted_routes = all;
 	for (size_t i = 0; i < count; i++)
-		if (!route_read(serve->routes.all[i], &all[i]) ||
-		    (all[i].caller != NULL && !translate_caller_of(serve, &all[i])) ||
-		    !add_former_caller(serve, all[i].former_caller, &all[i].sets))
-			return false;
+		if (!route_read(serve->routes.all[i], &all[i]) || !translate_caller_of(serve, &all[i]))
+			return serve_blame(serve, "route", serve->routes.all[i]);
 	qsort(all, count, sizeof *all, route_compare);
 	for (size_t i = 0; i < count; i++)
 		for (size_t j = i + 1; j < count && route_compare(&all[i], &all[j]) == 0; j++)
@@ -121,7 +158,5 @@ translate_routes(struct serve *serve)
 bool
 serve_translate(struct serve *serve)
 {
-	return (serve->caller == NULL || translate_caller(serve)) &&
-	       add_former_caller(serve, serve->former_caller, &serve->sets) &&
-	       (serve->routes.count == 0 || translate_routes(serve));
+	return translate_caller(serve) && (serve->routes.count == 0 || translate_routes(serve));
 }

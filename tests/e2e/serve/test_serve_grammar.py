@@ -1,5 +1,6 @@
 """idem.conf in the API's own words: plain settings, callers and routes."""
 import http.client
+import itertools
 import json
 import os
 import ssl
@@ -102,6 +103,18 @@ def test_routes_and_callers_find_the_records_of_guards_and_scopes(serve, tally):
     assert tally.count() == 2
 
 
+def test_a_former_caller_of_any_kind_finds_its_records(serve, tmp_path, tally):
+    signer = Signer()
+    kinds = ["header Authorization", "whoami /me?h=User:7 header=User", f"oidc {ISSUER} keys={publish(tmp_path / 'jwks.json', signer.jwk)}"]
+    headers, changes = [("Authorization", "Bearer " + signer.token())], list(itertools.permutations(kinds, 2))
+    for changed in (False, True):
+        callers = [[("caller", new), ("former-caller", old)] if changed else [("caller", old)] for old, new in changes]
+        lines = [f"route POST /{number} " + " ".join(f'{name}="{value}"' for name, value in each) for number, each in enumerate(callers)]
+        with serve("\n".join([*lines, "route POST /6", *map(" ".join, callers[3])])) as gateway:
+            got = [request(gateway, f"/{number}", f"k{number}", headers=headers) for number in range(7)]
+        assert [(each.status, each.replayed) for each in got] == [(200, changed)] * 7
+
+
 def test_each_kind_of_caller_tells_users_and_tenants_apart(serve, tmp_path):
     signer = Signer()
     oidc = f"oidc {ISSUER} audience=payments keys={publish(tmp_path / 'jwks.json', signer.jwk)}"
@@ -187,6 +200,8 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
     ("caller header X-Api-Key: hunter2", "too many words"),
     ("caller whoami /me id", "JSON Pointer"),
     ("scope $host\ncaller shared", "both say who calls"),
+    ("caller whoami /me /uuid\nformer-caller whoami /me /pk", "would run again"),
+    ("caller oidc a keys=/a\nformer-caller oidc b keys=/a", "would run again"),
     ("route /a", "give a method"),
     ("route PSOT /a", 'did you mean "POST"?'),
     ("route POST /a/<int:id>", "{name} or :name"),
