@@ -5,8 +5,8 @@
  *
  * nginx chooses a location without the method, and only by the decoded path.
  * So this chooses again, before any directive of that location has run.  The
- * first route that matches wins.  With PREFIX, it takes only the requests that
- * a location of that prefix would get.
+ * most specific route comes first.  With PREFIX, it takes only the requests
+ * that a location of that prefix would get.
  */
 
 
@@ -23,10 +23,17 @@ typedef struct {
 } ngx_http_idem_serve_route_t;
 
 
+typedef bool (*ngx_http_idem_serve_match_pt)(const char *pattern,
+    struct idem_bytes path, bool is_encoded);
+
+
+static void **ngx_http_idem_serve_find_route(ngx_http_request_t *r,
+    ngx_array_t *routes, ngx_http_idem_serve_match_pt matches);
+static ngx_uint_t ngx_http_idem_serve_protection(void **loc_conf);
 static ngx_uint_t ngx_http_idem_serve_has_method(ngx_str_t *methods,
     ngx_str_t *method);
 static ngx_uint_t ngx_http_idem_serve_has_path(ngx_http_request_t *r,
-    ngx_http_idem_serve_route_t *route);
+    ngx_http_idem_serve_route_t *route, ngx_http_idem_serve_match_pt matches);
 
 
 char *
@@ -86,10 +93,10 @@ ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
 ngx_int_t
 ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
 {
-    ngx_uint_t                    i;
+    void                        **loose, **exact;
+    ngx_uint_t                    protection;
     ngx_http_core_loc_conf_t     *clcf;
     ngx_http_idem_serve_conf_t   *conf;
-    ngx_http_idem_serve_route_t  *route;
 
     conf = ngx_http_get_module_main_conf(r, ngx_http_idem_serve_module);
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
@@ -98,21 +105,70 @@ ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
         return NGX_DECLINED;
     }
 
-    route = conf->routes->elts;
+    loose = ngx_http_idem_serve_find_route(r, conf->routes, idem_route_matches);
+    if (loose == NULL) {
+        return NGX_DECLINED;
+    }
 
-    for (i = 0; i < conf->routes->nelts; i++, route++) {
+    exact = ngx_http_idem_serve_find_route(r, conf->routes,
+                                           idem_route_matches_exactly);
+
+    /* another spelling may be another handler, so it never lifts a guard */
+
+    protection = ngx_http_idem_serve_protection(loose);
+
+    if (exact && ngx_http_idem_serve_protection(exact) >= protection) {
+        r->loc_conf = exact;
+
+    } else if (exact
+               || protection >= ngx_http_idem_serve_protection(r->loc_conf))
+    {
+        r->loc_conf = loose;
+    }
+
+    ngx_http_update_location_config(r);
+
+    return NGX_DECLINED;
+}
+
+
+static void **
+ngx_http_idem_serve_find_route(ngx_http_request_t *r, ngx_array_t *routes,
+    ngx_http_idem_serve_match_pt matches)
+{
+    ngx_uint_t                    i;
+    ngx_http_idem_serve_route_t  *route;
+
+    route = routes->elts;
+
+    for (i = 0; i < routes->nelts; i++, route++) {
 
         if (route->srv_conf == r->srv_conf
             && ngx_http_idem_serve_has_method(&route->methods, &r->method_name)
-            && ngx_http_idem_serve_has_path(r, route))
+            && ngx_http_idem_serve_has_path(r, route, matches))
         {
-            r->loc_conf = route->loc_conf;
-            ngx_http_update_location_config(r);
-            break;
+            return route->loc_conf;
         }
     }
 
-    return NGX_DECLINED;
+    return NULL;
+}
+
+
+/* 0: not guarded, 1: observed, 2: guarded. */
+
+static ngx_uint_t
+ngx_http_idem_serve_protection(void **loc_conf)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = loc_conf[ngx_http_idempotency_module.ctx_index];
+
+    if (conf->store == NULL) {
+        return 0;
+    }
+
+    return conf->observe ? 1 : 2;
 }
 
 
@@ -137,7 +193,7 @@ ngx_http_idem_serve_has_method(ngx_str_t *methods, ngx_str_t *method)
 
 static ngx_uint_t
 ngx_http_idem_serve_has_path(ngx_http_request_t *r,
-    ngx_http_idem_serve_route_t *route)
+    ngx_http_idem_serve_route_t *route, ngx_http_idem_serve_match_pt matches)
 {
     char       *pattern;
     size_t      fixed;
@@ -152,7 +208,7 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
         return 0;
     }
 
-    if (idem_route_matches(pattern, ngx_http_idempotency_bytes(&r->uri), 0)) {
+    if (matches(pattern, ngx_http_idempotency_bytes(&r->uri), 0)) {
         return 1;
     }
 
@@ -177,5 +233,5 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
         sent.len = query - sent.data;
     }
 
-    return idem_route_matches(pattern, ngx_http_idempotency_bytes(&sent), 1);
+    return matches(pattern, ngx_http_idempotency_bytes(&sent), 1);
 }

@@ -6,7 +6,7 @@
 /* What is left of a path, or of one of its segments. */
 struct reader {
 	const char *at, *end;
-	bool is_encoded;
+	bool is_encoded, is_exact;
 };
 
 bool
@@ -45,10 +45,16 @@ take_text(struct reader *reader, struct idem_bytes text)
 {
 	const char *wanted = text.data;
 
-	for (size_t i = 0; i < text.len; i++)
-		if (reader->at == reader->end ||
-		    idem_ascii_lower(take_byte(reader)) != idem_ascii_lower(wanted[i]))
+	for (size_t i = 0; i < text.len; i++) {
+		char byte;
+
+		if (reader->at == reader->end)
 			return false;
+		byte = take_byte(reader);
+		if (byte != wanted[i] &&
+		    (reader->is_exact || idem_ascii_lower(byte) != idem_ascii_lower(wanted[i])))
+			return false;
+	}
 	return true;
 }
 
@@ -73,11 +79,30 @@ take_segment(struct reader *path)
 	return segment;
 }
 
-/* Servlets ignore ";jsessionid=1".  Rails and Django REST framework take a final ".json" for the format. */
+/* Rails and Django REST framework take these for a format.  Others can name a handler, as in order.list. */
+static bool
+is_format(struct reader rest)
+{
+	static const char *const formats[] = {".json", ".xml",  ".html", ".js",  ".csv",
+	                                      ".txt",  ".yaml", ".pdf",  ".api", ".turbo_stream"};
+
+	for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
+		struct reader after = rest;
+
+		if (take_text(&after, (struct idem_bytes){formats[i], strlen(formats[i])}) &&
+		    (after.at == after.end || *after.at == ';'))
+			return true;
+	}
+	return false;
+}
+
+/* Servlets ignore ";jsessionid=1". */
 static bool
 is_ignored(struct reader rest, bool is_last)
 {
-	return rest.at == rest.end || *rest.at == ';' || (is_last && *rest.at == '.');
+	if (rest.at == rest.end)
+		return true;
+	return !rest.is_exact && (*rest.at == ';' || (is_last && *rest.at == '.' && is_format(rest)));
 }
 
 static bool
@@ -98,10 +123,9 @@ segment_matches(const struct idem_route_segment *wanted, struct reader segment, 
 	return false;
 }
 
-bool
-idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded)
+static bool
+matches(const char *pattern, struct reader rest)
 {
-	struct reader rest = {path.data, (const char *)path.data + path.len, is_encoded};
 	struct idem_route_segment wanted;
 
 	while (idem_route_next(&pattern, &wanted)) {
@@ -116,4 +140,20 @@ idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded)
 		if (!is_ignored(take_segment(&rest), false))
 			return false;
 	return true;
+}
+
+bool
+idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded)
+{
+	const char *start = path.data;
+
+	return matches(pattern, (struct reader){start, start + path.len, is_encoded, false});
+}
+
+bool
+idem_route_matches_exactly(const char *pattern, struct idem_bytes path, bool is_encoded)
+{
+	const char *start = path.data;
+
+	return matches(pattern, (struct reader){start, start + path.len, is_encoded, true});
 }

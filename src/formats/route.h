@@ -24,5 +24,7 @@ bool idem_route_next(const char **pattern, struct idem_route_segment *ret_segmen
  * if is_encoded, which is for the path as the client sent it.
  */
 bool idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded);
+/* The same, but it ignores only repeated and final slashes. */
+bool idem_route_matches_exactly(const char *pattern, struct idem_bytes path, bool is_encoded);
 
 #endif

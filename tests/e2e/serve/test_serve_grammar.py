@@ -77,6 +77,15 @@ def test_a_check_takes_the_contract_of_its_route(tmp_path):
     assert "/id in the body" in plan + idem.said
 
 
+def test_another_spelling_never_lifts_a_guard(serve):
+    guarded = ["/api/search.save", "/api/Search", "/api/search.json", "/g/Login", "/g/Try", "/open/Pay", "/open/pay.json"]
+    others = ["/api/search/", "/g/login", "/g/try", "/open/pay.list"]
+    routes = ["/api/*", "/api/search off", "/api/any caller=shared", "/g/login off", "/g/try observe=on", "/open/* off", "/open/pay"]
+    with serve("\nroute POST ".join(["guard /g", *routes])) as gateway:
+        assert [path for path in guarded + others if is_guarded(gateway, f"POST {path}")] == guarded
+        assert [request(gateway, path, "k").status for path in ("/api/any", "/api/Any")] == [200, 400]
+
+
 def test_an_exception_alone_leaves_the_rest_guarded(serve):
     with serve("route POST /login off") as gateway:
         assert is_guarded(gateway, "POST /orders") and not is_guarded(gateway, "POST /login")
