@@ -14,6 +14,8 @@
 
 #define TIMEOUT_S 3
 
+static const char *config;
+
 struct tally {
 	unsigned asked, ready;
 };
@@ -60,6 +62,17 @@ ask(const struct sockaddr_un *address, struct tally *tally)
 		(void)close(fd);
 }
 
+static bool
+is_wanted(const char *place, const char *name)
+{
+	char link[PATH_MAX + NAME_MAX];
+	struct stat wanted, used;
+
+	(void)snprintf(link, sizeof link, "%s/%s/" CONFIG_LINK, place, name);
+	return config == NULL || (stat(config, &wanted) == 0 && stat(link, &used) == 0 &&
+	                          wanted.st_dev == used.st_dev && wanted.st_ino == used.st_ino);
+}
+
 static void
 ask_all_in(const char *place, struct tally *tally)
 {
@@ -73,7 +86,8 @@ ask_all_in(const char *place, struct tally *tally)
 		if (strncmp(entry->d_name, DIRECTORY_PREFIX, strlen(DIRECTORY_PREFIX)) == 0 &&
 		    snprintf(address.sun_path, sizeof address.sun_path, "%s/%s/" HEALTH_SOCKET, place,
 		             entry->d_name) < (int)sizeof address.sun_path &&
-		    lstat(address.sun_path, &st) == 0 && st.st_uid == geteuid())
+		    lstat(address.sun_path, &st) == 0 && st.st_uid == geteuid() &&
+		    is_wanted(place, entry->d_name))
 			ask(&address, tally);
 	}
 	if (dir != NULL)
@@ -89,7 +103,8 @@ run(struct context *context)
 	for (size_t i = 0; serve_temporary_place(i) != NULL; i++)
 		ask_all_in(serve_temporary_place(i), &tally);
 	if (tally.asked == 0)
-		say("no gateway is listening: run this as the user of \"idem serve\", and with its TMPDIR");
+		say("no gateway is listening%s: run this as the user of \"idem serve\", and with its TMPDIR",
+		    config != NULL ? " with that file" : "");
 	else if (tally.ready < tally.asked)
 		say("the gateway is not ready; its log says why");
 	return tally.asked > 0 && tally.ready == tally.asked ? EXIT_DONE : EXIT_NO;
@@ -103,5 +118,6 @@ const struct command command_health = {
 		"Exits with 0 if at least one runs and all are ready, and with 1 otherwise.\n\n"
 		"Example:\n"
 		"  docker exec gateway idem health",
+	.options = {{"config", 0, "FILE", "Ask only the gateways that run FILE", .text = &config}},
 	.run = run,
 };

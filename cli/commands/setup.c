@@ -26,6 +26,20 @@ take_argument(const char *url, struct argp_state *state)
 		argp_error(state, "give the URL of your API, such as http://127.0.0.1:9000");
 }
 
+static bool
+is_at(const char *url, const char *listener)
+{
+	static const char local[] = "127.0.0.1 localhost 0.0.0.0 *";
+	struct serve_server server = serve_server_of(url);
+	const char *colon = strrchr(listener, ':');
+
+	if (strcmp(server.text, listener) == 0)
+		return true;
+	if (colon != NULL && is_listed(local, listener, (size_t)(colon - listener)))
+		listener = colon + 1;
+	return is_listed(local, server.host, strlen(server.host)) && strcmp(server.port, listener) == 0;
+}
+
 static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
@@ -36,6 +50,9 @@ check(const struct arguments *arguments, struct argp_state *state)
 		argp_error(state, "give the URL of your API, such as http://127.0.0.1:9000");
 	if (serve->scope != NULL || serve->token != NULL || serve->whoami != NULL)
 		argp_error(state, "use --caller in the place of --scope, --token and --whoami");
+	for (size_t i = 0; i < serve->listens.count; i++)
+		if (is_at(serve->upstreams.all[0], serve->listens.all[i]))
+			argp_error(state, "--listen is the API's own address: give the gateway another port");
 	if (setup.no_check && setup.credential_file != NULL)
 		argp_error(state, "--no-check would not try the credential: give only one of them");
 	if (!setup.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0))
@@ -169,6 +186,8 @@ const struct command command_setup = {
                      "caller is",
                      .text = &setup.credential_file},
                     {"config", 'c', "FILE", "Write FILE (default: idem.conf)", .text = &setup.file},
+                    {"host", 0, "NAME", "Check the API under this name, if it accepts only its public one",
+                     .text = &setup.host},
                     {"no-check", 0, NULL, "Contact nothing, as for a file for another machine",
                      .flag = &setup.no_check}},
 	.own_group = get_flags,

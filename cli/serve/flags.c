@@ -16,6 +16,7 @@ static const char *const headings[] = {[HELP_BASICS] = "Basics:",
 /* Abbreviations that were unambiguous in earlier versions. */
 static const char *const abbreviations[][2] = {{"sto", "store"},
                                                {"stor", "store"},
+                                               {"store-", "store-file"},
                                                {"se", "set"},
                                                {"d", "drain-delay"},
                                                {"lo", "log-format"},

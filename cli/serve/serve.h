@@ -42,14 +42,14 @@ struct serve {
 	struct words set_files; /* empty after serve_read_value_files(), as is store_file */
 	struct words notes;     /* settings that have no effect; serve_say_notes() logs them */
 	struct words warnings;  /* and these too; see warnings.c */
-	char *store, *store_file, *status, *policy;
+	char *store, *store_file, *store_name, *status, *policy;
 	char *admin, *admin_token_file, *admin_tls, *admin_tls_key;
 	char *caller, *former_caller; /* see caller_read() */
 	char *max_body;
-	bool below_home; /* where the store is, because nobody said where */
-	char *scope;     /* see serve_read_scope(); NULL: it is among the sets, or the default */
-	char *token;     /* "FILE [PARAMETER=VALUE...]" */
-	char *whoami;    /* the arguments of idempotency_whoami */
+	bool makes_parents; /* we chose the place of the store, and create its parents */
+	char *scope;        /* see serve_read_scope(); NULL: it is among the sets, or the default */
+	char *token;        /* "FILE [PARAMETER=VALUE...]" */
+	char *whoami;       /* the arguments of idempotency_whoami */
 	char *jwks_dir, *jwks_ca, *jwks_refresh;
 	struct words jwks_urls; /* see serve_replace_jwks_urls() */
 	char *defaults;         /* a level, or "off" */
@@ -456,6 +456,7 @@ void serve_free_jwks(struct serve_jwks *all);
 /* directory.c */
 
 #define DIRECTORY_PREFIX "idem-serve."
+#define CONFIG_LINK "config" /* to the gateway's file, if it has one */
 #define HEALTH_SOCKET "health"
 
 /* Where a gateway may have its directory, in the order of preference; NULL after the last. */

@@ -79,14 +79,12 @@ make_paths_absolute(struct serve *serve)
 	return done;
 }
 
-bool
-serve_choose_store(struct serve *serve)
+static bool
+choose_default(struct serve *serve)
 {
 	const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 	const char *chosen = serve_find_set(serve, "idempotency_local_store");
 
-	if (serve->store != NULL)
-		return make_paths_absolute(serve);
 	if (idem_runs_in_kubernetes() &&
 	    strcmp(chosen != NULL ? chosen : serve_find_default(serve, "local_store"), "refuse") == 0) {
 		say("under Kubernetes, each pod would have its own default store and execute each key again: "
@@ -95,7 +93,7 @@ serve_choose_store(struct serve *serve)
 	}
 	if (geteuid() == 0)
 		return set_text(&serve->store, "lmdb:/var/lib/idem");
-	serve->below_home = true;
+	serve->makes_parents = true;
 	if (state != NULL && state[0] == '/')
 		return set_text(&serve->store, "lmdb:%s/idem", state);
 	if (home != NULL && home[0] == '/')
@@ -105,17 +103,28 @@ serve_choose_store(struct serve *serve)
 }
 
 bool
+serve_choose_store(struct serve *serve)
+{
+	if (serve->store != NULL)
+		return make_paths_absolute(serve);
+	if (serve->store_name == NULL)
+		return choose_default(serve);
+	serve->makes_parents = true;
+	return choose_default(serve) && set_text(&serve->store, "%s/%s", serve->store, serve->store_name);
+}
+
+bool
 serve_make_way(const struct serve *serve)
 {
 	char path[PATH_MAX];
 
-	if (!serve->below_home || !copy_directory(serve, path))
+	if (!serve->makes_parents || !copy_directory(serve, path))
 		return true;
 	for (char *p = path + 1; (p = strchr(p, '/')) != NULL; p++) {
 		int rc;
 
 		*p = '\0';
-		rc = mkdir(path, 0700);
+		rc = mkdir(path, geteuid() == 0 ? 0755 : 0700); /* root's workers are another user */
 		if (rc == -1 && errno != EEXIST) {
 			say("%s: %s; choose another directory with --store lmdb:DIRECTORY", path,
 			    strerror(errno));
@@ -132,7 +141,7 @@ can_be_made(const struct serve *serve, char *path)
 {
 	char *name = strrchr(path, '/');
 
-	if (serve->below_home)
+	if (serve->makes_parents)
 		return true;
 	if (name == NULL || name == path)
 		return false;

@@ -69,6 +69,8 @@ check_credential(struct setup *setup, const struct caller *caller, struct words 
 
 	if (credential == NULL || !credential_parse(caller, credential, headers))
 		return false;
+	if (setup->host == NULL && credential_find_header(headers, "Host") != NULL)
+		setup->host = pool_printf("%s", credential_find_header(headers, "Host"));
 	if (headers->count == 0)
 		found_warning(&setup->findings, "--credential-file gives one", "no credential was tried");
 	if (caller->kind == CALLER_OIDC)

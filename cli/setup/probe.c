@@ -57,6 +57,8 @@ add_headers(struct transfer *transfer, const struct serve *serve, const struct p
 {
 	if (serve->upstream_host != NULL)
 		append(&transfer->headers, pool_printf("Host: %s", serve->upstream_host));
+	else if (request->host != NULL)
+		append(&transfer->headers, pool_printf("Host: %s", request->host));
 	append(&transfer->headers, "Accept: application/json, */*;q=0.1");
 	append(&transfer->headers, "X-Requested-With: XMLHttpRequest");
 	append(&transfer->headers,
@@ -177,9 +179,22 @@ demands_https(struct findings *findings, const struct serve *serve, struct probe
 }
 
 bool
+probe_may_need_host(const struct probe_response *response)
+{
+	return response->status == 400 || response->status == 421;
+}
+
+bool
 probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
 {
-	struct probe_request request = {.as_https = serve->trusted.count > 0 || serve->tls_cert != NULL,
+	return probe_api_as(findings, serve, NULL, timeout_ms);
+}
+
+bool
+probe_api_as(struct findings *findings, const struct serve *serve, const char *host, uint64_t timeout_ms)
+{
+	struct probe_request request = {.host = host,
+	                                .as_https = serve->trusted.count > 0 || serve->tls_cert != NULL,
 	                                .timeout_ms = timeout_ms};
 	unsigned problems = findings->problems;
 
@@ -194,6 +209,13 @@ probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout
 			              "give the network of your TLS balancer as trusted-proxy, or give Idem "
 			              "a tls-cert",
 			              "the API redirects plain HTTP to HTTPS, so every request would loop");
+		else if (probe_may_need_host(&response))
+			found_warning(
+				findings,
+				"it may accept only its public name, which \"idem setup\" takes as --host; "
+			        "behind a TLS balancer, it needs trusted-proxy",
+				"the API at %s answers %ld, so its routes and redirects cannot be checked",
+				request.upstream, response.status);
 		else if (response.status >= 502 && response.status <= 504)
 			found_warning(findings, "check that it is running", "the API at %s answers %ld",
 			              request.upstream, response.status);

@@ -12,6 +12,7 @@
 
 struct probe_request {
 	const char *upstream;
+	const char *host;            /* that clients use; or NULL */
 	const char *path;            /* NULL: a HEAD for the root */
 	const struct words *headers; /* "Name: value"; or NULL */
 	const char *wanted_header;   /* of the response; or NULL */
@@ -32,6 +33,11 @@ bool probe_send(struct findings *findings, const struct serve *serve, const stru
                 struct probe_response *ret_response);
 /* Tries each upstream. */
 bool probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms);
+/* The same, with the host name that clients use. */
+bool probe_api_as(struct findings *findings, const struct serve *serve, const char *host,
+                  uint64_t timeout_ms);
+/* Tells whether an API that checks the Host header would answer so. */
+bool probe_may_need_host(const struct probe_response *response);
 /* Reads the keys at a URL or in a file, which the caller frees.  issuer: see jwks_download_start(). */
 struct idem_keyset *probe_keys(struct findings *findings, const struct serve *serve, const char *source,
                                const char *issuer);

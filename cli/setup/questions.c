@@ -13,7 +13,7 @@
 static bool
 is_none(const char *answer)
 {
-	return answer[0] == '\0' || is_listed("no none nothing", answer, strlen(answer));
+	return strncasecmp(answer, "none", strlen(answer)) == 0;
 }
 
 static const char *
@@ -24,12 +24,31 @@ ask_header(void)
 	return name[0] != '\0' ? pool_printf("header %s", name) : USUAL_CALLER;
 }
 
+static bool
+has_keys(struct setup *setup, const char *issuer)
+{
+	struct caller caller;
+	const struct words none = {0};
+	bool good = caller_read(pool_printf("oidc %s", issuer), &caller) &&
+	            (setup->no_check || setup_check_token(setup, &caller, &none));
+
+	caller_free(&caller);
+	return good;
+}
+
+/* Returns NULL if the user goes back to the choice. */
 static const char *
-ask_oidc(void)
+ask_oidc(struct setup *setup)
 {
 	const char *issuer = terminal_demand("The issuer, such as https://login.example.com/");
-	const char *audience = terminal_ask("The tokens' audience [any]");
+	const char *audience;
 
+	while (!has_keys(setup, issuer)) {
+		issuer = terminal_ask("The issuer [go back]");
+		if (issuer[0] == '\0')
+			return NULL;
+	}
+	audience = terminal_ask("The tokens' audience [any]");
 	return pool_printf("oidc %s%s%s", issuer, audience[0] != '\0' ? " audience=" : "", audience);
 }
 
@@ -45,8 +64,9 @@ ask_whoami(void)
 
 /* It also takes the line itself. */
 static bool
-ask_caller(struct serve *serve)
+ask_caller(struct setup *setup)
 {
+	struct serve *serve = &setup->serve;
 	const char *answer = terminal_demand("Choose 1 to 5");
 
 	if (strcmp(answer, "5") == 0) {
@@ -58,19 +78,20 @@ ask_caller(struct serve *serve)
 	if (strcmp(answer, "1") == 0)
 		answer = ask_header();
 	else if (strcmp(answer, "2") == 0)
-		answer = ask_oidc();
+		answer = ask_oidc(setup);
 	else if (strcmp(answer, "3") == 0)
 		answer = ask_whoami();
 	else if (strcmp(answer, "4") == 0)
 		answer = "shared";
 	else if (strlen(answer) == 1)
 		return false;
-	return serve_set_once(serve, "caller", answer);
+	return answer != NULL && serve_set_once(serve, "caller", answer);
 }
 
 static bool
-ask_proxies(struct serve *serve)
+ask_proxies(struct setup *setup)
 {
+	struct serve *serve = &setup->serve;
 	char *answer = pool_printf("%s", terminal_ask("Its addresses, such as 10.0.0.0/8 [none]")), *rest;
 
 	if (is_none(answer))
@@ -82,13 +103,19 @@ ask_proxies(struct serve *serve)
 }
 
 static bool
-ask_store(struct serve *serve)
+ask_store(struct setup *setup)
 {
+	struct serve *serve = &setup->serve;
 	const char *uri =
 		terminal_ask("redis://HOST or postgres://HOST/DB [none: one replica, on this disk]");
 
-	return is_none(uri) ||
-	       (secrets_remember(uri) && serve_has_form("store", uri) && serve_set_once(serve, "store", uri));
+	if (is_none(uri))
+		return true;
+	if (strchr(uri, ':') == NULL) {
+		say("give the store's URI, or press Enter for none");
+		return false;
+	}
+	return secrets_remember(uri) && serve_set_once(serve, "store", uri);
 }
 
 /* Without a caller, only double submits are stopped, and never on all routes. */
@@ -101,8 +128,10 @@ ask_route(const struct serve *serve)
 }
 
 static bool
-ask_routes(struct serve *serve)
+ask_routes(struct setup *setup)
 {
+	struct serve *serve = &setup->serve;
+
 	for (;;) {
 		const char *route = ask_route(serve);
 
@@ -117,8 +146,9 @@ ask_routes(struct serve *serve)
 }
 
 static bool
-ask_live(struct serve *serve)
+ask_live(struct setup *setup)
 {
+	struct serve *serve = &setup->serve;
 	const char *answer = terminal_ask("yes or no [yes]");
 
 	if (strncasecmp(answer, "yes", strlen(answer)) == 0)
@@ -135,7 +165,7 @@ check_caller(struct setup *setup)
 static bool
 check_api(struct setup *setup)
 {
-	return probe_api(&setup->findings, &setup->serve, SETUP_TIMEOUT_MS);
+	return probe_api_as(&setup->findings, &setup->serve, setup->host, SETUP_TIMEOUT_MS);
 }
 
 /* The gateway creates a local store itself.  A server's other problems are not those of this file. */
@@ -161,7 +191,7 @@ check_store(struct setup *setup)
 static const struct question {
 	const char *option, *other_option; /* either of them answers it */
 	const char *usual;                 /* the answer for --yes */
-	bool (*ask)(struct serve *serve);
+	bool (*ask)(struct setup *setup);
 	bool (*check)(struct setup *setup);
 	const char *text;
 } questions[] = {
@@ -230,31 +260,39 @@ settle(struct setup *setup, const struct question *question)
 		        serve_set_once(serve, question->option, question->usual)) &&
 		       passes(setup, question);
 	(void)printf("\n%s\n", question->text);
-	while (!question->ask(serve) || !passes(setup, question))
+	while (!question->ask(setup) || !passes(setup, question))
 		forget(serve, question->option);
 	return true;
 }
 
-/* No answer could cure a wrong URL, so that is found before the first question. */
+/* Finds a wrong URL before the first question, and the host name that the other checks need. */
 static bool
-reaches_api(struct setup *setup)
+reaches_api(struct setup *setup, const char *url)
 {
-	struct probe_request request = {.as_https = true, .timeout_ms = SETUP_TIMEOUT_MS};
+	struct probe_request request = {
+		.upstream = url, .host = setup->host, .as_https = true, .timeout_ms = SETUP_TIMEOUT_MS};
 	struct probe_response response;
 
-	for (size_t i = 0; i < setup->serve.upstreams.count; i++) {
-		request.upstream = setup->serve.upstreams.all[i];
-		if (!probe_send(&setup->findings, &setup->serve, &request, &response))
-			return false;
+	while (probe_send(&setup->findings, &setup->serve, &request, &response)) {
+		if (setup->yes || setup->serve.upstream_host != NULL || !probe_may_need_host(&response))
+			return true;
+		(void)printf("The API answers %ld. It may accept only the host name that its clients use.\n",
+		             response.status);
+		request.host = terminal_ask("That name, such as api.example.com [skip]");
+		if (request.host[0] == '\0')
+			return true;
+		setup->host = request.host;
 	}
-	return true;
+	return false;
 }
 
 bool
 setup_ask(struct setup *setup)
 {
-	bool good = setup->no_check || reaches_api(setup);
+	bool good = true;
 
+	for (size_t i = 0; good && i < setup->serve.upstreams.count; i++)
+		good = setup->no_check || reaches_api(setup, setup->serve.upstreams.all[i]);
 	for (size_t i = 0; good && i < sizeof questions / sizeof *questions; i++)
 		good = settle(setup, &questions[i]);
 	return good;

@@ -11,6 +11,7 @@ struct setup {
 	struct serve serve; /* the flags and the answers */
 	const char *file;   /* to be written */
 	const char *credential_file;
+	const char *host; /* the API's public name, for the checks; or NULL */
 	bool yes, no_check;
 	struct findings findings;
 };

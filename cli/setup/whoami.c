@@ -36,6 +36,7 @@ ask(struct setup *setup, const struct caller *caller, const struct words *header
 	const char *place = caller->words.all[2], *user;
 	const struct probe_request request = {
 		.upstream = setup->serve.upstreams.all[0],
+		.host = setup->host,
 		.path = caller->words.all[1],
 		.headers = headers,
 		.wanted_header = place[0] != '/' ? place + strlen("header=") : NULL,
@@ -83,8 +84,8 @@ refuse(struct setup *setup, const struct caller *caller, const struct probe_resp
 	else if (response->status == 401 || response->status == 403)
 		cure = "the API refuses the credential: give its whole header, such as \"Cookie: "
 		       "sessionid=...\"";
-	else if (response->status == 400 || response->status == 421)
-		cure = "if the API checks the host, add a line \"Host: NAME\" to a --credential-file";
+	else if (probe_may_need_host(response))
+		cure = "if the API checks the host, pass its public name as --host";
 	found_problem(&setup->findings, cure, "GET %s answers %ld", path, response->status);
 	return false;
 }

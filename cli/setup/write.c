@@ -7,6 +7,7 @@
 
 #include "http/defaults.h"
 #include "io/message.h"
+#include "io/secrets.h"
 #include "io/text.h"
 #include "setup/setup.h"
 
@@ -18,10 +19,13 @@ static const struct section {
 	{"upstream listen trusted-proxy",
          "# Your API, where clients connect, and any balancer before Idem.\n", NULL},
 	{"caller", "# Each caller has its own keys. Before you change this, see former-caller.\n", NULL},
-	{"store store-file", "# Where keys are kept. All replicas need the same store.\n",
-         "# Keys are kept on this machine's disk. Several replicas need a common store:\n#store "
-         "redis://HOST\n"},
-	{"route guard", "# What is guarded. Settings can follow a route, as in ttl=7d.\n",
+	{"store store-file",
+         "# Where keys are kept. All replicas need this store, and no other API may use it.\n", NULL},
+	{"store-name",
+         "# Keys are kept on this machine's disk, under this name. For several replicas,\n"
+         "# write \"store redis://HOST\" or \"store postgres://HOST/DB\" instead.\n",
+         NULL},
+	{"route guard", "# What is guarded. A route's settings, such as ttl=7d, go on the same line.\n",
          "# Every path is guarded. To guard only some, list them:\n#route POST /users/{id}/refunds\n"},
 	{"status", "# The status page, metrics and probes. They have no password.\n", NULL},
 	{"observe", "# Once \"idem report\" says Ready, change this to off to start guarding.\n", NULL},
@@ -98,6 +102,29 @@ prepare_observing(struct setup *setup, struct words *created)
 	       (serve->log_secret_file != NULL || add_log_secret(setup, created));
 }
 
+/* Two APIs on one store could replay each other's responses.  A second setup of one API finds its keys. */
+static bool
+name_store(struct setup *setup)
+{
+	char *name = pool_printf("%s", strstr(setup->serve.upstreams.all[0], "://") + strlen("://"));
+	struct serve unnamed = {0};
+
+	name[secrets_mask_paths(name, strlen(name))] = '\0';
+	if (name[strlen(name) - 1] == '/')
+		name[strlen(name) - 1] = '\0';
+	for (char *p = name; *p != '\0'; p++)
+		if (strchr(VARIABLE_LETTERS, *p) == NULL)
+			*p = '-';
+	if (serve_choose_store(&unnamed) &&
+	    access(pool_printf("%s/data.mdb", unnamed.store + strlen("lmdb:")), F_OK) == 0)
+		found_warning(
+			&setup->findings,
+			"if they are this API's, remove the line store-name, or their retries run again",
+			"the new file does not use the keys in %s", unnamed.store);
+	serve_free(&unnamed);
+	return set_text(&setup->serve.store_name, "%.200s", name);
+}
+
 static bool
 prepare_store(struct setup *setup, struct words *created)
 {
@@ -105,7 +132,7 @@ prepare_store(struct setup *setup, struct words *created)
 	const char *path = name_beside(setup, ".store");
 
 	if (serve->store == NULL)
-		return true;
+		return serve->store_file != NULL || serve->store_name != NULL || name_store(setup);
 	if (!serve_choose_store(serve)) /* makes its paths absolute */
 		return false;
 	if (!idem_address_has_secret(serve->store))

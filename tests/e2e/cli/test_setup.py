@@ -2,6 +2,7 @@
 import http.server
 import json
 import os
+import re
 import select
 import signal
 import subprocess
@@ -24,7 +25,7 @@ SESSION = "session=hunter2"
 
 
 class Site(http.server.BaseHTTPRequestHandler):
-    """An API with sessions, and an issuer whose name ends with a slash. Below /secure it demands HTTPS."""
+    """An API with sessions, and an issuer whose name ends with a slash. Below /secure it demands its name and HTTPS."""
 
     def answer(self):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
@@ -32,7 +33,9 @@ class Site(http.server.BaseHTTPRequestHandler):
         url, path = self.server.url, self.path.removeprefix("/secure")
         pages = {"/.well-known/openid-configuration": {"issuer": url + "/", "jwks_uri": url + "/keys"}, "/keys": {"keys": [SIGNER.jwk]},
                  "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}}
-        if path == "/moved" or (path != self.path and self.headers["X-Forwarded-Proto"] != "https"):
+        if path != self.path and self.headers["Host"] != "shop.example":
+            self.send_response(400)
+        elif path == "/moved" or (path != self.path and self.headers["X-Forwarded-Proto"] != "https"):
             self.send_response(301)
             self.send_header("Location", url + "/elsewhere" if path == "/moved" else url.replace("http", "https") + self.path)
         elif path == "/me" and self.headers["Cookie"] != SESSION:
@@ -93,9 +96,9 @@ def test_five_answers_give_a_gateway_that_observes_until_one_line_is_changed(sit
     token = SIGNER.token(iss=site.url + "/", groups="g" * 5000)
     code, screen = converse(
         [site.url],
-        ("Choose", "2\n"), ("issuer", site.url + "\n"), ("audience", "payments\n"), ("hidden", token + "\n"),
-        ("Choose", "2\n"), ("issuer", site.url + "/\n"), ("audience", "payments\n"), ("hidden", f"oops\x15Bearer {token}x\x7f\n"),
-        ("addresses", "\n"), ("redis://", "lmdb:keys\n"), ("Route", "/charges\n"), ("Route", "POST /charges\n"), ("Another", "\n"),
+        ("Choose", "2\n"), ("issuer", site.url + "\n"),
+        ("go back", site.url + "/\n"), ("audience", "payments\n"), ("hidden", f"oops\x15Bearer {token}x\x7f\n"),
+        ("addresses", "n\n"), ("redis://", "lmdb:keys\n"), ("Route", "/charges\n"), ("Route", "POST /charges\n"), ("Another", "\n"),
         ("yes or no", "\n"), ("  idem serve\r\n", ""))
     assert code == 0 and screen.count("?\r\n") == 5, screen
     assert f'calls itself "{site.url}/", not "{site.url}"' in screen and f'the caller is "{site.url}/#alice"' in screen
@@ -115,12 +118,27 @@ def test_five_answers_give_a_gateway_that_observes_until_one_line_is_changed(sit
 def test_an_api_that_demands_https_needs_its_balancer_named(site, tmp_path):
     code, screen = converse(
         [site.url + "/secure", "--store", "lmdb:keys"],
+        ("That name", "shop.example\n"),
         ("Choose", "3\n"), ("current user", "/me\n"), ("has the id", "/user/id\n"), ("hidden", SESSION + "\nX-Other: hunter2\n"),
         ("addresses", "\n"), ("addresses", "10.0.0.0/8, ::1\n"), ("Route", "\n"), ("yes or no", "No\n"), ("  idem serve\r\n", ""))
     assert code == 0 and 'the caller is "7"' in screen and "would loop" in screen and "hunter2" not in screen and "replica" not in screen
     lines = lines_of(tmp_path / "idem.conf")
     assert lines >= {"caller whoami /me /user/id", "trusted-proxy 10.0.0.0/8", "trusted-proxy ::1"}
     assert not lines & {"observe on", "required off"}
+
+
+def test_an_api_that_refuses_the_host_is_not_called_ok(site):
+    words = ("setup", site.url + "/secure", "--yes", "--store", "lmdb:keys", *listeners())
+    assert "would loop" in idem(*words, "--host", "shop.example", code=3)
+    assert "redirects cannot be checked" in idem(*words)
+
+
+def test_two_apis_on_one_machine_get_two_stores(site):
+    def store_of(name, url):
+        idem("setup", url, "--yes", "--no-check", "-c", name)
+        return re.search("idempotency_store .*", idem("serve", "-c", name, "--print-config"))[0]
+
+    assert store_of("a.conf", "http://api:1") == store_of("again.conf", "http://api:1/") != store_of("b.conf", "http://api:2")
 
 
 def test_a_site_that_only_stops_double_clicks_needs_no_caller(site, tmp_path):
@@ -189,6 +207,7 @@ def test_no_file_is_overwritten(site, name):
 
 def test_without_a_terminal_the_options_are_the_answers(site, tmp_path):
     idem("setup", site.url, code=2, stdin=subprocess.DEVNULL)
+    idem("setup", site.url, "--yes", "--listen", str(site.server_port), code=2)
     assert "no answer from the API" in idem("setup", f"http://unix:{tmp_path}/stopped", "--yes", code=3)
     idem("setup", "http://api.example:8080", "--yes", "--no-check", "--in-doubt", "retry", "--guard", "/a b")
     assert lines_of(tmp_path / "idem.conf") >= {"listen 8090", "status 127.0.0.1:8081", "caller header Authorization", "observe on",

@@ -235,6 +235,9 @@ def test_commands_take_the_store_from_the_file(tally, tmp_path):
     with Served(tmp_path, run=("env", "-C", str(tmp_path)), own_store=False) as gateway:
         request(gateway, "/lost?drop=1", "k", headers=ALICE)
         assert "using ./idem.conf" in gateway.said()
+        here = {"env": {"TMPDIR": str(tmp_path)}, "cwd": tmp_path}
+        wait_until(lambda: idem("health", "--config", "idem.conf", code=None, **here) and idem.code == 0)
+        idem("health", "--config", "out", code=1, **here)
     plan = idem("check", "/charges", "-d", "a=1", cwd=tmp_path, env={"IDEM_SERVE_LISTEN": str(gateway.port)}, stdin=subprocess.DEVNULL, code=1)
     assert f"http://127.0.0.1:{gateway.port}/charges" in plan + idem.said
     assert "/lost" in idem("list", "--config", str(tmp_path / "idem.conf"), env={"IDEM_STORE_URI": "lmdb:/none"})
