@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "http/defaults.h"
+#include "io/message.h"
 #include "runner/command.h"
 #include "serve/serve.h"
 #include "stores/address.h"
@@ -42,8 +43,14 @@ read_config(struct serve *serve)
 
 	if (options.config == NULL && serve->upstreams.count == 0)
 		options.config = serve_find_config();
-	if (other == NULL || other[0] == '\0')
-		return options.config == NULL || serve_read_file(options.config, serve);
+	if (other == NULL || other[0] == '\0') {
+		if (options.config != NULL)
+			return serve_read_file(options.config, serve);
+		if (!options.print_config && serve_has_safe_config())
+			say("./" CONFIG_FILE " is not read, because an upstream is given; to read it, pass "
+			                     "--config " CONFIG_FILE);
+		return true;
+	}
 	if (options.config == NULL || strcmp(options.config, other) == 0)
 		return serve_read_file(other, serve);
 	return words_add(&serve->notes, "IDEM_SERVE_CONFIG is ignored, because --config is given") &&

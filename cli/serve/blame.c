@@ -125,9 +125,26 @@ find_by_quoted_word(const struct serve *serve, const char *message)
 	return NULL;
 }
 
+/* Logs the message with "in-doubt" in the place of its directive.  Tells whether it names one. */
+static bool
+say_as_setting(const char *message, const char *hint)
+{
+	const char *directive = strstr(message, "\"idempotency_");
+	char name[NEAREST_WORD_MAX];
+	int len = 0;
+
+	if (directive == NULL ||
+	    sscanf(directive, "\"idempotency_%47[a-z_]\" directive%n", name, &len) != 1 || len == 0)
+		return false;
+	for (char *p = name; (p = strchr(p, '_')) != NULL; p++)
+		*p = '-';
+	say("%.*s\"%s\"%s%s", (int)(directive - message), message, name, directive + len, hint);
+	return true;
+}
+
 /* The first quoted word is the wrong one.  The module quotes the right ones after "it must be". */
 static void
-say_error(const char *message)
+say_error(const struct serve *serve, const char *message)
 {
 	char typed[NEAREST_WORD_MAX] = "", right[NEAREST_WORD_MAX];
 	struct nearest nearest = {.typed = typed};
@@ -138,11 +155,15 @@ say_error(const char *message)
 		plain_offer_names(&nearest);
 	else if (choices != NULL && sscanf(message, "invalid value \"%47[^\"]", typed) == 1)
 		for (; sscanf(choices, "%*[^\"]\"%47[^\"]\"%n", right, &len) == 1 && len > 0; len = 0) {
-			if (strcmp(right, typed) != 0)
+			if (strcmp(right, typed) != 0 && strchr(right, '=') == NULL)
 				nearest_offer(&nearest, right);
 			choices += len;
 		}
-	say("%s%s", message, nearest.hint);
+	if (!serve->has_api_words || !say_as_setting(message, nearest.hint))
+		say("%s%s", message, nearest.hint);
+	if (strstr(message, "a time") != NULL || strstr(message, "number of arguments") != NULL)
+		say("a time or a size is one word, such as 30s, 7d or 64k; quote any other value that has "
+		    "spaces");
 	if (strstr(message, "password_file=") != NULL && strstr(message, strerror(EACCES)) != NULL)
 		say("the workers read that file for each connection, so their user must be able to; or put "
 		    "the whole URI into a store-file, which only \"idem serve\" reads");
@@ -195,7 +216,7 @@ serve_relay_messages(const struct serve *serve, const char *config, FILE *messag
 		if (error != NULL && place == NULL)
 			place = find_by_quoted_word(serve, error);
 		if (error != NULL && place != NULL) {
-			say_error(error);
+			say_error(serve, error);
 			blamed = strcmp(place, COMMAND_LINE) != 0;
 			if (blamed)
 				say("the error is in %s", place);

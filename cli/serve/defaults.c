@@ -142,6 +142,13 @@ port_of(const char *address)
 	return strchr(address, ':') != NULL ? strrchr(address, ':') + 1 : address;
 }
 
+static bool
+note_hidden_status(struct serve *serve)
+{
+	return serve->status == NULL || !words_have(&serve->listens, serve->status) ||
+	       words_add(&serve->notes, "--status has no effect, because --listen has the same address");
+}
+
 /* On a shared port, nginx could give one server's requests to the other. */
 static bool
 check_admin(const struct serve *serve)
@@ -210,7 +217,8 @@ serve_complete(struct serve *serve)
 		return serve_blame(serve, "upstream", serve->upstreams.all[serve->upstreams.count - 1]);
 	return serve_describe(serve) && serve_translate(serve) && add_contracts(serve) &&
 	       note_without_effect(serve, &upstream) && note_unused_places(serve) && set_defaults(serve) &&
-	       check_admin(serve) && choose_admin_tls(serve) && serve_make_absolute(serve) &&
-	       are_clean(serve) && serve_replace_jwks_urls(serve) && serve_choose_user(serve) &&
-	       (serve_choose_http2(serve) || serve_blame(serve, "http2", NULL)) && serve_note_routes(serve);
+	       note_hidden_status(serve) && check_admin(serve) && choose_admin_tls(serve) &&
+	       serve_make_absolute(serve) && are_clean(serve) && serve_replace_jwks_urls(serve) &&
+	       serve_choose_user(serve) && (serve_choose_http2(serve) || serve_blame(serve, "http2", NULL)) &&
+	       serve_note_routes(serve);
 }

@@ -113,12 +113,31 @@ has_lines_in_comment(const char *line)
 	return end != NULL && end[strspn(end, " \t\r\n")] != '\0';
 }
 
+/* *route_indent is that of the line before if that was a route, and else SIZE_MAX. */
+static bool
+check_indent(const char *line, size_t *route_indent)
+{
+	size_t indent = strspn(line, " \t");
+	const char *name = line + indent;
+	bool is_route = is_listed("route --route", name, strcspn(name, " \t="));
+
+	if (strchr("#\r\n", name[0]) != NULL)
+		return true;
+	if (indent > *route_indent && !is_route) {
+		say("this indented line would apply to all routes: write NAME=VALUE on the route's own line, "
+		    "or remove the indentation");
+		return false;
+	}
+	*route_indent = is_route ? indent : SIZE_MAX;
+	return true;
+}
+
 /* Windows begins a file with a mark, and may save it in an encoding of two bytes for each character. */
 static bool
 read_lines(FILE *file, const char *name, struct serve *serve)
 {
 	char *line = NULL, *place = NULL;
-	size_t cap = 0;
+	size_t cap = 0, route_indent = SIZE_MAX;
 	ssize_t len;
 	bool good = true;
 
@@ -134,7 +153,8 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 			say("%s: a comment hides what follows its carriage return: save the file with LF or "
 			    "CRLF",
 			    place);
-		good = good && read_line(line + skipped, serve);
+		good = good && check_indent(line + skipped, &route_indent) &&
+		       read_line(line + skipped, serve);
 		if (!good)
 			say("the error is in %s, line %u", name, number);
 	}

@@ -127,6 +127,16 @@ plain_translate(const char *name, const char *value, char **set)
 	}
 	if (is_curly_quote(value))
 		return refuse_curly_quote();
+	if (strcmp(directive, "ask") == 0 && (strchr(value, '{') != NULL || strstr(value, "/:") != NULL)) {
+		say("\"ask\" takes a path without parameters; the API finds the request's path in the header "
+		    "Idempotency-Ask");
+		return false;
+	}
+	if (strcmp(directive, "ttl") == 0 && value[strspn(value, "0123456789")] == '\0') {
+		say("\"ttl\" needs a unit: write %sd for days, %sh for hours or %ss for seconds", value,
+		    value, value);
+		return false;
+	}
 	if (!serve_is_one_directive(value)) {
 		say("\"%s\": lines do not end with \";\", and a word with ; { } or # needs quotes", name);
 		return false;

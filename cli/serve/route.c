@@ -51,6 +51,9 @@ is_segment(const char *segment, size_t len)
 
 	if (segment[0] == ':')
 		return len > 1 && strspn(segment + 1, VARIABLE_LETTERS) == len - 1;
+	/* Remix writes a parameter as $userId, but OData and FHIR have paths such as $batch. */
+	if (segment[0] == '$' && (len == 1 || strncasecmp(segment + len - 2, "id", 2) == 0))
+		return false;
 	if (*open != '{')
 		return *open != '}' && strspn(segment, ".") < len;
 	close = open + 1 + strspn(open + 1, VARIABLE_LETTERS "-");

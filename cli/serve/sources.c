@@ -118,9 +118,11 @@ serve_read_value_files(struct serve *serve)
 		return false;
 	}
 	if (serve->store_file != NULL)
-		good = serve_set_from_file(serve, "store", serve->store_file);
+		good = serve_set_from_file(serve, "store", serve->store_file) ||
+		       serve_blame(serve, "store-file", NULL);
 	for (size_t i = 0; good && i < serve->set_files.count; i++)
-		good = serve_set_from_file(serve, "set", serve->set_files.all[i]);
+		good = serve_set_from_file(serve, "set", serve->set_files.all[i]) ||
+		       serve_blame(serve, "set-file", serve->set_files.all[i]);
 	free(serve->store_file);
 	serve->store_file = NULL;
 	words_free(&serve->set_files);

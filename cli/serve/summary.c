@@ -68,7 +68,9 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 		        set_text(text, "%s; with a key, also%s", *text, strchr(optional + 1, ' '))) &&
 		       (!needs_key || observed || route->line != NULL || route->contract != NULL ||
 		        plan_find(route, "idempotency_required") != NULL ||
-		        set_text(text, "%s; --set required=off lets it pass", *text));
+		        set_text(text, "%s; %s lets it pass", *text,
+		                 plan->serve->has_api_words ? "the line \"required off\""
+		                                            : "--set required=off"));
 	}
 	free(methods);
 	free(required);
@@ -104,6 +106,8 @@ say_line(struct summary *summary, const struct block *route)
 	char *text = NULL;
 	bool good = describe_route(summary->plan, route, &text);
 
+	if (strstr(route->line->pattern, "/$") != NULL)
+		say("%s: \"$\" is taken literally; a parameter is written {name}", route->line->pattern);
 	if (good && summary->routes++ < ROUTES_SHOWN)
 		say("%s: %s", route->guarded ? route->line->pattern : route->line->name, text);
 	free(text);
@@ -121,7 +125,7 @@ refuses(const struct block *route, const char *directive)
 }
 
 static const char *
-describe_callers(const struct block *route, struct callers callers, bool observed)
+describe_callers(const struct block *route, struct callers callers, bool observed, bool has_caller)
 {
 	if (callers.by_default && plan_find(route, "idempotency_anonymous") != NULL &&
 	    !refuses(route, "idempotency_anonymous"))
@@ -137,6 +141,8 @@ describe_callers(const struct block *route, struct callers callers, bool observe
 		                : "guarded requests with an invalid JWT, or without credentials, get 401";
 	if (callers.scope == NULL || strstr(callers.scope, "$http_") == NULL)
 		return NULL;
+	if (has_caller && serve_split_scope(callers.scope).required)
+		return observed ? NULL : "requests with a key are refused if they lack the caller's header";
 	if (serve_split_scope(callers.scope).required || refuses(route, "idempotency_anonymous"))
 		return observed ? NULL : "requests with a key are refused if their scope is empty";
 	return "the scope is not \"required\", so all who lack its header share their keys: a stranger can "
@@ -156,7 +162,7 @@ say_callers(struct summary *summary, const struct block *route)
 {
 	struct callers callers = plan_get_callers(summary->plan, route);
 	bool observed = is_observed(summary->plan, route);
-	const char *text = describe_callers(route, callers, observed);
+	const char *text = describe_callers(route, callers, observed, summary->plan->serve->caller != NULL);
 
 	summary->observes |= observed;
 	summary->guards |= !observed;

@@ -213,7 +213,7 @@ probe_api_as(struct findings *findings, const struct serve *serve, const char *h
 			found_warning(
 				findings,
 				"it may accept only its public name, which \"idem setup\" takes as --host; "
-			        "behind a TLS balancer, it needs trusted-proxy",
+				"behind a TLS balancer, it needs trusted-proxy",
 				"the API at %s answers %ld, so its routes and redirects cannot be checked",
 				request.upstream, response.status);
 		else if (response.status >= 502 && response.status <= 504)

@@ -180,7 +180,13 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
 
 
 @pytest.mark.parametrize("line,said", [
-    ("ttl 7days", 'invalid value "7days"'),
+    ("ttl 7days", 'invalid value "7days" in "ttl", it must'),
+    ("ttl 7 days", "such as 30s, 7d"),
+    ("ttl 7", "needs a unit"),
+    ("store-file none", "No such file"),
+    ("route POST /a\n\n  observe=on", "would apply to all routes"),
+    ("route POST /a/$id", "each segment"),
+    ("route POST /a/{id} ask=/a/{id}/by-key", "without parameters"),
     ("set ttl=7days", 'invalid value "7days"'),
     ("route POST /a ttl=7days", 'invalid value "7days"'),
     ("ttl 1d\nttl 2d", "is duplicate"),
@@ -248,6 +254,8 @@ def test_commands_take_the_store_from_the_file(tally, tmp_path):
     idem("purge", "--store", "", "--older", "0", "--yes", cwd=tmp_path, code=2)
     assert "1 keys copied" in idem("copy", "--config", "idem.conf", f"lmdb:{tmp_path}/other", cwd=tmp_path)
     assert str(tally.port) not in idem("serve", "-u", "http://a", "--print-config", cwd=tmp_path)
+    idem("serve", "-u", "http://a", "--admin-tls", "on", cwd=tmp_path, code=2)
+    assert "./idem.conf is not read" in idem.said
 
 
 @pytest.mark.parametrize("expose", [
@@ -266,7 +274,8 @@ def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expo
     idem("serve", "--print-config", "--config", "idem.conf", cwd=tmp_path)
 
 
-@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: a comment hides"), (b"store lmdb:keys", "write an absolute path")])
+@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: a comment hides"), (b"store lmdb:keys", "write an absolute path"),
+                                       (b"listen [::1]:1\nstatus [::1]:1", "--status has no effect")])
 def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
     (tmp_path / "idem.conf").write_bytes(text)
     assert said in idem("serve", "-u", "http://a", "-c", str(tmp_path / "idem.conf"), "--print-config", code=None) + idem.said
