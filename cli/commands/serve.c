@@ -48,7 +48,7 @@ read_config(struct serve *serve)
 			return serve_read_file(options.config, serve);
 		if (!options.print_config && serve_has_safe_config())
 			say("./" CONFIG_FILE " is not read, because an upstream is given; to read it, pass "
-			                     "--config " CONFIG_FILE);
+			    "--config " CONFIG_FILE);
 		return true;
 	}
 	if (options.config == NULL || strcmp(options.config, other) == 0)

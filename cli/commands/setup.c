@@ -1,13 +1,10 @@
 /* idem setup: asks about an API, checks the answers, and writes idem.conf. */
-#define _GNU_SOURCE /* memfd_create() */
 #include "setup/setup.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -74,24 +71,13 @@ can_create_file(void)
 	return false;
 }
 
-/* Runs "idem serve --check", whose many messages are shown only if it fails. */
 static bool
-check_quietly(const struct serve *written)
+can_start(const struct serve *written)
 {
-	int held = memfd_create("messages", MFD_CLOEXEC), usual = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
-	bool is_held = held != -1 && usual != -1 && dup2(held, STDERR_FILENO) != -1;
-	bool good = serve_check(written) == EXIT_DONE;
-	char text[4096];
-	ssize_t len;
+	struct findings findings = {.is_of_gateway = true};
 
-	if (is_held && dup2(usual, STDERR_FILENO) != -1 && !good)
-		for (off_t at = 0; (len = pread(held, text, sizeof text, at)) > 0; at += len)
-			(void)fwrite(text, 1, (size_t)len, stderr);
-	if (held != -1)
-		(void)close(held);
-	if (usual != -1)
-		(void)close(usual);
-	return good;
+	doctor_start(&findings, written);
+	return findings.unusable == 0;
 }
 
 static const char *
@@ -135,7 +121,7 @@ try_file(void)
 {
 	struct serve written = {0};
 	bool good = serve_load(&written, setup.file) && serve_complete(&written) &&
-	            (setup.no_check || check_quietly(&written));
+	            (setup.no_check || can_start(&written));
 
 	if (good)
 		print_next_steps(&written);

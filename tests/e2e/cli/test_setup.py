@@ -133,6 +133,10 @@ def test_an_api_that_refuses_the_host_is_not_called_ok(site):
     assert "redirects cannot be checked" in idem(*words)
 
 
+def test_the_warnings_of_the_start_are_shown(site):
+    assert "[scope-has-cookie]" in idem("setup", site.url, "--yes", "--caller", "header Cookie", "--store", "lmdb:keys", *listeners())
+
+
 def test_two_apis_on_one_machine_get_two_stores(site):
     def store_of(name, url):
         idem("setup", url, "--yes", "--no-check", "-c", name)
