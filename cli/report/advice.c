@@ -58,7 +58,9 @@ list_gaps(struct report *report)
 	bool has_renewals =
 		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
 
-	mention(list, counts[REQUESTS] - counts[WITH_KEY] - counts[SUBMIT], "request", "without a key.");
+	mention(list, counts[REQUESTS] - counts[WITH_KEY] - counts[SUBMIT], "request",
+	        counts[SUBMIT] > 0 ? "without a key, and without a caller or the contract double-submit."
+	                           : "without a key.");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
 	        "repeated with a new credential, and so as another caller. Observe again with --token for "
@@ -141,6 +143,19 @@ count_duplicates(const uint64_t counts[FACTS])
 	return keyed + counts[KEYLESS] + counts[RESUBMIT_STOPPED];
 }
 
+static const char *
+describe_guarded(const struct report *report)
+{
+	const char *keyed = pool_printf("%s of the %s with a key", count_of(report->keys_guarded, NULL),
+	                                count_of(report->counts[WITH_KEY], NULL));
+
+	if (report->submits_guarded == 0)
+		return keyed;
+	if (report->counts[WITH_KEY] == 0)
+		return pool_printf("%s against double submits", count_of(report->submits_guarded, NULL));
+	return pool_printf("%s and %s without", keyed, count_of(report->submits_guarded, NULL));
+}
+
 void
 report_advise(struct report *report)
 {
@@ -173,14 +188,8 @@ report_advise(struct report *report)
 	          report->strays + report->failures + report->submits_held_back;
 	report->refuses = refused;
 	report->effect = pool_printf(
-		"This refuses %s of the logged requests. It guards %s of the %s with a key%s, and prevents "
-		"%s "
-		"of %s.",
+		"This refuses %s of the logged requests. It guards %s, and prevents %s of %s.",
 		refused > 0 ? pool_printf("%s (see the warnings)", count_of(refused, NULL)) : "none",
-		count_of(report->keys_guarded, NULL), count_of(report->counts[WITH_KEY], NULL),
-		report->submits_guarded > 0
-			? pool_printf(" and %s without", count_of(report->submits_guarded, NULL))
-			: "",
-		count_of(report->preventable - report->preventable_in_doubt, NULL),
+		describe_guarded(report), count_of(report->preventable - report->preventable_in_doubt, NULL),
 		count_of(count_duplicates(counts), "duplicate"));
 }

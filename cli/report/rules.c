@@ -64,7 +64,8 @@ struct place {
 	struct row *parent;
 	struct place *observer, *guard;
 	bool optional, listed, has_route;
-	uint64_t keys_lost;
+	uint64_t keys_lost; /* with the requests that double-submit covers */
+	bool loses_submits;
 };
 
 static const struct {
@@ -342,6 +343,7 @@ add_up(struct report *report, const struct row *row)
 
 	if (place->observer != NULL) {
 		place->observer->keys_lost += row->counts[WITH_KEY] + row->counts[SUBMIT];
+		place->observer->loses_submits |= row->counts[SUBMIT] > 0;
 	} else {
 		report->keys_guarded += row->counts[WITH_KEY];
 		report->preventable +=
@@ -460,15 +462,22 @@ advise_on_scope(const struct report *report, const char *auth)
 	                   auth, header_variable(auth));
 }
 
+static const char *
+describe_loss(const struct place *place)
+{
+	return pool_printf("%s %s", count_of(place->keys_lost, "request"),
+	                   place->loses_submits ? "that a guard would cover" : "with a key");
+}
+
 static void
 explain_blocking(struct report *report, const char *path, const struct place *place)
 {
 	const struct need *blame = place->blame;
 	const char *cure = reasons[blame->reason].cure;
-	const char *text = pool_printf(
-		"%s stays observed (%s with a key), because \"%.60s\" %s. %s", path,
-		count_of(place->keys_lost, "request"), blame->client->names[0], reasons[blame->reason].fault,
-		cure != NULL ? cure : advise_on_scope(report, blame->client->names[1]));
+	const char *text =
+		pool_printf("%s stays observed (%s), because \"%.60s\" %s. %s", path, describe_loss(place),
+	                    blame->client->names[0], reasons[blame->reason].fault,
+	                    cure != NULL ? cure : advise_on_scope(report, blame->client->names[1]));
 
 	ADD(&report->unguarded, "%s", text);
 	if (place->keys_lost > 0)
@@ -488,9 +497,9 @@ explain(struct report *report, const char *path, const struct place *place)
 		examples_join(&report->refused, &place->refused, EXAMPLES_MAX);
 	if (place->blocking > 0 && (is(path, "/*") || place->keys_lost > 10 * place->blocking))
 		ADD(&report->warnings,
-		    "THE GUARD STAYS OFF for %s (%s with a key) for the sake of %s. If you can refuse "
+		    "THE GUARD STAYS OFF for %s (%s) for the sake of %s. If you can refuse "
 		    "those, leave out its \"observe\" rule.",
-		    path, count_of(place->keys_lost, "request"), count_of(place->blocking, "request"));
+		    path, describe_loss(place), count_of(place->blocking, "request"));
 	if (place->lacking > 0)
 		ADD(&report->unguarded,
 		    "Keys become optional on %s, even if a contract requires them, because %s had none.",

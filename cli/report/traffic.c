@@ -167,7 +167,10 @@ report_judge_traffic(struct report *report)
 	else if (counts[WITH_KEY] + counts[SUBMIT] == 0 && report->findings[OTHER_KEY] == NULL &&
 	         report->findings[OTHER_CONTRACT] == NULL)
 		ask_for_keys(report, "no-keys", "Have your clients send keys",
-		             "No request had a key, so a guard would prevent nothing.");
+		             report->offer != NULL
+		                     ? "No request had a key. For forms, the contract double-submit below "
+		                       "settles this too. Other requests need keys."
+		                     : "No request had a key, so a guard would prevent nothing.");
 	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY] + counts[SUBMIT])
 		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
 		                          pool_printf("One of them failed for %s, which a guard would have "

@@ -175,6 +175,7 @@ def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
     with user.serve_file():
         click("ann")
         click("")
+    assert "double-submit below settles this" in user.decide("no-keys")[0]
     offer, = user.report()["offers"]
     assert "about 2 of 6 probable duplicates" in offer["text"] and user.report()["recommendation"]["lines"]["add"] == ["observe off"]
     user.edit_file(offer["lines"])
@@ -182,7 +183,7 @@ def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
     with user.serve_file():
         click("bob")
     text = user.read_ready_report()
-    assert "prevents 2 of 3" in text and not re.search("unguarded|GUARDS NONE|in doubt|Optional|UUID", text), text
+    assert "guards 8 against double submits, and prevents 2 of 3" in text and not re.search("unguarded|GUARDS NONE|in doubt|Optional|UUID", text), text
     with switch_on(user):
         assert click("eve") == 2
     assert " 2 prevented ones" in user.read_ready_report()
