@@ -20,4 +20,4 @@ contract_texts = custom_target(
 
 # The library has these, for the driver, the module and the command.
 contract_sources = [files('contracts.c'), contract_texts]
-contracts_dep = declare_dependency(sources: contract_sources, include_directories: include_directories('.'))
+contracts_dep = declare_dependency(include_directories: include_directories('.'))

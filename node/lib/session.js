@@ -66,6 +66,11 @@ function expectForms() {
   isExpecting = true;
 }
 
+function forgetForms() {
+  arrivals.unsubscribe(addLayer);
+  isExpecting = false;
+}
+
 /** @type {(res: Response) => any} Returns the object whose methods a Capture must replace. */
 const findMethods = (res) => (res[LAYER]?.isCaptured ? res[LAYER].methods : res);
 
@@ -98,4 +103,4 @@ function keepFirstSession(req, res, { fields }) {
   Object.defineProperty(req.session, "save", { configurable: true, writable: true, value });
 }
 
-module.exports = { captureSession, expectForms, findMethods, keepFirstSession };
+module.exports = { captureSession, expectForms, findMethods, forgetForms, keepFirstSession };

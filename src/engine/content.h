@@ -63,6 +63,10 @@ const struct idem_json *idem_content_last(const struct idem_content *content);
 enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
                                        const struct idem_content_rule *rules, size_t count);
 
+/* Does the same for a body that the caller has read.  json is NULL if it is no JSON. */
+enum idem_judgement idem_content_judge_json(const struct idem_json *json, bool is_alone, unsigned status,
+                                            const struct idem_content_rule *rules, size_t count);
+
 /* Tells whether any of the rules is for responses of this status. */
 bool idem_content_matters(unsigned status, const struct idem_content_rule *rules, size_t count);
 

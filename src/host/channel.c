@@ -4,6 +4,8 @@
 #include "../base/bytes.h"
 #include "../base/container.h"
 #include "../base/grow.h"
+#include "contract.h"
+#include "terms.h"
 
 /*
  * A burst would spend the store's timeout in its queue, and so look like an outage.  While AT_STORE_MAX
@@ -99,53 +101,71 @@ idem_channel_reply(struct idem_channel *channel, uint32_t number, const struct i
 
 /* ---- routes ---- */
 
-/* Returns false, and writes what is wrong, unless all options are valid. */
+/* Returns false, and writes what is wrong, unless all options are valid.  The caller frees *ret_terms. */
 static bool
-read_options(struct idem_bytes in, struct idem_settings *settings, struct idem_writer *fault)
+read_options(struct idem_bytes in, struct idem_settings *settings, struct idem_writer *out,
+             struct idem_terms **ret_terms)
 {
 	struct idem_fields options = {0};
+	struct idem_option_fault fault;
 	struct idem_field *array;
-	char why[IDEM_EXPECTED_SIZE];
-	bool valid;
+	int rc;
 
 	idem_settings_init(settings, idem_wire_read_number(&in) == 1 ? IDEM_HOST_JOB : IDEM_HOST_NODE);
 	array = idem_wire_read_fields(&in, &options);
-	valid = array != NULL;
-	fault->failed |= !valid;
-	for (size_t i = 0; valid && i < options.count; i++) {
-		valid = idem_settings_set(settings, options.all[i].name, options.all[i].value, why);
-		if (!valid) {
-			idem_wire_write_bytes(fault, idem_bytes_of(why));
-			idem_wire_write_bytes(fault, options.all[i].name);
-		}
+	rc = array != NULL ? IDEM_OK : IDEM_E_NOMEM;
+	for (size_t i = 0; rc == IDEM_OK && i < options.count; i++) {
+		fault.name = options.all[i].name;
+		if (!idem_settings_set(settings, fault.name, options.all[i].value, fault.why))
+			rc = IDEM_E_INVALID;
 	}
 	free(array);
-	return valid;
+	if (rc == IDEM_OK)
+		rc = idem_terms_read(settings, &fault, ret_terms);
+	if (rc == IDEM_E_INVALID) {
+		idem_wire_write_bytes(out, idem_bytes_of(fault.why));
+		idem_wire_write_bytes(out, fault.name);
+	}
+	out->failed |= rc == IDEM_E_NOMEM;
+	return rc == IDEM_OK;
+}
+
+static void
+write_setting(struct idem_writer *out, const char *name, struct idem_bytes value)
+{
+	idem_wire_write_bytes(out, idem_bytes_of(name));
+	idem_wire_write_bytes(out, value);
 }
 
 void
 idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 {
 	struct idem_settings settings;
-	char buf[24];
+	struct idem_terms *terms;
+	char buf[IDEM_EXPECTED_SIZE];
 
-	if (!read_options(options, &settings, out))
+	if (!read_options(options, &settings, out, &terms))
 		return;
 	idem_settings_complete(&settings);
 	idem_wire_write_bytes(out, idem_bytes_of(""));
-	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++) {
-		if ((row->hosts & IDEM_HOSTS_NODE) == 0)
-			continue;
-		idem_wire_write_bytes(out, idem_bytes_of(row->name));
-		idem_wire_write_bytes(out, idem_setting_show(row, &settings, buf));
-	}
+	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
+		if ((row->hosts & IDEM_HOSTS_NODE) != 0)
+			write_setting(out, row->name, idem_setting_show(row, &settings, buf));
+	if (terms == NULL)
+		return;
+	idem_terms_list_directives(terms, buf);
+	write_setting(out, "contract_sets", idem_bytes_of(buf));
+	write_setting(out, "for_events", idem_bytes_of(terms->event_space.len > 0 ? "on" : "off"));
+	idem_terms_free(terms);
 }
 
 static void
 drop_route(struct channel_route *route)
 {
-	if (route != NULL && --route->users == 0)
-		free(route);
+	if (route == NULL || --route->users > 0)
+		return;
+	idem_terms_free(route->base.terms);
+	free(route);
 }
 
 static void
@@ -170,7 +190,7 @@ create_route(const struct idem_channel *channel, struct idem_bytes options)
 	if (route == NULL)
 		return NULL;
 	options.data = memcpy(route->options, options.data, options.len);
-	if (!read_options(options, &settings, &nowhere)) {
+	if (!read_options(options, &settings, &nowhere, &route->base.terms)) {
 		free(route);
 		return NULL;
 	}
@@ -180,6 +200,8 @@ create_route(const struct idem_channel *channel, struct idem_bytes options)
 	route->base.reply = write_reply;
 	route->base.end = free_exchange;
 	idem_route_configure(&route->base, &settings);
+	if (route->base.terms != NULL)
+		idem_terms_apply(&route->base);
 	return route;
 }
 
@@ -258,9 +280,29 @@ create_exchange(struct idem_channel *channel, uint32_t number, struct channel_ro
 }
 
 static bool
-read_body(struct idem_exchange *exchange, struct idem_bytes in)
+prepare_by_contract(struct idem_exchange *exchange, bool is_summary, struct idem_bytes in)
 {
-	if (idem_wire_read_number(&in) != 0)
+	struct idem_contract_request request = {.has_default_scope = idem_wire_read_number(&in) != 0};
+
+	request.unpacked = idem_wire_read_bytes(&in);
+	request.body = idem_wire_read_bytes(&in);
+	if (is_summary)
+		request.summary = in;
+	else
+		request.body = in;
+	return idem_exchange_prepare_by_contract(exchange, &request);
+}
+
+static bool
+prepare(struct idem_exchange *exchange, struct idem_bytes in)
+{
+	bool is_summary = idem_wire_read_number(&in) != 0;
+
+	if (exchange->route->terms != NULL)
+		return prepare_by_contract(exchange, is_summary, in);
+	if (!idem_exchange_read_key(exchange) || !idem_exchange_identify(exchange))
+		return false;
+	if (is_summary)
 		return idem_exchange_restore_body(exchange, in);
 	return idem_exchange_add_body(exchange, in) && idem_exchange_end_body(exchange);
 }
@@ -274,8 +316,7 @@ begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in)
 
 	if (exchange == NULL) {
 		idem_channel_reply(channel, number, &(struct idem_reply){.type = IDEM_REPLY_FAIL});
-	} else if (idem_exchange_read_key(&exchange->base) && idem_exchange_identify(&exchange->base) &&
-	           read_body(&exchange->base, in)) {
+	} else if (prepare(&exchange->base, in)) {
 		idem_exchange_begin(&exchange->base);
 	} else {
 		free_exchange(&exchange->base);

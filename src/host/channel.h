@@ -16,6 +16,9 @@
  *   head     line, key, operation, label, user, the scope and the former one, fields
  *   scope    bytes, is_text, enum idem_trust_setting
  *
+ * With a contract, three more values precede the body or its summary: has_default_scope, the unpacked body,
+ * and the start of a summarized one.  contract.h describes them.
+ *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
  * idem_result, the key's id, code, reason, fields, coding and body.
  */
@@ -58,7 +61,8 @@ struct idem_channel {
 
 /*
  * Checks options, on any thread.  It writes why one is wrong and then its name, or an empty text and then the
- * name and value of every setting, each as bytes.
+ * name and value of every setting, each as bytes.  A contract adds contract_sets, which lists its directives,
+ * and the flag for_events.
  */
 void idem_channel_check_options(struct idem_bytes options, struct idem_writer *out);
 

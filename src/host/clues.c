@@ -32,7 +32,7 @@ idem_exchange_find_clues(const struct idem_exchange *exchange)
 	struct idem_clues clues = {0};
 
 	if (settings->keeps_request_ids) {
-		clues.key = settings->computes_key ? head->key : parsed_key;
+		clues.key = settings->computes_key || exchange->contract != NULL ? head->key : parsed_key;
 		clues.request_id = idem_http_read_request_id(find_single_field(head->fields, "X-Request-Id"));
 		clues.trace_id = idem_http_read_trace_id(find_single_field(head->fields, "traceparent"));
 	}

@@ -4,7 +4,7 @@
 
 #include "../engine/clues.h"
 #include "../http/fields.h"
-#include "driver.h"
+#include "contract_state.h"
 
 /* ---- warn.c ---- */
 
@@ -25,6 +25,9 @@ void idem_exchange_count_record(const struct idem_exchange *exchange, struct ide
 void idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const char *text);
 void idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type,
                         struct idem_problem problem);
+
+/* Lets a request pass in which its contract has found nothing to guard. */
+void idem_reply_keyless(struct idem_exchange *exchange);
 
 /* Gives the last reply, for ANSWER, SEND_RECORD, SEND_RESPONSE, PASS or FAIL.  Only ANSWER needs a problem.
  */
@@ -66,6 +69,21 @@ struct idem_clues idem_exchange_find_clues(const struct idem_exchange *exchange)
 /* A scope that is the request's credential gets the bytes that a gateway would see. */
 struct idem_caller idem_scope_judge(const struct idem_route *route, const struct idem_head *head,
                                     struct idem_scope *scope);
+
+/* Tells how much a scope that has been judged says about who has sent a form. */
+enum idem_http_named idem_scope_find_named(const struct idem_route *route, const struct idem_head *head);
+
+/* ---- request.c ---- */
+
+void idem_exchange_find_outer(struct idem_exchange *exchange);
+
+/* These give no reply.  False: out of memory, or it is no summary. */
+bool idem_exchange_open_body(struct idem_exchange *exchange);
+bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_bytes summary);
+
+/* These need the key, and the finished body.  False: they have given the last reply. */
+bool idem_exchange_make_ids(struct idem_exchange *exchange);
+bool idem_exchange_make_fingerprints(struct idem_exchange *exchange);
 
 /* ---- route.c ---- */
 

@@ -1,7 +1,10 @@
 host_sources = files(
+  '../engine/content_rules.c',
   'ask.c',
   'channel.c',
   'clues.c',
+  'contract.c',
+  'expression.c',
   'flow.c',
   'job.c',
   'record.c',
@@ -10,6 +13,7 @@ host_sources = files(
   'route.c',
   'scope.c',
   'settings.c',
+  'terms.c',
   'warn.c',
   'wire.c',
 )

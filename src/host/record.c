@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "exchange.h"
+#include "terms.h"
 
 static struct idem_encoded
 encode(struct idem_exchange *exchange, struct idem_response *response)
@@ -60,6 +61,31 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	free(fields);
 }
 
+/* Applies a contract's rules for bodies.  A body that cannot be read may ask for another delivery. */
+static enum idem_judgement
+judge_body(const struct idem_terms *terms, const struct idem_recording *recording)
+{
+	struct idem_bytes body = recording->body, coding = find_field(recording->fields, "Content-Encoding");
+	enum idem_judgement outcome = IDEM_JUDGED_NONE;
+	struct idem_json json;
+	char *text;
+	int rc;
+
+	if (body.len == 0 || !idem_content_matters(recording->status, terms->rules, terms->rule_count))
+		return IDEM_JUDGED_NONE;
+	text = coding.len == 0 || idem_ascii_is(coding, "identity") ? calloc(1, body.len + 1) : NULL;
+	if (text == NULL)
+		return IDEM_JUDGED_UNKNOWN;
+	rc = idem_json_read(memcpy(text, body.data, body.len), body.len, &json);
+	if (rc == IDEM_OK) {
+		outcome = idem_content_judge_json(&json, true, recording->status, terms->rules,
+		                                  terms->rule_count);
+		free(json.values);
+	}
+	free(text);
+	return rc == IDEM_E_NOMEM ? IDEM_JUDGED_UNKNOWN : outcome;
+}
+
 void
 idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
@@ -69,6 +95,8 @@ idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_re
 	evidence->answered = recording->status != 0;
 	evidence->whole = recording->is_whole;
 	evidence->configured = recording->outcome;
+	if (evidence->configured == IDEM_JUDGED_NONE && exchange->route->terms != NULL)
+		evidence->configured = judge_body(exchange->route->terms, recording);
 	for (size_t i = 0; i < recording->fields.count; i++)
 		if (!idem_http_note_field(&exchange->route->rules, recording->fields.all[i], evidence))
 			idem_exchange_warn(exchange, IDEM_WARN_OUTCOME_INVALID, NULL);

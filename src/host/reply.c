@@ -4,7 +4,9 @@
 #include <idem/encryption.h>
 
 #include "../engine/doubt.h"
+#include "../http/jar.h"
 #include "exchange.h"
+#include "terms.h"
 
 static struct idem_field
 make_field(const char *name, const char *value)
@@ -26,6 +28,16 @@ void
 idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const char *text)
 {
 	exchange->route->reply(exchange, &(struct idem_reply){.type = type, .body = idem_bytes_of(text)});
+}
+
+void
+idem_reply_keyless(struct idem_exchange *exchange)
+{
+	/* What an outer Idem guards is no sign of a mistake. */
+	const char *reason = exchange->has_outer ? "" : "keyless";
+
+	exchange->route->reply(
+		exchange, &(struct idem_reply){.type = IDEM_REPLY_PASS, .reason = idem_bytes_of(reason)});
 }
 
 static void
@@ -158,7 +170,7 @@ find_unwanted_coding(const struct idem_exchange *exchange, const struct idem_res
 	return (struct idem_bytes){0};
 }
 
-/* fields has room for those of the record, and two more. */
+/* fields has room for those of the record, a form's cookies, and two more. */
 static void
 send_record(struct idem_exchange *exchange, const struct idem_response *record, struct idem_field *fields)
 {
@@ -188,25 +200,48 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
 		    !((skipped > 0 || reply.coding.len > 0) && idem_http_describes_body(field.name)))
 			fields[count++] = field;
+	run = idem_guard_cookies(exchange->guard);
+	for (size_t i = 0; i < IDEM_JAR_MAX && idem_response_next(&run, &field); i++)
+		if (idem_http_is_valid_field(field))
+			fields[count++] = field;
 	count +=
 		tell_outer(exchange, is_refusal ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED, fields + count);
 	reply.fields = (struct idem_fields){fields, count};
 	exchange->route->reply(exchange, &reply);
 }
 
+/* The sender of an event needs no more than a 2xx. */
+static void
+send_receipt(struct idem_exchange *exchange, const struct idem_terms *terms)
+{
+	const struct idem_field type = {idem_bytes_of("Content-Type"), terms->receipt.type};
+	const struct idem_reply reply = {.type = IDEM_REPLY_REPLACE,
+	                                 .status = terms->receipt.status,
+	                                 .fields = {&type, 1},
+	                                 .body = terms->receipt.body};
+
+	exchange->route->reply(exchange, &reply);
+}
+
 static void
 replay(struct idem_exchange *exchange)
 {
+	const struct idem_terms *terms = exchange->route->terms;
+	size_t cookies_max = idem_exchange_submit(exchange) != NULL ? IDEM_JAR_MAX : 0;
 	struct idem_response record;
 	struct idem_problem problem;
 	struct idem_field *fields;
 
 	if (idem_http_plan_replay(decode(exchange, &record), &record, false, &problem) !=
 	    IDEM_HTTP_SEND_RECORD) {
-		idem_reply_problem(exchange, IDEM_REPLY_REPLACE, problem);
+		if (problem.code == IDEM_PROBLEM_RESPONSE_NOT_KEPT && terms != NULL &&
+		    terms->receipt.status != 0)
+			send_receipt(exchange, terms);
+		else
+			idem_reply_problem(exchange, IDEM_REPLY_REPLACE, problem);
 		return;
 	}
-	fields = malloc((record.field_count + 2) * sizeof *fields);
+	fields = malloc((record.field_count + cookies_max + 2) * sizeof *fields);
 	if (fields != NULL)
 		send_record(exchange, &record, fields);
 	else

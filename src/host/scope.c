@@ -3,6 +3,7 @@
 #define _GNU_SOURCE /* memmem() */
 #endif
 #include "../formats/percent.h"
+#include "../http/jar.h"
 #include "exchange.h"
 
 /* A shorter value, such as "1", can be in a header or be part of a scope by chance. */
@@ -194,10 +195,57 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 	else if (trust != IDEM_TRUSTS_VERIFIED &&
 	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
+	else if (route->rules.is_for_events && trust == IDEM_TRUSTS_AUTO)
+		caller.trust =
+			IDEM_TRUST_ANY; /* it is mostly a constant or the host, which no gateway trusts */
 	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
 		return guess_caller(head, scope->bytes);
 	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
 		caller.origin = IDEM_ORIGIN_LOGIN;
 	caller.is_verified = caller.trust == IDEM_TRUST_VERIFIED;
 	return caller;
+}
+
+/* ---- the sender of a form ---- */
+
+static bool
+holds_value(struct idem_bytes scope, struct idem_field field)
+{
+	return field.value.len >= SECRET_MIN && is_made_of(scope, field.value);
+}
+
+static bool
+holds_secret(struct idem_fields fields, struct idem_bytes scope)
+{
+	struct idem_jar jar;
+
+	idem_jar_read(&jar, fields);
+	for (size_t i = 0; i < jar.count; i++)
+		if (holds_value(scope, jar.cookies[i]))
+			return true;
+	for (size_t i = 0; i < fields.count; i++)
+		if (may_name_caller(fields.all[i].name) && holds_value(scope, fields.all[i]))
+			return true;
+	return idem_bytes_equal(scope, find_field(fields, "Authorization"));
+}
+
+/* A function can return a constant, a tenant or "guest".  So a scope names a caller only if that can be seen.
+ */
+enum idem_http_named
+idem_scope_find_named(const struct idem_route *route, const struct idem_head *head)
+{
+	struct idem_bytes scope = head->scope.bytes, others = head->user,
+			  ids = idem_bytes_split(&others, '\t');
+	uint64_t trust = head->scope.trust != IDEM_TRUSTS_ANY ? head->scope.trust : route->settings.trust;
+
+	if (scope.len == 0)
+		return IDEM_HTTP_NAMES_NOBODY;
+	if (trust == IDEM_TRUSTS_VERIFIED)
+		return IDEM_HTTP_NAMES_VERIFIED;
+	if (head->scope.trust == IDEM_TRUSTS_UNVERIFIED)
+		return IDEM_HTTP_NAMES_UNVERIFIED;
+	while (trust != IDEM_TRUSTS_UNVERIFIED && ids.len > 0)
+		if (has_word(scope, idem_bytes_split(&ids, '\n')))
+			return IDEM_HTTP_NAMES_VERIFIED;
+	return holds_secret(head->fields, scope) ? IDEM_HTTP_NAMES_UNVERIFIED : IDEM_HTTP_NAMES_NOBODY;
 }

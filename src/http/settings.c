@@ -66,6 +66,13 @@ is_docs_url(struct idem_bytes url)
 	       url.len <= IDEM_PROBLEM_URL_MAX;
 }
 
+/* host/terms.c checks these texts, because they depend on each other. */
+static bool
+is_for_contract(struct idem_bytes text)
+{
+	return text.data != NULL;
+}
+
 #define WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
 #define FLAG .type = IDEM_SETTING_FLAG, WORDS("off", "on")
 #define CHOICE(...) .type = IDEM_SETTING_CHOICE, WORDS(__VA_ARGS__)

@@ -1,0 +1,19 @@
+/* An exchange on a route with a contract.  Its key can be in its body, so it is prepared in one step. */
+#ifndef IDEM_HOST_CONTRACT_H
+#define IDEM_HOST_CONTRACT_H
+
+#include "driver.h"
+
+/* What the host knows of a request besides its head.  What it does not have is without data. */
+struct idem_contract_request {
+	bool has_default_scope;     /* the program gives none, so it is Authorization as in a gateway */
+	struct idem_bytes body;     /* as it was sent; with a summary, only its start */
+	struct idem_bytes summary;  /* a struct idem_body_summary */
+	struct idem_bytes unpacked; /* if the body is gzip or deflate, up to IDEM_ROUTE_JSON_MAX */
+};
+
+/* Replaces all steps before idem_exchange_begin().  False: it has given the last reply. */
+bool idem_exchange_prepare_by_contract(struct idem_exchange *exchange,
+                                       const struct idem_contract_request *request) IDEM_MUST_CHECK;
+
+#endif

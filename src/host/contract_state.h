@@ -1,0 +1,44 @@
+/* What an exchange keeps on a route with a contract. */
+#ifndef IDEM_HOST_CONTRACT_STATE_H
+#define IDEM_HOST_CONTRACT_STATE_H
+
+#include <stdlib.h>
+
+#include "../http/submit.h"
+#include "expression.h"
+
+struct idem_contract_state {
+	struct idem_key client_key; /* without its namespace; empty if it has none */
+	struct idem_key former_key; /* with its namespace; likewise */
+	struct idem_expansion event_space, operation;
+	bool has_default_scope;
+	struct idem_http_submit submit;
+};
+
+/* Accepts NULL. */
+static inline void
+idem_contract_state_free(struct idem_contract_state *state)
+{
+	if (state == NULL)
+		return;
+	free(state->event_space.text.bytes);
+	free(state->operation.text.bytes);
+	free(state);
+}
+
+/* Returns NULL unless the route stops double submits. */
+static inline struct idem_http_submit *
+idem_exchange_submit(const struct idem_exchange *exchange)
+{
+	return exchange->contract != NULL && exchange->route->settings.stops_double_submits
+	               ? &exchange->contract->submit
+	               : NULL;
+}
+
+static inline bool
+idem_exchange_is_keyless(const struct idem_exchange *exchange)
+{
+	return exchange->contract != NULL && exchange->contract->client_key.len == 0;
+}
+
+#endif

@@ -1,0 +1,164 @@
+/* Evaluates the expressions of contracts.  Stored ids depend on these values. */
+#include "expression.h"
+
+#include "../http/fields.h"
+
+enum kind { UNKNOWN, LITERAL, HOST, METHOD, TARGET, HEADER, ARGUMENT };
+
+struct term {
+	enum kind kind;
+	struct idem_bytes text; /* of a literal, or the name of a header or an argument */
+};
+
+static bool
+is_in_name(char c)
+{
+	return c == '_' || (c >= '0' && c <= '9') ||
+	       (idem_ascii_lower(c) >= 'a' && idem_ascii_lower(c) <= 'z');
+}
+
+static struct term
+find_variable(struct idem_bytes name)
+{
+	struct idem_bytes rest = name, family = idem_bytes_split(&rest, '_');
+
+	if (idem_bytes_is(family, "$http") && rest.len > 0)
+		return (struct term){HEADER, rest};
+	if (idem_bytes_is(family, "$arg") && rest.len > 0)
+		return (struct term){ARGUMENT, rest};
+	if (idem_bytes_is(name, "$host"))
+		return (struct term){.kind = HOST};
+	if (idem_bytes_is(name, "$request_method"))
+		return (struct term){.kind = METHOD};
+	return (struct term){.kind = idem_bytes_is(name, "$request_uri") ? TARGET : UNKNOWN};
+}
+
+static struct term
+take_term(struct idem_bytes *rest)
+{
+	const char *text = rest->data;
+	size_t len = 1;
+
+	if (text[0] != '$')
+		return (struct term){LITERAL, idem_bytes_take(rest, 1)};
+	while (len < rest->len && is_in_name(text[len]))
+		len++;
+	return find_variable(idem_bytes_take(rest, len));
+}
+
+bool
+idem_expression_is_valid(struct idem_bytes expression)
+{
+	while (expression.len > 0)
+		if (take_term(&expression).kind == UNKNOWN)
+			return false;
+	return true;
+}
+
+bool
+idem_expression_can_be_key(struct idem_bytes expression)
+{
+	for (struct idem_bytes rest = expression; rest.len > 0;) {
+		enum kind kind = take_term(&rest).kind;
+
+		if (kind != HEADER && kind != ARGUMENT)
+			return false;
+	}
+	return expression.len > 0;
+}
+
+static void
+add_text(struct idem_expansion *expansion, struct idem_bytes text)
+{
+	idem_wire_write_raw(&expansion->text, text.data, text.len);
+}
+
+static bool
+names_header(struct idem_bytes name, struct idem_bytes header)
+{
+	const char *wanted = name.data, *sent = header.data;
+
+	if (name.len != header.len)
+		return false;
+	for (size_t i = 0; i < name.len; i++)
+		if (idem_ascii_lower(wanted[i]) != idem_ascii_lower(sent[i]) &&
+		    !(wanted[i] == '_' && sent[i] == '-'))
+			return false;
+	return true;
+}
+
+void
+idem_expression_add_header(struct idem_bytes name, const struct idem_head *head,
+                           struct idem_expansion *expansion)
+{
+	size_t lines = 0;
+
+	for (size_t i = 0; i < head->fields.count; i++)
+		if (names_header(name, head->fields.all[i].name) && lines++ == 0)
+			add_text(expansion, head->fields.all[i].value);
+	expansion->has_header |= lines > 0;
+	expansion->has_two_lines |= lines > 1;
+}
+
+/* The value is not decoded. */
+static struct idem_bytes
+find_argument(struct idem_bytes name, struct idem_bytes target)
+{
+	(void)idem_bytes_split(&target, '?');
+	while (target.len > 0) {
+		struct idem_bytes pair = idem_bytes_split(&target, '&');
+
+		if (pair.len > name.len && is_same_name(idem_bytes_split(&pair, '='), name))
+			return pair;
+	}
+	return (struct idem_bytes){0};
+}
+
+/* It is in lower case, without a port or a final dot.  X-Forwarded-Host does not count. */
+static void
+add_host(struct idem_expansion *expansion, struct idem_fields fields)
+{
+	struct idem_bytes value = find_field(fields, "Host");
+	bool is_in_brackets = false;
+	const char *text;
+	size_t len = 0;
+
+	if (value.len == 0)
+		value = find_field(fields, ":authority");
+	for (text = value.data; len < value.len && (is_in_brackets || text[len] != ':'); len++)
+		is_in_brackets = text[len] == '[' || (is_in_brackets && text[len] != ']');
+	len -= len > 0 && text[len - 1] == '.';
+	for (size_t i = 0; i < len; i++)
+		add_text(expansion, (struct idem_bytes){&(char){idem_ascii_lower(text[i])}, 1});
+}
+
+void
+idem_expression_expand(struct idem_bytes expression, const struct idem_head *head,
+                       struct idem_expansion *expansion)
+{
+	struct idem_bytes target = head->line, method = idem_bytes_split(&target, ' ');
+
+	while (expression.len > 0) {
+		struct term term = take_term(&expression);
+
+		switch (term.kind) {
+		case HOST:
+			add_host(expansion, head->fields);
+			break;
+		case METHOD:
+			add_text(expansion, method);
+			break;
+		case TARGET:
+			add_text(expansion, target);
+			break;
+		case HEADER:
+			idem_expression_add_header(term.text, head, expansion);
+			break;
+		case ARGUMENT:
+			add_text(expansion, find_argument(term.text, target));
+			break;
+		default:
+			add_text(expansion, term.text);
+		}
+	}
+}

@@ -1,0 +1,475 @@
+/* Reads a contract's directives for the driver. */
+#include "terms.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "../../contracts/contracts.h"
+#include "../base/bytes.h"
+#include "../formats/pointer.h"
+#include "../http/events.h"
+#include "expression.h"
+
+_Static_assert(CONTRACT_WORDS_MAX <= IDEM_TERMS_MAX, "the values of a directive must fit");
+
+/* The functions that take it return false for what the driver cannot honour. */
+struct reading {
+	struct idem_terms *terms;
+	struct idem_settings *settings;
+	bool lacks_memory;
+
+	/* The current directive. */
+	struct idem_bytes name;
+	const struct idem_bytes *values;
+	size_t count;
+};
+
+static bool
+take_prefix(struct idem_bytes *word, const char *prefix)
+{
+	struct idem_bytes rest = *word;
+
+	if (!idem_bytes_is(idem_bytes_take(&rest, strlen(prefix)), prefix))
+		return false;
+	*word = rest;
+	return true;
+}
+
+static struct idem_bytes
+name_directive(const struct contract_directive *directive)
+{
+	struct idem_bytes name = directive->words[0];
+
+	(void)take_prefix(&name, "idempotency_");
+	return name;
+}
+
+/* Returns the text from the first value to the last. */
+static struct idem_bytes
+span_values(const struct reading *reading)
+{
+	const char *start = reading->values[0].data;
+	struct idem_bytes last = reading->values[reading->count - 1];
+
+	return (struct idem_bytes){start, (size_t)((const char *)last.data - start) + last.len};
+}
+
+static bool
+read_pointer(struct reading *reading, struct idem_bytes text,
+             int (*parse)(struct idem_bytes text, struct idem_pointer **ret_pointer),
+             struct idem_pointer **ret_pointer)
+{
+	int rc = text.len > 0 ? parse(text, ret_pointer) : IDEM_E_INVALID;
+
+	reading->lacks_memory |= rc == IDEM_E_NOMEM;
+	return rc == IDEM_OK;
+}
+
+static bool
+give_setting(const struct reading *reading, struct idem_bytes value)
+{
+	const struct idem_setting *row = idem_setting_find(reading->settings->host, reading->name);
+
+	return row != NULL && (idem_setting_is_given(row, reading->settings) ||
+	                       idem_setting_read(row, value, reading->settings));
+}
+
+/* ---- keys ---- */
+
+static bool
+read_part(struct reading *reading, struct idem_bytes word, struct idem_key_part *part)
+{
+	part->text = word;
+	if (take_prefix(&part->text, "body=")) {
+		part->source = IDEM_PART_MEMBER;
+		return read_pointer(reading, part->text, idem_pointer_parse, &part->member);
+	}
+	if (take_prefix(&part->text, "form=")) {
+		part->source = IDEM_PART_FORM;
+		return part->text.len > 0;
+	}
+	return idem_expression_can_be_key(word);
+}
+
+static bool
+read_parts(struct reading *reading, const struct idem_bytes *words, size_t count,
+           struct idem_key_parts *parts)
+{
+	size_t in_alternative = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		struct idem_key_part *part = &parts->all[parts->count];
+
+		if (idem_bytes_is(words[i], "or") && in_alternative > 0) {
+			in_alternative = 0;
+			continue;
+		}
+		if (++in_alternative > IDEM_KEY_PARTS_MAX || !read_part(reading, words[i], part))
+			return false;
+		part->is_last = i + 1 == count || idem_bytes_is(words[i + 1], "or");
+		parts->count++;
+	}
+	return in_alternative > 0;
+}
+
+static bool
+has_own_key(const struct idem_settings *settings)
+{
+	return settings->computes_key == true || settings->key_header.data != NULL;
+}
+
+static bool
+read_key(struct reading *reading)
+{
+	const struct idem_settings *settings = reading->settings;
+	struct idem_key_parts *key = &reading->terms->key;
+
+	if (!has_own_key(settings))
+		return settings->event_id.data != NULL ||
+		       read_parts(reading, reading->values, reading->count, key);
+	key->all[key->count++] = (struct idem_key_part){
+		.source = settings->computes_key == true ? IDEM_PART_COMPUTED : IDEM_PART_HEADER,
+		.text = settings->key_header,
+		.is_last = true};
+	return true;
+}
+
+static bool
+read_former_key(struct reading *reading)
+{
+	return read_parts(reading, reading->values, reading->count, &reading->terms->former_key);
+}
+
+static bool
+read_key_syntax(struct reading *reading)
+{
+	struct idem_settings gateway = {.host = IDEM_HOST_MODULE};
+
+	if (!idem_setting_read(idem_setting_find(gateway.host, reading->name), reading->values[0], &gateway))
+		return false;
+	reading->terms->key_syntax = (enum idem_key_syntax)gateway.key_syntax;
+	return true;
+}
+
+/* ---- what is compared ---- */
+
+static bool
+read_namespace(struct reading *reading)
+{
+	reading->terms->event_space = reading->values[0];
+	return reading->count == 2 && idem_expression_is_valid(reading->values[0]);
+}
+
+static bool
+read_fingerprint(struct reading *reading)
+{
+	reading->terms->operation = reading->values[0];
+	return reading->count == 1 && idem_expression_is_valid(reading->values[0]);
+}
+
+static bool
+ignore_member(struct reading *reading, struct idem_bytes pattern)
+{
+	struct idem_terms *terms = reading->terms;
+
+	return terms->ignored_count < IDEM_IGNORED_MAX &&
+	       read_pointer(reading, pattern, idem_pointer_parse_pattern,
+	                    &terms->ignored[terms->ignored_count++]);
+}
+
+static bool
+read_fingerprint_body(struct reading *reading)
+{
+	for (size_t i = 1; i < reading->count; i++) {
+		struct idem_bytes word = reading->values[i];
+
+		if (!take_prefix(&word, "ignore=") || !ignore_member(reading, word))
+			return false;
+	}
+	return give_setting(reading, reading->values[0]);
+}
+
+/* ---- outcomes and answers ---- */
+
+static bool
+read_statuses(const struct reading *reading, uint16_t *entries, struct idem_statuses *list)
+{
+	*list = (struct idem_statuses){entries,
+	                               idem_bytes_is(span_values(reading), "none") ? 0 : reading->count};
+	for (size_t i = 0; i < list->count; i++) {
+		entries[i] = idem_http_parse_status(reading->values[i]);
+		if (entries[i] == 0)
+			return false;
+	}
+	return true;
+}
+
+static bool
+read_unknown(struct reading *reading)
+{
+	return read_statuses(reading, reading->terms->unknown, &reading->terms->lists.unknown);
+}
+
+static bool
+read_retryable(struct reading *reading)
+{
+	return read_statuses(reading, reading->terms->retryable, &reading->terms->lists.retryable);
+}
+
+static bool
+read_correctable(struct reading *reading)
+{
+	return read_statuses(reading, reading->terms->correctable, &reading->terms->lists.correctable);
+}
+
+static bool
+read_in_doubt(struct reading *reading)
+{
+	return reading->settings->asks == true || give_setting(reading, span_values(reading));
+}
+
+/* OUTCOME status=STATUS body=POINTER=TEXT */
+static bool
+read_outcome(struct reading *reading)
+{
+	struct idem_terms *terms = reading->terms;
+	struct idem_bytes status = reading->values[1], value = reading->values[2];
+	struct idem_body_test *condition = terms->conditions + terms->rule_count;
+	const struct idem_content_rule rule = {
+		.outcome = idem_judgement_parse(reading->values[0]),
+		.status = take_prefix(&status, "status=") ? idem_http_parse_status(status) : 0,
+		.conditions = condition,
+		.condition_count = 1};
+	struct idem_pointer *member;
+
+	if (reading->count != 3 || terms->rule_count == IDEM_TERMS_MAX || rule.status == 0 ||
+	    !take_prefix(&value, "body=") ||
+	    !read_pointer(reading, idem_bytes_split(&value, '='), idem_pointer_parse, &member))
+		return false;
+	*condition = (struct idem_body_test){.member = member, .value = value};
+	terms->rule_members[terms->rule_count] = member;
+	terms->rules[terms->rule_count++] = rule;
+	return value.len > 0;
+}
+
+/* response-not-kept status=STATUS type=TYPE TEXT */
+static bool
+read_answer(struct reading *reading)
+{
+	struct idem_terms *terms = reading->terms;
+	struct idem_bytes status = reading->values[1], type = reading->values[2], body = reading->values[3];
+
+	if (reading->count != 4 || !idem_bytes_is(reading->values[0], "response-not-kept") ||
+	    !take_prefix(&status, "status=") || !take_prefix(&type, "type=") ||
+	    memchr(body.data, '$', body.len) != NULL)
+		return false;
+	terms->receipt.status = idem_http_parse_status(status);
+	terms->receipt.type = type;
+	terms->receipt.body = body;
+	return terms->receipt.status / 100 == 2;
+}
+
+/* ---- a whole contract ---- */
+
+/* The directives that are more than a row of settings.def. */
+static const struct {
+	const char *name;
+	bool (*read)(struct reading *reading); /* or NULL */
+	const char *usual;                     /* values that ask for what the driver does anyway, or NULL */
+} directives[] = {
+	{"key", read_key, NULL},
+	{"former_key", read_former_key, NULL},
+	{"key_syntax", read_key_syntax, NULL},
+	{"key_format", NULL, "any"},
+	{"key_length", NULL, "1 255"},
+	{"namespace", read_namespace, NULL},
+	{"fingerprint", read_fingerprint, NULL},
+	{"fingerprint_body", read_fingerprint_body, NULL},
+	{"unknown", read_unknown, NULL},
+	{"retryable", read_retryable, NULL},
+	{"correctable", read_correctable, NULL},
+	{"in_doubt", read_in_doubt, NULL},
+	{"outcome", read_outcome, NULL},
+	{"answer", read_answer, "default off"},
+};
+
+static bool
+read_directive(struct reading *reading)
+{
+	for (size_t i = 0; i < sizeof directives / sizeof *directives; i++)
+		if (idem_bytes_is(reading->name, directives[i].name))
+			return (directives[i].usual != NULL &&
+			        idem_bytes_is(span_values(reading), directives[i].usual)) ||
+			       (directives[i].read != NULL && directives[i].read(reading));
+	return give_setting(reading, span_values(reading));
+}
+
+/* Sets reading->terms, which the caller frees in any case. */
+static bool
+read_contract(struct reading *reading, const struct contract *contract)
+{
+	struct contract_directive directive;
+	const char *text = contract->text;
+	bool is_honoured = true;
+
+	reading->terms = calloc(1, sizeof *reading->terms);
+	reading->lacks_memory = reading->terms == NULL;
+	if (reading->terms == NULL)
+		return false;
+	reading->terms->contract = contract;
+	while (is_honoured && idem_contract_next(&text, &directive)) {
+		reading->name = name_directive(&directive);
+		reading->values = directive.words + 1;
+		reading->count = directive.count - 1;
+		is_honoured = reading->count > 0 && read_directive(reading);
+	}
+	reading->values = NULL;
+	return is_honoured && *text == '\0';
+}
+
+static bool
+can_honour(const struct contract *contract)
+{
+	struct idem_settings settings;
+	struct reading reading = {.settings = &settings};
+	bool is_honoured;
+
+	idem_settings_init(&settings, IDEM_HOST_NODE);
+	is_honoured = read_contract(&reading, contract);
+	idem_terms_free(reading.terms);
+	return is_honoured;
+}
+
+static bool
+refuse(struct idem_option_fault *fault, const char *name, const char *why)
+{
+	fault->name = idem_bytes_of(name);
+	(void)snprintf(fault->why, sizeof fault->why, "%s", why);
+	return false;
+}
+
+static bool
+read_named_contract(struct reading *reading, struct idem_option_fault *fault)
+{
+	const struct contract *named = idem_contracts;
+	size_t len;
+
+	while (named->name != NULL && !idem_bytes_is(reading->settings->contract, named->name))
+		named++;
+	if (named->name != NULL && read_contract(reading, named))
+		return true;
+	(void)refuse(fault, "contract", "must be \"off\"");
+	if (named->name != NULL)
+		(void)snprintf(fault->why, sizeof fault->why,
+		               "cannot be \"%s\", because only a gateway can honour its idempotency_%.*s; it "
+		               "must be \"off\"",
+		               named->name, (int)reading->name.len, (const char *)reading->name.data);
+	len = strlen(fault->why);
+	for (const struct contract *each = idem_contracts; each->name != NULL && len < sizeof fault->why;
+	     each++)
+		if (can_honour(each))
+			len += (size_t)snprintf(fault->why + len, sizeof fault->why - len, " or \"%s\"",
+			                        each->name);
+	return false;
+}
+
+/* ---- the options that change a contract ---- */
+
+static bool
+read_event_id(struct reading *reading, struct idem_option_fault *fault)
+{
+	struct idem_bytes words[IDEM_TERMS_MAX], rest = reading->settings->event_id;
+	size_t count = 0;
+
+	if (rest.data == NULL)
+		return true;
+	if (reading->terms == NULL || reading->terms->event_space.len == 0 || has_own_key(reading->settings))
+		return refuse(fault, "event_id", "needs a contract for webhooks, and no option key");
+	while (rest.len > 0 && count < IDEM_TERMS_MAX)
+		words[count++] = idem_bytes_split(&rest, ' ');
+	return (rest.len == 0 && read_parts(reading, words, count, &reading->terms->key)) ||
+	       refuse(fault, "event_id",
+	              "must be like \"body=/order/id\", \"form=id\", \"$arg_id\" or \"$http_x_event_id\"; "
+	              "several of those may have a space or \" or \" between them");
+}
+
+static bool
+read_ignored(struct reading *reading, struct idem_option_fault *fault)
+{
+	struct idem_bytes rest = reading->settings->ignored_members;
+
+	if (rest.len > 0 && (reading->terms == NULL || reading->settings->body_mode != IDEM_BODY_JSON))
+		return refuse(fault, "ignore", "needs a contract, and bodies that are compared as JSON");
+	while (rest.len > 0)
+		if (!ignore_member(reading, idem_bytes_split(&rest, ' ')))
+			return refuse(fault, "ignore",
+			              "must be a list of up to 60 JSON Pointers, such as \"/attempt\", in "
+			              "which ~* stands for every element of an array");
+	return true;
+}
+
+int
+idem_terms_read(struct idem_settings *settings, struct idem_option_fault *fault,
+                struct idem_terms **ret_terms)
+{
+	struct reading reading = {.settings = settings};
+	bool has_contract = settings->contract.data != NULL && !idem_bytes_is(settings->contract, "off");
+
+	if ((has_contract && !read_named_contract(&reading, fault)) || !read_event_id(&reading, fault) ||
+	    !read_ignored(&reading, fault)) {
+		idem_terms_free(reading.terms);
+		return reading.lacks_memory ? IDEM_E_NOMEM : IDEM_E_INVALID;
+	}
+	*ret_terms = reading.terms;
+	return IDEM_OK;
+}
+
+void
+idem_terms_apply(struct idem_route *route)
+{
+	struct idem_terms *terms = route->terms;
+
+	route->rules.is_for_events = terms->event_space.len > 0;
+	if (route->rules.is_for_events)
+		idem_http_adapt_to_events(&route->settings);
+	if (!route->settings.computes_key)
+		route->rules.key.syntax = terms->key_syntax;
+	route->rules.outcomes = idem_http_merge_statuses(&terms->lists, true);
+	route->usual_outcomes = &idem_judge_rules_default;
+	route->body_rules.ignore = terms->ignored;
+	route->body_rules.ignore_count = terms->ignored_count;
+	for (size_t i = 0; i < IDEM_TERMS_MAX; i++)
+		route->body_rules.keep_json |=
+			terms->key.all[i].member != NULL || terms->former_key.all[i].member != NULL;
+	if (route->settings.event_id.len > 0)
+		idem_detector_add_setting(&route->detector, IDEM_IDENTITY_KEY, route->settings.event_id);
+}
+
+void
+idem_terms_list_directives(const struct idem_terms *terms, char list[IDEM_EXPECTED_SIZE])
+{
+	struct contract_directive directive;
+	const char *text = terms->contract->text;
+
+	for (size_t len = 0; len < IDEM_EXPECTED_SIZE && idem_contract_next(&text, &directive);) {
+		struct idem_bytes name = name_directive(&directive);
+
+		len += (size_t)snprintf(list + len, IDEM_EXPECTED_SIZE - len, "%.*s ", (int)name.len,
+		                        (const char *)name.data);
+	}
+}
+
+void
+idem_terms_free(struct idem_terms *terms)
+{
+	if (terms == NULL)
+		return;
+	for (size_t i = 0; i < IDEM_TERMS_MAX; i++) {
+		idem_pointer_free(terms->key.all[i].member);
+		idem_pointer_free(terms->former_key.all[i].member);
+		idem_pointer_free(terms->rule_members[i]);
+	}
+	for (size_t i = 0; i < terms->ignored_count; i++)
+		idem_pointer_free(terms->ignored[i]);
+	free(terms);
+}

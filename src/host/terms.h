@@ -1,0 +1,87 @@
+/*
+ * The terms of a route's contract: what a file in contracts/ says beyond the rows of settings.def.
+ *
+ * The driver honours a contract completely, or refuses it.  So a directive that terms.c does not know, or a
+ * form of one, keeps its contract out of Node.
+ */
+#ifndef IDEM_HOST_TERMS_H
+#define IDEM_HOST_TERMS_H
+
+#include <idem/key.h>
+
+#include "../engine/content.h"
+#include "../http/statuses.h"
+#include "driver.h"
+
+#define IDEM_TERMS_MAX 16 /* parts of a key, statuses in a list, and rules for bodies */
+#define IDEM_IGNORED_MAX 64
+
+enum idem_part_source {
+	IDEM_PART_EXPRESSION,
+	IDEM_PART_MEMBER,   /* of a JSON body */
+	IDEM_PART_FORM,     /* a field of one */
+	IDEM_PART_HEADER,   /* the setting key_header */
+	IDEM_PART_COMPUTED, /* by the program */
+};
+
+struct idem_key_part {
+	enum idem_part_source source;
+	struct idem_bytes text;
+	struct idem_pointer *member;
+	bool is_last; /* of its alternative */
+};
+
+/* The first alternative of which a request has any part is its key. */
+struct idem_key_parts {
+	struct idem_key_part all[IDEM_TERMS_MAX];
+	size_t count;
+};
+
+/* Its texts point into the contract and the settings. */
+struct idem_terms {
+	const struct contract *contract;
+
+	struct idem_key_parts key, former_key;
+	enum idem_key_syntax key_syntax;
+	struct idem_bytes event_space; /* the expression of a namespace with the body, or empty */
+	struct idem_bytes operation;   /* the expression of the fingerprint, or empty */
+	struct idem_pointer *ignored[IDEM_IGNORED_MAX];
+	size_t ignored_count;
+
+	struct idem_status_lists lists;
+	uint16_t unknown[IDEM_TERMS_MAX], retryable[IDEM_TERMS_MAX], correctable[IDEM_TERMS_MAX];
+	struct idem_content_rule rules[IDEM_TERMS_MAX];
+	struct idem_body_test conditions[IDEM_TERMS_MAX];  /* one for each rule */
+	struct idem_pointer *rule_members[IDEM_TERMS_MAX]; /* which those point to */
+	size_t rule_count;
+
+	/* Is sent instead of response-not-kept, unless its status is 0. */
+	struct {
+		unsigned status;
+		struct idem_bytes type, body;
+	} receipt;
+};
+
+/* Completes the sentence "The option NAME ...". */
+struct idem_option_fault {
+	struct idem_bytes name;
+	char why[IDEM_EXPECTED_SIZE];
+};
+
+/*
+ * Reads the contract that the settings name, and gives them those of its settings that they lack.  The caller
+ * frees *ret_terms, which is NULL without a contract.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a fault.
+ */
+int idem_terms_read(struct idem_settings *settings, struct idem_option_fault *fault,
+                    struct idem_terms **ret_terms) IDEM_MUST_CHECK;
+
+/* Changes a route that has terms, after idem_route_configure(). */
+void idem_terms_apply(struct idem_route *route);
+
+/* Lists the names of the contract's directives without their prefix, each before a space. */
+void idem_terms_list_directives(const struct idem_terms *terms, char list[IDEM_EXPECTED_SIZE]);
+
+/* Accepts NULL. */
+void idem_terms_free(struct idem_terms *terms);
+
+#endif
