@@ -153,8 +153,7 @@ ngx_http_idempotency_read_member(ngx_http_request_t *r,
 
     case IDEM_MEMBER_NOT_TEXT:
         return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
-                   "The member of the request body that holds the key is "
-                   "neither a string nor an integer.");
+                                    idem_http_key_not_text);
 
     case IDEM_MEMBER_ABSENT:
         ctx->body_parsed = 1;
@@ -219,7 +218,7 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
 
     case IDEM_FORM_AMBIGUOUS:
         return ngx_http_idempotency_decline(found, IDEM_PROBLEM_KEY_INVALID,
-                   "The form field that holds the key has several values.");
+                                    idem_http_key_ambiguous);
 
     default:
         return NGX_ERROR;
