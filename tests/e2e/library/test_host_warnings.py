@@ -152,6 +152,7 @@ def test_aliases_and_strangers_raise_no_warning(start, kind):
          [("", "k", [*ALICE, ("Host", name)]) for name in ("a.example", "WWW.a.example.:81", "10.0.0.1:80", "[::1]:80")])
     key = str(uuid.uuid4())
     send(host, [("", key, [*ALICE, ("Host", name)]) for name in ("api.example", "api-eu.example")])
+    send(host, [("", key, [("Authorization", "bob"), ("User-Agent", "idem/0.5.0")])])
     assert list_codes(log()) == []
 
 
