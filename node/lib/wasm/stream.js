@@ -13,7 +13,7 @@ function explain({ error, isUntrusted }) {
   const failure = explainError(error);
   if (!isUntrusted) return failure;
   const cause = `its certificate is not to be trusted: ${failure}`;
-  if (failure === "hostname mismatch") return `${cause}: set server_name=NAME to the name in it`;
+  if (failure.includes("hostname mismatch")) return `${cause}: set server_name=NAME to the name in it`;
   if (/SELF_SIGNED|UNABLE_TO/.test(error?.code ?? ""))
     return `${cause}: set ca=FILE to its authority, or accept any certificate with verify=none`;
   return cause;

@@ -49,7 +49,7 @@ function makeOptions({ context, verifies, hasName, sentName }) {
     // An address may not be sent as the server's name: RFC 6066, section 3.
     servername: isIP(sentName) ? undefined : sentName,
     checkServerIdentity: (_host, { raw }) =>
-      hasName(new X509Certificate(raw)) ? undefined : new Error("hostname mismatch"),
+      hasName(new X509Certificate(raw)) ? undefined : new Error("certificate hostname mismatch"),
   };
 }
 

@@ -40,6 +40,14 @@ function serve(port, { idemTask: task, isOver }) {
   port.postMessage(instance.open(task.open));
 }
 
+/** What the application preloads, such as an agent, must not run a second time. Only Yarn needs that to find pg. */
+function makeEnvironment() {
+  const environment = { ...process.env };
+  if (!process.versions.pnp) delete environment.NODE_OPTIONS;
+  delete environment.NODE_PG_FORCE_NATIVE;
+  return environment;
+}
+
 /** The application's side. */
 class WorkerEngine {
   #worker;
@@ -55,11 +63,10 @@ class WorkerEngine {
    * @param {import("../binding").Receive} [receive]
    */
   constructor(task, receive) {
-    // What the application preloads, such as an agent or a compiler, must not run a second time.
     this.#worker = new Worker(__filename, {
       workerData: { idemTask: task, isOver: this.#isOver },
       execArgv: [],
-      env: { ...process.env, NODE_OPTIONS: "", NODE_PG_FORCE_NATIVE: "" },
+      env: makeEnvironment(),
       stdout: true,
       stderr: true,
     });

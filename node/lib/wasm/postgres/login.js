@@ -72,7 +72,7 @@ class Login {
       await new Promise((resolve, reject) => this.client.on("error", reject).connect().then(resolve, reject));
     } catch (error) {
       wire.stream.destroy();
-      const isUntrusted = wire.ssl.rejectUnauthorized && wire.stream.authorizationError;
+      const isUntrusted = wire.ssl.rejectUnauthorized && wire.stream.authorizationError && Object(error).code;
       throw new Error(isUntrusted ? `certificate verify failed (${explainError(error)})` : explainError(error), {
         cause: error,
       });
