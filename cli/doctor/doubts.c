@@ -5,6 +5,7 @@
 #include "admin/causes.h"
 #include "client/selection.h"
 #include "doctor/doctor.h"
+#include "engine/guard_submit.h"
 #include "stores/doubts.h"
 
 #define SEARCH_MS 3000
@@ -23,7 +24,7 @@ found_doubts(struct findings *findings, const char *cause, size_t count, bool co
 static bool
 collect(void *keys, const struct idem_id *id, const struct idem_cell *cell)
 {
-	return !idem_cell_is_in_doubt(cell) || selection_add(keys, id, cell);
+	return !idem_cell_is_in_doubt(cell) || idem_cell_is_keyless(cell) || selection_add(keys, id, cell);
 }
 
 static int

@@ -153,6 +153,11 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
     }
 
     rc = ngx_http_idempotency_problem(r, ctx, problem, &out);
+
+    if (rc == NGX_OK && result == IDEM_RESULT_NOT_KEPT) {
+        rc = ngx_http_idempotency_replay_cookies(r, ctx);
+    }
+
     if (rc != NGX_OK) {
         return NGX_HTTP_INTERNAL_SERVER_ERROR;
     }

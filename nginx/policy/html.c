@@ -177,6 +177,17 @@ static void
 ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_loc_conf_t *conf)
 {
+    if (conf->settings.stops_double_submits) {
+        ngx_http_idempotency_print(text, "<h2>Without a key</h2>\n<p>A POST "
+                                   "that repeats its caller's last request to "
+                                   "the same path gets the same response, "
+                                   "unless that was a 4xx. This holds while "
+                                   "the first is running, and then for ");
+        ngx_http_idempotency_policy_time(text, conf->settings.window_ms);
+        ngx_http_idempotency_print(text, ". The rest of this page is about "
+                                   "requests with a key.</p>\n");
+    }
+
     ngx_http_idempotency_print(text, "<h2>What is kept</h2>\n<p>The first "
                                "request with a key is executed, and retries "
                                "get its response for ");

@@ -77,6 +77,12 @@ ngx_http_idempotency_policy_json(ngx_http_idempotency_text_t *text,
                                conf->settings.wait_ms % 1000,
                                (conf->settings.retry_after_ms + 999) / 1000);
 
+    if (conf->settings.stops_double_submits) {
+        ngx_http_idempotency_print(text, "\"window_seconds\":%uL.%03uL,",
+                                   conf->settings.window_ms / 1000,
+                                   conf->settings.window_ms % 1000);
+    }
+
     if (conf->jsonrpc) {
         ngx_http_idempotency_print(text, "\"jsonrpc_methods\":[");
         ngx_http_idempotency_policy_calls(text, conf,

@@ -194,6 +194,14 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
                             &value->len))
     {
     case IDEM_FORM_FOUND:
+
+        /* the script that fills the field has not run */
+
+        if (value->len == 0 && ctx->conf->settings.stops_double_submits) {
+            ngx_free(text);
+            return NGX_DONE;
+        }
+
         value->data = (u_char *) text;
         value->data = ngx_pstrdup(r->pool, value);
         ngx_free(text);

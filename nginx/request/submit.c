@@ -55,6 +55,9 @@ ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
     if (rc == NGX_OK) {
         submit->scope = ngx_http_idempotency_bytes(&ctx->scope);
         submit->named = ngx_http_idempotency_whom_scope_names(ctx);
+
+    } else {
+        submit->is_refused = (found->code != IDEM_PROBLEM_SCOPE_MISSING);
     }
 
     if (has_key) {
@@ -136,6 +139,7 @@ ngx_http_idempotency_describe_submit(ngx_http_idempotency_ctx_t *ctx,
     submit->method = ngx_http_idempotency_bytes(&ctx->method);
     submit->target = ngx_http_idempotency_bytes(&r->unparsed_uri);
     submit->host = ngx_http_idempotency_bytes(&host);
+    submit->peer = ngx_http_idempotency_bytes(&r->connection->addr_text);
     submit->has_outer = ctx->relayed;
 
     /* "idem serve" spells the default out */

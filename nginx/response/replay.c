@@ -125,16 +125,8 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
         }
     }
 
-    run = idem_guard_cookies(ctx->guard);
-
-    while (idem_response_next(&run, &field)) {
-
-        if (ngx_http_idempotency_replay_field(r, response, &field) != NGX_OK) {
-            return NULL;
-        }
-    }
-
-    if (ngx_http_idempotency_replay_trailers(r, response) != NGX_OK
+    if (ngx_http_idempotency_replay_cookies(r, ctx) != NGX_OK
+        || ngx_http_idempotency_replay_trailers(r, response) != NGX_OK
         || ngx_http_idempotency_tell_outcome(r, ctx, outcome) != NGX_OK)
     {
         return NULL;
@@ -142,6 +134,30 @@ ngx_http_idempotency_restore(ngx_http_request_t *r,
 
     return ngx_http_idempotency_chain(r, (u_char *) response->body.data,
                                       response->body.len);
+}
+
+
+/* Adds those that a double submit gets, with or without the record's body. */
+
+ngx_int_t
+ngx_http_idempotency_replay_cookies(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    struct idem_bytes  run;
+    struct idem_field  field;
+
+    run = idem_guard_cookies(ctx->guard);
+
+    while (idem_response_next(&run, &field)) {
+
+        if (ngx_http_idempotency_push(r, &r->headers_out.headers, field)
+            == NULL)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    return NGX_OK;
 }
 
 

@@ -165,6 +165,8 @@ void ngx_http_idempotency_discard_own(ngx_list_t *fields,
 
 /* replay.c */
 
+ngx_int_t ngx_http_idempotency_replay_cookies(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_log_encrypted(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_note_expiry(ngx_http_idempotency_ctx_t *ctx,

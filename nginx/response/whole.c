@@ -113,6 +113,12 @@ ngx_http_idempotency_proven(ngx_http_idempotency_exec_t *ex)
     ngx_table_elt_t      *coding;
     struct idem_outline   json;
 
+    /* a browser never shows the body of a form's redirect */
+
+    if (ex->ctx->submit && ex->response.status / 100 == 3) {
+        return 1;
+    }
+
     if (ex->said_unproven) {
         return ex->conf->settings.clean_close;
     }

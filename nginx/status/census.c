@@ -229,7 +229,7 @@ ngx_http_idempotency_census_found(struct idem_listing *listing,
 
     c = (ngx_http_idempotency_counter_t *) listing;
 
-    if (idem_cell_is_in_doubt(cell)) {
+    if (idem_cell_is_in_doubt(cell) && !idem_cell_is_keyless(cell)) {
         ngx_http_idempotency_round_add(&c->round, id, cell);
         ngx_http_idempotency_census_log(c, id, cell);
     }

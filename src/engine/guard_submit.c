@@ -1,24 +1,26 @@
 /*
  * The ios that guard_submit.h describes, around those of idem_step():
  *
- *   read the alias -> take the turn -> claim -> for a recent record, read its cookies
- *   write the cookies -> write the alias -> record
+ *   without a key   read the alias -> take the turn -> claim -> for a record, read the last edit and the
+ * cookies with a key      read the alias -> end the turn -> read the key's alias -> claim -> read the cookies
+ *   afterwards      write the cookies, the alias and the last edit -> record
  */
 #include <stdlib.h>
 
 #include "guard_internal.h"
 
 /* A turn must outlive its request's execution and the window.  Equal requests renew it now and then. */
-#define TURN_MS (UINT64_C(60) * 60 * 1000)
+#define TURN_MS (UINT64_C(15) * 60 * 1000)
 #define RENEW_AFTER_MS (UINT64_C(60) * 1000)
 
-enum stage { IDLE, READING_ALIAS, TAKING_TURN, READING_COOKIES, WRITING };
+enum stage { IDLE, READING_ALIAS, TAKING_TURN, READING_EDIT, READING_COOKIES, WRITING };
 
 struct idem_submit_state {
 	struct idem_submit given;
 	enum stage stage;
-	bool has_begun, has_sought_cookies;
-	bool owes_cookies, owes_alias;
+	bool has_begun, has_used_alias, has_sought_edit, has_sought_cookies;
+	bool owes_cookies, owes_alias, owes_edit;
+	struct idem_tag turn;     /* that the request has joined */
 	struct idem_id caller_id; /* the id before the turn has changed it */
 	struct idem_id next_id;
 	void *cookies; /* a record, or NULL */
@@ -110,25 +112,53 @@ write_turn(struct idem_guard *guard)
 	const struct idem_tag tag = idem_pin_make_cell(&guard->op.fresh, &guard->op.fingerprint, 0).tag;
 	struct idem_id turn, cell;
 
-	if (!idem_pin_name_for_turn(&submit->caller_id, &turn) || !name_turns_cell(guard, &tag, &cell))
+	if (!idem_pin_name_for_turn(&submit->caller_id, &submit->given.place, &turn) ||
+	    !name_turns_cell(guard, &tag, &cell))
 		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
 	(void)write_cell(guard, TAKING_TURN, &turn, cell.b, TURN_MS + submit->given.window_ms);
-	if (submit->given.kind == IDEM_SUBMIT_EDIT)
+	if (submit->given.ends_turn)
 		guard->io.write = (struct idem_cell){.state = IDEM_ABSENT};
 	return IDEM_SUBMIT_PERFORM;
 }
 
 static enum idem_submit_next
-begin_turn(struct idem_guard *guard)
+follow_caller(struct idem_guard *guard)
 {
-	guard->submit->caller_id = guard->op.id;
-	return guard->submit->given.kind == IDEM_SUBMIT_WITH_KEY ? resume(guard) : write_turn(guard);
+	const struct idem_submit_state *submit = guard->submit;
+
+	if (submit->given.ends_turn || !submit->given.has_key)
+		return write_turn(guard);
+	guard->op.id = submit->caller_id;
+	return resume(guard);
+}
+
+static enum idem_submit_next
+find_caller(struct idem_guard *guard, const struct idem_id *id)
+{
+	struct idem_id alias;
+
+	guard->submit->caller_id = *id;
+	if (!guard->submit->given.may_have_alias)
+		return follow_caller(guard);
+	if (!idem_pin_name_for_alias(id, &alias))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	return read_cell(guard, READING_ALIAS, &alias);
+}
+
+static enum idem_submit_next
+follow_end_of_turn(struct idem_guard *guard)
+{
+	if (!guard->submit->given.has_key)
+		return end(guard, IDEM_OK, IDEM_MISMATCH);
+	guard->submit->given.ends_turn = false;
+	return find_caller(guard, &guard->op.id);
 }
 
 static enum idem_submit_next
 join_turn(struct idem_guard *guard, const struct idem_cell *turn)
 {
 	memcpy(guard->op.id.b, turn->fingerprint.b, IDEM_ID_LEN);
+	guard->submit->turn = turn->tag;
 	return resume(guard);
 }
 
@@ -139,8 +169,8 @@ follow_turn(struct idem_guard *guard)
 	uint64_t until_ms = guard->op_until_ms;
 	struct idem_id cell;
 
-	if (guard->submit->given.kind == IDEM_SUBMIT_EDIT)
-		return io->applied ? end(guard, IDEM_OK, IDEM_MISMATCH) : overwrite(io);
+	if (guard->submit->given.ends_turn)
+		return io->applied ? follow_end_of_turn(guard) : overwrite(io);
 	if (io->applied)
 		return join_turn(guard, &io->write);
 	if (!name_turns_cell(guard, &io->seen.tag, &cell))
@@ -161,28 +191,54 @@ follow_turn(struct idem_guard *guard)
 static enum idem_submit_next
 begin_claim(struct idem_guard *guard)
 {
-	struct idem_id alias;
+	const struct idem_submit *given = &guard->submit->given;
 
 	guard->submit->has_begun = true;
-	if (!guard->submit->given.may_have_alias)
-		return begin_turn(guard);
-	if (!idem_pin_name_for_alias(&guard->op.id, &alias))
-		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
-	return read_cell(guard, READING_ALIAS, &alias);
+	return find_caller(guard, given->has_key && given->ends_turn ? &given->keyless_id : &guard->op.id);
 }
 
 static enum idem_submit_next
 follow_alias(struct idem_guard *guard)
 {
-	if (guard->io.seen.state != IDEM_ABSENT)
-		memcpy(guard->op.id.b, guard->io.seen.fingerprint.b, IDEM_ID_LEN);
-	return begin_turn(guard);
+	struct idem_submit_state *submit = guard->submit;
+
+	submit->has_used_alias = guard->io.seen.state != IDEM_ABSENT;
+	if (submit->has_used_alias)
+		memcpy(submit->caller_id.b, guard->io.seen.fingerprint.b, IDEM_ID_LEN);
+	return follow_caller(guard);
 }
 
-/* ---- cookies ---- */
+/* ---- before a replay ---- */
+
+static enum idem_submit_next
+read_cookies(struct idem_guard *guard)
+{
+	struct idem_id id;
+
+	guard->submit->has_sought_cookies = true;
+	if (!idem_cookies_name_cell(&guard->op.id, &guard->op.fingerprint, &id))
+		return end(guard, IDEM_OK, IDEM_REPLAY);
+	(void)read_cell(guard, READING_COOKIES, &id);
+	guard->io.write.fingerprint = guard->submit->given.session;
+	guard->io.want_payload = true;
+	return IDEM_SUBMIT_PERFORM;
+}
+
+/*
+ * The last edit can be that of a neighbour with the same browser and address.  So it does not count for the
+ * usual second click, which has waited or has the first response's cookies.
+ */
+static bool
+may_have_returned(const struct idem_guard *guard)
+{
+	const struct idem_submit_state *submit = guard->submit;
+
+	return !submit->given.has_key && submit->given.may_have_alias && !submit->has_used_alias &&
+	       guard->wait_until_ms == 0 && !submit->has_sought_edit;
+}
 
 bool
-idem_guard_submit_seek_cookies(struct idem_guard *guard)
+idem_guard_submit_check_replay(struct idem_guard *guard)
 {
 	struct idem_submit_state *submit = guard->submit;
 	const struct idem_op *op = &guard->op;
@@ -190,13 +246,29 @@ idem_guard_submit_seek_cookies(struct idem_guard *guard)
 
 	if (op->verb != IDEM_CLAIM || op->verdict != IDEM_REPLAY || guard->detached ||
 	    submit->has_sought_cookies || op->found.age_ms >= submit->given.window_ms ||
-	    !idem_cookies_name_cell(&op->id, &op->fingerprint, &id) || !idem_guard_keep_found(guard))
+	    !idem_guard_keep_found(guard))
 		return false;
-	submit->has_sought_cookies = true;
-	(void)read_cell(guard, READING_COOKIES, &id);
-	guard->io.write.fingerprint = submit->given.session;
-	guard->io.want_payload = true;
+	if (!may_have_returned(guard) || !idem_pin_name_for_edit(&submit->given.browser, &id))
+		return read_cookies(guard) == IDEM_SUBMIT_PERFORM;
+	submit->has_sought_edit = true;
+	(void)read_cell(guard, READING_EDIT, &id);
 	return true;
+}
+
+/* Of two requests that replace one turn, the second joins the new turn of the first. */
+static enum idem_submit_next
+follow_edit(struct idem_guard *guard)
+{
+	const struct idem_cell *edit = &guard->io.seen;
+	enum idem_submit_next next;
+
+	if (guard->io.status != IDEM_OK || guard->detached || edit->state == IDEM_ABSENT ||
+	    edit->age_ms > guard->op.found.age_ms + (idem_guard_now(guard) - guard->op_since_ms) ||
+	    memcmp(&edit->fingerprint, &guard->op.fingerprint, IDEM_FINGERPRINT_LEN) == 0)
+		return read_cookies(guard);
+	next = write_turn(guard);
+	guard->io.expect = guard->submit->turn;
+	return next;
 }
 
 /* A replay without its cookies is better than an error. */
@@ -228,21 +300,24 @@ idem_guard_cookies(const struct idem_guard *guard)
 	return record.field_run;
 }
 
+/* ---- before the record ---- */
+
 void
-idem_guard_keep_cookies(struct idem_guard *guard, void *record, size_t len, const struct idem_id *next_id)
+idem_guard_keep_cookies(struct idem_guard *guard, const struct idem_submit_cookies *cookies)
 {
 	struct idem_submit_state *submit = guard->submit;
 
 	free(submit->cookies);
-	submit->cookies = record;
-	submit->cookies_len = len;
-	submit->owes_cookies = record != NULL;
-	submit->owes_alias = next_id != NULL && memcmp(next_id, &submit->caller_id, IDEM_ID_LEN) != 0;
-	if (submit->owes_alias)
-		submit->next_id = *next_id;
+	submit->cookies = cookies->record;
+	submit->cookies_len = cookies->len;
+	submit->next_id = cookies->next_id;
+	submit->owes_cookies = cookies->record != NULL;
+	submit->owes_alias =
+		cookies->has_next_id && memcmp(&cookies->next_id, &submit->caller_id, IDEM_ID_LEN) != 0;
+	submit->owes_edit = cookies->changes_session;
 }
 
-/* Both go before the record, which wakes the duplicates.  Each is tried once, so that the record follows. */
+/* All go before the record, which wakes the duplicates.  Each is tried once, so that the record follows. */
 static enum idem_submit_next
 write_what_is_owed(struct idem_guard *guard)
 {
@@ -260,6 +335,10 @@ write_what_is_owed(struct idem_guard *guard)
 		submit->owes_alias = false;
 		return write_cell(guard, WRITING, &id, submit->caller_id.b, ttl_ms + TURN_MS);
 	}
+	if (submit->owes_edit && idem_pin_name_for_edit(&submit->given.browser, &id)) {
+		submit->owes_edit = false;
+		return write_cell(guard, WRITING, &id, guard->op.fingerprint.b, submit->given.window_ms);
+	}
 	return resume(guard);
 }
 
@@ -269,9 +348,12 @@ enum idem_submit_next
 idem_guard_submit_begin(struct idem_guard *guard)
 {
 	/* Without a key, a request that follows a redirect has a turn of its own. */
-	if (guard->submit->given.kind != IDEM_SUBMIT_WITH_KEY)
+	if (!guard->submit->given.has_key)
 		guard->redirects = false;
-	if (guard->op.verb == IDEM_COMPLETE || guard->op.verb == IDEM_REFUSE)
+	if (guard->op.verb == IDEM_GIVE_UP)
+		guard->submit->owes_cookies = false;
+	if (guard->op.verb == IDEM_COMPLETE || guard->op.verb == IDEM_REFUSE ||
+	    guard->op.verb == IDEM_GIVE_UP)
 		return write_what_is_owed(guard);
 	return guard->submit->has_begun ? resume(guard) : begin_claim(guard);
 }
@@ -284,6 +366,8 @@ idem_guard_submit_step(struct idem_guard *guard)
 
 	if (stage == READING_COOKIES)
 		return follow_cookies(guard);
+	if (stage == READING_EDIT)
+		return follow_edit(guard);
 	if (stage == WRITING)
 		return io->status == IDEM_OK && !io->applied ? overwrite(io) : write_what_is_owed(guard);
 	if (io->status != IDEM_OK || guard->detached)

@@ -25,26 +25,13 @@ ends_with(struct idem_bytes text, const char *end)
 static bool
 is_ignored(struct idem_bytes name)
 {
-	static const char *const names[] = {"_ga",
-	                                    "_gid",
-	                                    "_gat",
-	                                    "_fbp",
-	                                    "_fbc",
-	                                    "_clck",
-	                                    "_clsk",
-	                                    "_dd_s",
-	                                    "_uetsid",
-	                                    "_uetvid",
-	                                    "route",
-	                                    "serverid",
-	                                    "gclb",
-	                                    "ingresscookie",
-	                                    "awselb",
-	                                    "optanonconsent",
-	                                    "optanonalertboxclosed",
-	                                    "cookieconsent",
-	                                    "euconsent-v2",
-	                                    "cookieyes-consent"};
+	static const char *const names[] = {"_ga",           "_gid",           "_gat",
+	                                    "_fbp",          "_fbc",           "_clck",
+	                                    "_clsk",         "_dd_s",          "__vdpl",
+	                                    "_uetsid",       "_uetvid",        "route",
+	                                    "serverid",      "gclb",           "ingresscookie",
+	                                    "awselb",        "optanonconsent", "optanonalertboxclosed",
+	                                    "cookieconsent", "euconsent-v2",   "cookieyes-consent"};
 	static const char *const starts[] = {
 		"_ga_",       "_gat_",   "_gcl_", "__utm",  "_hj",         "_pk_",
 		"__hs",       "ph_phc_", "__cf",  "awsalb", "arraffinity", "applicationgatewayaffinity",
@@ -174,27 +161,61 @@ is_preference(struct idem_bytes name)
 	return idem_ascii_is(name, "tz");
 }
 
+bool
+idem_is_placeholder(struct idem_bytes value)
+{
+	static const char *const words[] = {"true",      "false",   "yes",   "none",     "null",
+	                                    "undefined", "deleted", "guest", "anonymous"};
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (idem_ascii_is(value, words[i]))
+			return true;
+	return false;
+}
+
 static bool
-looks_like_session(struct idem_field cookie)
+is_prose(struct idem_bytes value)
+{
+	static const char *const signs[] = {" ", "%20", "true", "false"};
+
+	for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
+		if (idem_ascii_contains(value, signs[i]))
+			return true;
+	return false;
+}
+
+static bool
+has_session_name(struct idem_bytes name)
 {
 	static const char *const ends[] = {"sess", "session", "sid", "sessionid", "session_id", "token"};
 
-	if (is_preference(cookie.name) || cookie.value.len < 3 || idem_ascii_is(cookie.value, "true") ||
-	    idem_ascii_is(cookie.value, "false"))
-		return false;
 	for (size_t i = 0; i < sizeof ends / sizeof *ends; i++)
-		if (ends_with(cookie.name, ends[i]))
-			return true;
-	return cookie.value.len >= UNIQUE_MIN;
-}
-
-bool
-idem_jar_names_visitor(const struct idem_jar *jar)
-{
-	for (size_t i = 0; i < jar->count && !jar->is_overfull; i++)
-		if (looks_like_session(jar->cookies[i]))
+		if (ends_with(name, ends[i]))
 			return true;
 	return false;
+}
+
+enum idem_cookie_rank
+idem_cookie_rank(struct idem_field cookie)
+{
+	bool is_long = cookie.value.len >= UNIQUE_MIN;
+
+	if (is_preference(cookie.name) || cookie.value.len < 3 || idem_is_placeholder(cookie.value))
+		return IDEM_COOKIE_COMMON;
+	if (has_session_name(cookie.name) || (is_long && idem_ascii_contains(cookie.name, "sess")))
+		return IDEM_COOKIE_SESSION;
+	return is_long && !is_prose(cookie.value) ? IDEM_COOKIE_UNIQUE : IDEM_COOKIE_COMMON;
+}
+
+enum idem_cookie_rank
+idem_jar_best_rank(const struct idem_jar *jar)
+{
+	enum idem_cookie_rank best = IDEM_COOKIE_COMMON;
+
+	for (size_t i = 0; i < jar->count; i++)
+		if (idem_cookie_rank(jar->cookies[i]) > best)
+			best = idem_cookie_rank(jar->cookies[i]);
+	return best;
 }
 
 struct idem_bytes

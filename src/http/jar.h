@@ -20,8 +20,18 @@ void idem_jar_read(struct idem_jar *jar, struct idem_fields request);
 /* Changes the jar to what a browser sends to this path after it has got the response. */
 void idem_jar_update(struct idem_jar *jar, struct idem_fields response, struct idem_bytes path);
 
-/* Tells whether a cookie looks like a session.  Others, such as a language, are equal for many visitors. */
-bool idem_jar_names_visitor(const struct idem_jar *jar);
+/* How well a cookie tells visitors apart. */
+enum idem_cookie_rank {
+	IDEM_COOKIE_COMMON,  /* many may have it, like a language */
+	IDEM_COOKIE_UNIQUE,  /* its value looks like an id */
+	IDEM_COOKIE_SESSION, /* its name is that of a session or a token */
+};
+
+enum idem_cookie_rank idem_cookie_rank(struct idem_field cookie);
+enum idem_cookie_rank idem_jar_best_rank(const struct idem_jar *jar);
+
+/* Tells whether a value is one that scripts send for nobody, such as "undefined". */
+bool idem_is_placeholder(struct idem_bytes value);
 
 /* Returns the value of a cookie, which has no data if the jar lacks it. */
 struct idem_bytes idem_jar_find(const struct idem_jar *jar, struct idem_bytes name);

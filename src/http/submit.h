@@ -25,9 +25,11 @@ struct idem_http_submit {
 	struct idem_fields fields;
 	struct idem_bytes method, target;
 	struct idem_bytes host; /* in lower case, without a port */
+	struct idem_bytes peer; /* the connection's address, as text; may be empty */
 	struct idem_bytes scope;
 	enum idem_http_named named;
 	bool has_default_scope; /* the route configures none */
+	bool is_refused;        /* it has no scope because its token is invalid, or could not be checked */
 	bool has_outer;         /* its client is another Idem */
 	bool has_key;
 	struct idem_key key; /* with its namespace */

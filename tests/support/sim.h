@@ -118,7 +118,7 @@ enum sim_fault {
 };
 
 #ifndef SIM_CELLS
-#define SIM_CELLS 7
+#define SIM_CELLS 8
 #endif
 
 struct sim_cell {

@@ -5,7 +5,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.outcomes import describe
-from harness.status import store
+from harness.status import samples, store
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
@@ -52,7 +52,41 @@ def test_no_edit_is_swallowed(shop):
     assert [send(gateway, f"/b?n={number}") for number in (1, 2, 1)] == [RAN] * 3
     assert [send(gateway, "/like", method=method) for method in ("POST", "DELETE", "DELETE", "POST", "PUT", "POST")] == [RAN] * 6
     assert [send(gateway, "/c", X_Tenant_Id=tenant) for tenant in "122"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, "/e", **{name: "*"}) for name in ("If_Match", "If_None_Match")] == [RAN] * 2
+    assert [send(gateway, "/f", b"n=%d" % number, f"{ALICE}; view={number}") for number in (1, 2, 1)] == [RAN] * 3
+    assert [send(gateway, "/g"), send(gateway, "/g", b"n=2", key="k"), send(gateway, "/g")] == [RAN] * 3
     assert [send(gateway, path) for path in ("/d", "/beacon", "/d")] == [RAN, RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("scope", ["", "idempotency_scope $cookie_session;"])
+def test_a_session_that_returns_to_its_earlier_cookie_repeats_its_edit(shop, scope):
+    """The page after each edit takes the notice out of the cookie, which Idem does not see."""
+    gateway = shop(scope)
+    edits = [(f"/a?h=Set-Cookie:session=quantity-{new}-and-notice", b"n=%d" % new, f"session=quantity-{3 - new}") for new in (1, 2, 1, 1)]
+    assert [send(gateway, *edit) for edit in edits] == [RAN, RAN, RAN, REPLAYED]
+    neighbour = ("/a?h=Set-Cookie:session=neighbour-2", b"n=9", "session=neighbour-1")
+    assert [send(gateway, *neighbour), send(gateway, *edits[0][:2], "session=quantity-1-and-notice")] == [RAN, REPLAYED]
+
+
+def test_without_a_balancer_the_connections_address_tells_guests_apart(shop):
+    gateway = shop("set_real_ip_from 127.0.0.1; real_ip_header X-Peer;")
+    assert [send(gateway, X_Peer=f"192.0.2.{host}") for host in "121"] == [RAN, RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("scope", ["$http_x_user", "$cookie_sessionid"])
+def test_a_configured_caller_may_change_its_address_and_its_other_cookies(shop, scope):
+    gateway = shop(f"idempotency_scope {scope};")
+    first, second = (post(gateway, RENEWING, cookie=f"{ALICE}; x={x}", X_User="alice", X_Forwarded_For=f"192.0.2.{x}") for x in "12")
+    assert second.replayed and second.all("Set-Cookie") == first.all("Set-Cookie") != []
+    assert send(gateway, RENEWING, cookie=BOB, X_User="alice") == RAN
+
+
+@pytest.mark.parametrize("scope", ["", "idempotency_scope $http_x_user;"])
+def test_a_form_with_a_key_works_for_guests(shop, key, scope):
+    gateway = shop(scope)
+    assert [send(gateway, key="a") for _ in range(2)] == [RAN, REPLAYED]
+    assert [send(gateway, RENEWING, key=key, cookie=cookie) for cookie in (None, None, RENEWED)] == [RAN, REPLAYED, REPLAYED]
+    assert [send(gateway, body=b"n=1&idempotency_key=") for _ in range(2)] == [RAN, REPLAYED]
 
 
 def test_an_edit_waits_for_nothing_and_takes_no_response_from_a_waiting_duplicate(shop, tally):
@@ -123,9 +157,14 @@ def test_adopting_the_contract_hides_no_record(shop, tally, key):
 @pytest.mark.parametrize("scope", ["", "idempotency_scope shop;", "idempotency_scope $host;"])
 def test_two_visitors_never_share_a_response(shop, scope):
     gateway = shop(scope)
-    for cookie in (None, "lang=en; sidebar=open; has_session=true", f"ARRAffinity={'a' * 64}", "cookie_consent=necessary,statistics,marketing"):
+    for cookie in (None, "lang=en; sidebar=open; has_session=true", f"ARRAffinity={'a' * 64}", "cookie_consent=necessary,statistics,marketing",
+                   "token=undefined", "wordpress_test_cookie=WP%20Cookie%20check", 'cookies_policy={"essential":true}'):
         assert [send(gateway, cookie=cookie) for _ in range(2)] == [RAN] * 2
     assert [send(gateway, cookie=cookie, Authorization="Basic staging") for cookie in (ALICE, BOB, ALICE)] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, cookie=None, Authorization="Bearer null") for _ in range(2)] == [RAN] * 2
+    for name in ("X_User_Token", "User_Agent", "X_Forwarded_For"):
+        assert [send(gateway, cookie=None, X_Api_Key="app", **{name: value}) for value in "abb"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, cookie=f"csrftoken={'a' * 32}; u={user}") for user in "122"] == [RAN, RAN, REPLAYED]
     assert [send(gateway, cookie=None, Authorization=token) for token in "aba"] == [RAN, RAN, REPLAYED]
     assert [send(gateway, X_Forwarded_For=address) for address in ("192.0.2.1:5", "192.0.2.2", "192.0.2.1:6, 10.0.0.1")] == [RAN, RAN, REPLAYED]
     assert [send(gateway, Host=f"{name}.example") for name in "aba"] == [RAN, RAN, REPLAYED]
@@ -153,6 +192,22 @@ def test_only_a_request_with_a_key_needs_a_valid_token(shop, tmp_path):
     gateway = shop(f"idempotency_token {tmp_path}/jwks.json;")
     assert [send(gateway, cookie=None, **dict(bearer(signer.token(jti=name)))) for name in "ab"] == [RAN, REPLAYED]
     assert [send(gateway, cookie=None), send(gateway), send(gateway, key="a")] == [RAN, RAN, "401 token-invalid"]
+
+
+def test_a_duplicate_gets_the_cookies_even_if_the_body_is_not_kept(shop):
+    gateway = shop("idempotency_max_response 1k;")
+    for script, expected in (("len=2000", "409 response-not-kept"), ("eof=1&status=303&h=Location:/b", "303 replayed")):
+        first, second = (post(gateway, f"{RENEWING}&{script}") for _ in range(2))
+        assert (describe(second), second.all("Set-Cookie")) == (expected, first.all("Set-Cookie"))
+
+
+def test_a_doubt_follows_a_renewed_session_and_alarms_no_operator(shop):
+    gateway = shop("idempotency_window 1m;", "location = /policy { idempotency_policy /; }")
+    assert [send(gateway, RENEWING + "&status=504", cookie=cookie) for cookie in (ALICE, RENEWED)] == ["504", "409 outcome-unknown"]
+    assert b"Without a key" in request(gateway, "/policy", method="GET", body=None).body
+    assert send(gateway, "/b?status=504", key="k") == "504"
+    gauge = ("idempotency_doubt_expiry_seconds", (("store", "keys"),))
+    wait_until(lambda: samples(gateway).get(gauge, 0) > 3600, what="only the key's doubt to be counted")
 
 
 def test_cookies_that_are_hidden_on_purpose_stay_hidden(shop):

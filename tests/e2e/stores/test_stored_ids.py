@@ -85,13 +85,14 @@ def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
 
 
 def test_a_visitor_keeps_the_ids_of_a_form(guarded):
-    """With a key: its record, its cookies and its alias. Without: the turn and the alias, as the other two are random."""
+    """With a key: its record, its cookies and its alias. Without: the turn, the alias and the last edit, as the other two are random."""
     gateway = guarded("idempotency_defaults off; idempotency_contract double-submit; idempotency_window 1m;")
     for key in "k1", None:
         assert request(gateway, "/pay?h=Set-Cookie:sid=two", key, body=b"{}", headers=[("Cookie", "sid=one; _ga=1; a=1"), HEADERS[1]]).status == 200
     assert set(read_cells(gateway)) > {
-        PIN + "08def9c9f7e48b89809ce701b8294714",
-        PIN + "7457c1c0fc29bec0c653db5651ac7e87",
-        PIN + "f9878e2f46905d633278ba3c017133ea",
-        "71274cbefcfdc62fceb80565c1298c8a662b96f51abce4886fe5ead66900b4f7",
-        "71274cbefcfdc62fceb80565c1298c8aecba22a0d880f8bed4ac304d76a06357"}
+        PIN + "3e2612c3536e9428f7c05e85202e4c2f",
+        PIN + "84d31303a185384519f6a901fb8cd750",
+        PIN + "ab727fd91b1a2dd272229197c5aa83d7",
+        PIN + "c55ddb66e43e7f3d1d25577a817cfb20",
+        "a55550ce768197b5b7af3f3f3756b4267ef179f5c073b81ee58982fe56ad7f15",
+        "a55550ce768197b5b7af3f3f3756b426cf8817e2826f1edb1d4596563e1f1ecd"}

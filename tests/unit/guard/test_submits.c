@@ -7,10 +7,13 @@
 static struct idem_guard *
 click(struct world *world, char caller, char request)
 {
-	static const struct idem_submit submit = {.kind = IDEM_SUBMIT_KEYLESS, .window_ms = 60000, .may_have_alias = true};
+	static const struct idem_submit submit = {.window_ms = 60000, .may_have_alias = true};
 	static struct host host;
 	const struct idem_guard_setup setup = {
-		.request = {.id = *make_id(caller), .policy = world->policy, .fingerprint = {{(uint8_t)request}}, .wait_ms = 2000},
+		.request = {.id = *make_id(caller),
+	                    .policy = world->policy,
+	                    .fingerprint = {{(uint8_t)request}},
+	                    .wait_ms = 2000},
 		.submit = &submit,
 	};
 	struct idem_guard *guard;
@@ -29,7 +32,11 @@ finish(struct idem_guard *guard)
 	if (verdict == IDEM_REPLAY)
 		assert_memory_equal(idem_guard_found(guard)->payload.data, "paid", 4);
 	if (verdict == IDEM_EXECUTE) {
-		idem_guard_keep_cookies(guard, strdup("cookies"), 7, make_id('2'));
+		idem_guard_keep_cookies(guard, &(struct idem_submit_cookies){.record = strdup("cookies"),
+		                                                             .len = 7,
+		                                                             .has_next_id = true,
+		                                                             .changes_session = true,
+		                                                             .next_id = *make_id('2')});
 		assert_true(complete(guard, "paid") >= IDEM_OK);
 	}
 	idem_guard_free(guard);
@@ -46,13 +53,15 @@ TEST(equal_clicks_run_at_most_once_under_any_faults_and_leave_no_edit_blocked)
 		WORLD(world);
 
 		for (size_t i = 0; i < 64; i++)
-			world.store.faults[i] = (unsigned)rand_r(&seed) % (rand_r(&seed) % 4 == 0 ? SIM_FAULTS : SIM_LATE + 1);
+			world.store.faults[i] = (unsigned)rand_r(&seed) %
+			                        (rand_r(&seed) % 4 == 0 ? SIM_FAULTS : SIM_LATE + 1);
 		for (int step = 0; step < 30 + CLICKS; step++) {
 			struct idem_guard **guard = &guards[step < 30 ? rand_r(&seed) % CLICKS : step - 30];
 
 			if (*guard == NULL && step < 30) {
 				*guard = click(&world, '1', 'a');
-			} else if (*guard != NULL && (step >= 30 || idem_guard_status(*guard) != IDEM_PENDING)) {
+			} else if (*guard != NULL &&
+			           (step >= 30 || idem_guard_status(*guard) != IDEM_PENDING)) {
 				verdicts[finish(*guard)]++;
 				*guard = NULL;
 			}
@@ -73,7 +82,7 @@ TEST(a_request_just_before_the_end_of_its_turn_keeps_that_turn_for_its_duplicate
 	WORLD(world);
 
 	assert_int_equal(finish(click(&world, '1', 'a')), IDEM_EXECUTE);
-	sim_pass(&world.loop, 3659000);
+	sim_pass(&world.loop, 959000);
 	assert_int_equal(finish(click(&world, '1', 'a')), IDEM_EXECUTE);
 	sim_pass(&world.loop, 2000);
 	assert_int_equal(finish(click(&world, '2', 'a')), IDEM_REPLAY);
