@@ -214,7 +214,7 @@ note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct b
 	route = plan_get_route(plan, shorter, true);
 	good = route.guarded || plan_find(&route, "idempotency") != NULL ||
 	       plan_differs_from_prefix(plan, &route) ||
-	       serve_warn(serve, IDEM_WARN_PATH_UNGUARDED, "%s", shorter);
+	       serve_warn(serve, IDEM_WARN_SLASHLESS_UNGUARDED, "%s", shorter);
 	free(shorter);
 	return good;
 }

@@ -59,7 +59,7 @@ ngx_http_idempotency_watch_redirect(ngx_http_request_t *r)
 
     /* a form often leads back to its own page */
 
-    if ((status == NGX_HTTP_MOVED_TEMPORARILY || status == NGX_HTTP_SEE_OTHER)
+    if (status == NGX_HTTP_SEE_OTHER
         && !(r->method & (NGX_HTTP_GET|NGX_HTTP_HEAD)))
     {
         return;

@@ -13,7 +13,7 @@ static ngx_int_t ngx_http_idempotency_header_filter(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf);
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_open_stream(
     ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_peeked(ngx_http_request_t *r,
@@ -121,7 +121,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
 
     ngx_http_idempotency_note_handler(ex);
     ngx_http_idempotency_watch(r, ex->ctx);
-    ngx_http_idempotency_watch_sender(r, ex->conf);
+    ngx_http_idempotency_watch_sender(r, ex->ctx);
 
     if (ex->ctx->submit) {
         idem_http_keep_cookies(ex->ctx->submit,
@@ -183,20 +183,23 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
 
 static void
 ngx_http_idempotency_watch_sender(ngx_http_request_t *r,
-    ngx_http_idempotency_loc_conf_t *conf)
+    ngx_http_idempotency_ctx_t *ctx)
 {
-    ngx_table_elt_t                   *h;
-    ngx_http_idempotency_main_conf_t  *mcf;
+    ngx_str_t  *credential;
 
-    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
-    h = r->headers_in.authorization;
+    if (r->headers_in.authorization == NULL || ctx->scope.len == 0) {
+        return;
+    }
 
-    if (h && conf->scope == mcf->scope
-        && idem_http_sender_may_change(&conf->rules,
-                                       ngx_http_idempotency_bytes(&h->value),
-                                       r->headers_out.status))
+    credential = &r->headers_in.authorization->value;
+
+    if (idem_http_sender_may_change(&ctx->conf->rules,
+                                    ngx_http_idempotency_bytes(credential),
+                                    r->headers_out.status)
+        && memmem(ctx->scope.data, ctx->scope.len, credential->data,
+                  credential->len))
     {
-        ngx_http_idempotency_warn(r, conf->watch, IDEM_WARN_SENDER_TOKEN);
+        ngx_http_idempotency_warn(r, ctx->conf->watch, IDEM_WARN_SENDER_TOKEN);
     }
 }
 

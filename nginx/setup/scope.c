@@ -9,10 +9,10 @@
 
 static ngx_http_idempotency_key_t *ngx_http_idempotency_read_scope(
     ngx_conf_t *cf);
-static u_char *ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name);
 static ngx_uint_t ngx_http_idempotency_has_text(ngx_str_t *expression);
-static ngx_uint_t ngx_http_idempotency_names_cookie(ngx_str_t *text);
 static ngx_uint_t ngx_http_idempotency_names_caller(ngx_str_t *expression);
+static void ngx_http_idempotency_check_cookies(
+    ngx_conf_t *cf, size_t offset, char *text);
 
 
 char *
@@ -55,11 +55,8 @@ ngx_http_idempotency_set_scope(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                                                "%V", &value[1]);
     }
 
-    if (!ngx_http_idempotency_check_names(cf, offset, &value[1])
-        && ngx_http_idempotency_names_cookie(&value[1]))
-    {
-        ngx_http_idempotency_warn_of_directive(cf, offset,
-                                               IDEM_WARN_SCOPE_HAS_COOKIE, "");
+    if (!ngx_http_idempotency_check_names(cf, offset, &value[1])) {
+        ngx_http_idempotency_check_cookies(cf, offset, (char *) value[1].data);
     }
 
     return NGX_CONF_OK;
@@ -223,28 +220,6 @@ ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
 }
 
 
-/* p is at a "$" in a directive's argument.  Returns what follows the name. */
-
-static u_char *
-ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name)
-{
-    ngx_uint_t  braces;
-
-    braces = (p[1] == '{');
-    p += 1 + braces;
-
-    name->data = p;
-
-    while (ngx_http_idempotency_is_name(*p)) {
-        p++;
-    }
-
-    name->len = p - name->data;
-
-    return p + (braces && *p == '}');
-}
-
-
 /* Beside its variables, or as one that is never empty, such as $host. */
 
 static ngx_uint_t
@@ -269,18 +244,6 @@ ngx_http_idempotency_has_text(ngx_str_t *expression)
 }
 
 
-static ngx_uint_t
-ngx_http_idempotency_names_cookie(ngx_str_t *text)
-{
-    char  *p;
-
-    p = (char *) text->data;
-
-    return strcasestr(p, "$cookie_") || strcasestr(p, "${cookie_")
-           || strcasestr(p, "$http_cookie") || strcasestr(p, "${http_cookie}");
-}
-
-
 /* Tells whether it has any variable other than those for a host or a path. */
 
 static ngx_uint_t
@@ -300,4 +263,19 @@ ngx_http_idempotency_names_caller(ngx_str_t *expression)
     }
 
     return 0;
+}
+
+
+static void
+ngx_http_idempotency_check_cookies(ngx_conf_t *cf, size_t offset, char *text)
+{
+    if (strcasestr(text, "$http_cookie") || strcasestr(text, "${http_cookie}"))
+    {
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_ALL_COOKIES, "");
+
+    } else if (strcasestr(text, "$cookie_") || strcasestr(text, "${cookie_")) {
+        ngx_http_idempotency_warn_of_directive(cf, offset,
+                                               IDEM_WARN_SCOPE_HAS_COOKIE, "");
+    }
 }

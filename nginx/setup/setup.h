@@ -105,6 +105,7 @@ char *ngx_http_idempotency_set_key_format(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_set_key_length(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
+u_char *ngx_http_idempotency_skip_variable(u_char *p, ngx_str_t *name);
 ngx_uint_t ngx_http_idempotency_check_names(ngx_conf_t *cf,
     size_t offset, ngx_str_t *text);
 char *ngx_http_idempotency_set_expression(ngx_conf_t *cf, ngx_command_t *cmd,

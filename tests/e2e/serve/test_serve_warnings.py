@@ -47,7 +47,7 @@ def end_for_codes(served):
     ("webhooks-refused", ["--scope", "$http_a required", "--route", "POST /hooks contract=github-webhooks"],
      ["--scope", "$http_a required", "--route", "POST /hooks contract=github-webhooks caller=shared"], "caller=shared"),
     ("setting-escapes", [*HOOKS, "--set", "/hooks scope=$http_b"], [*HOOKS, "--set", "contract /hooks scope=$http_b"], "contract /hooks scope=$http_b"),
-    ("path-unguarded", ["--guard", "/b/", "--set", "/b proxy_read_timeout=5s"], ["--guard", "/b/", "--set", "/b/ proxy_read_timeout=5s"], "the path /b/"),
+    ("slashless-unguarded", ["--guard", "/b/", "--set", "/b proxy_read_timeout=5s"], ["--guard", "/b/", "--set", "/b/ proxy_read_timeout=5s"], "the path /b/"),
 ])
 def test_a_warning_is_shown_silenced_and_cured(start, code, words, cured, says):
     for options, codes in (words, {code}), ([*words, "--set", f"silence={code}"], set()), (cured, set()):
@@ -83,13 +83,13 @@ SCRIPTED = ["--observe", "--set", "/a rewrite=^ /a?$http_script break"]
     (["--trusted-proxy", "127.0.0.1"], set()), (["--set", "silence=proxy-untrusted"], set())])
 def test_the_first_redirect_of_a_loop_names_the_balancer(start, words, codes):
     served = start(*SCRIPTED, *words)
-    ask_through_balancer(served)
+    ask_through_balancer(served, **({} if words else {"status": 302, "method": "POST"}))
     assert end_for_codes(served) == codes and ("--trusted-proxy 127.0.0.1" in served.said()) == bool(codes)
 
 
 def test_other_redirects_to_https_are_no_loop(start):
     served = start(*SCRIPTED)
-    for other in {"proto": "http"}, {"location": "https://shop.example/a/"}, {"location": "https://www.shop.example/a"}, {"status": 302, "method": "POST"}:
+    for other in {"proto": "http"}, {"location": "https://shop.example/a/"}, {"location": "https://www.shop.example/a"}, {"status": 303, "method": "POST"}:
         ask_through_balancer(served, **other)
     assert end_for_codes(served) == set()
 

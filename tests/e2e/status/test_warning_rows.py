@@ -27,7 +27,7 @@ CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempot
 IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-missing", "sender-token", "status-public"}
 
 # The codes without a case here.
-OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "path-unguarded",
+OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "slashless-unguarded",
             "jwks-without-tls", "upstream-unnamed"}  # test_serve_warnings.py
 BELOW = {"store-volatile", "no-record", "redirect-committed"}
 NEED_MORE = {"store-too-small": "seconds of traffic, as in test_capacity.py", "store-on-network": "a network file system",

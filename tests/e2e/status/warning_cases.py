@@ -41,6 +41,9 @@ AT_START = [
     Case("scope-is-place", "$http_x_api_key", "SCOPE '$host<<>> $http_x_api_key>>';"),
     Case("scope-never-empty", '"map"', "SCOPE <<'$host $http_authorization'>>$caller>> required;" + BY_HOST),
     Case("scope-has-cookie", "idempotency_whoami", f"<<SCOPE $cookie_sid;>>{WHOAMI}>>"),
+    Case("scope-all-cookies", "idempotency_whoami", f"<<SCOPE $http_cookie;>>{WHOAMI}>>"),
+    *(Case("value-varies", "$http_x_request_id", f"idempotency_{name} <<${{request_id}}>>$http_x_request_id>>; idempotency_label $request_id;")
+      for name in ("key", "scope", "namespace", "fingerprint")),
     Case("user-unchecked", "$http_authorization", "SCOPE <<$remote_user>>$http_authorization>>;"),
     Case("user-unchecked", "$http_authorization", "TOKEN; idempotency_fallback_scope <<$remote_user>>$http_authorization>>;"),
     Case("trust-unknown", '"unverified"', "SCOPE $caller <<>>unverified>>; | location /b { idempotency keys; TOKEN; PASS }" + BY_HOST[2:]),
@@ -127,6 +130,8 @@ IN_REQUESTS = [
     Case("key-unreadable", "idempotency_required on", "idempotency_key body=/id; idempotency_required <<off>>on>>;", [call(body=b"no JSON")]),
     Case("whoami-guest", "one that guests lack", "idempotency_whoami /me?text=[0] <</0>>/1>>;", [call()]),
     Case("sender-token", "idempotency_scope", "idempotency_contract cloudevents; <<>>SCOPE $http_ce_source;>>",
+         [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")]),
+    Case("sender-token", "names the sender", "idempotency_contract cloudevents; SCOPE <<$http_authorization>>$http_ce_source>> required;",
          [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")]),
     Case("scope-too-late", "where the key is claimed", "proxy_pass API/?h=X-Accel-Redirect:@app&; <<>>SCOPE $http_a;>> | location @app { idempotency keys; SCOPE $http_a; PASS }",
          [call(A=name) for name in "ab"]),
