@@ -116,8 +116,7 @@ struct report {
 	struct examples doubled, probably_doubled;
 	struct words unread; /* files, each with the reason */
 	bool forgot_keys, forgot_requests, folded_names, forwarded_hosts;
-	bool check_changed_caller; /* so the gateway's warning of that says nothing about real clients */
-	bool failed;               /* a file cannot be read */
+	bool failed; /* a file cannot be read */
 
 	/* The counts of a second are at second / period_s % PERIODS. */
 	uint32_t first, last, period_s;
@@ -216,6 +215,8 @@ struct decision *suggest_option(const struct report *report, struct decision *de
 void suggest_setting(const struct report *report, struct decision *decision, const struct finding *finding,
                      const char *name, const char *value);
 void suggest_tenants(const struct report *report);
+/* Returns the header in which all clients send a credential that may be fixed, or NULL. */
+const char *report_find_credential(const struct report *report);
 bool report_may_name_caller(const struct report *report);
 /* The senders of webhooks do not inherit the API's caller.  Returns their contract for a place, or NULL. */
 const struct assignment *report_find_webhooks(const struct report *report, const char *place);

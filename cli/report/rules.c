@@ -303,7 +303,7 @@ weigh_needs(struct report *report, const struct row *row)
 		}
 		if (need->lacks_key && may_pass_without_key(report, row->names[0])) {
 			if (need->obstacle != TURNED_AWAY) {
-				place->location->lacking += need->count;
+				place->lacking += need->count;
 				continue;
 			}
 			place->keyless_turned_away += need->count;
@@ -386,10 +386,11 @@ find_route(const struct report *report, const struct row *row)
 
 	if (is_route(row->names[0]))
 		return row->names[0];
-	if (report->has_api_words && place->blame != NULL && place->location != place &&
-	    place->location->blame == NULL)
-		return place->blocked_route;
-	return NULL;
+	/* A location that has served only longer paths has no location of its own. */
+	if (!report->has_api_words || place->location == NULL || place->location == place ||
+	    place->location->blame != NULL)
+		return NULL;
+	return place->blame != NULL || place->lacking > 0 ? place->blocked_route : NULL;
 }
 
 static void
@@ -473,6 +474,8 @@ static void
 explain_blocking(struct report *report, const char *path, const struct place *place)
 {
 	const struct need *blame = place->blame;
+	const char *header = report_find_credential(report);
+	struct decision *decision;
 	const char *cure = reasons[blame->reason].cure;
 	const char *text =
 		pool_printf("%s stays observed (%s), because \"%.60s\" %s. %s", path, describe_loss(place),
@@ -480,12 +483,16 @@ explain_blocking(struct report *report, const char *path, const struct place *pl
 	                    cure != NULL ? cure : advise_on_scope(report, blame->client->names[1]));
 
 	ADD(&report->unguarded, "%s", text);
-	if (place->keys_lost > 0)
-		examples_join(&report_add_decision(report, "path-unguarded",
-		                                   pool_printf("Decide whether %s may stay unguarded", path),
-		                                   text)
-		                       ->examples,
-		              &blame->examples, 1);
+	if (place->keys_lost == 0)
+		return;
+	decision = report_add_decision(report, "path-unguarded",
+	                               pool_printf("Decide whether %s may stay unguarded", path), text);
+	examples_join(&decision->examples, &blame->examples, 1);
+	/* Where no request at all names a caller, the scope is misspelt. */
+	if (cure == NULL && header != NULL && is(blame->client->names[1], header) &&
+	    report->keys_guarded == 0 && !options_set_anywhere(&report->options, "token whoami"))
+		(void)suggest_option(report, decision, "scope",
+		                     pool_printf("%s required", header_variable(header)));
 }
 
 static void

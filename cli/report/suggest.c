@@ -99,6 +99,23 @@ suggest_setting(const struct report *report, struct decision *decision, const st
 
 /* ---- callers ---- */
 
+const char *
+report_find_credential(const struct report *report)
+{
+	const char *header = NULL;
+
+	for (size_t i = 0; i < report->clients.count; i++) {
+		const char *kind = report->clients.rows[i]->names[1];
+
+		if (is(kind, ""))
+			continue;
+		if (names_have("cookie jwt", kind) || (header != NULL && !is(header, kind)))
+			return NULL;
+		header = kind;
+	}
+	return header;
+}
+
 /* A gateway refuses "caller" beside the options that it replaces. */
 bool
 report_may_name_caller(const struct report *report)

@@ -130,7 +130,6 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	/* "idem check" misbehaves on purpose. */
 	if (strncmp(entry->agent, "idem/", 5) == 0) {
 		report->checks++;
-		report->check_changed_caller |= is(entry->code, "caller-changed");
 		return;
 	}
 	report->reads += is_read && !entry->lacks_path;

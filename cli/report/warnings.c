@@ -67,6 +67,18 @@ list_places(const struct finding *first)
 	return text;
 }
 
+static const char *
+fill_in_header(const struct report *report, const char *option)
+{
+	static const char blank[] = "$http_YOUR_HEADER";
+	const char *found = strstr(option, blank), *header = report_find_credential(report);
+
+	if (found == NULL || header == NULL)
+		return option;
+	return pool_printf("%.*s%s%s", (int)(found - option), option, header_variable(header),
+	                   found + strlen(blank));
+}
+
 static void
 suggest_options(const struct report *report, struct decision *decision, const struct finding *first)
 {
@@ -75,7 +87,7 @@ suggest_options(const struct report *report, struct decision *decision, const st
 
 		if (each->warning != first->warning)
 			continue;
-		option = word(each->warning, each->subject, each->path)->option;
+		option = fill_in_header(report, word(each->warning, each->subject, each->path)->option);
 		decision->place = each->path;
 		space = strchr(option, ' ');
 		if (space != NULL)
@@ -88,21 +100,29 @@ suggest_options(const struct report *report, struct decision *decision, const st
 static void
 judge_by_row(struct report *report, const struct finding *first)
 {
-	bool is_known = first->warning != IDEM_WARN_COUNT;
-	const char *text = "Its error log has the cause and the cure.";
-	struct decision *decision;
+	static const char *const titles[] = {
+		[IDEM_HARM_LEAK] = "Keep data from reaching the wrong caller",
+		[IDEM_HARM_REPEAT] = "Keep requests from running twice",
+		[IDEM_HARM_REFUSAL] = "Keep good requests from failing",
+	};
+	const char *places = list_places(first), *text;
 
-	if (is_known)
-		text = explain(report, first);
-	text = pool_printf("The gateway warned of %s%s. %s", first->code, list_places(first), text);
-	if (is_known && !idem_warning_blocks(first->warning)) {
-		ADD(&report->warnings, "%s", text);
+	if (first->warning == IDEM_WARN_COUNT) {
+		(void)report_add_decision(
+			report, first->code, "Act on the gateway's warning",
+			pool_printf("The gateway warned%s. Its error log has the cause and the cure.",
+		                    places));
 		return;
 	}
-	decision = report_add_decision(report, first->code,
-	                               pool_printf("Act on the gateway's warning %s", first->code), text);
-	if (is_known)
-		suggest_options(report, decision, first);
+	text = explain(report, first);
+	if (idem_warning_blocks(first->warning)) {
+		const char *title = titles[idem_warnings[first->warning].harm];
+
+		text = pool_printf("The gateway warned%s. %s", places, text);
+		suggest_options(report, report_add_decision(report, first->code, title, text), first);
+	} else {
+		ADD(&report->warnings, "The gateway warned of %s%s. %s", first->code, places, text);
+	}
 }
 
 static void
@@ -136,7 +156,7 @@ judge_warning(struct report *report, const struct finding *first)
 		ask_about_tenants(report, first, "JWT claim", pool_printf(CLAIM_PREFIX "%s", first->subject));
 		break;
 	case IDEM_WARN_CALLER_CHANGED:
-		if (report->findings[JWT_RENEWED] == NULL && !report->check_changed_caller)
+		if (report->findings[JWT_RENEWED] == NULL)
 			judge_by_row(report, first);
 		break;
 	case IDEM_WARN_SETTINGS_CHANGED:

@@ -70,9 +70,9 @@ def test_logins_without_a_token_get_optional_keys_where_that_lets_them_pass(user
     if key_setting:
         user.decide("path-unguarded")
         return
-    assert "required=off" in user.read_ready_report() and user.report()["recommendation"]["refuses"] == 0
+    assert "'/graphql required=off'" in user.read_ready_report() and user.report()["recommendation"]["refuses"] == 0
     with user.switch_on():
-        assert log_in() == [200, 400, 401]
+        assert log_in() == [200, 400, 401] and user.post(None, signer.token()).status == 400
         user.retry_as_two_callers(pay)
 
 
@@ -167,15 +167,15 @@ def test_a_balancer_that_ends_tls_must_be_trusted(user, method):
 
 
 @pytest.mark.parametrize("scope, code", [
-    ("X-Api-Key", "scope-constant"), ("http_authorization", "scope-constant"), ("$remote_user", "user-unchecked")])
-def test_a_scope_that_callers_can_share_is_not_ready(user, scope, code):
+    ("X-Api-Key", "scope-constant"), ("http_authorization", "scope-constant"), ("$remote_user", "user-unchecked"),
+    ("$host", "scope-is-place"), ("$http_authorisation", "path-unguarded")])
+def test_a_scope_that_names_no_caller_is_not_ready(user, scope, code):
     def send(key, password):
         return user.post(key, "", Authorization="Basic " + base64.b64encode(f"ann:{password}".encode()).decode())
 
     with user.observe("--scope", scope):
         send(new_key(), "right")
-    _, (option, value) = user.decide(code)
-    with user.observe(option, value.replace("YOUR_HEADER", "authorization")):
+    with user.observe(*user.decide(code)[1]):
         send(new_key(), "right")
     with user.switch_on():
         user.retry_as_two_callers(send)
@@ -198,7 +198,7 @@ def test_a_caller_that_many_users_have_in_common_is_not_ready(user, mistake):
 
 
 def test_a_ttl_without_its_unit_is_not_ready(user):
-    with user.observe("--ttl", "24"):
+    with user.observe("--set", "ttl=24"):
         user.post(new_key())
     assert "only 24s" in user.decide("ttl-short")[0]
     with user.observe("--ttl", "24h"):
