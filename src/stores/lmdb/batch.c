@@ -251,7 +251,7 @@ run_op(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *op, uin
 	return rc;
 }
 
-/* A rider shares the commit of its claim, and so is as durable as that. */
+/* A rider shares the commit of its claim.  If it must be durable, the claim waits for that. */
 static int
 run_rider(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *claim, uint64_t now_ms)
 {
@@ -262,6 +262,8 @@ run_rider(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, struct op *clai
 	op.write.payload.data = claim->rider.payload;
 	rc = run_op(env, txn, meta, &op, now_ms);
 	claim->rider.is_written = op.applied;
+	if (op.applied && op.commit != 0)
+		claim->commit = op.commit;
 	return rc;
 }
 

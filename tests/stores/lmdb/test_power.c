@@ -30,7 +30,6 @@ struct outage {
 	struct crowd crowd;
 	struct cut *cuts;
 	size_t count;
-	enum idem_lmdb_sync sync;
 	bool faulty;      /* now and then a sync fails */
 	unsigned missing; /* cuts after which something acknowledged was not there */
 	unsigned wrong;   /* or was not what it had been */
@@ -66,7 +65,7 @@ cut(uint64_t step, void *data)
 enum { FINE = 0, MISSING = 1, WRONG = 2 };
 
 static int
-check_key(const struct outage *outage, struct actor *actor, enum note promised, uint64_t key)
+check_key(struct actor *actor, enum note promised, uint64_t key)
 {
 	enum note found = crowd_ask(actor, key);
 
@@ -74,14 +73,14 @@ check_key(const struct outage *outage, struct actor *actor, enum note promised, 
 		return WRONG;
 	if (promised == NOTE_COMPLETED && found != NOTE_COMPLETED)
 		return MISSING;
-	if (promised == NOTE_CLAIMED && outage->sync == IDEM_LMDB_SYNC_FULL && found != NOTE_CLAIMED &&
-	    found != NOTE_COMPLETED)
+	/* These claims have pins, which sync=completion makes durable too. */
+	if (promised == NOTE_CLAIMED && found != NOTE_CLAIMED && found != NOTE_COMPLETED)
 		return MISSING;
 	return FINE;
 }
 
 static int
-check_store(const struct outage *outage, struct cut *cut)
+check_store(struct cut *cut)
 {
 	struct actor actor;
 	char fault[512];
@@ -94,7 +93,7 @@ check_store(const struct outage *outage, struct cut *cut)
 		return WRONG;
 	for (uint64_t key = 0; key < KEYS; key++)
 		if (cut->notes[key] != NOTE_NOTHING)
-			found |= check_key(outage, &actor, (enum note)cut->notes[key], key);
+			found |= check_key(&actor, (enum note)cut->notes[key], key);
 	idem_store_close(actor.store);
 	idem_poll_loop_free(actor.loop);
 	return found;
@@ -112,7 +111,7 @@ check_cut(struct outage *outage, struct cut *cut)
 		(void)signal(SIGSEGV, SIG_DFL);
 		(void)signal(SIGBUS, SIG_DFL);
 		(void)signal(SIGABRT, SIG_DFL);
-		_exit(check_store(outage, cut));
+		_exit(check_store(cut));
 	}
 	assert_int_equal(waitpid(child, &status, 0), child);
 	if (!WIFEXITED(status) || (WEXITSTATUS(status) & WRONG) != 0)
@@ -128,7 +127,6 @@ run(struct outage *outage, enum idem_lmdb_sync sync, bool faulty)
 	char name[128];
 
 	memset(outage, 0, sizeof *outage);
-	outage->sync = sync;
 	outage->faulty = faulty;
 	outage->crowd.offers_pins = true;
 	outage->cuts = calloc(CUTS, sizeof *outage->cuts);
@@ -163,7 +161,7 @@ TEST(with_full_nothing_that_was_acknowledged_is_missing_after_a_power_cut)
 	assert_int_equal(outage.wrong, 0);
 }
 
-TEST(with_completion_no_acknowledged_completion_is_missing)
+TEST(with_completion_no_acknowledged_completion_or_pinned_claim_is_missing)
 {
 	struct outage outage;
 
