@@ -62,12 +62,13 @@ def main() -> None:
             parser.error("--encrypted is measured on the memory store, where it weighs most")
         kinds = [kind for pair in zip(GUARDED, ENCRYPTED) if pair[0] in kinds for kind in pair]
     with contextlib.ExitStack() as stack:
-        def start(build: str, peer: str | None) -> Servers:
-            return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
+        def start(build: str, store: str, peer: str | None) -> Servers:
+            return stack.enter_context(Servers(module_of(build), store, options.gateways, peer, options.encrypted,
                                                options.size, level="" if options.no_level else LEVEL))
 
-        servers = start(options.build, options.peer)
-        baseline = start(options.baseline, None) if options.baseline else None
+        servers = start(options.build, options.store, options.peer)
+        # A baseline may be older than the option "batch".
+        baseline = start(options.baseline, options.store.removesuffix("-batches"), None) if options.baseline else None
         targets: dict[str, tuple[Servers, str]] = {}
         for kind in kinds:
             targets |= of(servers, kind) | ({f"{kind}-baseline": (baseline, kind)} if baseline else {})

@@ -132,7 +132,7 @@ class Postgres(Server):
 
 def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server | None:
     """Starts the server for a name in stores.STORES; None: it needs none. wrapper: a command that runs it."""
-    if store == "redis":
+    if store in ("redis", "redis-batches"):
         return Redis(directory, wrapper)
     if store == "redis-durable":  # as docs/redis.md prescribes
         return Redis(directory, wrapper, ["--appendonly", "yes", "--appendfsync", "always"])

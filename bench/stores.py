@@ -21,6 +21,7 @@ STORES = {
     "lmdb-completion": ("lmdb:{dir}/keys?size={size}&sync=completion", 256, "LMDB, `sync=completion`"),
     "lmdb-process": ("lmdb:{dir}/keys?size={size}&sync=process", 256, "LMDB, `sync=process`"),
     "redis": ("unix:{dir}/redis.socket", 256, "Redis, no persistence"),
+    "redis-batches": ("unix:{dir}/redis.socket?batch=on", 256, "Redis, no persistence, `batch=on`"),
     "redis-durable": ("unix:{dir}/redis.socket", 256, "Redis, `appendfsync always`"),
     "postgres": ("postgres://gateway@/postgres?host={dir}/postgres", 256, "PostgreSQL"),
 }
@@ -200,7 +201,7 @@ def of(servers: Servers, *kinds: str) -> dict[str, tuple[Servers, str]]:
 
 def throughput_table(module: str, peer: str, rounds: int, few_rounds: int) -> str:
     rates = []
-    for store in ("memory", "lmdb", "lmdb-completion", "redis", "redis-durable", "postgres"):
+    for store in ("memory", "lmdb", "lmdb-completion", "redis", "redis-batches", "redis-durable", "postgres"):
         _, connections, title = STORES[store]
         in_memory = store == "memory"
         same_reads = store in ("lmdb-completion", "redis-durable")  # as the store before it

@@ -346,8 +346,7 @@ check_default_user(struct findings *findings, const struct redis_uri *uri, struc
 	const char *const may_select[] = {"ACL", "DRYRUN", "default", "SELECT", "1", NULL};
 	redisReply *reply;
 
-	if (!idem_redis_has_own_user(uri) || !idem_redis_info_is(info, "aof_enabled", "1") ||
-	    idem_redis_loads_all_transactions(info))
+	if (!idem_redis_info_is(info, "aof_enabled", "1") || idem_redis_loads_all_transactions(info))
 		return;
 	idem_redis_sample_name(uri->prefix, 0, name);
 	reply = redis_server_ask(server, may_set);

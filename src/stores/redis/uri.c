@@ -524,12 +524,6 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 	return rc;
 }
 
-bool
-idem_redis_has_own_user(const struct redis_uri *uri)
-{
-	return uri->login.user != NULL && strcmp(uri->login.user, "default") != 0;
-}
-
 void
 idem_redis_uri_free(struct redis_uri *uri)
 {

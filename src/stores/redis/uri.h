@@ -48,8 +48,6 @@ struct redis_uri {
 /* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
 int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
 void idem_redis_uri_free(struct redis_uri *uri);
-/* Tells whether the store logs in as another user than "default". */
-bool idem_redis_has_own_user(const struct redis_uri *uri);
 
 /* "host:port", as messages have it. */
 void idem_redis_address_text(const struct address *address, char *buf, size_t cap);

@@ -84,7 +84,7 @@ def served(guarded):
     return lambda uri: guarded(http=f'idempotency_store keys "{uri}" timeout=10s;', workers=1)
 
 
-def uri_of(server, options="", user=None):
+def uri_of(server, options="&batch=on", user=None):
     return f"redis://{f'{user}:secret@' if user else ''}{server.host}:{server.port}?connections=1{options}"
 
 
@@ -130,7 +130,6 @@ def test_a_pinned_request_takes_two_scripts_with_the_released_rights(own, served
 
 
 @pytest.mark.parametrize("shards, options, reason", [
-    (2, "", "the address leads to several servers"),
     (2, "&batch=on", "the address leads to several servers"),
     (1, "&batch=off", "the URI has batch=off"),
     (1, "&evicting=refuse", "the URI has evicting=refuse")])
@@ -143,7 +142,7 @@ def test_keys_are_sent_one_by_one(own, served, shards, options, reason):
 
 def test_a_server_that_hides_its_identity_gets_no_batch(own, served):
     proxy = own(Proxy(own(Redis("--rename-command", "INFO", ""))))
-    assert_executes_once(served(uri_of(proxy, "&batch=on")))
+    assert_executes_once(served(uri_of(proxy)))
     assert proxy.batches == 0
 
 
@@ -208,3 +207,16 @@ def test_keys_survive_a_crash_of_a_server_with_a_restricted_default_user(own, se
     assert send(gateway, keys) == len(keys)
     is_at_risk = "+set" not in default_rights and "add batch=on" in doctor(uri_of(server, "", "admin"))
     assert ("a restart can lose all of them" in doctor(uri_of(server, "&batch=on", "admin"))) == is_at_risk
+
+
+def test_without_the_option_keys_survive_a_later_restriction_of_the_default_user(own, served, tmp_path, key):
+    users = tmp_path / "users.acl"
+    users.write_text("user default on nopass ~* &* +@all\n")
+    server = own(Redis("--appendonly", "yes", "--aclfile", str(users)))
+    keys = execute(served(uri_of(server, "")))
+    users.write_text("user default on nopass +ping\nuser admin on >secret ~* &* +@all\n")
+    server.kill()
+    server.start()
+    gateway = served(uri_of(server, "", "admin"))
+    wait_until(lambda: request(gateway, "/a", key, headers=CALLER).status == 200)
+    assert send(gateway, keys) == len(keys)

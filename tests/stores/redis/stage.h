@@ -46,7 +46,7 @@ await_scripts(struct stage *stage, long long count)
 }
 
 static inline void
-stage_make(struct stage *stage)
+stage_make_with(struct stage *stage, const char *options)
 {
 	struct redis_server *server = &stage->scene.world.redis;
 	char path[256], uri[512];
@@ -57,11 +57,17 @@ stage_make(struct stage *stage)
 	(void)snprintf(path, sizeof path, "%s/proxy", server->directory);
 	stage->proxy = proxy_make(stage->owner.loop, path, server->socket, 0);
 	stage->scene.world.timeout_ms = 10000;
-	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1", path);
+	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1%s", path, options);
 	scene_open_uri(&stage->scene, uri);
 	(void)snprintf(stage->scene.world.uri, sizeof stage->scene.world.uri, "unix:%s", server->socket);
 	stage->owner.store = server_world_open(&stage->scene.world, stage->owner.loop);
 	assert_non_null(stage->owner.store);
+}
+
+static inline void
+stage_make(struct stage *stage)
+{
+	stage_make_with(stage, "");
 }
 
 static inline void

@@ -163,7 +163,7 @@ warm_up(int claims)
 static void
 begin(void)
 {
-	stage_make(&stage);
+	stage_make_with(&stage, "&batch=on");
 	assert_true(warm_up(40));
 }
 
@@ -345,7 +345,7 @@ TEST(batches_begin_though_the_server_took_no_writes_during_the_first_check)
 	static const char *const settings[] = {"maxmemory", "min-replicas-to-write"};
 
 	for (size_t i = 0; i < 2; i++) {
-		stage_make(&stage);
+		stage_make_with(&stage, "&batch=on");
 		(void)SAY("CONFIG SET %s 1", settings[i]);
 		assert_false(warm_up(40));
 		assert_string_equal(SAY("DBSIZE"), "0");
@@ -448,10 +448,10 @@ TEST(a_late_claim_is_discarded_without_failing_a_younger_one)
 {
 	char uri[512];
 
-	stage_make(&stage);
+	stage_make_with(&stage, "&batch=on");
 	scene_close(&stage.scene);
 	stage.scene.world.timeout_ms = 1500;
-	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1", stage.scene.world.redis.socket);
+	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1&batch=on", stage.scene.world.redis.socket);
 	scene_open_uri(&stage.scene, uri);
 	assert_true(warm_up(40));
 	make_claims(2);

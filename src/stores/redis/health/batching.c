@@ -24,8 +24,8 @@
 /*
  * A script with several writes becomes a transaction in the append-only file.  Older servers load that with
  * the permissions of the user "default", and drop its writes if that user may not make them
- * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  Another user cannot see
- * those permissions.  Valkey's redis_version is always 7.2.
+ * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  What counts are the
+ * permissions at the next start, which no client can know.  Valkey's redis_version is always 7.2.
  */
 bool
 idem_redis_loads_all_transactions(const char *info)
@@ -55,10 +55,9 @@ idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info)
 		return "the URI has evicting=refuse";
 	if (!idem_redis_info_text(info, "run_id", run_id))
 		return "INFO does not show run_id";
-	if (uri->batch == BATCH_AUTO && idem_redis_has_own_user(uri) &&
-	    !idem_redis_loads_all_transactions(info))
+	if (uri->batch == BATCH_AUTO && !idem_redis_loads_all_transactions(info))
 		return "for more speed, add batch=on to the URI, but only if the server's user \"default\" "
-		       "may write the keys too (docs/redis.md)";
+		       "may write the keys, now and later (docs/redis.md)";
 	return NULL;
 }
 
