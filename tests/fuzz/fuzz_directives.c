@@ -99,8 +99,8 @@ require_location(const ngx_http_idempotency_loc_conf_t *conf)
 {
 	const struct idem_body_rules *rules = conf->body_rules;
 
-	require(conf->ttl >= 1000 && conf->lease >= 100);
-	require(conf->max_response == NGX_CONF_UNSET_SIZE || conf->max_response <= 512 << 20);
+	require(conf->settings.ttl_ms >= 1000 && conf->settings.lease_ms >= 100);
+	require(conf->settings.max_response == IDEM_UNSET || conf->settings.max_response <= 512 << 20);
 	require(conf->key_min == NGX_CONF_UNSET_UINT ||
 	        (conf->key_min >= 1 && conf->key_min <= conf->key_max && conf->key_max <= IDEM_KEY_MAX));
 	require(rules == NGX_CONF_UNSET_PTR || rules->only_count == 0 || rules->ignore_count == 0);

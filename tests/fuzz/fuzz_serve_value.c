@@ -9,9 +9,9 @@
 
 /* The list of secrets would grow with each input. */
 #define secrets_remember(text) true
-#include "serve/builtin.c" /* NOLINT(bugprone-suspicious-include) */
-#include "serve/jwks.c"    /* NOLINT(bugprone-suspicious-include) */
-#include "serve/routes.c"  /* NOLINT(bugprone-suspicious-include) */
+#include "serve/builtin.c"   /* NOLINT(bugprone-suspicious-include) */
+#include "serve/jwks.c"      /* NOLINT(bugprone-suspicious-include) */
+#include "serve/locations.c" /* NOLINT(bugprone-suspicious-include) */
 
 /* The states of ngx_conf_read_token(), for text without tabs and line breaks. */
 enum lexer { BETWEEN, BARE, QUOTED, AFTER_QUOTE };
