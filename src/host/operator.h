@@ -1,5 +1,5 @@
 /*
- * A channel that also serves operators.  It needs src/admin/, which the shared library and WebAssembly lack.
+ * A channel that also serves operators.  It needs src/admin/, which the shared library lacks.
  *
  *   ADMIN  the method, path, query and If-Match of a request to the admin API, each as bytes that end with
  *          a NUL, and its body up to the end
