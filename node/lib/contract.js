@@ -90,7 +90,7 @@ async function unpack(coding, body) {
 async function completeIdentity({ options }, req, identity) {
   const { body } = identity;
   const out = new Writer(16).number(!options.scope).bytes(await unpack(req.headers["content-encoding"], body));
-  out.bytes(Reflect.get(body, "start"));
+  out.bytes(Reflect.get(body, "start")).bytes(Reflect.get(req, "socket")?.remoteAddress);
   const before = out.buffer.subarray(0, out.length);
   identity.body = Array.isArray(body) ? [before, ...body] : { summary: Buffer.concat([before, body.summary]) };
   return identity;

@@ -286,6 +286,7 @@ prepare_by_contract(struct idem_exchange *exchange, bool is_summary, struct idem
 
 	request.unpacked = idem_wire_read_bytes(&in);
 	request.body = idem_wire_read_bytes(&in);
+	request.peer = idem_wire_read_bytes(&in);
 	if (is_summary)
 		request.summary = in;
 	else

@@ -16,8 +16,8 @@
  *   head     line, key, operation, label, user, the scope and the former one, fields
  *   scope    bytes, is_text, enum idem_trust_setting
  *
- * With a contract, three more values precede the body or its summary: has_default_scope, the unpacked body,
- * and the start of a summarized one.  contract.h describes them.
+ * With a contract, four more values precede the body or its summary: has_default_scope, the unpacked body,
+ * the start of a summarized one, and the peer.  contract.h describes them.
  *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
  * idem_result, the key's id, code, reason, fields, coding and body.

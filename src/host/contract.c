@@ -91,7 +91,8 @@ read_form(struct search *search, struct idem_bytes name, struct idem_writer *val
 	case IDEM_FORM_FOUND:
 		idem_wire_write_raw(value, field, len);
 		free(field);
-		return FOUND;
+		/* The script that fills the field may not have run. */
+		return len == 0 && search->exchange->route->settings.stops_double_submits ? ABSENT : FOUND;
 	case IDEM_FORM_AMBIGUOUS:
 		search->detail = idem_http_key_ambiguous;
 		return INVALID;
@@ -273,6 +274,8 @@ idem_exchange_prepare_by_contract(struct idem_exchange *exchange, const struct i
 		return false;
 	}
 	exchange->contract->has_default_scope = request->has_default_scope;
+	if (request->peer.len > 0 && request->peer.len < sizeof exchange->contract->peer)
+		memcpy(exchange->contract->peer, request->peer.data, request->peer.len);
 	finding = find_key(&search, &exchange->route->terms->key, &exchange->contract->client_key);
 	if (finding != FOUND && !admit_without_key(&search, finding))
 		return false;

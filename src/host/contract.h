@@ -10,6 +10,7 @@ struct idem_contract_request {
 	struct idem_bytes body;     /* as it was sent; with a summary, only its start */
 	struct idem_bytes summary;  /* a struct idem_body_summary */
 	struct idem_bytes unpacked; /* if the body is gzip or deflate, up to IDEM_ROUTE_JSON_MAX */
+	struct idem_bytes peer;     /* the connection's address, as text */
 };
 
 /* Replaces all steps before idem_exchange_begin().  False: it has given the last reply. */

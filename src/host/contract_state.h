@@ -11,6 +11,7 @@ struct idem_contract_state {
 	struct idem_key client_key; /* without its namespace; empty if it has none */
 	struct idem_key former_key; /* with its namespace; likewise */
 	struct idem_expansion event_space, operation;
+	char peer[64];
 	bool has_default_scope;
 	struct idem_http_submit submit;
 };

@@ -24,6 +24,20 @@ tell_outer(const struct idem_exchange *exchange, enum idem_judgement outcome, st
 	return 1;
 }
 
+/* Writes the cookies that a form's duplicate gets, at most IDEM_JAR_MAX, and returns their number. */
+static size_t
+list_cookies(const struct idem_exchange *exchange, struct idem_field *ret_fields)
+{
+	struct idem_bytes run = idem_guard_cookies(exchange->guard);
+	struct idem_field field;
+	size_t count = 0;
+
+	while (count < IDEM_JAR_MAX && idem_response_next(&run, &field))
+		if (idem_http_is_valid_field(field))
+			ret_fields[count++] = field;
+	return count;
+}
+
 void
 idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const char *text)
 {
@@ -59,7 +73,7 @@ static void
 send_answer(struct idem_exchange *exchange, struct idem_reply reply, const struct idem_http_answer *answer)
 {
 	const struct idem_route *route = exchange->route;
-	struct idem_field fields[3 + IDEM_HTTP_ANSWER_FIELDS_MAX];
+	struct idem_field fields[3 + IDEM_HTTP_ANSWER_FIELDS_MAX + IDEM_JAR_MAX];
 	char values[IDEM_HTTP_ANSWER_BUF_LEN + IDEM_PROBLEM_URL_MAX];
 	size_t count = 0;
 
@@ -68,6 +82,8 @@ send_answer(struct idem_exchange *exchange, struct idem_reply reply, const struc
 	count += tell_outer(exchange, answer->outcome, fields + count);
 	count += idem_http_list_answer_fields(&route->rules, answer, route->settings.docs_url, values,
 	                                      fields + count);
+	if (reply.result == IDEM_RESULT_NOT_KEPT)
+		count += list_cookies(exchange, fields + count);
 	reply.status = answer->status;
 	reply.fields = (struct idem_fields){fields, count};
 	route->reply(exchange, &reply);
@@ -200,10 +216,7 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 		if (idem_http_is_valid_field(field) && !idem_response_field_left_out(field.name) &&
 		    !((skipped > 0 || reply.coding.len > 0) && idem_http_describes_body(field.name)))
 			fields[count++] = field;
-	run = idem_guard_cookies(exchange->guard);
-	for (size_t i = 0; i < IDEM_JAR_MAX && idem_response_next(&run, &field); i++)
-		if (idem_http_is_valid_field(field))
-			fields[count++] = field;
+	count += list_cookies(exchange, fields + count);
 	count +=
 		tell_outer(exchange, is_refusal ? IDEM_JUDGED_REFUSED : IDEM_JUDGED_EXECUTED, fields + count);
 	reply.fields = (struct idem_fields){fields, count};
