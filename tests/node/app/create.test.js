@@ -31,6 +31,7 @@ test("close() leaves nothing in the process, and neither does a failed open()", 
     Object.getOwnPropertySymbols(globalThis).filter(({ description }) => /idem/.test(description))];
   const before = look();
   const all = [createIdem({ store: "memory:" }), createIdem({ store: lmdb("closed") }), await Idem.open("memory:", { scope })];
+  all[0].guard({ contract: "double-submit" });
   const running = all.map((idem) => idem.once(job, () => 1));
   assert.notDeepEqual(look(), before);
   await Promise.all([...all, createIdem({ store: undefined })].map((idem) => idem.close()));
