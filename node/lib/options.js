@@ -69,6 +69,10 @@ const TYPES = {
   methods: LIST,
   required: FLAG,
   fingerprintBody: TEXT,
+  contract: TEXT,
+  eventId: TEXT,
+  ignore: LIST,
+  window: TEXT,
   trust: TEXT,
   sentScope: TEXT,
   newCredential: TEXT,
@@ -101,10 +105,6 @@ const TYPES = {
   docsUrl: TEXT,
   notExecuted: TEXT,
   firstResult: TEXT,
-  contract: TEXT,
-  eventId: TEXT,
-  ignore: LIST,
-  window: TEXT,
   // end
 };
 
