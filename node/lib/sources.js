@@ -47,14 +47,17 @@ function digestOrigin(option, scope, { args, login = args[0] }, headers) {
   const logins = ["user", "auth", "session"].map((name) => Object.getOwnPropertyDescriptor(login, name)?.value);
   const ofLogin = [...listValues([...logins, args[1]], "login", 3)];
   const ofHeaders = [...listValues(headers, "headers", 1)];
+  let isAmbiguous = false; // as for user 1 of tenant 1
   /** @param {string} part */
-  const findPaths = (part) => {
+  const findPath = (part) => {
     const values = ofLogin.some(([, text]) => text === part) ? ofLogin : ofHeaders;
-    return values.flatMap(([path, text]) => (text === part ? [path] : [])).join();
+    const found = values.filter(([, text]) => text === part);
+    if (found.length > 1) isAmbiguous = true;
+    return found[0]?.[0];
   };
   const lines = Buffer.from(scope).toString().split("\n");
-  const shapes = lines.map((line) => findPaths(line) || line.replace(/[^:/|]+/g, (part) => findPaths(part) || part));
-  return digest(shapes.join("\n"));
+  const shapes = lines.map((line) => findPath(line) || line.replace(/[^:/|]+/g, (part) => findPath(part) || part));
+  return isAmbiguous ? "" : digest(shapes.join("\n"));
 }
 
 module.exports = { digestOrigin, digestSource };

@@ -119,13 +119,14 @@ test("a reworded scope is no change", async () => {
     [(req) => [req.user.org, req.user.id], ({ user }) => [user?.org, user?.id], []],
     [(req) => req.user.id, ({ user }) => user.org, ["settings-changed"]],
     [(req) => req.user.id, ({ user }) => user.team ?? user.id, ["settings-changed"]],
+    [(req) => req.user.name, (req) => req.user.shop.name, ["settings-changed"]],
     [(req) => req.user.org, (req) => req.user.org.toLowerCase(), ["settings-changed"]],
   ];
   for (const [number, [before, after, codes]] of cases.entries()) {
     takeCodes();
     for (const [id, scope] of [before, after].entries()) {
       const idem = createIdem({ store: lmdb(`reworded-${number}`), scope });
-      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}` } }), { params: new Proxy({}, { ownKeys: never }) });
+      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}`, name: "a", shop: { name: "a" } } }), { params: new Proxy({}, { ownKeys: never }) });
       await idem.close();
     }
     assert.deepEqual(takeCodes(), codes, String(after));
