@@ -1,5 +1,4 @@
 host_sources = files(
-  '../engine/content_rules.c',
   'ask.c',
   'channel.c',
   'clues.c',
