@@ -33,10 +33,16 @@ idem_guard_restore_swap(struct idem_guard *guard, const struct idem_id *id)
 	guard->io.want_payload = guard->op.verb != IDEM_RENEW;
 }
 
+uint64_t
+idem_guard_now(const struct idem_guard *guard)
+{
+	return guard->env->loop->ops->now_ms(guard->env->loop);
+}
+
 void
 idem_guard_restart_timeout(struct idem_guard *guard)
 {
-	guard->op_until_ms = guard->env->loop->ops->now_ms(guard->env->loop) + guard->env->store_timeout_ms;
+	guard->op_until_ms = idem_guard_now(guard) + guard->env->store_timeout_ms;
 }
 
 bool

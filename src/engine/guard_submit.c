@@ -1,8 +1,8 @@
 /*
  * The ios that guard_submit.h describes, around those of idem_step():
  *
- *   without a key   read the alias -> take the turn -> claim -> for a record, read the last edit and the
- * cookies with a key      read the alias -> end the turn -> read the key's alias -> claim -> read the cookies
+ *   without a key   read the alias -> take the turn -> claim -> read the last edit and the cookies
+ *   with a key      read the alias -> end the turn -> read the key's alias -> claim -> read the cookies
  *   afterwards      write the cookies, the alias and the last edit -> record
  */
 #include <stdlib.h>
