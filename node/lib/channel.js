@@ -58,6 +58,8 @@ class Channel {
   /** @type {import("./binding").Binding | undefined} */
   binding;
   isEncrypted = false;
+  /** What the store has last said about a trouble. */
+  lastReport = "";
   /** The number of engines that use it. */
   users = 0;
   /** It has failed to open, or is stopped. */
@@ -192,8 +194,9 @@ class Channel {
 
   /** @param {string} sentence */
   #report(sentence) {
-    if (!sentence.includes(NEW_STORE))
-      warn(this.settings, "store", sentence.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init"));
+    if (sentence.includes(NEW_STORE)) return;
+    this.lastReport = sentence.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init");
+    warn(this.settings, "store", this.lastReport);
   }
 
   /** @param {import("./wire").Reply} reply */

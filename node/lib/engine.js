@@ -29,11 +29,12 @@ function mayHaveReplicas() {
 
 class Engine {
   counters = new Counters();
+  hasTransactions = false;
   /** @type {Map<string, string>} The source of the work, by the ids of recent jobs. */
   recentWork = new Map();
   /** @type {Channel | undefined} */
   #channel;
-  #needs = { transactions: false, sharedStore: false };
+  #needsSharedStore;
   #active = 0;
   /** @type {Promise<void> | undefined} */
   #closing;
@@ -41,7 +42,6 @@ class Engine {
   #whenIdle = () => {};
   #uri;
   #hasKeyFile;
-  #isLazy;
 
   /**
    * @param {string} uri It is empty if none was given.
@@ -57,24 +57,22 @@ class Engine {
     this.schema = query.get("schema") ?? "idem";
     this.#uri = uri;
     this.#hasKeyFile = query.has("key_file");
-    this.#isLazy = isLazy;
-    this.#needs.sharedStore = settings.refusesLocalStore;
+    this.isLazy = isLazy;
+    this.#needsSharedStore = settings.refusesLocalStore;
     startTapping(binding);
     expectBodies(settings);
   }
 
   // ---- what the store must offer ----
 
-  /** @param {{ transactions?: boolean, sharedStore?: boolean }} needs */
-  #findFault({ transactions, sharedStore }) {
+  /** @param {boolean} needsSharedStore */
+  #findFault(needsSharedStore) {
     if (!this.#uri) {
       return new TypeError(
         'idem: the option store is empty. Set it to a URI such as "redis://localhost", or to "memory:" in development.',
       );
     }
-    if (transactions && (this.kind !== "postgres" || this.#hasKeyFile || this.#channel?.isEncrypted))
-      return new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
-    if (sharedStore && this.kind === "memory" && mayHaveReplicas()) {
+    if (needsSharedStore && this.kind === "memory" && mayHaveReplicas()) {
       return new TypeError(
         "idem: in production, in a cluster or under Kubernetes, each process would have its own memory: store and " +
           'execute each key again. Use LMDB, Redis or PostgreSQL, or set the option localStore to "allow".',
@@ -83,30 +81,32 @@ class Engine {
     return undefined;
   }
 
-  /** Throws unless a transaction can write this store's records. */
+  /** Throws if a transaction cannot write this store's records. */
   requireTransactions() {
-    const fault = this.#findFault({ transactions: true });
-    if (fault) throw fault;
+    if (this.#uri && (this.kind !== "postgres" || this.#hasKeyFile || this.#channel?.isEncrypted))
+      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
   }
 
   /**
-   * Throws if the store does not fit a route. Before its first use, that fails the opening instead, since a build
+   * Throws if the store does not fit a route. Before its first use, ready() and requests fail instead, since a build
    * loads the routes without the real store.
    * @param {Settings} settings
    */
   addRoute(settings) {
-    const needs = { transactions: Boolean(settings.options.transaction), sharedStore: settings.refusesLocalStore };
-    const fault = this.#channel?.hasEnded === false && this.#findFault(needs);
-    if (fault) throw fault;
-    this.#needs.transactions ||= needs.transactions;
-    this.#needs.sharedStore ||= needs.sharedStore;
+    if (this.#channel?.hasEnded === false) {
+      const fault = this.#findFault(settings.refusesLocalStore);
+      if (fault) throw fault;
+      if (settings.options.transaction) this.requireTransactions();
+    }
+    this.hasTransactions ||= Boolean(settings.options.transaction);
+    this.#needsSharedStore ||= settings.refusesLocalStore;
     if (!this.#closing) expectBodies(settings);
   }
 
   // ---- opening ----
 
   get isClosed() {
-    return this.#closing !== undefined || (!this.#isLazy && Boolean(this.#channel?.hasEnded));
+    return this.#closing !== undefined || (!this.isLazy && Boolean(this.#channel?.hasEnded));
   }
 
   refuseIfClosed() {
@@ -117,8 +117,8 @@ class Engine {
   connect() {
     this.refuseIfClosed();
     if (this.#channel && !this.#channel.hasEnded) return this.#channel;
-    const fault = this.#findFault(this.#needs);
-    const mayShare = this.#isLazy && !fault;
+    const fault = this.#findFault(this.#needsSharedStore);
+    const mayShare = this.isLazy && !fault;
     let channel = mayShare ? shared.get(this.#uri) : undefined;
     if (!channel || channel.hasEnded) channel = openChannel(fault ?? this.#uri, this.settings);
     if (mayShare) shared.set(this.#uri, channel);

@@ -103,6 +103,7 @@ class Exchange {
    * @param {unknown} request For events.
    */
   constructor(engine, settings, identity, request) {
+    if (settings.options.transaction) engine.requireTransactions();
     this.#engine = engine;
     this.#settings = settings;
     this.#request = request;

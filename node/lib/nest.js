@@ -51,7 +51,8 @@ function isRoute({ prototype }, name) {
 /** @param {Function} type A class without methods can be the base of controllers. */
 function mayBeController(type) {
   const names = Object.getOwnPropertyNames(type.prototype); // The constructor has a controller's path.
-  return names.length === 1 || names.some((name) => isRoute(type, name));
+  const isBase = names.length === 1 && !metadata.hasOwnMetadata("__injectable__", type);
+  return isBase || names.some((name) => isRoute(type, name));
 }
 
 /** @param {Settings} settings Nest calls interceptors only for routes. */
@@ -222,6 +223,8 @@ function makeModule(Idem, createIdem, getGuards) {
             HttpException ??= findHttpException();
             warnOfMisplaced(engine.settings);
             await engine.connect().opened;
+            if (!engine.isLazy) return;
+            await idem.ready().catch((/** @type {Error} */ error) => warn(engine.settings, "store", error.message));
           },
           onApplicationShutdown: () => idem.close({ timeout }),
         };

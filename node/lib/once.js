@@ -1,7 +1,7 @@
 // Runs a job once for its key.
 "use strict";
 const { clearTimeout, setTimeout } = require("node:timers");
-const { isUint8Array } = require("node:util").types;
+const { isAsyncFunction, isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
 const { NO_SCOPE, toName, toScope } = require("./names");
 const { holdRequest, isInNext, isNavigation } = require("./next");
@@ -37,6 +37,7 @@ const RECENT_MAX = 4096;
 function configure(engine, { scope, key, step, label, input, retryOn, transaction, codec, ...own }) {
   if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
     throw new TypeError("idem: the option codec needs the functions encode and decode");
+  if (isAsyncFunction(codec?.encode)) throw new TypeError("idem: a codec's function encode must not be async");
   if (retryOn !== undefined && typeof retryOn !== "function")
     throw new TypeError("idem: the option retryOn must be a function of the error");
   if (transaction !== undefined) {
@@ -137,6 +138,12 @@ async function isHarmless({ transaction, retryOn }, settings, error) {
   }
 }
 
+/** @type {(job: Job) => Job} A redirect is a success, which a retryOn that accepts most errors would repeat. */
+function hideNavigation(job) {
+  const { retryOn } = job;
+  return retryOn ? { ...job, retryOn: (error) => !isNavigation(error) && retryOn(error) } : job;
+}
+
 /** @type {(job: Job, settings: Settings, error: any) => Promise<import("./exchange").Recording>} */
 async function judgeError(job, settings, error) {
   if (job.transaction && isNavigation(error)) {
@@ -200,6 +207,8 @@ async function runJob(engine, job, work) {
   compareWork(engine, settings, verdict, work);
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label, job.codec);
   if (job.transaction) work = addTransaction(job, engine.schema, settings, verdict.body.toString(), work);
+  // Programs that use Idem.open() may rely on retryOn to release the key of a redirect.
+  if (engine.isLazy) job = hideNavigation(job);
   if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});
 
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.

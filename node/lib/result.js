@@ -20,6 +20,8 @@ function refuseOpaque(_name, value) {
   if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
     return value;
   const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type === "FormData" || type === "File")
+    throw new TypeError(`idem: JSON cannot hold the type ${type}: pass the FormData itself as the input`);
   if (type !== "Object")
     throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
   return value;
@@ -58,7 +60,7 @@ function warnOfClass(settings, value) {
   const message =
     `A job's result holds an instance of ${name || "a class"}, which becomes a plain object. ` +
     "Fields that its class hides, as with @Exclude(), are stored and can reach clients. " +
-    "Return plain data, or give the job a codec.";
+    "Return plain data, or give the job a codec that stores plain data.";
   warn(settings, "result-class", message);
 }
 
@@ -68,7 +70,7 @@ function encodeResult(original, settings, codec) {
   const result = codec ? codec.encode(original) : original;
   const body = serialize(result, (name, value) => {
     refuseOpaque(name, value);
-    if (!codec) warnOfClass(settings, value);
+    warnOfClass(settings, value);
     return value;
   });
   if (Buffer.byteLength(body) > maxResponse) throw new RangeError("idem: the job's result exceeds maxResponse");

@@ -186,9 +186,9 @@ def submit(site, form):
 @pytest.mark.parametrize("item", ["tea", "redirects"])
 def test_a_server_action_runs_once_after_the_login(site, item):
     fill_in = load_form(site)
-    assert submit(site, fill_in("rare")) == "500"
+    assert submit(site, fill_in("rare")) == "/order?error=sold-out"
     first = submit(site, fill_in(item))
-    assert [submit(site, form) for form in (fill_in(item), fill_in("jam"), fill_in(item, ""))] == [first, "500", "/login"]
+    assert [submit(site, form) for form in (fill_in(item), fill_in("jam"), fill_in(item, ""))] == [first, "/order?error=used", "/login"]
     orders = {first, submit(site, fill_in(item, "bob")), submit(site, load_form(site)(item))}
     assert [order.startswith("/orders/") for order in orders] == [True] * 3
 

@@ -27,10 +27,11 @@ PROGRAMS = {
         %(job)s parcel satisfies string; %(steps)s %(ordered)s""",
     "worker": "%(bullmq-open)s %(job-transaction)s %(bullmq)s %(bullmq-add)s",
     "metrics": IDEM + 'import { Counter, Gauge } from "prom-client"; %(metrics)s',
-    "codec": IDEM + """import { Exclude, instanceToPlain, plainToInstance } from "class-transformer";
+    "codec": IDEM + """import { Exclude, instanceToPlain } from "class-transformer";
         class User { id?: number; @Exclude() hash?: string; greet() { return `user ${this.id}`; } }
         let runs = 0;
-        const job = { scope: "a", key: 1 }, createUser = async () => Object.assign(new User(), { id: ++runs, hash: "s3cret" });
+        const job = { scope: "a", key: 1 }, createUser = () => loadUser(++runs);
+        const loadUser = async (id: number) => Object.assign(new User(), { id, hash: "s3cret" });
         for (const _ of [1, 2]) { %(codec)s console.log(JSON.stringify([user.greet(), instanceToPlain(user)])); }
         console.log((await idem.get(job))?.response?.body);""",
     "trpc": IDEM + """import { createTRPCClient, httpBatchLink, httpBatchStreamLink } from "@trpc/client";
@@ -89,7 +90,7 @@ def test_no_recipe_is_left_out():
 
 
 def test_a_codec_neither_stores_nor_returns_a_hidden_field(compiled):
-    assert run(compiled / "codec.mjs") == [["user 1", {"id": 1}]] * 2 + [{"id": 1}]
+    assert run(compiled / "codec.mjs") == [["user 1", {"id": 1}]] * 2 + [1]
 
 
 def test_trpc_claims_each_call_after_the_login(compiled):

@@ -68,11 +68,18 @@ test("a build can load routes with a store that requests could not use", async (
   process.env.NODE_ENV = "production";
   t.after(() => delete process.env.NODE_ENV);
   for (const [store, options, message] of [[undefined, { transaction: true }, /store is empty/], ["memory:", {}, /in production/],
-    [lmdb("plain"), { transaction: true }, /needs a PostgreSQL/], [`unix:${DIRECTORY}/absent?timeout=100ms`, {}, /does not answer/]]) {
+    [`unix:${DIRECTORY}/absent?timeout=100ms`, {}, /No such file/]]) {
     const idem = create(t, { store, scope });
     assert.equal((await idem.fetch(never, options)(makeRequest("k"))).status, 503);
-    await assert.rejects(idem.ready(), message);
+    await assert.rejects(idem.ready(), { code: "store-unavailable", message });
   }
+});
+
+test("a route that needs PostgreSQL fails alone", async (t) => {
+  const idem = create(t, { scope });
+  await assert.rejects(idem.fetch(never, { transaction: true })(makeRequest("k")), /needs a PostgreSQL/);
+  await assert.rejects(idem.ready(), /needs a PostgreSQL/);
+  assert.equal((await idem.fetch(pay)(makeRequest("k"))).status, 200);
 });
 
 test("wrong options throw at once, and only routes need a scope", async (t) => {
@@ -126,7 +133,7 @@ test("a reworded scope is no change", async () => {
     takeCodes();
     for (const [id, scope] of [before, after].entries()) {
       const idem = createIdem({ store: lmdb(`reworded-${number}`), scope });
-      await idem.fetch(pay)(Object.assign(makeRequest("k"), { user: { id, org: `org-${id}`, name: "a", shop: { name: "a" } } }), { params: new Proxy({}, { ownKeys: never }) });
+      await idem.fetch(pay)(Object.assign(makeRequest(`k${id}`), { user: { id, org: `org-${id}`, name: "a", shop: { name: "a" } } }), { params: new Proxy({}, { ownKeys: never }) });
       await idem.close();
     }
     assert.deepEqual(takeCodes(), codes, String(after));
@@ -170,7 +177,9 @@ test("a result with a class needs a codec, whose failure never repeats the work"
   await idem.once({ ...job, key: "plain" }, () => [{ at: new Date() }, Object.create(null)]);
   assert.deepEqual(takeCodes(), []);
   await idem.once({ ...job, key: "class" }, () => ({ users: [new User()] }));
-  assert.deepEqual(takeCodes(), ["result-class"]);
+  await idem.once({ ...job, key: "same", codec: { encode: Object, decode: Object } }, () => new User());
+  assert.deepEqual(takeCodes(), ["result-class", "result-class"]);
+  await assert.rejects(idem.once({ ...job, codec: { async encode() {}, decode() {} } }, never), /not be async/);
   const codec = { encode: ({ id }) => id, decode: (id) => Object.assign(new User(), { id }) };
   const work = t.mock.fn(() => new User());
   await assert.rejects(idem.once({ ...job, codec: { ...codec, decode: never } }, work), assert.AssertionError);
@@ -194,6 +203,6 @@ test("a form is compared by its fields and files", async (t) => {
 test("a job's redirect is replayed, and no result can pass for one", async (t) => {
   const idem = create(t);
   const digest = "NEXT_REDIRECT;push;/thanks;307;";
-  for (const work of [() => Promise.reject({ digest }), never]) await assert.rejects(idem.once(job, work), { digest });
+  for (const work of [() => Promise.reject({ digest }), never]) await assert.rejects(idem.once({ ...job, retryOn: () => true }, work), { digest });
   for (const work of [() => digest, never]) assert.equal(await idem.once({ ...job, key: 2 }, work), digest);
 });

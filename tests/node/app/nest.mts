@@ -38,7 +38,7 @@ class Payments {
 @Injectable()
 @Idempotent()
 class Processor {
-  process() {}
+  process = () => {};
 }
 
 test("a decorator outside of a route is named at the start", async () => {
@@ -59,6 +59,15 @@ test("a controller's unit test needs no module, but an application does", async 
 test("an application does not start without its store", async () => {
   const module = await Test.createTestingModule({ imports: [IdemModule.forRoot({ store: undefined })] }).compile();
   await assert.rejects(module.init(), /store is empty/);
+});
+
+test("a store that does not answer is named at the start", async () => {
+  const messages: string[] = [];
+  subscribe("idem:warning", ({ message }: any) => messages.push(message));
+  const store = `unix:${import.meta.dirname}/absent?timeout=100ms`;
+  const module = await (await Test.createTestingModule({ imports: [IdemModule.forRoot({ store })] }).compile()).init();
+  assert.match(messages.join(), /not ready/);
+  await module.close();
 });
 
 for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
