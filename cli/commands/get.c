@@ -41,7 +41,7 @@ show(struct context *context, const struct idem_cell *cell)
 		(void)print(&context->id, cell, NULL); /* it fails either way */
 		return EXIT_STORE;
 	}
-	rc = idem_response_decode(cell->payload, &response);
+	rc = idem_response_decode_to_show(cell->payload, &response);
 	if (rc == IDEM_OK)
 		return print(&context->id, cell, &response) ? EXIT_DONE : EXIT_STORE;
 	say("cannot read the record: %s", idem_strerror(rc));

@@ -7,7 +7,9 @@
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include "../base/bytes.h"
 #include "../base/hex.h"
+#include "../engine/guard_submit.h"
 #include "causes.h"
 
 uint64_t
@@ -222,6 +224,18 @@ set_body(json_t *record, struct idem_bytes body)
 	if (text != NULL)
 		return json_object_set_new(record, "body", text);
 	return json_object_set_new(record, "body_base64", json_base64(body));
+}
+
+int
+idem_response_decode_to_show(struct idem_bytes payload, struct idem_response *ret_response)
+{
+	int rc = idem_response_decode(payload, ret_response);
+
+	if (rc == IDEM_OK && idem_bytes_is(ret_response->label, IDEM_COOKIES_LABEL)) {
+		ret_response->field_count = 0;
+		ret_response->field_run.len = 0;
+	}
+	return rc;
 }
 
 json_t *

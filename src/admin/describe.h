@@ -33,6 +33,10 @@ struct idem_bytes idem_response_phrase(const struct idem_response *response);
 #define IDEM_CELL_VERSION_SIZE 33
 bool idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE]) IDEM_MUST_CHECK;
 
+/* Like idem_response_decode(), but leaves out a form's cookies, which hold a user's live session. */
+int idem_response_decode_to_show(struct idem_bytes payload,
+                                 struct idem_response *ret_response) IDEM_MUST_CHECK;
+
 /* These return a new object, or NULL if memory is short. */
 json_t *idem_cell_json(const struct idem_id *id, const struct idem_cell *cell);
 json_t *idem_response_json(const struct idem_response *response, bool body);

@@ -68,7 +68,7 @@ describe(const struct idem_admin_request *request, const struct idem_cell *cell)
 		warning = "the key cannot be decrypted: check the store's key_file";
 	} else if (cell->state != IDEM_STORED) {
 		return key;
-	} else if (idem_response_decode(cell->payload, &response) != IDEM_OK) {
+	} else if (idem_response_decode_to_show(cell->payload, &response) != IDEM_OK) {
 		warning = "the record cannot be read: run \"idem verify\"";
 	} else {
 		if (request->with_body && response.body.len > IDEM_ADMIN_BODY_MAX)

@@ -9,8 +9,8 @@
  *    shares the cell, and any other begins a new turn.  So a repeated edit is executed again, while the
  *    duplicates that already wait still get their response.
  *  - A session that lives in its cookie is another caller after each edit, and can return to an earlier
- * value. So a browser's last request that has changed its session is noted, and makes any other one new
- * again.
+ *    value.  So a browser's last request that has changed its session is noted, and makes any other one
+ *    new again.
  *  - The response's cookies are kept for the window.  That cell has the session as its fingerprint, so the
  *    store shows them to no other.
  *
@@ -25,6 +25,8 @@
 
 /* The fingerprint of a request without a key begins with this.  Stored cells depend on it. */
 #define IDEM_KEYLESS_MARK "keyless"
+
+#define IDEM_COOKIES_LABEL "cookies of a form"
 
 /* Tells whether a cell expires with its window, so that its doubt needs no operator. */
 static inline bool

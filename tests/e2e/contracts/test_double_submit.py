@@ -3,7 +3,9 @@ import concurrent.futures
 
 import pytest
 
+from harness.admin import Admin, admin_location
 from harness.client import Http1, request
+from harness.idem import idem
 from harness.outcomes import describe
 from harness.status import samples, store
 from harness.tokens import Signer, bearer, publish
@@ -213,6 +215,15 @@ def test_a_doubt_follows_a_renewed_session_and_alarms_no_operator(shop):
 def test_cookies_that_are_hidden_on_purpose_stay_hidden(shop):
     gateway = shop("idempotency_hide_header Set-Cookie;")
     assert [len(post(gateway, RENEWING).all("Set-Cookie")) for _ in range(2)] == [1, 0]
+
+
+def test_operators_are_not_shown_the_kept_cookies(shop, tmp_path):
+    gateway = shop("idempotency_window 1m;", admin_location(tmp_path), http="idempotency_store keys lmdb:keys?size=8m;")
+    post(gateway, RENEWING)
+    admin = Admin(gateway)
+    (cell,) = [key["id"] for key in admin("GET", "keys").json["keys"] if key.get("label") == "cookies of a form"]
+    for shown in admin("GET", f"keys/{cell}").body.decode(), idem("get", "--store", f"lmdb:{gateway.dir}/keys", "--id", cell):
+        assert "cookies of a form" in shown and "alice" not in shown
 
 
 def test_a_second_gateway_does_not_wait_for_the_first(shop):
