@@ -38,15 +38,15 @@ module.exports = {
       const handle = new LocalEngine(receive);
       return { handle, ...handle.open(uri) };
     }
-    const handle = new WorkerEngine({ open: uri }, receive);
+    const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postgres") }, receive);
     return { handle, ...(await handle.awaitOpening()) };
   },
   send: (engine, buffer, length) => engine.send(buffer.subarray(0, length)),
   ref: (engine, keepsAlive) => engine.ref(keepsAlive),
   close: (engine, graceMs) => engine.close(graceMs),
   stop: (engine) => engine.stop(),
-  init(...init) {
-    return new WorkerEngine({ init })
+  init(uri, role, print, upgrade) {
+    return new WorkerEngine({ init: [uri, role, print, upgrade], needsPg: !print })
       .awaitEnd()
       .then(({ isDone, output }) => (isDone ? output : Promise.reject(output)));
   },

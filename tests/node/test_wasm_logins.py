@@ -91,6 +91,8 @@ def test_postgres(keys, request):
            uri("sslmode=require"): WORKS,
            uri(f"sslmode=require&sslrootcert={keys}/service"): "certificate verify failed",
            uri("sslmode=require", port=postgres().port): "does not support SSL",
+           uri("sslmode=no-verify"): "sslmode must be one of disable, allow",
+           uri("pgbouncer=true"): 'parameter: "pgbouncer"\n',
            uri("sslmode=allow"): WORKS,
            uri("sslmode=prefer", "owner:s3cret"): WORKS,
            uri("sslmode=require", "gateway:s3cret"): "password authentication failed",
@@ -101,6 +103,6 @@ def test_postgres(keys, request):
            uri(f"{certificate}&channel_binding=require", "service"): "channel_binding=require needs",
            uri("sslmode=require", "gateway:s3cret%zz"): "invalid syntax"}, HOME=keys)
     check({uri("sslrootcert=system"): "certificate verify failed",
-           uri("service=shop"): '"service" is unknown, or needs the addon',
-           uri("gssencmode=require"): "gssencmode is invalid, or needs the addon"}, like_addon=False)
+           uri("service=shop"): '"service" needs the addon',
+           uri("gssencmode=require"): "gssencmode must be one of disable, prefer"}, like_addon=False)
     check({uri("sslmode=require"): "PGSERVICE needs the addon"}, like_addon=False, PGSERVICE="shop")

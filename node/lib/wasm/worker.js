@@ -8,7 +8,7 @@ const { loadPg } = require("./postgres/pg");
 // Beyond two timeouts of the store, closing waits half a second for its last message.
 const STOP_MARGIN_MS = 2000;
 
-/** @typedef {{ open: string } | { init: Parameters<Instance["init"]> }} Task */
+/** @typedef {{ needsPg: boolean } & ({ open: string } | { init: Parameters<Instance["init"]> })} Task */
 
 /**
  * The worker's side. It gets commands, or the grace time of close(). It posts what Receive gets, or a result.
@@ -35,9 +35,9 @@ function serve(port, { idemTask: task, isOver }) {
     else instance.receive(message);
     instance.requestTurn();
   });
-  if ("init" in task) return instance.init(...task.init);
-  if (task.open.startsWith("postgres")) loadPg(); // Its absence fails the opening, and its loading delays no request.
-  port.postMessage(instance.open(task.open));
+  if (task.needsPg) loadPg(); // Its absence fails the task, and its loading delays no request.
+  if ("init" in task) instance.init(...task.init);
+  else port.postMessage(instance.open(task.open));
 }
 
 /** What the application preloads, such as an agent, must not run a second time. Only Yarn needs that to find pg. */
@@ -65,7 +65,7 @@ class WorkerEngine {
   constructor(task, receive) {
     this.#worker = new Worker(__filename, {
       workerData: { idemTask: task, isOver: this.#isOver },
-      execArgv: [],
+      execArgv: process.versions.pnp ? undefined : [],
       env: makeEnvironment(),
       stdout: true,
       stderr: true,

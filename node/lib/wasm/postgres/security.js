@@ -25,7 +25,9 @@ function loadSecurity(settings) {
   // In every mode, a root certificate is used if there is one.
   const verifies = sslrootcert === "system" || ca !== undefined;
   if (sslmode.startsWith("verify-") && !verifies)
-    throw new Error(`sslmode=${sslmode} needs a root certificate: set sslrootcert to its file, or to "system"`);
+    throw new Error(
+      `sslmode=${sslmode} needs a root certificate: set sslrootcert to its file, or to "system", for which the addon needs libpq 16`,
+    );
   const cert = read("sslcert", "postgresql.crt");
   const context = makeContext({
     ca,

@@ -8,12 +8,12 @@ const { join } = require("node:path");
 
 const IS_WINDOWS = process.platform === "win32";
 const DEFAULT_PORT = "5432";
-const TLS_VERSION = /^TLSv1\.[23]$/;
+const TLS_VERSIONS = ["TLSv1.2", "TLSv1.3"];
 
-/** @type {Record<string, { variable?: string, otherwise?: string, valid?: RegExp }>} All others are refused. */
+/** @type {Record<string, { variable?: string, otherwise?: string, values?: string[], valid?: RegExp }>} */
 const OPTIONS = {
   // connect.c gives a wrong value to read the settings without connecting, so this one is checked first.
-  target_session_attrs: { variable: "PGTARGETSESSIONATTRS", valid: /^(any|read-write|primary)$/ },
+  target_session_attrs: { variable: "PGTARGETSESSIONATTRS", values: ["any", "read-write", "primary"] },
   host: { variable: "PGHOST", valid: /^[^,@][^,]*$/ },
   hostaddr: { variable: "PGHOSTADDR", valid: /^[\da-f.:]+$/i },
   port: { variable: "PGPORT", otherwise: DEFAULT_PORT, valid: /^\d+$/ },
@@ -28,17 +28,32 @@ const OPTIONS = {
   connect_timeout: {},
   keepalives: { valid: /^\d+$/ },
   keepalives_idle: { valid: /^\d+$/ },
-  channel_binding: { variable: "PGCHANNELBINDING", valid: /^(disable|prefer|require)$/ },
-  gssencmode: { variable: "PGGSSENCMODE", valid: /^(disable|prefer)$/ },
-  sslmode: { variable: "PGSSLMODE", valid: /^(disable|allow|prefer|require|verify-ca|verify-full)$/ },
+  channel_binding: { variable: "PGCHANNELBINDING", values: ["disable", "prefer", "require"] },
+  gssencmode: { variable: "PGGSSENCMODE", values: ["disable", "prefer"] },
+  sslmode: { variable: "PGSSLMODE", values: ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"] },
   sslrootcert: { variable: "PGSSLROOTCERT" },
   sslcrl: { variable: "PGSSLCRL" },
   sslcert: { variable: "PGSSLCERT" },
   sslkey: { variable: "PGSSLKEY" },
   sslpassword: {},
-  ssl_min_protocol_version: { variable: "PGSSLMINPROTOCOLVERSION", otherwise: "TLSv1.2", valid: TLS_VERSION },
-  ssl_max_protocol_version: { variable: "PGSSLMAXPROTOCOLVERSION", otherwise: "TLSv1.3", valid: TLS_VERSION },
+  ssl_min_protocol_version: { variable: "PGSSLMINPROTOCOLVERSION", otherwise: "TLSv1.2", values: TLS_VERSIONS },
+  ssl_max_protocol_version: { variable: "PGSSLMAXPROTOCOLVERSION", otherwise: "TLSv1.3", values: TLS_VERSIONS },
 };
+
+// The other options of libpq 15, which is the oldest that the addon takes.
+const ADDON_OPTIONS = [
+  "gsslib",
+  "keepalives_count",
+  "keepalives_interval",
+  "krbsrvname",
+  "requirepeer",
+  "requiressl",
+  "service",
+  "sslcompression",
+  "sslcrldir",
+  "sslsni",
+  "tcp_user_timeout",
+];
 
 // To ignore one of these could mean another server, or fewer checks of it.
 const REFUSED_VARIABLES = [
@@ -78,8 +93,8 @@ function parseUri(uri) {
     const [name, value, extra] = (pair === "ssl=true" ? "sslmode=require" : pair).split("=").map(decode);
     if (value === undefined) throw new URIError("missing key/value separator");
     if (extra !== undefined) throw new URIError(`extra key/value separator "=" in URI query parameter: "${name}"`);
-    if (!Object.hasOwn(OPTIONS, name))
-      throw new URIError(`invalid URI query parameter: "${name}" is unknown, or needs the addon`);
+    if (ADDON_OPTIONS.includes(name)) throw new URIError(`invalid URI query parameter: "${name}" needs the addon`);
+    if (!Object.hasOwn(OPTIONS, name)) throw new URIError(`invalid URI query parameter: "${name}"`);
     settings[name] = value;
   }
   return settings;
@@ -105,9 +120,11 @@ function gatherSettings(pairs) {
 
 /** @param {Settings} settings Of one host. It checks them, and adds the default role and database. */
 function completeSettings(settings) {
-  for (const [name, { valid }] of Object.entries(OPTIONS))
-    if (settings[name] && valid?.test(settings[name]) === false)
-      throw new Error(`the value of ${name} is invalid, or needs the addon`);
+  for (const [name, { values, valid }] of Object.entries(OPTIONS)) {
+    if (settings[name] && values?.includes(settings[name]) === false)
+      throw new Error(`${name} must be one of ${values.join(", ")}`);
+    if (settings[name] && valid?.test(settings[name]) === false) throw new Error(`the value of ${name} is invalid`);
+  }
   for (const name of REFUSED_VARIABLES)
     if (process.env[name]) throw new Error(`the variable ${name} needs the addon: unset it`);
   if (settings.sslrootcert === "system" && settings.sslmode !== "verify-full")
