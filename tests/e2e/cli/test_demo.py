@@ -20,8 +20,8 @@ from harness.gateway import BUILD, ROOT
 pytestmark = pytest.mark.memory_only("the demo declares its store itself")
 
 
-def story(**environment):
-    return subprocess.run([os.path.join(ROOT, "examples", "demo", "story"), BUILD], capture_output=True, text=True, check=False,
+def story(build=BUILD, **environment):
+    return subprocess.run([os.path.join(ROOT, "examples", "demo", "story"), build], capture_output=True, text=True, check=False,
                           env=dict(os.environ, **environment), stdin=subprocess.DEVNULL, timeout=60)
 
 
@@ -31,9 +31,22 @@ def test_without_idem_8000_are_left_and_behind_it_9000():
     assert "The account has 8000: charged twice." in run.stdout
     assert "The account has 9000." in run.stdout and "Idempotent-Replayed: true" in run.stdout
     assert "outcome-unknown" in run.stdout
-    _, without, behind = run.stdout.split("$ idem check")
-    assert re.search(r"failed +retry ", without) and re.search(r"failed +race ", without)
-    assert "9 passed, 0 failed, 0 inconclusive" in behind
+    end = run.stdout.partition("4. Check any API")[2]
+    assert re.search(r"Without Idem: 3 passed, 6 failed \(retry, .*race", end) and "Behind Idem:  9 passed, 0 failed\n" in end
+    assert end.count("\n") < 15 and "charged once" in end
+    program, command, _ = shlex.split(end.splitlines()[-1])
+    assert command == "setup" and "five questions" in subprocess.check_output([program, command, "--help"], text=True)
+
+
+@pytest.mark.sweep
+def test_a_wrong_verdict_fails_the_story_and_is_shown_in_full(tmp_path):
+    for name in ("examples", "nginx"):
+        (tmp_path / name).symlink_to(os.path.join(BUILD, name))
+    (tmp_path / "cli").mkdir()
+    (tmp_path / "cli/idem").write_text("#!/bin/sh\necho 'failed retry it was executed again'\nexit 1\n")
+    (tmp_path / "cli/idem").chmod(0o755)
+    run = story(tmp_path)
+    assert run.returncode == 1 and "it was executed again" in run.stderr and "Result" not in run.stdout
 
 
 @pytest.mark.sweep
@@ -84,7 +97,7 @@ def on_a_terminal(*command, ends=130):
         os.close(its)
         said = b""
         try:
-            while b"The gateway's configuration" not in said:
+            while b"to stop the demo." not in said:
                 said += os.read(ours, 65536)
             yield re.sub(r"\x1b\[\d*m", "", said.decode()).replace("\r", "")
         finally:
@@ -104,6 +117,7 @@ def run(line):
 @pytest.mark.sweep
 def test_what_it_tells_a_newcomer_to_try_works():
     with on_a_terminal() as said:
+        assert "/idem setup " in said.splitlines()[-3]
         charge, listed, got = (re.search(rf"^  ({what}.*)$", said, re.M).group(1) for what in
                                (r"curl -i \S+/charges -H", r"\S+/idem list", r"\S+/idem get"))
         assert "201 Created" in run(charge) and "Idempotent-Replayed: true" in run(charge)
