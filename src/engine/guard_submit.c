@@ -13,7 +13,7 @@
 #define TURN_MS (UINT64_C(15) * 60 * 1000)
 #define RENEW_AFTER_MS (UINT64_C(60) * 1000)
 
-enum stage { IDLE, READING_ALIAS, TAKING_TURN, READING_EDIT, READING_COOKIES, WRITING };
+enum stage { IDLE, READING_ALIAS, TAKING_TURN, NOTING_EDIT, READING_EDIT, READING_COOKIES, WRITING };
 
 struct idem_submit_state {
 	struct idem_submit given;
@@ -145,11 +145,25 @@ find_caller(struct idem_guard *guard, const struct idem_id *id)
 	return read_cell(guard, READING_ALIAS, &alias);
 }
 
+/* The response to a PUT, PATCH or DELETE is not seen, so it counts as changing the session. */
+static enum idem_submit_next
+note_edit(struct idem_guard *guard)
+{
+	const struct idem_submit *given = &guard->submit->given;
+	struct idem_id id;
+
+	if (!given->may_have_alias)
+		return end(guard, IDEM_OK, IDEM_MISMATCH);
+	if (!idem_pin_name_for_edit(&given->browser, &id))
+		return end(guard, IDEM_E_NOMEM, IDEM_UNDECIDED);
+	return write_cell(guard, NOTING_EDIT, &id, guard->op.fingerprint.b, given->window_ms);
+}
+
 static enum idem_submit_next
 follow_end_of_turn(struct idem_guard *guard)
 {
 	if (!guard->submit->given.has_key)
-		return end(guard, IDEM_OK, IDEM_MISMATCH);
+		return note_edit(guard);
 	guard->submit->given.ends_turn = false;
 	return find_caller(guard, &guard->op.id);
 }
@@ -372,5 +386,7 @@ idem_guard_submit_step(struct idem_guard *guard)
 		return io->status == IDEM_OK && !io->applied ? overwrite(io) : write_what_is_owed(guard);
 	if (io->status != IDEM_OK || guard->detached)
 		return end(guard, io->status, IDEM_UNDECIDED);
+	if (stage == NOTING_EDIT)
+		return io->applied ? end(guard, IDEM_OK, IDEM_MISMATCH) : overwrite(io);
 	return stage == READING_ALIAS ? follow_alias(guard) : follow_turn(guard);
 }

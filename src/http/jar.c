@@ -151,9 +151,9 @@ static bool
 is_preference(struct idem_bytes name)
 {
 	static const char *const words[] = {
-		"consent", "gdpr",     "privacy",  "pref",       "setting", "lang",     "locale", "culture",
-		"zone",    "theme",    "currency", "country",    "region",  "affinity", "sticky", "utm",
-		"refer",   "campaign", "landing",  "experiment", "variant", "flash",    "message"};
+		"consent", "gdpr",     "privacy", "pref",       "setting", "lang",   "locale",
+		"culture", "zone",     "theme",   "currency",   "country", "region", "utm",
+		"refer",   "campaign", "landing", "experiment", "variant", "flash",  "message"};
 
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (idem_ascii_contains(name, words[i]))
@@ -200,6 +200,11 @@ idem_cookie_rank(struct idem_field cookie)
 {
 	bool is_long = cookie.value.len >= UNIQUE_MIN;
 
+	if (idem_ascii_contains(cookie.name, "affinity") || idem_ascii_contains(cookie.name, "sticky"))
+		return IDEM_COOKIE_COMMON;
+	/* Rails and Laravel put the application's name first, which can contain any word. */
+	if (is_long && ends_with(cookie.name, "session"))
+		return IDEM_COOKIE_SESSION;
 	if (is_preference(cookie.name) || cookie.value.len < 3 || idem_is_placeholder(cookie.value))
 		return IDEM_COOKIE_COMMON;
 	if (has_session_name(cookie.name) || (is_long && idem_ascii_contains(cookie.name, "sess")))

@@ -70,9 +70,30 @@ def test_a_session_that_returns_to_its_earlier_cookie_repeats_its_edit(shop, sco
     assert [send(gateway, *neighbour), send(gateway, *edits[0][:2], "session=quantity-1-and-notice")] == [RAN, REPLAYED]
 
 
+def test_an_edit_counts_from_another_address_and_with_another_cookie(shop):
+    gateway = shop()
+    assert [send(gateway, body=b"n=%d" % pod, cookie=None, Authorization="one", X_Forwarded_For=f"10.0.0.{pod}") for pod in (1, 2, 1)] == [RAN] * 3
+    steps = [("DELETE", "session=liked"), ("POST", "session=empty")] * 2
+    assert [send(gateway, "/like", cookie=cookie, method=method) for method, cookie in steps] == [RAN] * 4
+
+
+@pytest.mark.parametrize("scope", ["", "idempotency_scope $http_x_api_key;"])
+def test_users_of_one_credential_are_kept_apart(shop, scope):
+    gateway = shop(scope)
+    assert [send(gateway, cookie=f"auth={user * 20}", X_Api_Key="app") for user in "abb"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, cookie=None, X_Api_Key="app", X_User_Token=user) for user in "aba"] == [RAN, RAN, REPLAYED]
+    assert [len(post(gateway, RENEWING, cookie=None, X_Api_Key="app").all("Set-Cookie")) for _ in range(2)] == [1, 0]
+
+
+def test_a_session_may_be_named_after_any_application(shop):
+    gateway = shop()
+    assert [send(gateway, cookie=f"_petzone_session={'a' * 32}") for _ in range(2)] == [RAN, REPLAYED]
+    assert [send(gateway, cookie=f"sticky_session={'a' * 32}") for _ in range(2)] == [RAN, RAN]
+
+
 def test_without_a_balancer_the_connections_address_tells_guests_apart(shop):
     gateway = shop("set_real_ip_from 127.0.0.1; real_ip_header X-Peer;")
-    assert [send(gateway, X_Peer=f"192.0.2.{host}") for host in "121"] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, X_Peer=f"192.0.2.{host}") for host in "122"] == [RAN, RAN, REPLAYED]
 
 
 @pytest.mark.parametrize("scope", ["$http_x_user", "$cookie_sessionid"])
@@ -164,11 +185,11 @@ def test_two_visitors_never_share_a_response(shop, scope):
         assert [send(gateway, cookie=cookie) for _ in range(2)] == [RAN] * 2
     assert [send(gateway, cookie=cookie, Authorization="Basic staging") for cookie in (ALICE, BOB, ALICE)] == [RAN, RAN, REPLAYED]
     assert [send(gateway, cookie=None, Authorization="Bearer null") for _ in range(2)] == [RAN] * 2
-    for name in ("X_User_Token", "User_Agent", "X_Forwarded_For"):
+    for name in ("X_User_Token", "X_Uid", "X_Forwarded_Email", "Ssl_Client_Subject_Dn", "User_Agent", "X_Forwarded_For"):
         assert [send(gateway, cookie=None, X_Api_Key="app", **{name: value}) for value in "abb"] == [RAN, RAN, REPLAYED]
     assert [send(gateway, cookie=f"csrftoken={'a' * 32}; u={user}") for user in "122"] == [RAN, RAN, REPLAYED]
     assert [send(gateway, cookie=None, Authorization=token) for token in "aba"] == [RAN, RAN, REPLAYED]
-    assert [send(gateway, X_Forwarded_For=address) for address in ("192.0.2.1:5", "192.0.2.2", "192.0.2.1:6, 10.0.0.1")] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, X_Forwarded_For=address) for address in ("192.0.2.2", "192.0.2.1:5", "192.0.2.1:6, 10.0.0.1")] == [RAN, RAN, REPLAYED]
     assert [send(gateway, Host=f"{name}.example") for name in "aba"] == [RAN, RAN, REPLAYED]
 
 

@@ -76,7 +76,8 @@ def test_a_request_within_another_gateways_execution_keeps_its_id(guarded):
 @pytest.mark.parametrize("key, pin, content", [
     pytest.param(RANDOM_KEY, "548be37794e187dcf5d7e365060859ae", ALICE + "f075499e223707821efa915b21310885", id="caller"),
     pytest.param("k1", "c4494223ee7c78ea213aa4e6d8d9caed", "3e5760f97c2d7974f2fcd1dcf182c6959d897c29e438abf4548d9a04fd93b437", id="host"),
-    pytest.param("k1", "0f564863ca31e84df0a9b79c35ce17b2", "010000004547d49f55b7878417c0232609248ee2000000000000000000000000", id="route"),
+    # This pin only serves a warning. Version 0.5.0 writes and reads its first 20 bytes.
+    pytest.param("k1", "0f564863ca31e84df0a9b79c35ce17b2", "010000004547d49f55b7878417c0232609248ee200000000958c881000000000", id="route"),
 ])
 def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
     gateway = guarded(LEVEL + "idempotency_namespace shop;")
@@ -90,9 +91,9 @@ def test_a_visitor_keeps_the_ids_of_a_form(guarded):
     for key in "k1", None:
         assert request(gateway, "/pay?h=Set-Cookie:sid=two", key, body=b"{}", headers=[("Cookie", "sid=one; _ga=1; a=1"), HEADERS[1]]).status == 200
     assert set(read_cells(gateway)) > {
-        PIN + "3e2612c3536e9428f7c05e85202e4c2f",
+        PIN + "3dca7edd2055ecf05e750adf9b1807c2",
         PIN + "84d31303a185384519f6a901fb8cd750",
-        PIN + "ab727fd91b1a2dd272229197c5aa83d7",
-        PIN + "c55ddb66e43e7f3d1d25577a817cfb20",
+        PIN + "c67940de57d53f8d4d70b162d91b77fe",
+        PIN + "f48d1950a87127aa05b721220b47119c",
         "a55550ce768197b5b7af3f3f3756b4267ef179f5c073b81ee58982fe56ad7f15",
         "a55550ce768197b5b7af3f3f3756b426cf8817e2826f1edb1d4596563e1f1ecd"}
