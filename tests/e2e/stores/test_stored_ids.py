@@ -2,10 +2,13 @@
 
 Never change these values. After an upgrade, a retry would miss its cell and be executed again.
 """
+import re
+
 import pytest
 
 from harness.client import request
 from harness.redis import redis
+from harness.served import Served
 from harness.stores import prefix
 from harness.tokens import Signer, bearer, publish
 
@@ -97,3 +100,22 @@ def test_a_visitor_keeps_the_ids_of_a_form(guarded):
         PIN + "f48d1950a87127aa05b721220b47119c",
         "a55550ce768197b5b7af3f3f3756b4267ef179f5c073b81ee58982fe56ad7f15",
         "a55550ce768197b5b7af3f3f3756b426cf8817e2826f1edb1d4596563e1f1ecd"}
+
+
+def test_each_caller_of_idem_conf_keeps_its_scope(tmp_path, tally):
+    scopes = {
+        "header Authorization": ALICE,
+        "header Authorization tenant=host": "a71a82a995f6f411b2bb5644f567406b",
+        "header Authorization tenant=X-Tenant": "2450c34bfa326bd6d537af2531f535c6",
+        "cookie sid": ALICE,
+        "cookie app.sid": "2ee65c37400d37907fa4f29876383148",
+        "shared": "40d0ec6965e63dbcb6c3d1a7b08ccbb5",
+        "shared tenant=host": "6c00f0e86b852688454ec6b3fca61b40",
+    }
+    routes = [f'--route=POST /{number} caller="{caller}"' for number, caller in enumerate(scopes)]
+    headers = [*HEADERS, ("X-Tenant", "acme"), ("Cookie", "sid=alice; app.sid=alice")]
+    with Served(tmp_path, f"--upstream=http://127.0.0.1:{tally.port}", "--defaults", "0.5", *routes, scope=None) as gateway:
+        for number in range(len(scopes)):
+            assert request(gateway, f"/{number}", f"k{number}", headers=headers).status == 200
+        found = re.findall(r'id=(\w{32}).*"k(\d)', "\n".join(gateway.logged(len(scopes))))
+    assert {int(number): scope for scope, number in found} == dict(enumerate(scopes.values()))
