@@ -97,7 +97,7 @@ def test_a_locked_key_holds_up_no_other_key(execute, key, tmp_path):
     run.sql("SET idem.commit_timeout = 0")
     run.begin_work()
     run.finish()
-    wait_until(lambda: run.owner("SELECT lease_ends < now() FROM IDEM.cells_readable"), what="the lease to end")
+    wait_until(lambda: run.owner("SELECT lease_ends < now() FROM IDEM.cells_readable WHERE lease_ends IS NOT NULL"), what="the lease to end")
     with Http1(run.gateway.port) as retry, concurrent.futures.ThreadPoolExecutor(4) as pool:
         retry.send(TARGET, key)
         assert set(pool.map(lambda n: request(run.gateway, "/b", f"{key}-{n}").status, range(20))) == {200}
@@ -143,7 +143,7 @@ def test_duplicates_and_renewals_do_not_fail_the_transaction(execute, key, level
     with Http1(run.gateway.port) as duplicate:
         duplicate.send(TARGET, key)
         run.wait_for_renewal()
-        wait_until(lambda: run.owner("SELECT waited FROM IDEM.current_cells"), what="the duplicate to wait")
+        wait_until(lambda: run.owner("SELECT waited FROM IDEM.current_cells WHERE state = 'locked'"), what="the duplicate to wait")
         run.owner("LISTEN IDEM")
         run.finish()
         assert run.commit().body == duplicate.read().body == b"paid"
