@@ -178,7 +178,7 @@ def test_a_gateway_with_an_old_snapshot_does_not_replace_a_renewed_claim(execute
     late("BEGIN ISOLATION LEVEL repeatable read; SELECT 1")
     run.wait_for_renewal()
     take_over = """SELECT outcome FROM IDEM.current_cells c, IDEM.swap(ARRAY[c.scope], ARRAY[c.key], ARRAY[c.tag], ARRAY[c.key],
-        '{locked}', '{2}', '{1000}', '{1000}', ARRAY[c.fingerprint], ARRAY[c.payload], '{f}', '{f}', '{NULL}', 0)"""
+        '{locked}', '{2}', '{1000}', '{1000}', ARRAY[c.fingerprint], ARRAY[c.payload], '{f}', '{f}', '{NULL}', 0) WHERE c.state = 'locked'"""
     with contextlib.closing(late.connection), pytest.raises(psycopg2.errors.SerializationFailure):
         wait_until(lambda: late(take_over) != 3, what="the row to be unlocked")
 
