@@ -224,12 +224,13 @@ def test_what_cannot_be_read_is_counted_by_every_command_and_never_left_out_in_s
 # A user that Idem is given needs these, and no other: its keys and its channels, which have the same names; the
 # script; what the script does; and what a connection says of itself. SELECT is for a database other than 0, WAIT for
 # wait_replicas, CLUSTER SLOTS and ASKING are for a cluster. Without INFO it works, and does not warn of a policy.
+# EXISTS is for reading a cell that is absent.
 
 KEYS = ["~idem:*", "&idem:*"]
 SCRIPT = ["+eval", "+evalsha", "+time", "+getrange", "+pttl", "+set", "+del"]
 HINTS = ["+publish", "+subscribe", "+unsubscribe", "+ping"]
 ABOUT = ["+info"]
-ELSEWHERE = ["+select", "+wait"]
+ELSEWHERE = ["+select", "+wait", "+exists"]
 
 
 def allow(server, rights):
