@@ -36,12 +36,12 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "node/lib/counters.js", {"results": "\n".join(f'  "{row["name"]}",' for row in tables["results"])}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
     yield "docs/admin-api.md", page_admin.blocks()
-    yield "docs/causes.md", page_codes.causes(tables["causes"])
+    yield "docs/admin.md", page_codes.causes(tables["causes"])
     yield "docs/commands.md", page_commands.blocks(build / "cli/idem")
     yield "docs/configure.md", declarations.directives(settings)
     yield "docs/defaults.md", page_defaults.blocks(settings)
     yield "docs/errors.md", page_codes.errors(tables["problems"])
-    yield "docs/metrics.md", page_metrics.blocks(tables["metrics"])
+    yield "docs/monitoring.md", page_metrics.blocks(tables["metrics"])
     yield "docs/node-options.md", page_node.blocks(settings)
     yield "docs/warnings.md", page_warnings.blocks(tables["warnings"])
 

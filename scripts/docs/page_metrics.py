@@ -1,4 +1,4 @@
-"""The blocks of metrics.md, from the module's table of metrics."""
+"""The blocks of monitoring.md, from the module's table of metrics."""
 from markup import bullets, code, codes, paragraphs
 from tables import Row
 

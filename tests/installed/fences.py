@@ -4,14 +4,15 @@ The words after a fence say what an example is, and so how it is tested:
 
     nginx main|http|server|location       goes into a frame, and nginx -t takes it without a warning
     nginx ... gateway                     and the console examples of the page talk to it
-    sh gateway                            the "idem serve" of docs/start.md, also for pages without a gateway of their own
+    sh gateway                            the commands of docs/start.md, also for pages without a gateway of their own
     python file NAME                      saved for the console examples of the page
     console                               "$ " commands are run; what they print is compared, "…" is anything
     sql NAME                              run by the test of its page, test_docs_transaction.py
-    LANGUAGE recipe NAME                  run with real servers by tests/e2e/callers/test_caller_recipes.py, in tests/helpers or in tests/doubt
+    LANGUAGE recipe NAME                  run with real servers in tests/e2e, tests/node, tests/helpers or tests/doubt
     python scenario                       a test file, run by pytest with the fixtures of tests/e2e
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
+    text idem.conf                        lines of that file, which "idem serve --check" takes without a warning
     text                                  no example: a formula, a drawing, a syntax
 """
 import functools
@@ -21,7 +22,7 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KINDS = re.compile(
     r"nginx (main|http|server|location)( gateway)?|console|"
-    r"sql \S+\.sql|\w+ recipe \S+|python scenario|python file \S+|sh by-hand|sh gateway|log|text")
+    r"sql \S+\.sql|\w+ recipe \S+|python scenario|python file \S+|sh by-hand|sh gateway|log|text( idem\.conf)?")
 
 
 class Fence:

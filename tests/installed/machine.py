@@ -2,6 +2,7 @@
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import socket
 import subprocess
@@ -12,6 +13,8 @@ from fences import ROOT
 BUILD = pathlib.Path(os.environ.get("IDEM_BUILD", ROOT / "build")).resolve()
 MODULE = pathlib.Path(os.environ.get("IDEM_MODULE", BUILD / "nginx" / "ngx_http_idempotency_module.so"))
 NGINX = os.environ.get("IDEM_NGINX", shutil.which("nginx") or "/usr/sbin/nginx")
+IDEM = BUILD / "cli/idem"
+OF_THIS_MACHINE = ["--nginx", NGINX, "--module", MODULE, *(["--user", "root"] if os.getuid() == 0 else [])]
 
 MAIN = """
 load_module {module};
@@ -53,7 +56,7 @@ def local(text, directory):
         token = pathlib.Path(directory) / name
         token.write_text("A" * 32 + "\n", encoding="ascii")
         text = text.replace(f"/etc/idem/{name}", str(token))
-    return text.replace("/var/lib/idem", f"{directory}/idem").replace("/tmp/idem-start", f"{directory}/idem")
+    return text.replace("/var/lib/idem", f"{directory}/idem")
 
 
 def free_port():
@@ -93,6 +96,18 @@ def nginx_test(context, text, directory):
     return run.returncode, run.stderr
 
 
+def serve_check(text, directory):
+    """Gives some lines of idem.conf to "idem serve --check", which then contacts nobody: its exit code and what it says."""
+    text = re.sub(r"oidc \S+", r"\g<0> keys=/etc/idem/jwks.json", text).replace("keys.internal", "127.0.0.1")
+    for line in ("defaults 0.5", "upstream http://127.0.0.1:9000", "store lmdb:/var/lib/idem", "listen 8080"):
+        if not re.search(rf"^{line.split()[0]} ", text, re.M):
+            text += line + "\n"
+    path = directory / "idem.conf"
+    path.write_text(local(text, directory).replace("listen 8080", f"listen 127.0.0.1:{free_port()}"), encoding="utf-8")
+    run = subprocess.run([IDEM, "serve", "--check", "--config", path, *OF_THIS_MACHINE], capture_output=True, text=True, check=False)
+    return run.returncode, run.stderr
+
+
 class Gateway:
     """A page's gateway, with the payment API behind it."""
 
@@ -102,14 +117,15 @@ class Gateway:
         api_port = int(self.api.stdout.readline().split()[1])
         self.port = free_port()
         if fence.words[0] == "sh":
-            words = local(fence.text.replace("\\\n", ""), self.dir).replace(":9000", f":{api_port}").partition(">")[0].split()
-            command = [BUILD / "cli/idem", *words[1:], "--listen", f"127.0.0.1:{self.port}", "--nginx", NGINX, "--module", MODULE,
-                       *(["--user", "root"] if os.getuid() == 0 else [])]
+            setup, serve = fence.text.replace("$PWD", str(self.dir)).replace(":9000", f":{api_port}").partition(">")[0].splitlines()
+            subprocess.run([IDEM, *shlex.split(setup)[1:], "--listen", f"127.0.0.1:{self.port}", "--status", f"127.0.0.1:{free_port()}",
+                            *OF_THIS_MACHINE], cwd=self.dir, check=True)
+            command = [IDEM, *serve.split()[1:]]
         else:
             path = self.dir / "nginx.conf"
             path.write_text(framed(fence.words[1], fence.text, self.dir, {8080: self.port, 9000: api_port}), encoding="utf-8")
             command = [NGINX, "-p", self.dir, "-c", path, "-g", "daemon off;"]
-        self.nginx = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+        self.nginx = subprocess.Popen(command, cwd=self.dir, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         self.wait()
 
     def wait(self):

@@ -25,7 +25,7 @@ def before(machine):
 @pytest.fixture(scope="module")
 def installed(before, machine):
     """By the commands of the page."""
-    commands = [line.removeprefix("sudo ") for fence in fences("docs/install.md")
+    commands = [line.removeprefix("sudo ") for fence in fences("docs/build.md")
                 for line in fence.text.replace("\\\n", "").splitlines() if line.startswith("sudo apt-get install ./build/packages/")]
     assert len(commands) == 2
     for command in commands:

@@ -9,11 +9,14 @@ from fences import ROOT, anchors, fences, links, pages, prose, read
 from machine import BUILD, nginx_test
 
 CONFIGURE = "docs/configure.md"
+INDEX = "docs/README.md"
 SECTION = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
 DEFAULT = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`[^`]*` Default: `([^`]*)`\.$", re.M)
-REFERENCE = [f"docs/{name}.md" for name in "admin-api causes commands configure defaults errors metrics node-options warnings".split()]
-# The programs, alerts and charts of released versions send their users to these pages.
-NAMED_BY_RELEASES = "backends callers contracts deploy embed helpers install node operate serve stores".split()
+REFERENCE = [f"docs/{name}.md" for name in "admin admin-api commands configure defaults errors monitoring node-options warnings".split()]
+# The messages, man pages, alerts and examples of 0.1.0 to 0.5.0 send their users to these pages and headings.
+NAMED_BY_RELEASES = """admin backends browsers bullmq callers callers#sessions causes clients contracts deploy embed errors
+    guarantees#what-is-promised helpers install install#another-nginx lmdb nextjs node oauth operate outcomes performance redis serve
+    sessions stores tenants threats transactions warnings""".split()
 LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
@@ -92,7 +95,7 @@ def test_the_refused_types_of_tokens_are_those_of_the_module():
 
 
 def test_the_metrics_and_directives_that_are_named_exist():
-    told = set(re.findall(r"`(idempotency_\w+)`", "".join(map(prose, [*REFERENCE, "docs/operate.md", "docs/monitoring.md"]))))
+    told = set(re.findall(r"`(idempotency_\w+)`", "".join(map(prose, [*REFERENCE, "docs/operate.md"]))))
     assert told - set(sources.directives()) - sources.metrics() == set()
 
 
@@ -139,13 +142,29 @@ def test_the_examples_of_the_reference_fit_80_columns(page):
 
 def test_the_pages_that_messages_name_exist():
     named = set(re.findall(r"\bdocs/([a-z-]+)\.md", "\n".join(sources.texts())))
-    assert named and [name for name in named.union(NAMED_BY_RELEASES) if f"docs/{name}.md" not in pages()] == []
+    assert named and [name for name in named if f"docs/{name}.md" not in pages()] == []
 
 
-def test_the_readme_lists_every_page():
+@pytest.mark.parametrize("place", NAMED_BY_RELEASES)
+def test_what_a_release_names_stays_reachable(place):
+    name, _, anchor = place.partition("#")
+    assert anchor in {"", *anchors(f"docs/{name}.md")}
+
+
+def indexed(parts):
+    return {f"docs/{name}" for part in parts for name in re.findall(r"^\| \[.*?\]\(([\w-]+\.md)\)", part, re.M)}
+
+
+def test_the_index_lists_every_page():
     """The site's navigation is made of that list."""
-    cells = " ".join(re.findall(r"^\|[^|]*", read("README.md").partition("\n## Documentation\n")[2], re.M))
-    assert [page for page in pages() if page.startswith("docs/") and f"({page})" not in cells] == []
+    current = {page for page in pages() if page.startswith("docs/") and "\nThis page has moved to " not in read(page)}
+    assert indexed([read(INDEX)]) == current - {INDEX}
+
+
+def test_the_first_pages_need_no_nginx_variable():
+    first = indexed(read(INDEX).split("\n## ")[1:3])
+    assert len(first) > 9
+    assert [page for page in first if re.search(r"\$([a-z]+_\w+|host|uri)\b|--set\b|Idem\.open", read(page))] == []
 
 
 def quoted_messages():
@@ -186,7 +205,7 @@ def test_each_threat_names_tests_that_exist():
 
 
 def test_each_failure_names_tests_that_exist():
-    named = re.findall(r"`(test_\w+\.py)`", read("docs/guarantees.md"))
+    named = re.findall(r"`(test_\w+\.py)`", read("docs/testing.md"))
     assert named and [name for name in named if not scenario(name)] == []
 
 

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from fences import KINDS, ROOT, all_fences, fences, pages, read
-from machine import BUILD, Gateway, local, nginx_test
+from machine import BUILD, Gateway, local, nginx_test, serve_check
 from sources import log_lines
 
 
@@ -27,6 +27,12 @@ def test_a_configuration_is_taken_without_a_warning(fence, tmp_path):
     code, said = nginx_test(fence.words[1], fence.text, tmp_path)
     assert code == 0, said
     assert "[warn]" not in said, said
+
+
+@examples("text idem.conf")
+def test_lines_of_the_config_file_are_taken_without_a_warning(fence, tmp_path):
+    code, said = serve_check(fence.text, tmp_path)
+    assert code == 0 and not re.search(r"warning:|\[warn\]", said), said
 
 
 @examples("sh by-hand")

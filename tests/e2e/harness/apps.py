@@ -15,7 +15,8 @@ from .ports import free_port
 from .wait import wait_until
 
 APPS = pathlib.Path(__file__).parents[1] / "apps"
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/sessions.md").read_text("utf-8"), re.M | re.S))
+PAGES = "".join(pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8") for page in ("sessions", "callers", "rollout", "production", "doubts"))
+RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", PAGES, re.M | re.S))
 
 
 @pytest.fixture

@@ -133,7 +133,7 @@ def test_the_recipe_for_a_bare_409_leaves_the_doubt(guarded):
 
 
 def test_the_recipe_for_a_redirect_after_the_work_executes_once(guarded, tally):
-    gateway = guarded(http=recipe("docs/levels.md", "A 307 after the work"))
+    gateway = guarded(http=recipe("docs/upgrade.md", "A 307 after the work"))
     for status in (307, 308):
         first, retry = (request(gateway, f"/a?status={status}&h=Location:/done", f"k{status}") for _ in range(2))
         assert retry.replayed and (retry.status, retry.get("Location")) == (first.status, "/done")
