@@ -48,7 +48,8 @@ struct upload {
 
 /* Answers with a JSON value, which it takes over, or with 500 if there is none. */
 static enum MHD_Result
-answer(struct MHD_Connection *connection, unsigned status, json_t *json, const char *location)
+answer(struct MHD_Connection *connection, unsigned status, json_t *json, const char *header,
+       const char *value)
 {
 	char *text = json != NULL ? json_dumps(json, JSON_COMPACT) : NULL;
 	struct MHD_Response *response;
@@ -63,8 +64,8 @@ answer(struct MHD_Connection *connection, unsigned status, json_t *json, const c
 		return MHD_NO;
 	}
 	result = MHD_add_response_header(response, "Content-Type", "application/json");
-	if (result == MHD_YES && location != NULL)
-		result = MHD_add_response_header(response, "Location", location);
+	if (result == MHD_YES && header != NULL)
+		result = MHD_add_response_header(response, header, value);
 	if (result == MHD_YES)
 		result = MHD_queue_response(connection, status, response);
 	MHD_destroy_response(response);
@@ -74,7 +75,7 @@ answer(struct MHD_Connection *connection, unsigned status, json_t *json, const c
 static enum MHD_Result
 refuse(struct MHD_Connection *connection, unsigned status, const char *why)
 {
-	return answer(connection, status, json_pack("{s:s}", "error", why), NULL);
+	return answer(connection, status, json_pack("{s:s}", "error", why), NULL, NULL);
 }
 
 static bool
@@ -192,7 +193,7 @@ answer_charge(struct MHD_Connection *connection, const struct charge *charge)
 	return answer(connection, MHD_HTTP_CREATED,
 	              json_pack("{s:s,s:I,s:I}", "id", charge->id, "amount", (json_int_t)charge->amount,
 	                        "balance", (json_int_t)charge->balance),
-	              location);
+	              "Location", location);
 }
 
 static enum MHD_Result
@@ -236,8 +237,11 @@ tell_charge(struct account *account, struct MHD_Connection *connection)
 	if (key == NULL)
 		return refuse(connection, MHD_HTTP_BAD_REQUEST, "send the Idempotency-Key of a charge");
 	charge = find(account, key);
+	/* This API has no queue.  One that has must first make sure that the request can no longer run. */
 	if (charge == NULL)
-		return refuse(connection, MHD_HTTP_NOT_FOUND, "no charge was made with this key");
+		return answer(connection, MHD_HTTP_NOT_FOUND,
+		              json_pack("{s:s}", "error", "no charge was made with this key"),
+		              "Idempotency-Outcome", "not-executed");
 	return answer_charge(connection, charge);
 }
 
@@ -250,7 +254,7 @@ show_account(struct account *account, struct MHD_Connection *connection)
 	json = json_pack("{s:I,s:I}", "balance", (json_int_t)account->balance, "charges",
 	                 (json_int_t)account->charges);
 	(void)pthread_mutex_unlock(&account->lock);
-	return answer(connection, MHD_HTTP_OK, json, NULL);
+	return answer(connection, MHD_HTTP_OK, json, NULL, NULL);
 }
 
 static enum MHD_Result

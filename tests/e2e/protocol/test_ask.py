@@ -423,6 +423,8 @@ def test_the_payment_api_of_the_demo_is_asked(nginx, key):
     assert charge.get("Location") == "/charges/" + json.loads(charge.body)["id"]
     account = json.loads(request(gateway, "/account", method="GET", body=None).body)
     assert account == {"balance": 9990, "charges": 1}
+    unknown = request(api, "/charges", "never-sent", method="GET", body=None)
+    assert (unknown.status, unknown.get("Idempotency-Outcome")) == (404, "not-executed")
     api.stop()
 
 
