@@ -70,8 +70,8 @@ static const struct argp_option options_table[] = {
 	{NULL, 0, NULL, 0, "More evidence:", 4},
 	{"count", OPTION_COUNT, "COMMAND", 0,
          "A shell command that prints how many effects there have been, such as rows in a table. Nothing "
-         "else "
-         "may change that number meanwhile. Without it, one execution cannot be proven",
+         "else may change that number meanwhile. Without it, the check cannot prove that a request ran "
+         "only once",
          4},
 	{"settle", OPTION_SETTLE, "TIME", 0, "How long an effect may take to show in --count (default: 2s)",
          4},

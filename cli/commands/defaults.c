@@ -3,9 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "io/message.h"
 #include "runner/command.h"
 
 static enum idem_level level;
@@ -33,15 +31,14 @@ run(struct context *context)
 
 	(void)context;
 	/* A script may write this into a configuration, and an upgrade never selects a level. */
-	if (level == IDEM_LEVEL_OFF) {
+	if (level == IDEM_LEVEL_OFF)
 		level = IDEM_LEVEL_0_4;
-		if (isatty(STDERR_FILENO) == 1)
-			say("\"idem defaults " IDEM_NEWEST_LEVEL "\" prints the newest level");
-	}
 	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
 		if (is_printed(row) && strlen(row->name) > width)
 			width = strlen(row->name);
-	(void)printf("# What Idem %s recommends\n", idem_level_names[level]);
+	(void)printf("# The defaults of level %s\n", idem_level_names[level]);
+	if (strcmp(idem_level_names[level], IDEM_NEWEST_LEVEL) != 0)
+		(void)puts("# \"idem defaults " IDEM_NEWEST_LEVEL "\" prints the recommended level.");
 	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)
 		if (is_printed(row))
 			(void)printf("\n# %s\nidempotency_%-*s %s;\n", row->reason, (int)width, row->name,
@@ -54,8 +51,8 @@ const struct command command_defaults = {
 	.summary = "print a release's recommended defaults as nginx directives",
 	.usage = "[LEVEL]",
 	.help = "Prints the directives that \"idempotency_defaults LEVEL;\" and \"idem serve --defaults "
-		"LEVEL\" "
-		"select (default: 0.4). Contracts and your own directives override them."
+		"LEVEL\" select. Contracts and your own directives override them. Without LEVEL it prints "
+		"0.4, so that scripts keep their settings. The recommended level is " IDEM_NEWEST_LEVEL "."
 		"\vExample:\n  idem defaults " IDEM_NEWEST_LEVEL,
 	.take_argument = take_level,
 	.run = run,

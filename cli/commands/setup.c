@@ -165,16 +165,22 @@ const struct command command_setup = {
 		"Examples:\n"
 		"  idem setup http://127.0.0.1:9000\n"
 		"  idem setup http://api:9000 --yes --caller 'header X-Api-Key'",
-	.options = {{"yes", 'y', NULL, "Ask nothing, and observe unless --observe is off",
+	.options = {{"yes", 'y', NULL,
+                     "Ask no questions. The gateway will only observe, unless you pass "
+                     "--observe=off",
                      .flag = &setup.yes},
                     {"credential-file", 0, "FILE",
                      "Try the key, token or headers in FILE (\"-\" for standard input), and show who the "
                      "caller is",
                      .text = &setup.credential_file},
                     {"config", 'c', "FILE", "Write FILE (default: idem.conf)", .text = &setup.file},
-                    {"host", 0, "NAME", "Check the API under this name, if it accepts only its public one",
+                    {"host", 0, "NAME",
+                     "Send this Host header in the checks, if the API accepts only its "
+                     "public name",
                      .text = &setup.host},
-                    {"no-check", 0, NULL, "Contact nothing, as for a file for another machine",
+                    {"no-check", 0, NULL,
+                     "Do not test the answers, for example if the file is for "
+                     "another machine",
                      .flag = &setup.no_check}},
 	.own_group = get_flags,
 	.own_input = &setup.serve,

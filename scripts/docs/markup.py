@@ -6,7 +6,8 @@ from source_text import Mismatch
 
 CODE = re.compile(r"""
     `[^`]*` | \["[^]]*\] | "[^"]*" | (?<!\w)'[^']+'(?!\w)           # quoted
-  | (?<![\w-])--[a-z][\w-]*(?:\ '[^']+'|\ \w+=\.\.\.|\ [A-Z0]+\b)?  # an option
+  | (?<![\w-])--[a-z][\w-]*                                        # an option, and its value
+    (?:\ '[^']+' | (?:\ \w+)?=(?:\.\.\.|[\w/]+) | \ \d(?:\.\d)?\b | \ [A-Z]+\b)?
   | \b(?:https?|grpcs?|lmdb):[^\s,)]*(?:[^\s,).]|\.\.\.)            # a URI
   | \b[\w.]+\([^()]*\)                                              # a call
   | \b(?:settings|req)\.\w+ | \$[\w…]+ | \??\b\w+_\w+(?:=\w+)?      # a name
@@ -37,7 +38,7 @@ def from_plain(text: str, keep_quotes: bool = False) -> str:
 
 def sentence(text: str) -> str:
     """Begins with a capital, unless the first word is a name such as ask(), and ends with a full stop."""
-    if re.match(r"[a-z]+,? ", text):
+    if re.match(r"(?!nginx)[a-z]+,? ", text):
         text = text[0].upper() + text[1:]
     return text if text.endswith((".", "…")) else text + "."
 

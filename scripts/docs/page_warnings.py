@@ -6,11 +6,15 @@ from markup import bullets, from_plain, paragraphs, sentence
 from tables import Row
 
 FORMS = {"gateway": "Gateway and module", "node": "Node", "adapter": "Adapter", "embedded": "Node and adapter"}
+# A message must give this advice in full. The page gives it once, and each entry links to that.
+KEEP_SCOPE = re.compile(r',? and keep the old scope as "idempotency_former_scope" for one ttl(?! \(old)'
+                        r"| Keep the old function as formerScope for one ttl\.| Retries of earlier requests then run again, [^.]*\.")
 
 
 def word(text: str, row: Row) -> str:
     values = dict(zip(["detail", "detail2", "detail3", "detail4"], row.get("detail", "…").split("\n")), level=row["level"])
-    text = re.sub(r"{(\w+)}", lambda name: values.get(name[1], "…"), text)
+    values.update(subject=row.get("subject", "…"))
+    text = re.sub(r"{(\w+)}", lambda name: values.get(name[1], "…"), KEEP_SCOPE.sub("", text))
     return sentence(from_plain(re.sub(r"(the option|the property|its command) (\w+)", r"\1 `\2`", text)))
 
 
@@ -22,15 +26,12 @@ def describe_row(row: Row) -> Iterator[str]:
 
 
 def describe_code(rows: list[Row]) -> str:
-    name, members = rows[0]["code"], {member for row in rows for member in row}
-    switches = []
-    if "gateway" in members:
-        switches += [f"`--set silence={name}` (gateway)", f"`idempotency_silence {name};` (module)"]
-    if members & {"node", "embedded"}:
-        switches.append(f'`silence: ["{rows[0].get("node_code", name)}"]` (Node)')
-    if members & {"adapter", "embedded"}:
-        switches.append("[`silence`](#switch-a-warning-off) (adapter)")
-    return f"Harm: {rows[0]['harm']}. Off switch: {', '.join(switches)}."
+    notes = [f"Harm: {rows[0]['harm']}."]
+    if "node_code" in rows[0]:
+        notes.append(f"In Node, its code is `{rows[0]['node_code']}`.")
+    if any(KEEP_SCOPE.search(row.get(form, "")) for row in rows for form in FORMS):
+        notes.append("**[Keep the old scope](#apply-a-cure) when you change it.**")
+    return " ".join(notes)
 
 
 def blocks(table: list[Row]) -> dict[str, str]:

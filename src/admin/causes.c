@@ -25,7 +25,7 @@ const struct idem_cause idem_causes[] = {
           "If no proxy stands between Idem and the server, set \"idempotency_refused_stream "
           "not-executed\"."}},
 	{IDEM_CAUSE_TRUNCATED,
-         {"The response broke off.", STILL_RUNNING,
+         {"The response ended before it was complete.", STILL_RUNNING,
           "Let the backend finish its requests before it stops. If clients leave long streams, raise "
           "\"linger\" of idempotency_stream."}},
 	{IDEM_CAUSE_BAD_RESPONSE,
@@ -56,16 +56,16 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_CONFIGURED,
          {"idempotency_outcome gave \"unknown\" for the response.", STILL_RUNNING, SAY_OUTCOME}},
 	{IDEM_CAUSE_EARLIER_ATTEMPT,
-         {"The last attempt did not settle the key, and an earlier one may have been executed.",
+         {"The last attempt gave no final response, and an earlier one may have been executed.",
           "The earlier attempt may still be running. Wait until the backend has finished or stopped it.",
           "See the error log: the first \"is in doubt\" line of this key, and the upstream errors before "
           "it."}},
 	{IDEM_CAUSE_GAVE_UP,
-         {"The program that had the key could not tell the outcome.", STILL_RUNNING,
+         {"The program that executed the request could not tell whether it had an effect.", STILL_RUNNING,
           "See that program's log."}},
 	{IDEM_CAUSE_THREW,
          {"The work of a job threw an error.",
-          "It may have had an effect before that, or a call of it may still be running.",
+          "It may have had an effect before that, or something that it called may still be running.",
           "Name the errors that have no effect in the job's retryOn. Or resolve its doubts, and then "
           "give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
