@@ -100,12 +100,12 @@ def quoted(text):
 
 
 def test_the_table_has_every_command():
-    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check", "report"}
+    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "fetch-jwks", "contract", "defaults", "check", "report", "setup"}
 
 
 @pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.repeated if number % 7 else ())
                                                 for number, each in enumerate(UNENCODED + OTHERS)])
-def test_no_command_prints_the_password(spelling, address, serve, nginx):
+def test_no_command_prints_the_password(spelling, address, serve, nginx, tally):
     quick = [] if spelling in WORKING else ["--timeout", "300ms"]
     for command, words in COMMANDS.items():
         run(command, "--store", address, *words, *quick)
@@ -120,6 +120,9 @@ def test_no_command_prints_the_password(spelling, address, serve, nginx):
     run(*serve, "--store", address, "--print-config")
     Path("idem.conf").write_text(f"store {quoted(address)}\n")
     assert run(*serve, "--config", "idem.conf", "--check").returncode == 0 or spelling not in WORKING
+    assert run("stats", "--config", "idem.conf", *quick).returncode == 0 or spelling not in WORKING
+    setup = run("setup", f"http://127.0.0.1:{tally.port}", "--yes", "--config", "new.conf", "--module", MODULE, "--store", address)
+    assert spelling not in WORKING if setup.returncode else MARK not in Path("new.conf").read_text()
     gateway = nginx("", http=f"idempotency_store keys {quoted(address)};", run=False)
     assert MARK not in gateway.test()[1]
 
