@@ -55,7 +55,7 @@ advise_on_doubts(const struct report *report)
 	const char *text =
 		"A key in doubt stays blocked until somebody resolves it, even if its first try "
 		"never ran. Let Idem ask your API with ask=URI, or accept this and resolve such keys "
-		"by hand (docs/admin.md).";
+		"by hand (docs/doubts.md).";
 	const struct idem_cause_advice *advice;
 
 	if (report->doubts.count == 0)
