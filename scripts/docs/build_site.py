@@ -3,6 +3,7 @@
 
     build_site.py BUILD
 """
+import html
 import json
 import pathlib
 import posixpath
@@ -11,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from typing import NamedTuple
 
 from source_text import ROOT, Mismatch, find, read
 
@@ -18,16 +20,36 @@ HERE = pathlib.Path(__file__).resolve().parent
 THEME_LICENSE = pathlib.Path("/usr/share/doc/mkdocs-material/copyright")
 FENCE = re.compile(r"(^```.*?^```$)", re.M | re.S)
 LOCAL_LINK = re.compile(r"(?<=\]\()(?![a-z]+:)[^)#\s]+")
+INDEX = "docs/README.md"
 IMAGES = (".svg", ".png", ".gif", ".jpg")
 
 
-def read_navigation() -> dict[str, dict[str, str]]:
-    """Each table under "Documentation" in the README is a part. The links in its first column are the part's pages."""
-    parts = {}
-    for table in re.findall(r"(?:^\|.*\n)+", find(r"^## Documentation\n(.*?)(?:^## |\Z)", read("README.md"))[1], re.M):
-        title, *cells = (row.split("|")[1].strip() for row in table.splitlines())
-        parts[title] = dict(re.findall(r"\[([^]]+)\]\(([^)#]+\.md)\)", " ".join(cells).replace("`", "")))
-    return parts
+class Page(NamedTuple):
+    name: str
+    path: str
+    summary: str
+
+
+def read_row(row: str) -> list[Page]:
+    links, _, rest = row.replace("`", "").strip("|").partition("|")
+    summary = re.sub(r"\]\([^)]*\)", "", rest)
+    return [Page(name, posixpath.normpath(f"docs/{link}"), summary) for name, link in re.findall(r"\[([^]]+)\]\(([^)#]+\.md)\)", links)]
+
+
+def read_navigation() -> dict[str, list[Page]]:
+    """Each section of the index is a part. The links in the first column of its table are the part's pages."""
+    parts = {title: [page for row in re.findall(r"^\|.*", text, re.M) for page in read_row(row)]
+             for title, text in re.findall(r"^## ([^\n]+)(.*?)(?=^## |\Z)", read(INDEX), re.M | re.S)}
+    return {title: pages for title, pages in parts.items() if pages}
+
+
+def find_moved(listed: list[Page]) -> list[str]:
+    """Returns the pages that only keep an old address alive. They are in neither the navigation nor the search."""
+    others = sorted({str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")} - {INDEX, *(page.path for page in listed)})
+    unlisted = [path for path in others if "\nThis page has moved" not in read(path)]
+    if unlisted:
+        raise Mismatch(f'Add these pages to the first column of a table in {INDEX}: {", ".join(unlisted)}')
+    return others
 
 
 def staged_name(path: str) -> str:
@@ -78,29 +100,40 @@ class Stage:
         return posixpath.relpath(staged_name(path), folder or ".")
 
 
-def embed_search(site: pathlib.Path, pages: set[str]) -> None:
+def list_sections(entries: list[dict[str, str]], page: Page) -> list[dict[str, str]]:
+    """MkDocs lists a page as a whole, and then by sections. Here the first section stands for the page."""
+    address = re.sub(r"\bREADME$", "index", page.path.removesuffix(".md")) + ".html"
+    sections = [{**entry, "title": html.unescape(entry["title"]), "text": entry["text"].split("¶", 1)[-1].strip(), "summary": ""}
+                for entry in entries if entry["location"].startswith(f"{address}#")]
+    if not sections:
+        raise Mismatch(f"{page.path} has no heading")
+    sections[0].update(location=address, summary=f"{page.name} {page.summary}")
+    return sections
+
+
+def embed_search(site: pathlib.Path, pages: list[Page]) -> None:
     """A page from the disk can neither fetch the index nor start a worker from a file, so one script holds both."""
     index_file = site / "search/search_index.json"
     index = json.loads(index_file.read_text("utf-8"))
-    searched = {"index.html", *(page.removesuffix(".md") + ".html" for page in pages)}
-    index["docs"] = [entry for entry in index["docs"] if entry["location"].partition("#")[0] in searched]
+    searched = {page.path: page for page in [Page("Overview", "README.md", ""), *pages]}
+    index["docs"] = [section for page in searched.values() for section in list_sections(index["docs"], page)]
     index_file.write_text(json.dumps(index), "utf-8")
-    (worker,) = site.glob("assets/javascripts/workers/search.*.js")
     (site / "search/embedded.js").write_text(
         f"var __search = {{index: Promise.resolve({json.dumps(index)}),\n"
-        f"  worker: URL.createObjectURL(new Blob([{json.dumps(worker.read_text('utf-8'))}]))}};\n", "utf-8")
+        "  transform: (query) => query.trim(),\n"
+        f"  worker: URL.createObjectURL(new Blob([{json.dumps((HERE / 'search.js').read_text('utf-8'))}]))}};\n", "utf-8")
 
 
 def build(work: pathlib.Path) -> None:
     parts = read_navigation()
-    pages = {page for part in parts.values() for page in part.values()}
-    unlisted = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/**/*.md")} - pages
-    if unlisted:
-        raise Mismatch(f'Add these pages to the first column of a table under "Documentation" in README.md: {", ".join(sorted(unlisted))}')
-    Stage(work / "pages").add("README.md")
+    pages = [page for part in parts.values() for page in part]
+    stage = Stage(work / "pages")
+    for path in ["README.md", INDEX, *find_moved(pages)]:
+        stage.add(path)
     shutil.copytree(HERE / "theme", work / "theme")
     version = find(r"\bversion\s*: '([^']+)'", read("meson.build"))[1]
-    navigation = [{"Overview": "README.md"}, *({title: [{name: page} for name, page in part.items()]} for title, part in parts.items())]
+    navigation = [{"Overview": "README.md"}, {"Contents": INDEX},
+                  *({title: [{page.name: page.path} for page in part]} for title, part in parts.items())]
     settings = (HERE / "mkdocs.yml").read_text("utf-8")
     (work / "mkdocs.yml").write_text(f"{settings}site_name: Idem {version}\nnav: {json.dumps(navigation)}\n", "utf-8")
     # With --quiet, MkDocs would not count its warnings.

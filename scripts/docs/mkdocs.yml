@@ -11,10 +11,7 @@ theme:
   features: [navigation.top]
   palette: {primary: blue grey, accent: indigo}
 extra_css: [manual.css]
-plugins:
-  - search:
-      # "_" separates, so that "ttl" finds idempotency_ttl.
-      separator: '[\s\-_=,.:/$()\[\]"]+'
+plugins: [search]
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences

@@ -43,7 +43,7 @@ def browser():
 
 
 def built(site, page):
-    return (site / page).with_suffix(".html")
+    return (site / page.replace("README", "index")).with_suffix(".html")
 
 
 @functools.cache
@@ -80,22 +80,52 @@ def test_pages_load_only_their_own_files_and_fit_a_phone(site, browser):
     assert browser.complaints == []
 
 
-@pytest.mark.parametrize("words,entry", [("[cookie-renewed]", "warnings.html#cookie-renewed"), ("idempotency_ttl", "configure.html#idempotency_ttl"),
-                                         ("--tls-cert", "commands.html#tls-for-clients")])
-def test_the_search_finds_an_entry_without_a_server(site, browser, words, entry):
+def search(site, browser, words):
+    """Returns the links that are shown for each page found, the best page first."""
     browser.look(1400)
     browser.open(built(site, "docs/concepts.md").as_uri())
     browser.wait("document.querySelector('.md-search-result__meta').textContent.includes('Type to start')", 60)
     browser.fill(".md-search__input", words)
     browser.ask("Input.dispatchKeyEvent", type="keyUp")
-    browser.wait(f"document.querySelector('.md-search-result__item:nth-child(-n+3) > a[href$=\"/docs/{entry}\"]')", 30)
+    browser.wait("document.querySelector('.md-search-result__item')", 30)
+    return browser.value("[...document.querySelectorAll('.md-search-result__item')]"
+                         ".map((item) => [...item.querySelectorAll(':scope > a')].map((link) => link.href.split('/').pop()))")
 
 
-@pytest.mark.parametrize("name,text,said", [("a.md", "[b](b.md)", "docs/a.md links to b.md"), ("b.md", "# B", "in README.md: docs/b.md")])
+FOUND_FIRST = {
+    "409": "errors.html",
+    "config file": "setup.html",
+    "load balancer": "production.html",
+    "Load balancers": "production.html",
+    "double click": "double-submit.html",
+    "double cli": "double-submit.html",
+    "tracing": "operate.html",
+    "[cookie-renewed]": "warnings.html#cookie-renewed",
+    "idempotency_ttl": "configure.html#idempotency_ttl",
+}
+
+
+def test_the_search_finds_the_right_page_first_without_a_server(site, browser):
+    found = {words: search(site, browser, words)[0] for words in FOUND_FIRST}
+    assert {words: links for words, links in found.items() if FOUND_FIRST[words] not in links} == {}
+    assert any("commands.html#tls-for-clients" in links for links in search(site, browser, "--tls-cert")[:3])
+    assert browser.complaints == []
+
+
+def test_a_moved_page_keeps_its_address_but_is_not_offered(site, browser):
+    moved = [built(site, page) for page in MANUAL if "\nThis page has moved" in (ROOT / page).read_text("utf-8")]
+    assert moved and all(path.is_file() for path in moved)
+    offered = [links[0] for links in search(site, browser, "moved")]
+    offered += browser.value("[...document.querySelectorAll('a.md-nav__link')].map((link) => link.href.split('/').pop())")
+    assert [path.name for path in moved if path.name in offered] == []
+
+
+@pytest.mark.parametrize("name,text,said", [("a.md", "[b](b.md)", "docs/a.md links to b.md"), ("b.md", "# B", "in docs/README.md: docs/b.md")])
 def test_a_broken_link_or_an_unlisted_page_fails_the_build(tmp_path, name, text, said):
     shutil.copytree(ROOT / "scripts/docs", tmp_path / "scripts/docs")
-    (tmp_path / "README.md").write_text("## Documentation\n\n| Start |\n|---|\n| [A](docs/a.md) |\n")
+    (tmp_path / "README.md").write_text("# Idem")
     (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/README.md").write_text("## Start\n\n| page |\n|---|\n| [A](a.md) |\n")
     (tmp_path / "docs" / name).write_text(text)
     done = subprocess.run([tmp_path / "scripts/docs/build_site.py", tmp_path], capture_output=True, text=True, check=False)
     assert done.returncode == 1 and said in done.stderr
