@@ -36,7 +36,7 @@ doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
 }
 
 void
-doctor_scopes_of_master(struct findings *findings, const char *pid_file)
+doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 {
 	(void)findings;
 	require_readable(pid_file, strlen(pid_file));

@@ -19,8 +19,10 @@ is_whole(const uint8_t *data, size_t size, bool packed)
 	static ngx_http_request_t r = {.upstream = &upstream,
 	                               .headers_out.content_type = ngx_string("application/json")};
 	static ngx_http_idempotency_loc_conf_t conf;
+	static ngx_http_idempotency_ctx_t ctx;
 	ngx_http_idempotency_exec_t ex = {.request = &r,
 	                                  .conf = &conf,
+	                                  .ctx = &ctx,
 	                                  .upstreamed = 1,
 	                                  .length = -1,
 	                                  .received = (off_t)size,

@@ -1,6 +1,8 @@
 /* Stand-ins for the functions of nginx that directives call: messages, numbers and expressions. */
 #include "module.h"
 
+#include "../../nginx/counters/warnings.h"
+
 struct logged logged;
 
 ngx_array_t *
@@ -71,6 +73,20 @@ ngx_conf_log_error(ngx_uint_t level, ngx_conf_t *cf, ngx_err_t err, const char *
 	*ngx_vslprintf(text, text + sizeof logged.text - 1, fmt, args) = '\0';
 	va_end(args);
 	logged.level = level;
+}
+
+void
+ngx_http_idempotency_warn_of_directive(ngx_conf_t *cf, size_t offset, enum idem_warning kind, const char *fmt,
+                                       ...)
+{
+	ngx_conf_log_error(NGX_LOG_WARN, cf, 0, "%s", fmt);
+}
+
+char *
+ngx_http_idempotency_unknown_code(ngx_conf_t *cf, ngx_str_t *code)
+{
+	ngx_conf_log_error(NGX_LOG_EMERG, cf, 0, "%V", code);
+	return NGX_CONF_ERROR;
 }
 
 /* ---- numbers ---- */

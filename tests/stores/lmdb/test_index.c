@@ -13,6 +13,8 @@
 #include "bench.h"
 
 #define RELEASED 30
+/* The index keeps room for one batch with its riders, which takes 31 buckets. */
+#define IDLE_BUCKETS_MAX 35
 
 static void
 set_up(struct bench *bench, size_t size)
@@ -50,9 +52,9 @@ TEST(it_grows_with_its_cells)
 	struct bench bench;
 
 	set_up(&bench, (size_t)16 << 20);
-	assert_in_range(buckets(&bench), 1, 20);
+	assert_in_range(buckets(&bench), 1, IDLE_BUCKETS_MAX);
 	assert_true(crowd_run(&bench.crowd, CROWD_KEYS));
-	assert_in_range(buckets(&bench), 110, 140);
+	assert_in_range(buckets(&bench), 125, 155);
 	assert_all_found(&bench, CROWD_KEYS);
 	bench_free(&bench);
 }
@@ -482,7 +484,7 @@ TEST(a_key_that_is_released_again_and_again_leaves_nothing_behind)
 		                              (struct idem_bytes){NULL, 0}),
 		                 IDEM_RECORDED);
 	}
-	assert_in_range(buckets(&bench), 1, 20);
+	assert_in_range(buckets(&bench), 1, IDLE_BUCKETS_MAX);
 	bench_free(&bench);
 }
 
@@ -499,7 +501,7 @@ TEST(what_is_over_makes_room_for_others)
 		}
 		lmdb_world_advance(&bench.world, 20000);
 	}
-	assert_in_range(buckets(&bench), 1, 20);
+	assert_in_range(buckets(&bench), 1, IDLE_BUCKETS_MAX);
 	bench_free(&bench);
 }
 
