@@ -9,6 +9,7 @@ const { holdRequest, isFromNext, readDigest, watchCookies } = require("./next");
 const { Relay, makeResponse, toHeaderMap, toResponse } = require("./relay");
 const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
+const { ROLLS_BACK_FROM } = require("./state");
 const { leaveGuard, markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 const { findFramework, refuseCall } = require("./wiring");
@@ -69,10 +70,11 @@ function tellHandler(request, verdict) {
   };
   try {
     change(request.headers);
-    return request;
   } catch {
-    return new Request(request, { headers: change(new Headers(request.headers)) }); // Deno's are immutable.
+    request = new Request(request, { headers: change(new Headers(request.headers)) }); // Deno's are immutable.
   }
+  if (verdict?.status) Reflect.set(request.headers, ROLLS_BACK_FROM, verdict.status);
+  return request;
 }
 
 /**

@@ -97,7 +97,7 @@ async function identify(settings, req, view, key, readBody) {
   if (!hasScope && !contract) return identity;
   if (hasScope && settings.needsOrigin)
     addOrigin(settings, digestOrigin(options.scope, identity.scope.name, view, req.headers));
-  if (settings.needsUser && (!identity.scope.trust || options.formerScope))
+  if (contract?.isForForms || (settings.needsUser && (!identity.scope.trust || options.formerScope)))
     identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {
     identity.formerScope = toScope("the result of formerScope()", await options.formerScope(...args));

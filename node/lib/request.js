@@ -9,6 +9,7 @@ const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless 
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, getHeaders } = require("./response");
 const { captureSession, keepFirstSession } = require("./session");
+const { ROLLS_BACK_FROM } = require("./state");
 const { markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 
@@ -53,6 +54,7 @@ function tellHandler(headers, verdict) {
   else delete headers["idempotency-attempt"];
   if (verdict?.body.length) headers["idempotency-claim"] = verdict.body.toString();
   else delete headers["idempotency-claim"];
+  if (verdict?.status) Reflect.set(headers, ROLLS_BACK_FROM, verdict.status);
 }
 
 /**

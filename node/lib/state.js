@@ -2,6 +2,8 @@
 "use strict";
 
 const STATE = Symbol("idem.state");
+/** On a handler's headers: the least status whose work idem-transaction must not commit. */
+const ROLLS_BACK_FROM = Symbol.for("idem.rollsBackFrom");
 
 class State {
   /** @type {import("./exchange").Exchange | undefined} */
@@ -19,4 +21,4 @@ class State {
 /** @type {(request: any) => State} */
 const getState = (request) => (request[STATE] ??= new State());
 
-module.exports = { getState };
+module.exports = { ROLLS_BACK_FROM, getState };
