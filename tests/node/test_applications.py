@@ -1,21 +1,19 @@
 """The manual's recipes for Next.js and NestJS, in applications that their own tools have built."""
-import contextlib
 import json
 import os
 import re
 import shutil
 import subprocess
-import types
 import urllib.request
 
 import pytest
 
 from harness.check import Report
 from harness.client import Http1, request
-from harness.node import EXAMPLES, find_modules
+from harness.node import EXAMPLES
 from harness.outcomes import describe
-from harness.ports import free_port
 from harness.wait import wait_until
+from projects import make_project, start_next
 
 pytestmark = pytest.mark.sweep
 
@@ -116,32 +114,9 @@ await app.close();
 """ % EXAMPLES["nest"]
 
 
-def make_project(directory, files):
-    """Bundlers do not follow a link out of their project."""
-    shutil.copytree(find_modules(for_sweep=True)["NODE_PATH"], directory / "node_modules")
-    for name, text in files.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_text(text)
-    return directory
-
-
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
     return make_project(tmp_path_factory.mktemp("project"), {"main.mts": NEST, **NEXT_FILES})
-
-
-@contextlib.contextmanager
-def start_next(home):
-    port = free_port()
-    path = home / f"{port}.log"
-    environment = {**os.environ, "HOSTNAME": "127.0.0.1", "PORT": str(port), "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}
-    with open(path, "wb") as log, subprocess.Popen(["node", "server.js"], cwd=home, stdout=log, stderr=log, env=environment) as server:
-        try:
-            wait_until(lambda: "Ready" in path.read_text(), 120)
-            yield types.SimpleNamespace(port=port, home=home, process=server)
-        finally:
-            server.kill()
-            print(path.read_text())
 
 
 @pytest.fixture(scope="module")
