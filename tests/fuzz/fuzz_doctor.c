@@ -42,6 +42,18 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 	require_readable(pid_file, strlen(pid_file));
 }
 
+bool
+doctor_is_start_warning(const char *line)
+{
+	return strstr(line, "[warn]") != NULL;
+}
+
+void
+doctor_start_warning(struct findings *findings, const char *line)
+{
+	found_warning(findings, NULL, "%s", line);
+}
+
 static void
 read_report(struct findings *findings, const void *data, size_t size)
 {

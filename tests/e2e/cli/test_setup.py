@@ -134,7 +134,7 @@ def test_an_api_that_refuses_the_host_is_not_called_ok(site):
 
 
 def test_the_warnings_of_the_start_are_shown(site):
-    assert "[scope-has-cookie]" in idem("setup", site.url, "--yes", "--caller", "header Cookie", "--store", "lmdb:keys", *listeners())
+    assert "[scope-all-cookies]" in idem("setup", site.url, "--yes", "--caller", "header Cookie", "--store", "lmdb:keys", *listeners())
 
 
 def test_two_apis_on_one_machine_get_two_stores(site):
