@@ -103,7 +103,8 @@ def serve_check(text, directory):
         if not re.search(rf"^{line.split()[0]} ", text, re.M):
             text += line + "\n"
     path = directory / "idem.conf"
-    path.write_text(local(text, directory).replace("listen 8080", f"listen 127.0.0.1:{free_port()}"), encoding="utf-8")
+    text = re.sub(r"^(listen|status|admin) .*", lambda line: f"{line[1]} 127.0.0.1:{free_port()}", text, flags=re.M)
+    path.write_text(local(text, directory), encoding="utf-8")
     run = subprocess.run([IDEM, "serve", "--check", "--config", path, *OF_THIS_MACHINE], capture_output=True, text=True, check=False)
     return run.returncode, run.stderr
 

@@ -130,9 +130,13 @@ def test_every_code_of_a_warning_leads_to_its_entry():
 
 
 def test_a_warning_has_a_cure_for_each_form_that_gives_it():
-    for code, text in entries("docs/warnings.md").items():
-        cured = " ".join(re.findall(r"\*\*([\w ]+):\*\*", text)).lower()
-        assert [form for form in ("gateway", "node", "adapter") if f"({form})" in text.lower() and form not in cured] == [], code
+    page, rows = entries("docs/warnings.md"), read("src/warnings/warnings.def").split("\nWARNING(")[1:]
+    assert rows
+    for row in rows:
+        code = row.split('"')[1]
+        cured = " ".join(re.findall(r"\*\*([\w ]+):\*\*", page[code])).lower()
+        forms = " ".join(re.findall(r"\.(gateway|node|adapter|embedded) =", row)).replace("embedded", "node adapter").split()
+        assert forms and [form for form in forms if form not in cured] == [], code
 
 
 @pytest.mark.parametrize("page", REFERENCE)
