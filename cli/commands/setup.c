@@ -106,8 +106,13 @@ print_next_steps(const struct serve *written)
 	(void)printf("\nClients connect to %s%s. The status page is http://%s/.\n",
 	             strchr(address, ':') == NULL ? "port " : "", address, written->status);
 	if (setup.serve.observe != NULL)
-		(void)printf("Idem only observes. After some days of traffic, run: idem report %s\n",
+		(void)printf("Idem only observes. After some days of traffic, run: idem report %s\n"
+		             "If this replaces a gateway that guards, write \"observe off\" now, or retries "
+		             "run again.\n",
 		             quote(log));
+	if (setup.serve.trusted.count > 0)
+		(void)puts("For restarts without errors behind a balancer, add drain-delay: see "
+		           "docs/production.md.");
 	(void)puts("Now start the gateway:\n");
 	if (is_read_without_option())
 		(void)puts("  idem serve");

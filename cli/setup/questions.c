@@ -212,7 +212,8 @@ static const struct question {
          "   For a form without a key, add " DOUBLE_SUBMIT "."},
 	{"observe", "", "on", ask_live, NULL,
          "Does the API have live clients?\n"
-         "   If so, Idem only observes at first, and refuses nothing."},
+         "   If so, Idem only observes at first, and refuses nothing.\n"
+         "   Answer no if Idem guards them already."},
 };
 
 static void
