@@ -23,7 +23,8 @@ def make_project(directory, files):
 def start_next(home):
     port = free_port()
     path = home / f"{port}.log"
-    environment = {**os.environ, "HOSTNAME": "127.0.0.1", "PORT": str(port), "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}
+    environment = {**os.environ, "HOSTNAME": "127.0.0.1", "PORT": str(port), "STRIPE_WEBHOOK_SECRET": "whsec_test",
+                   "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}
     with open(path, "wb") as log, subprocess.Popen(["node", "server.js"], cwd=home, stdout=log, stderr=log, env=environment) as server:
         try:
             wait_until(lambda: "Ready" in path.read_text(), 120)

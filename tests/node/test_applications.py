@@ -1,9 +1,11 @@
 """The manual's recipes for Next.js and NestJS, in applications that their own tools have built."""
+import hmac
 import json
 import os
 import re
 import shutil
 import subprocess
+import time
 import urllib.request
 
 import pytest
@@ -52,6 +54,8 @@ NEXT_FILES = {
     "app/order/page.tsx": EXAMPLES["page.tsx"],
     "app/order/actions.ts": EXAMPLES["actions.ts"],
     "app/charges/route.ts": EXAMPLES["route.ts"],
+    "app/hooks/stripe/route.ts": EXAMPLES["stripe.ts"],
+    "payments.ts": 'import fs from "node:fs"; export async function fulfil({ id }: { id: string }) { fs.appendFileSync("fulfilled", id); }',
     "app/ways/[way]/route.js": """
         import { appendFileSync } from "node:fs";
         import { cookies } from "next/headers";
@@ -139,6 +143,17 @@ def test_next_stops_only_after_a_handler_whose_client_has_left(site, key):
         old.process.wait(60)
     assert describe(request(site, "/ways/slow", key, headers=[("Authorization", "alice")])) == "200 replayed"
     assert (site.home / "ledger").read_text().count("after route") == 2
+
+
+def test_stripes_event_is_fulfilled_once_and_only_with_its_signature(site):
+    def deliver(secret):
+        now, body = int(time.time()), b'{"id": "evt_1", "object": "event"}'
+        signature = hmac.digest(secret, b"%d.%s" % (now, body), "sha256").hex()
+        headers = [("Content-Type", "application/json"), ("Stripe-Signature", f"t={now},v1={signature}")]
+        return describe(request(site, "/hooks/stripe", body=body, headers=headers))
+
+    assert [deliver(secret) for secret in (b"wrong", b"whsec_test", b"whsec_test")] == ["500", "200", "200 replayed"]
+    assert (site.home / "fulfilled").read_text() == "evt_1"
 
 
 def load_form(site):

@@ -38,6 +38,24 @@ def test_the_readmes_example_replays(tmp_path):
     assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, text=True, timeout=60).split() == ["1", "1"]
 
 
+def test_ask_settles_what_the_data_knows():
+    assert run_node("-e", """const idem = require("idem-middleware").createIdem({ store: "memory:", scope: (req) => req.user.id });
+        const app = require("express")(), login = (req, res, next) => { req.user = { id: 7 }; next(); };
+        const charge = (req, res) => res.status(Number(req.get("X-Status"))).json({ id: "new" });
+        const findCharge = async (user, key) => ({ made: { id: "old" }, begun: { pending: true } })[key];
+        %(ask)s
+        const server = app.listen(0, "127.0.0.1", async () => {
+          const send = (key, status) => fetch(`http://127.0.0.1:${server.address().port}/charges`,
+                                              { method: "POST", headers: { "Idempotency-Key": key, "X-Status": status } });
+          for (const key of ["made", "lost", "begun"]) {
+            await (await send(key, 504)).text();
+            const { id, code } = await (await send(key, 201)).json();
+            console.log(code ?? id);
+          }
+          process.exit();
+        });""" % EXAMPLES).split() == ["old", "new", "outcome-unknown"]
+
+
 def is_part_of(example, file):
     """It may be indented there."""
     return " ".join(EXAMPLES[example].split()) in " ".join((APP / file).read_text().split())
@@ -47,7 +65,7 @@ def test_the_other_examples():
     assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
                              "hono", "koa", "nest", "next.config.mjs", "idem.ts", "route.ts", "init", "find", "resolve",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add",
-                             "answers", "page.tsx", "actions.ts", "trpc", "codec"}
+                             "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts"}
     assert is_part_of("transaction", "shop.js") and is_part_of("answers", "create.test.js")
     assert not [name for name, text in EXAMPLES.items() if "Idem.open" in text]
     assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {

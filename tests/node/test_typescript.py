@@ -13,6 +13,7 @@ IDEM = 'import { createIdem, IdemError } from "idem-middleware"; const idem = cr
 EXPRESS = 'import express from "express"; const app = express(); declare const login: express.Handler, charge: express.Handler;'
 PROGRAMS = {
     "readme": EXPRESS + "%(readme)s",
+    "ask": IDEM + EXPRESS + "declare function findCharge(user: number, key: string): Promise<{ id: string; pending: boolean } | null>; %(ask)s",
     "first": "%(app.mjs)s declare function refund(order: object): Promise<object>; %(route)s",
     "answers": 'import { createIdem } from "idem-middleware"; %(answers)s',
     "transaction": IDEM + """import express from "express"; import pg from "pg"; import { exactlyOnce } from "idem-transaction";
@@ -65,7 +66,7 @@ PROGRAMS = {
         }
         server.close();""",
 }
-IN_APPLICATIONS = {"next.config.mjs", "idem.ts", "route.ts", "page.tsx", "actions.ts", "nest"}
+IN_APPLICATIONS = {"next.config.mjs", "idem.ts", "route.ts", "page.tsx", "actions.ts", "stripe.ts", "nest"}
 FOR_THE_SHELL = {"request", "init", "find", "resolve"}
 
 
