@@ -20,7 +20,8 @@
  * the start of a summarized one, and the peer.  contract.h describes them.
  *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
- * idem_result, the key's id, code, reason, fields, coding and body.
+ * idem_result, the key's id, code, reason, fields, coding and body.  The status of EXECUTE is 0, or the least
+ * one that a transaction must not commit.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H

@@ -7,6 +7,9 @@
 
 #include "rules.h"
 
+/* A sender delivers its event again after this status or a higher one, so no transaction may record those. */
+#define IDEM_HTTP_EVENT_FAILS_FROM 300
+
 /* Switches off what would refuse an event, or would record its failure. */
 void idem_http_adapt_to_events(struct idem_settings *settings);
 

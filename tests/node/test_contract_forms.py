@@ -1,6 +1,6 @@
 """Contracts in every form of the package, and the manual's recipes with the senders' own libraries.
 
-Their rules are tested beside the gateway's, in tests/e2e/contracts/test_contracts_in_node.py.
+Their rules are tested beside the gateway's, in tests/e2e/contracts.
 """
 import base64
 import hmac
@@ -10,11 +10,11 @@ import subprocess
 import time
 
 import pytest
-from test_applications import NEXT_FILES, make_project, start_next
+from projects import make_project, start_next
 
 from harness.client import request
 from harness.hooks import RECIPES
-from harness.node import FORMS, SWEEP_FORMS, run_node
+from harness.node import EXAMPLES, FORMS, SWEEP_FORMS, run_node
 from harness.outcomes import describe
 from harness.postgres import postgres
 from harness.wait import wait_until
@@ -91,6 +91,16 @@ def test_both_clicks_on_a_form_with_a_transaction_get_its_cookies(start, uri, ke
     assert [(describe(click), len(click.all("Set-Cookie"))) for click in clicks] == [("303", 2), ("303 replayed", 2)]
 
 
+@pytest.mark.parametrize("store", ["postgres"])
+def test_a_transaction_commits_no_delivery_that_its_handler_rejects(start, uri, key):
+    postgres().sql("CREATE TABLE IF NOT EXISTS fulfilled (id text); GRANT ALL ON fulfilled TO PUBLIC")
+    service = start(uri, program="hooks.js", secret=SECRET, recipe="", database=postgres().uri("idem", "service"))
+    for path, rejections in ("/wrapped", ["400", "302"]), ("/finished", ["500", "500"]):
+        answers = [request(service, path, headers=[("Webhook-Id", key), ("X-Status", status)]) for status in (400, 302, 200, 200)]
+        assert list(map(describe, answers)) == [*rejections, "200", "200 replayed"]
+    assert int(postgres().sql(f"SELECT count(*) FROM fulfilled WHERE id = '{key}'")) == 2
+
+
 @pytest.mark.sweep
 def test_next_gives_the_senders_libraries_the_exact_bytes(tmp_path):
     imports = """
@@ -112,7 +122,8 @@ def test_next_gives_the_senders_libraries_the_exact_bytes(tmp_path):
           await fulfil(Stripe.webhooks.constructEvent(await request.text(), request.headers.get("Stripe-Signature"), secret));
           return new Response("ok");
         }, { contract: "stripe-webhooks" });"""
-    make_project(tmp_path, {**{name: NEXT_FILES[name] for name in ("package.json", "next.config.mjs", "tsconfig.json", "idem.ts", "app/layout.js")},
+    make_project(tmp_path, {"package.json": "{}", "idem.ts": EXAMPLES["idem.ts"],
+                            "next.config.mjs": EXAMPLES["next.config.mjs"].replace("{", '{ output: "standalone",'),
                             "app/hooks/svix/route.js": imports + RECIPES["next-webhook"], "app/hooks/stripe/route.js": imports + stripe})
     subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=tmp_path, check=True, timeout=900,
                    env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1"})

@@ -4,7 +4,7 @@
 const fs = require("node:fs");
 const express = require("express");
 const { createIdem } = require("idem-middleware");
-const { exactlyOnce } = require("idem-transaction");
+const { exactlyOnce, finish } = require("idem-transaction");
 const { Pool } = require("pg");
 const { Webhook } = require("svix");
 const stripe = require("stripe");
@@ -49,4 +49,21 @@ app.post("/orders", require("cookie-session")({ secret }), idem.guard({ contract
     req.session.notice = "Thank you";
     res.redirect(303, "/receipt");
   }));
+const inTransaction = { contract: "standard-webhooks", transaction: true };
+app.post("/wrapped", idem.guard(inTransaction), exactlyOnce(pool, async (req, res, tx) => {
+  await fulfil({ id: req.get("Webhook-Id") }, tx);
+  res.sendStatus(Number(req.get("X-Status")));
+}));
+app.post("/finished", require("@hono/node-server").getRequestListener(idem.fetch(async (request) => {
+  const [tx, status] = [await pool.connect(), Number(request.headers.get("X-Status"))];
+  try {
+    await tx.query("BEGIN");
+    await fulfil({ id: request.headers.get("Webhook-Id") }, tx);
+    await finish(tx, request, { status });
+    await tx.query("COMMIT");
+    return new Response(null, { status });
+  } finally {
+    tx.release(true);
+  }
+}, inTransaction)));
 app.listen(port, "127.0.0.1", () => console.log("ready"));
