@@ -196,8 +196,7 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
 	else if (route->rules.is_for_events && trust == IDEM_TRUSTS_AUTO)
-		caller.trust =
-			IDEM_TRUST_ANY; /* it is mostly a constant or the host, which no gateway trusts */
+		caller.trust = IDEM_TRUST_ANY; /* mostly a constant or the host, which no gateway trusts */
 	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
 		return guess_caller(head, scope->bytes);
 	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
@@ -215,7 +214,7 @@ holds_value(struct idem_bytes scope, struct idem_field field)
 }
 
 static bool
-holds_secret(struct idem_fields fields, struct idem_bytes scope)
+holds_cookie(struct idem_fields fields, struct idem_bytes scope)
 {
 	struct idem_jar jar;
 
@@ -223,6 +222,12 @@ holds_secret(struct idem_fields fields, struct idem_bytes scope)
 	for (size_t i = 0; i < jar.count; i++)
 		if (holds_value(scope, jar.cookies[i]))
 			return true;
+	return false;
+}
+
+static bool
+holds_credential(struct idem_fields fields, struct idem_bytes scope)
+{
 	for (size_t i = 0; i < fields.count; i++)
 		if (may_name_caller(fields.all[i].name) && holds_value(scope, fields.all[i]))
 			return true;
@@ -237,15 +242,19 @@ idem_scope_find_named(const struct idem_route *route, const struct idem_head *he
 	struct idem_bytes scope = head->scope.bytes, others = head->user,
 			  ids = idem_bytes_split(&others, '\t');
 	uint64_t trust = head->scope.trust != IDEM_TRUSTS_ANY ? head->scope.trust : route->settings.trust;
+	bool has_login = ids.len > 0;
 
 	if (scope.len == 0)
 		return IDEM_HTTP_NAMES_NOBODY;
-	if (trust == IDEM_TRUSTS_VERIFIED)
-		return IDEM_HTTP_NAMES_VERIFIED;
-	if (head->scope.trust == IDEM_TRUSTS_UNVERIFIED)
-		return IDEM_HTTP_NAMES_UNVERIFIED;
-	while (trust != IDEM_TRUSTS_UNVERIFIED && ids.len > 0)
+	while (ids.len > 0)
 		if (has_word(scope, idem_bytes_split(&ids, '\n')))
-			return IDEM_HTTP_NAMES_VERIFIED;
-	return holds_secret(head->fields, scope) ? IDEM_HTTP_NAMES_UNVERIFIED : IDEM_HTTP_NAMES_NOBODY;
+			return trust == IDEM_TRUSTS_UNVERIFIED ? IDEM_HTTP_NAMES_UNVERIFIED
+			                                       : IDEM_HTTP_NAMES_VERIFIED;
+	/* Without the id of the user who has logged in, it may be shared with colleagues. */
+	if (!has_login && trust == IDEM_TRUSTS_VERIFIED)
+		return IDEM_HTTP_NAMES_VERIFIED;
+	if (!has_login &&
+	    (head->scope.trust == IDEM_TRUSTS_UNVERIFIED || holds_credential(head->fields, scope)))
+		return IDEM_HTTP_NAMES_UNVERIFIED;
+	return holds_cookie(head->fields, scope) ? IDEM_HTTP_NAMES_UNVERIFIED : IDEM_HTTP_NAMES_NOBODY;
 }

@@ -172,6 +172,10 @@ ignore_member(struct reading *reading, struct idem_bytes pattern)
 {
 	struct idem_terms *terms = reading->terms;
 
+	/* Whoever writes a bare star means every element. */
+	for (struct idem_bytes rest = pattern; rest.len > 0;)
+		if (idem_bytes_is(idem_bytes_split(&rest, '/'), "*"))
+			return false;
 	return terms->ignored_count < IDEM_IGNORED_MAX &&
 	       read_pointer(reading, pattern, idem_pointer_parse_pattern,
 	                    &terms->ignored[terms->ignored_count++]);
@@ -361,8 +365,8 @@ read_named_contract(struct reading *reading, struct idem_option_fault *fault)
 	(void)refuse(fault, "contract", "must be \"off\"");
 	if (named->name != NULL)
 		(void)snprintf(fault->why, sizeof fault->why,
-		               "cannot be \"%s\", because only a gateway can honour its idempotency_%.*s; it "
-		               "must be \"off\"",
+		               "cannot be \"%s\", which is for an API and not for webhooks, and whose "
+		               "idempotency_%.*s only a gateway can honour; it must be \"off\"",
 		               named->name, (int)reading->name.len, (const char *)reading->name.data);
 	len = strlen(fault->why);
 	for (const struct contract *each = idem_contracts; each->name != NULL && len < sizeof fault->why;
@@ -430,8 +434,12 @@ idem_terms_apply(struct idem_route *route)
 	struct idem_terms *terms = route->terms;
 
 	route->rules.is_for_events = terms->event_space.len > 0;
-	if (route->rules.is_for_events)
+	if (route->rules.is_for_events) {
 		idem_http_adapt_to_events(&route->settings);
+		/* A gateway compares these with its own. */
+		idem_detector_add_setting(&route->detector, IDEM_IDENTITY_NAMESPACE, terms->event_space);
+		idem_detector_add_setting(&route->detector, IDEM_IDENTITY_NAMESPACE, idem_bytes_of("body"));
+	}
 	if (!route->settings.computes_key)
 		route->rules.key.syntax = terms->key_syntax;
 	route->rules.outcomes = idem_http_merge_statuses(&terms->lists, true);
