@@ -1,90 +1,19 @@
-"""The Node package passes the gateway's stories of its contracts, and shares their records with a gateway."""
+"""The Node package shares the records of its contracts with a gateway. The stories that are also_in_node test their rules."""
 import concurrent.futures
 import gzip
 import json
 
 import pytest
-import test_double_submit as forms
-import test_webhooks as hooks
-from test_double_submit import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
 
-from harness import status
+from harness import senders, status
+from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
 from harness.client import request
-from harness.hooks import Applications
-from harness.node import WASM
+from harness.hooks import ENGINES, OPTIONS, OTHER_SENDER, start_application, start_receiver
 from harness.outcomes import describe
 from harness.redis import redis
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.redis_only, pytest.mark.level("0.5")]
-
-# What createIdem() has for an API. Each would break a webhook.
-OF_THE_API = {"scope": "(req) => req.user.id", "formerScope": "(req) => req.user.name", "label": "(req) => req.user.id",
-              "key": "X-Key", "fingerprint": "(req) => req.user.id", "required": True, "methods": ["PUT"], "ttl": "1s",
-              "fingerprintBody": "off", "outcome": "() => 'executed'", "ask": "async () => undefined", "trust": "verified",
-              "answers": {"in-progress": {"status": 200}}}
-OTHER_SENDER = {"contract": "standard-webhooks", "eventId": "body=/order/id", "ignore": ["/attempt"]}
-
-# The options for the directives of the gateway's stories.
-OPTIONS = {
-    "": {},
-    "idempotency_wait 0;": {"wait": 0},
-    "idempotency_wait 100ms;": {"wait": "100ms"},
-    "idempotency_max_response 1;": {"maxResponse": 1},
-    "idempotency_max_response 1k;": {"maxResponse": "1k"},
-    "idempotency_hide_header Set-Cookie;": {"hideHeaders": ["Set-Cookie"]},
-    "idempotency_scope shop;": {"scope": "() => 'shop'"},
-    "idempotency_scope $host;": {"scope": "(req) => req.hostname.toLowerCase().replace(/[.]$/, '')"},
-    "idempotency_scope $http_x_user verified;": {"scope": "(req) => ({ verified: req.get('X-User') })"},
-    'idempotency_scope "shop $cookie_sessionid";': {"scope": "(req) => `shop ${/sessionid=([^;]*)/.exec(req.headers.cookie)[1]}`"},
-    "idempotency_scope $http_x_user;": {"scope": "(req) => ({ unverified: req.get('X-User') })"},
-    "idempotency_scope $cookie_session;": {"scope": "(req) => ({ unverified: /session=([^;]*)/.exec(req.headers.cookie)[1] })"},
-    "idempotency_scope $cookie_sessionid;": {"scope": "(req) => /sessionid=([^;]*)/.exec(req.headers.cookie)[1]"},
-    "idempotency_window 2s; idempotency_in_doubt ask=/ask;": {"window": "2s", "ask": "async () => 'not-executed'"},
-}
-STORIES = [
-    hooks.test_an_event_runs_again_until_it_succeeds_and_then_no_more,
-    hooks.test_no_distinct_event_is_swallowed,
-    hooks.test_a_cloudevent_is_named_by_source_and_id,
-    hooks.test_all_of_a_binary_cloudevents_data_is_compared,
-    hooks.test_no_id_gets_an_event_refused,
-    hooks.test_a_doubled_id_does_not_run_beside_its_event,
-    hooks.test_an_event_that_is_compressed_anew_is_a_duplicate,
-    hooks.test_a_senders_token_is_its_scope_with_a_warning_unless_one_is_set,
-    hooks.test_an_outer_answer_does_not_acknowledge_an_event,
-    hooks.test_a_forgery_with_the_events_id_neither_blocks_it_nor_gets_its_response,
-    hooks.test_a_delivery_during_the_first_one_is_not_acknowledged,
-    hooks.test_a_success_that_was_too_large_to_keep_is_still_acknowledged,
-    forms.test_racing_duplicates_run_once_and_all_get_the_cookies,
-    forms.test_no_edit_is_swallowed,
-    forms.test_a_rejected_request_can_be_sent_again_at_once,
-    forms.test_a_client_that_resends_after_its_timeout_gets_the_first_response,
-    forms.test_only_a_keys_record_outlasts_the_window_and_without_its_cookies,
-    forms.test_a_key_takes_precedence_wherever_it_is,
-    forms.test_two_visitors_never_share_a_response,
-    forms.test_a_visitor_stays_the_same_with_the_cookies_of_the_first_response,
-    forms.test_a_session_that_returns_to_its_earlier_cookie_repeats_its_edit,
-    forms.test_a_configured_caller_may_change_its_address_and_its_other_cookies,
-    forms.test_a_form_with_a_key_works_for_guests,
-    forms.test_a_duplicate_gets_the_cookies_even_if_the_body_is_not_kept,
-    forms.test_cookies_that_are_hidden_on_purpose_stay_hidden,
-]
-globals().update({story.__name__: story for story in STORIES})
-
-
-class Receiver(hooks.Receiver):
-    def post(self, body, fields, script="", url="a.example/hook"):
-        host, _, path = url.partition("/")
-        self.clients.append(hooks.Http1(self.gateway.port))
-        self.clients[-1].send(f"/{path}", body=json.dumps(body).encode(), headers=[("Host", host), *fields, ("X-Script", script)])
-        return self.clients[-1]
-
-
-@pytest.fixture(scope="module", params=[{}, pytest.param(WASM, marks=pytest.mark.sweep)], ids=["addon", "wasm"])
-def applications(request, tmp_path_factory):
-    service = Applications(tmp_path_factory.mktemp("node"), request.param).start()
-    yield service
-    service.stop()
+pytestmark = [pytest.mark.parametrize("engine", ENGINES), pytest.mark.level("0.5")]
 
 
 @pytest.fixture
@@ -93,8 +22,8 @@ def uri(key):
 
 
 @pytest.fixture
-def node(applications, tally, uri):
-    return lambda options, **more: applications.add(tally, uri, options, **more)
+def node(engine, tally, uri):
+    return lambda options, **more: start_application(engine, tally, options, uri, **more)
 
 
 @pytest.fixture
@@ -108,25 +37,24 @@ def shop(node):
 
 
 @pytest.fixture
-def receiver(node):
+def receiver(engine, tally, uri):
     receivers = []
 
-    def start(sender, extra="", host=None, **_):
-        options = {"contract": hooks.CONTRACTS[sender]} if hooks.CONTRACTS[sender] else OTHER_SENDER
-        receivers.append(Receiver(host or node({**options, **OPTIONS[extra]}, shared=OF_THE_API), sender))
+    def start(sender, extra="", host=None):
+        receivers.append(senders.Receiver(host or start_receiver(engine, tally, sender, extra, uri), sender))
         return receivers[-1]
 
     yield start
-    for client in (client for each in receivers for client in each.clients):
-        client.close()
+    for each in receivers:
+        each.close()
 
 
 # ---- with a gateway ----
 
-@pytest.mark.parametrize("sender, scope", [*((sender, "") for sender in hooks.CONTRACTS),
-                                           (hooks.stripe, "idempotency_scope $host;"), (hooks.svix, "idempotency_scope shop;")])
+@pytest.mark.parametrize("sender, scope", [*((sender, "") for sender in senders.CONTRACTS),
+                                           (senders.stripe, "idempotency_scope $host;"), (senders.svix, "idempotency_scope shop;")])
 def test_a_gateway_and_node_find_each_others_events(receiver, gateway, sender, scope):
-    directives = f"idempotency_contract {hooks.CONTRACTS[sender]};" if hooks.CONTRACTS[sender] else hooks.RECIPE
+    directives = f"idempotency_contract {senders.CONTRACTS[sender]};" if senders.CONTRACTS[sender] else senders.RECIPE
     hosts = [receiver(sender, scope), receiver(sender, host=gateway(directives + scope))]
     hosts[1].clock = hosts[0].clock
     for number, order in enumerate((hosts, hosts[::-1])):
@@ -139,6 +67,13 @@ def test_they_also_agree_on_compressed_and_large_events_and_on_credentials(node,
     for number, order in enumerate((hosts, hosts[::-1])):
         for body, coding in (gzip.compress(b"[1]"), "gzip"), (b"damaged", "gzip"), (gzip.compress(b" " * 2**21), "gzip"), (b"1" * 2**21, ""), (b"", ""):
             assert [send(host, body=body, Webhook_Id=f"e{number}", Content_Encoding=coding, Authorization="Basic a") for host in order] == [RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("earlier, warnings", [("standard-webhooks", set()), ("off", {"settings-changed"})])
+def test_node_warns_only_if_a_gateway_has_guarded_its_path_with_another_contract(node, gateway, earlier, warnings):
+    hosts = [gateway(f"idempotency_contract {earlier};"), node({"contract": "standard-webhooks"})]
+    assert [send(host, key="k", Webhook_Id=name) for host, name in zip(hosts, "ab")] == [RAN] * 2
+    assert hosts[1].warnings() == warnings
 
 
 def test_node_finds_a_shopify_delivery_that_was_recorded_by_its_events_id(node, gateway):
@@ -163,9 +98,9 @@ def test_a_gateway_and_node_find_each_others_keys_of_the_draft(node, gateway):
 
 
 def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
-    ignored = ["/events/~*/try", "/events/*/n", "/events/~0*/n", "/more/~*"]
+    ignored = ["/events/~*/try", "/events/~0*/n", "/more/~*"]
     hosts = [node({"contract": "standard-webhooks", "ignore": ignored}),
-             gateway(f"idempotency_contract standard-webhooks; idempotency_fingerprint_body json ignore={' ignore='.join(ignored)};")]
+             gateway(f"idempotency_contract standard-webhooks; idempotency_fingerprint_body json ignore=/events/*/n ignore={' ignore='.join(ignored)};")]
 
     def deliver(host, attempt, last, more):
         return send(host, body=json.dumps({"events": [{"try": attempt}, 7, {"n": last, "try": attempt}], "more": {"~*": more}}).encode(), Webhook_Id="1")
@@ -177,14 +112,15 @@ def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
 # ---- options ----
 
 @pytest.mark.parametrize("options, error", [
-    *(({"contract": name}, f'contract cannot be "{name}", because only a gateway') for name in "a2a acp jsonrpc openai repeatable-requests stripe".split()),
+    *(({"contract": name}, f'contract cannot be "{name}", .* only a gateway') for name in "a2a acp jsonrpc openai repeatable-requests stripe".split()),
     ({"contract": "svix"}, 'must be "off" or "cloudevents" or "double-submit" or "draft" or "github-webhooks" or "shopify-webhooks" or '
                            '"standard-webhooks" or "stripe-webhooks"$'),
+    ({"contract": "stripe"}, "which is for an API and not for webhooks"),
     ({"contract": "draft"}, "scope is required"),
     ({"contract": "double-submit", "eventId": "body=/id"}, "eventId needs a contract for webhooks"),
     ({**OTHER_SENDER, "key": "X-Id"}, "no option key"),
     *(({**OTHER_SENDER, "eventId": text}, "eventId must be like") for text in ("", "/id", "body=id", "$cookie_a", "$host", "or form=a", "form=a or", "body=/~*")),
-    *(({**OTHER_SENDER, "ignore": texts}, "ignore must be a list") for texts in (["a"], ["/a~*"], ["/~*a"], ["/a"] * 65)),
+    *(({**OTHER_SENDER, "ignore": texts}, "ignore must be a list") for texts in (["a"], ["/a/*/b"], ["/a~*"], ["/~*a"], ["/a"] * 65)),
     ({"ignore": ["/a"]}, "ignore needs a contract"),
 ])
 def test_what_node_cannot_honour_is_refused_by_name(node, options, error):
@@ -205,7 +141,7 @@ def test_a_route_can_leave_a_contract(node):
 # ---- events ----
 
 def test_an_events_record_lasts_as_long_as_its_contract_says(receiver):
-    hook = receiver(hooks.stripe)
+    hook = receiver(senders.stripe)
     hook.deliver("evt_1")
     record = json.loads(status.get(hook.gateway, "/idem/first").body)
     assert (round(record["expires_in_ms"] / 86_400_000), record["label"]) == (30, "evt_1 POST /hook")
@@ -218,13 +154,9 @@ def test_the_error_of_another_api_does_not_end_the_deliveries(node):
     assert [send(host, Webhook_Id="1") for _ in range(2)] == [RAN, REPLAYED]
 
 
-def test_dapr_gets_another_delivery(node, tally):
-    hooks.test_an_event_is_delivered_again_until_daprs_subscriber_stops_asking_for_it(lambda _: node({"contract": "cloudevents"}), tally)
-
-
 @pytest.mark.parametrize("contract, answer", [("github-webhooks", RAN), ("standard-webhooks", "503 store-unavailable")])
-def test_without_the_store_only_a_sender_that_retries_is_refused(applications, tally, tmp_path, contract, answer):
-    host = applications.add(tally, f"unix:{tmp_path}/absent?timeout=200ms", {"contract": contract})
+def test_without_the_store_only_a_sender_that_retries_is_refused(engine, tally, tmp_path, contract, answer):
+    host = start_application(engine, tally, {"contract": contract}, f"unix:{tmp_path}/absent?timeout=200ms")
     assert send(host, Webhook_Id="1", X_GitHub_Delivery="1") == answer
 
 
@@ -249,6 +181,12 @@ def test_a_known_users_other_session_gets_no_cookies_and_guests_stay_apart(node)
     answers = [post(host, RENEWING, cookie=cookie) for cookie in (ALICE, "sessionid=alice-on-her-phone", BOB, BOB + "2", BOB)]
     assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 0), (False, 1), (False, 1), (True, 1)]
     assert host.warnings() == set()
+
+
+@pytest.mark.parametrize("scope", ["{ verified: 'acme' }", "req.get('X-Account-Id')"])
+def test_two_users_of_one_tenant_share_no_response(node, key, scope):
+    host = node({"contract": "double-submit"}, shared={"scope": f"(req) => (req.user = {{ id: req.headers.cookie.at(-1) }}, {scope})"})
+    assert [send(host, cookie=f"who=0123456789abcdef{user}", X_Account_Id=key) for user in "122"] == [RAN, RAN, REPLAYED]
 
 
 def join_cookies(answer):

@@ -4,40 +4,36 @@ import concurrent.futures
 import pytest
 
 from harness.admin import Admin, admin_location
+from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
 from harness.client import Http1, request
 from harness.idem import idem
+from harness.hooks import OPTIONS, also_in_node, start_application
 from harness.outcomes import describe
 from harness.status import samples, store
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.level("0.5")
-RAN, REPLAYED = "200", "200 replayed"
-ALICE, BOB = "sessionid=alice-0123456789abcdef", "sessionid=bob-0123456789abcdef"
-RENEWED = "sessionid=alice-fedcba9876543210"
-RENEWING = f"/a?h=Set-Cookie:{RENEWED}%3BHttpOnly"
 
 
 @pytest.fixture
-def shop(guarded):
+def engine():
+    """None stands for a gateway, unless a story is also_in_node."""
+
+
+@pytest.fixture
+def shop(guarded, tally, engine):
     def start(more="", server="", **parts):
+        if engine:
+            return start_application(engine, tally, {"contract": "double-submit", **OPTIONS[more]})
         return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
                        "location /idem/ { idempotency_status; }" + server, **parts)
 
     return start
 
 
-def post(gateway, target="/a", body=b"n=1", cookie=ALICE, key=None, method="POST", **headers):
-    fields = {"Content_Type": "application/x-www-form-urlencoded", "Cookie": cookie, **headers}
-    return request(gateway, target, key, method=method, body=body,
-                   headers=[(name.replace("_", "-"), value) for name, value in fields.items() if value])
-
-
-def send(*what, **more):
-    return describe(post(*what, **more))
-
-
 @pytest.mark.each_store
+@also_in_node
 def test_racing_duplicates_run_once_and_all_get_the_cookies(shop, tally):
     gateway = shop()
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
@@ -48,6 +44,7 @@ def test_racing_duplicates_run_once_and_all_get_the_cookies(shop, tally):
 
 
 @pytest.mark.each_store
+@also_in_node
 def test_no_edit_is_swallowed(shop):
     gateway = shop()
     assert [send(gateway, body=b"n=%d" % number) for number in (1, 1, 2, 1, 1)] == [RAN, REPLAYED, RAN, RAN, REPLAYED]
@@ -61,6 +58,7 @@ def test_no_edit_is_swallowed(shop):
 
 
 @pytest.mark.parametrize("scope", ["", "idempotency_scope $cookie_session;"])
+@also_in_node
 def test_a_session_that_returns_to_its_earlier_cookie_repeats_its_edit(shop, scope):
     """The page after each edit takes the notice out of the cookie, which Idem does not see."""
     gateway = shop(scope)
@@ -97,6 +95,7 @@ def test_without_a_balancer_the_connections_address_tells_guests_apart(shop):
 
 
 @pytest.mark.parametrize("scope", ["$http_x_user", "$cookie_sessionid"])
+@also_in_node
 def test_a_configured_caller_may_change_its_address_and_its_other_cookies(shop, scope):
     gateway = shop(f"idempotency_scope {scope};")
     first, second = (post(gateway, RENEWING, cookie=f"{ALICE}; x={x}", X_User="alice", X_Forwarded_For=f"192.0.2.{x}") for x in "12")
@@ -105,6 +104,7 @@ def test_a_configured_caller_may_change_its_address_and_its_other_cookies(shop, 
 
 
 @pytest.mark.parametrize("scope", ["", "idempotency_scope $http_x_user;"])
+@also_in_node
 def test_a_form_with_a_key_works_for_guests(shop, key, scope):
     gateway = shop(scope)
     assert [send(gateway, key="a") for _ in range(2)] == [RAN, REPLAYED]
@@ -124,6 +124,7 @@ def test_an_edit_waits_for_nothing_and_takes_no_response_from_a_waiting_duplicat
         assert sorted(click.result() for click in clicks) == [RAN, REPLAYED] and again.result() == RAN
 
 
+@also_in_node
 def test_a_rejected_request_can_be_sent_again_at_once(shop):
     gateway = shop()
     for code in "400 402 404 409 422 429".split():
@@ -132,6 +133,7 @@ def test_a_rejected_request_can_be_sent_again_at_once(shop):
         assert [send(gateway, f"/a?status={code}&h=Location:/a") for _ in range(2)] == [code, f"{code} replayed"]
 
 
+@also_in_node
 def test_a_client_that_resends_after_its_timeout_gets_the_first_response(shop, tally):
     gateway = shop()
     with Http1(gateway.port) as client:
@@ -142,6 +144,7 @@ def test_a_client_that_resends_after_its_timeout_gets_the_first_response(shop, t
 
 
 @pytest.mark.each_store
+@also_in_node
 def test_only_a_keys_record_outlasts_the_window_and_without_its_cookies(shop, key, tally):
     gateway = shop("idempotency_window 2s; idempotency_in_doubt ask=/ask;")
     assert [post(gateway, RENEWING, key=key).all("Set-Cookie") for _ in range(2)] == [[f"{RENEWED};HttpOnly"]] * 2
@@ -163,6 +166,7 @@ def test_cookies_are_encrypted_like_records(shop, tmp_path):
     assert RENEWED.encode() not in (tmp_path / "keys/data.mdb").read_bytes()
 
 
+@also_in_node
 def test_a_key_takes_precedence_wherever_it_is(shop):
     gateway = shop()
     assert [send(gateway, key=key) for key in "aba"] == [RAN, RAN, REPLAYED]
@@ -178,6 +182,7 @@ def test_adopting_the_contract_hides_no_record(shop, tally, key):
 
 
 @pytest.mark.parametrize("scope", ["", "idempotency_scope shop;", "idempotency_scope $host;"])
+@also_in_node
 def test_two_visitors_never_share_a_response(shop, scope):
     gateway = shop(scope)
     for cookie in (None, "lang=en; sidebar=open; has_session=true", f"ARRAffinity={'a' * 64}", "cookie_consent=necessary,statistics,marketing",
@@ -194,6 +199,7 @@ def test_two_visitors_never_share_a_response(shop, scope):
 
 
 @pytest.mark.parametrize("scope", ["", 'idempotency_scope "shop $cookie_sessionid";'])
+@also_in_node
 def test_a_visitor_stays_the_same_with_the_cookies_of_the_first_response(shop, scope):
     gateway, target = shop(scope), RENEWING + "&h=Set-Cookie:cart=%3BMax-Age=0&h=Set-Cookie:other=1%3BPath=/ab"
     before, after = f"_ga_X=1; cart=7; lang=en; {ALICE}", f"{RENEWED}; _ga_X=2; lang=en"
@@ -217,6 +223,7 @@ def test_only_a_request_with_a_key_needs_a_valid_token(shop, tmp_path):
     assert [send(gateway, cookie=None), send(gateway), send(gateway, key="a")] == [RAN, RAN, "401 token-invalid"]
 
 
+@also_in_node
 def test_a_duplicate_gets_the_cookies_even_if_the_body_is_not_kept(shop):
     gateway = shop("idempotency_max_response 1k;")
     for script, expected in (("len=2000", "409 response-not-kept"), ("eof=1&status=303&h=Location:/b", "303 replayed")):
@@ -233,6 +240,7 @@ def test_a_doubt_follows_a_renewed_session_and_alarms_no_operator(shop):
     wait_until(lambda: samples(gateway).get(gauge, 0) > 3600, what="only the key's doubt to be counted")
 
 
+@also_in_node
 def test_cookies_that_are_hidden_on_purpose_stay_hidden(shop):
     gateway = shop("idempotency_hide_header Set-Cookie;")
     assert [len(post(gateway, RENEWING).all("Set-Cookie")) for _ in range(2)] == [1, 0]

@@ -1,102 +1,45 @@
 """The contracts for webhooks and the general recipe, with deliveries as each sender makes them."""
 import gzip
-import itertools
-import json
 import re
 
 import pytest
 
 from harness import status
-from harness.client import Http1, request
-from harness.recipes import example_after
+from harness.client import request
+from harness.hooks import also_in_node, start_receiver
+from harness.senders import CONTRACTS, RECIPE, Receiver, binary, github, other, shopify, standard, stripe, structured
 from harness.stores import line_to, own_server, store_line
 from harness.tokens import Signer, publish
 from harness.wait import wait_until
 
-RECIPE = example_after("docs/webhooks.md", "## Other senders")
-
-
-def standard(event, kind, now):
-    return {"type": kind}, [("webhook-id", event), ("webhook-timestamp", now), ("webhook-signature", f"v1,{now}")]
-
-
-def stripe(event, kind, now):
-    return {"id": event, "type": kind, "pending_webhooks": now}, [("Stripe-Signature", f"t={now},v1={now:064x}")]
-
-
-def github(event, kind, _):
-    return {"action": kind}, [("X-GitHub-Delivery", event), ("X-GitHub-Hook-ID", "1"), ("X-GitHub-Event", "issues")]
-
-
-def svix(event, kind, now):
-    return {"type": kind}, [("svix-id", event), ("svix-timestamp", now), ("svix-signature", f"v1,{now}")]
-
-
-def shopify(event, kind, now):
-    """Every delivery is about one event, and only some say so."""
-    return {"id": 1}, [("X-Shopify-Webhook-Id", event), ("X-Shopify-Topic", f"orders/{kind}"), *[("X-Shopify-Event-Id", "e")] * (now % 2)]
-
-
-def shopify_events(event, kind, _):
-    return {"id": 1}, [("Shopify-Webhook-Id", event), ("Shopify-Topic", kind), ("Shopify-Event-Id", "e")]
-
-
-def binary(event, kind, now):
-    return {"id": 1}, [("ce-source", "/shop"), ("ce-id", event), ("ce-type", kind), ("ce-traceparent", now)]
-
-
-def structured(event, kind, now):
-    return {"source": "/shop", "id": event, "type": kind, "traceparent": str(now)}, []
-
-
-def batch(event, kind, _):
-    return [{"source": "/shop", "id": event, "type": "first"}, {"source": "/shop", "id": event + kind, "type": kind}], []
-
-
-def other(event, kind, _):
-    return {"order": {"id": event}, "status": kind}, []
-
-
-CONTRACTS = {standard: "standard-webhooks", stripe: "stripe-webhooks", github: "github-webhooks", shopify: "shopify-webhooks",
-             svix: "standard-webhooks", shopify_events: "shopify-webhooks",
-             binary: "cloudevents", structured: "cloudevents", batch: "cloudevents", other: None}
 every_sender = pytest.mark.parametrize("sender", CONTRACTS, ids=lambda sender: sender.__name__)
 
 
-class Receiver:
-    def __init__(self, gateway, sender):
-        self.gateway, self.sender = gateway, sender
-        self.clock, self.clients = itertools.count(1), []
-
-    def post(self, body, fields, script="", url="a.example/hook"):
-        """script is what the tally does with this delivery."""
-        self.clients.append(Http1(self.gateway.port))
-        self.clients[-1].send(f"http://{url}", body=json.dumps(body).encode(), headers=[*fields, ("X-Script", script)])
-        return self.clients[-1]
-
-    def send(self, event, kind="paid", **more):
-        return self.post(*self.sender(event, kind, next(self.clock)), **more)
-
-    def deliver(self, *words, **more):
-        return self.send(*words, **more).read()
+@pytest.fixture
+def engine():
+    """None stands for a gateway, unless a story is also_in_node."""
 
 
 @pytest.fixture
-def receiver(guarded):
+def receiver(guarded, tally, engine):
     receivers = []
 
     def start(sender, extra="", **parts):
         directives = f"idempotency_contract {CONTRACTS[sender]};" if CONTRACTS[sender] else RECIPE
-        gateway = guarded(f"{directives} {extra} set $args $http_x_script;", status.LOCATION, **parts)
+        if engine:
+            gateway = start_receiver(engine, tally, sender, extra)
+        else:
+            gateway = guarded(f"{directives} {extra} set $args $http_x_script;", status.LOCATION, **parts)
         receivers.append(Receiver(gateway, sender))
         return receivers[-1]
 
     yield start
-    for client in (client for each in receivers for client in each.clients):
-        client.close()
+    for each in receivers:
+        each.close()
 
 
 @every_sender
+@also_in_node
 def test_an_event_runs_again_until_it_succeeds_and_then_no_more(receiver, tally, sender):
     hook = receiver(sender)
     failures = [f"status={code}" for code in (302, 400, 404, 422, 500, 503, 502, 400)] + ["rst=1"]
@@ -106,6 +49,7 @@ def test_an_event_runs_again_until_it_succeeds_and_then_no_more(receiver, tally,
 
 
 @every_sender
+@also_in_node
 def test_no_distinct_event_is_swallowed(receiver, tally, sender):
     hook = receiver(sender, workers=1)
     events = [("1", kind, "a.example/hook") for kind in ("created", "paid", "cancelled")]
@@ -121,6 +65,7 @@ def test_no_distinct_event_is_swallowed(receiver, tally, sender):
 
 
 @pytest.mark.parametrize("sender", [binary, structured], ids=["binary", "structured"])
+@also_in_node
 def test_a_cloudevent_is_named_by_source_and_id(receiver, tally, sender):
     hook = receiver(sender)
     names = [("/a", "b c"), ("/a b", "c"), ("/b", "b c"), ("/a", "é" * 300)]
@@ -158,6 +103,7 @@ def test_a_request_without_an_id_needs_no_token(receiver, tmp_path, sender):
     assert (hook.post({"challenge": "c"}, []).read().status, hook.deliver("1").status) == (200, 401)
 
 
+@also_in_node
 def test_all_of_a_binary_cloudevents_data_is_compared(receiver, tally):
     hook = receiver(binary)
     for amount in (1, 2, 1):
@@ -166,6 +112,7 @@ def test_all_of_a_binary_cloudevents_data_is_compared(receiver, tally):
 
 
 @pytest.mark.parametrize("sender", [standard, other], ids=["header", "body"])
+@also_in_node
 def test_no_id_gets_an_event_refused(receiver, tally, sender):
     hook = receiver(sender)
     odd = ["order 42", "order 43", "Müller-1", "a" * 300, "a" * 301]
@@ -175,18 +122,21 @@ def test_no_id_gets_an_event_refused(receiver, tally, sender):
 
 
 @pytest.mark.parametrize("ids", [["1", "1"], ["1,1"]], ids=["two lines", "joined"])
+@also_in_node
 def test_a_doubled_id_does_not_run_beside_its_event(receiver, tally, ids):
     gateway = receiver(standard).gateway
     assert [request(gateway, "/hooks", headers=[("webhook-id", each) for each in sent]).status for sent in (["1"], ids)] == [200, 400]
     assert tally.count() == 1
 
 
+@also_in_node
 def test_an_event_that_is_compressed_anew_is_a_duplicate(receiver):
     gateway, fields = receiver(standard).gateway, [("webhook-id", "1"), ("Content-Encoding", "gzip")]
     assert [request(gateway, "/", body=gzip.compress(b"{}", mtime=now), headers=fields).replayed for now in (1, 2)] == [False, True]
 
 
 @pytest.mark.parametrize("extra, executions", [("", 2), ("idempotency_scope $host;", 1)])
+@also_in_node
 def test_a_senders_token_is_its_scope_with_a_warning_unless_one_is_set(receiver, tally, extra, executions):
     hook = receiver(structured, extra, workers=1)
     for token in "ab":
@@ -194,6 +144,7 @@ def test_a_senders_token_is_its_scope_with_a_warning_unless_one_is_set(receiver,
     assert (tally.count(), hook.gateway.log().count("is their bearer token")) == (executions, executions - 1)
 
 
+@also_in_node
 def test_an_outer_answer_does_not_acknowledge_an_event(receiver, tally):
     hook = receiver(standard, "idempotency_wait 0;", http=store_line() + "idempotency_answer in-progress status=200;")
     hook.send("1", script="gate=g")
@@ -204,6 +155,7 @@ def test_an_outer_answer_does_not_acknowledge_an_event(receiver, tally):
 
 @pytest.mark.parametrize("script", ["status=401", "status=200", "rst=1", "gate=g"])
 @pytest.mark.parametrize("sender", [standard, stripe], ids=["header", "body"])
+@also_in_node
 def test_a_forgery_with_the_events_id_neither_blocks_it_nor_gets_its_response(receiver, tally, sender, script):
     hook = receiver(sender)
     hook.send("evt_1", "forged", script=script)
@@ -224,6 +176,7 @@ def test_an_event_waits_for_a_copy_with_a_bad_signature_and_then_runs(receiver, 
     assert (forged.read().status, real.read().status, tally.count()) == (401, 200, 2)
 
 
+@also_in_node
 def test_a_delivery_during_the_first_one_is_not_acknowledged(receiver, tally):
     hook = receiver(standard, "idempotency_wait 100ms;")
     first = hook.send("evt_1", script="gate=g&status=500")
@@ -235,6 +188,7 @@ def test_a_delivery_during_the_first_one_is_not_acknowledged(receiver, tally):
     assert hook.deliver("evt_1").status == 200 and tally.count() == 2
 
 
+@also_in_node
 def test_a_success_that_was_too_large_to_keep_is_still_acknowledged(receiver, tally):
     hook = receiver(standard, "idempotency_max_response 1;")
     assert [hook.deliver("evt_1").status for _ in range(2)] == [200, 200] and tally.count() == 1
@@ -249,8 +203,9 @@ def test_without_the_store_only_a_sender_that_retries_is_refused(receiver, sende
     assert hook.deliver("1").status == answer
 
 
-def test_an_event_is_delivered_again_until_daprs_subscriber_stops_asking_for_it(guarded, tally):
-    gateway = guarded("idempotency_contract cloudevents;")
+@also_in_node
+def test_an_event_is_delivered_again_until_daprs_subscriber_stops_asking_for_it(guarded, tally, engine):
+    gateway = start_receiver(engine, tally, structured) if engine else guarded("idempotency_contract cloudevents;")
     for last in (b"SUCCESS", b"DROP"):
         event = b'{"source":"shop","id":"%s"}' % last
         for tally.bodies["a"] in (b'{"status":"RETRY"}', b'{"Status": "RETRY"}\n', b'{"status":"%s"}' % last):

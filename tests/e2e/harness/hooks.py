@@ -1,28 +1,73 @@
 """Node applications with contracts, which pass their requests on to a tally. One process has them all: tests/node/app/contracts.js."""
+import atexit
+import functools
 import json
 import pathlib
 import re
+import shutil
+import tempfile
 import types
+
+import pytest
 
 from .client import request
 from .gateway import ROOT
-from .node import NodeService
+from .node import WASM, NodeService
 from .ports import free_port
+from .senders import CONTRACTS
 
 RECIPES = {name: text for page in ("webhooks", "double-submit") for name, text in
            re.findall(r"^```js recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8"), re.M | re.S)}
 
+# What createIdem() has for an API. Each would break a webhook.
+OF_THE_API = {"scope": "(req) => req.user.id", "formerScope": "(req) => req.user.name", "label": "(req) => req.user.id",
+              "key": "X-Key", "fingerprint": "(req) => req.user.id", "required": True, "methods": ["PUT"], "ttl": "1s",
+              "fingerprintBody": "off", "outcome": "() => 'executed'", "ask": "async () => undefined", "trust": "verified",
+              "answers": {"in-progress": {"status": 200}}}
+OTHER_SENDER = {"contract": "standard-webhooks", "eventId": "body=/order/id", "ignore": ["/attempt"]}
 
-class Applications(NodeService):
-    def __init__(self, directory, environment=()):
-        super().__init__(directory, "express5", "", "contracts.js", environment)
+# The options for the directives of the gateway's stories.
+OPTIONS = {
+    "": {},
+    "idempotency_wait 0;": {"wait": 0},
+    "idempotency_wait 100ms;": {"wait": "100ms"},
+    "idempotency_max_response 1;": {"maxResponse": 1},
+    "idempotency_max_response 1k;": {"maxResponse": "1k"},
+    "idempotency_hide_header Set-Cookie;": {"hideHeaders": ["Set-Cookie"]},
+    "idempotency_scope shop;": {"scope": "() => 'shop'"},
+    "idempotency_scope $host;": {"scope": "(req) => req.hostname.toLowerCase().replace(/[.]$/, '')"},
+    "idempotency_scope $http_x_user verified;": {"scope": "(req) => ({ verified: req.get('X-User') })"},
+    'idempotency_scope "shop $cookie_sessionid";': {"scope": "(req) => `shop ${/sessionid=([^;]*)/.exec(req.headers.cookie)[1]}`"},
+    "idempotency_scope $http_x_user;": {"scope": "(req) => ({ unverified: req.get('X-User') })"},
+    "idempotency_scope $cookie_session;": {"scope": "(req) => ({ unverified: /session=([^;]*)/.exec(req.headers.cookie)[1] })"},
+    "idempotency_scope $cookie_sessionid;": {"scope": "(req) => /sessionid=([^;]*)/.exec(req.headers.cookie)[1]"},
+    "idempotency_window 2s; idempotency_in_doubt ask=/ask;": {"window": "2s", "ask": "async () => 'not-executed'"},
+}
 
-    def add(self, tally, uri, options, **more):
-        """Replaces the previous application. The result looks like a gateway. more: see start() in contracts.js."""
-        port = free_port()
-        self.forget()
-        answer = request(self, "/", body=json.dumps({"port": port, "tally": tally.port, "uri": uri, "options": options, **more}).encode())
-        if answer.status != 200:
-            raise ValueError(answer.body.decode())
-        return types.SimpleNamespace(port=port, warnings=self.warnings, read=lambda _: "",
-                                     log=lambda: "".join(f"[warn] {each['message']}\n" for each in self.noted("warnings")))
+ENGINES = [pytest.param("addon", marks=[pytest.mark.extra, pytest.mark.redis_only]),
+           pytest.param("wasm", marks=[pytest.mark.sweep, pytest.mark.redis_only])]
+also_in_node = pytest.mark.parametrize("engine", [pytest.param(None, id="gateway"), *ENGINES])
+
+
+@functools.cache
+def start_process(engine):
+    directory = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, directory)
+    process = NodeService(directory, "express5", "", "contracts.js", WASM if engine == "wasm" else {}).start()
+    atexit.register(process.stop)
+    return process
+
+
+def start_application(engine, tally, options, uri="memory:", **more):
+    """Replaces the previous application. The result looks like a gateway. more: see start() in contracts.js."""
+    process, port = start_process(engine), free_port()
+    answer = request(process, "/", body=json.dumps({"port": port, "tally": tally.port, "uri": uri, "options": options, **more}).encode())
+    if answer.status != 200:
+        raise ValueError(answer.body.decode())
+    return types.SimpleNamespace(port=port, warnings=process.warnings, read=lambda _: "",
+                                 log=lambda: "".join(f"[warn] {each['message']}\n" for each in process.noted("warnings")))
+
+
+def start_receiver(engine, tally, sender, directives="", uri="memory:"):
+    options = {"contract": CONTRACTS[sender]} if CONTRACTS[sender] else OTHER_SENDER
+    return start_application(engine, tally, {**options, **OPTIONS[directives]}, uri, shared=OF_THE_API)

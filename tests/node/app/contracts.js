@@ -40,7 +40,7 @@ function addSessions(app, name) {
 }
 
 async function start({ port, tally, uri, options, shared, session, returns }) {
-  const idem = createIdem({ store: uri, silence: ["wasm"], ...shared });
+  const idem = createIdem({ store: uri, silence: ["wasm", "memory-store"], ...shared });
   const app = express().set("env", "test");
   async function work(req) {
     const response = await askTally(tally, req);
