@@ -76,7 +76,7 @@ const struct command command_doctor = {
 		"changes nothing else.\v"
 		"Exits with 0 if there is no problem, 1 if there is one, and 3 if a store or the file cannot "
 		"be used. Only with an idem.conf is every harmful warning a problem; otherwise read the "
-                "lines that begin with \"warning\".\n\n"
+		"lines that begin with \"warning\".\n\n"
 		"Examples:\n"
 		"  idem doctor idem.conf\n"
 		"  idem doctor redis://10.0.0.5\n"

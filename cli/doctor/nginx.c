@@ -210,8 +210,8 @@ look_at_path(struct findings *findings, const char *nginx, const char *path, uin
 
 	if (access(path, F_OK) == -1 || (path[0] != '/' && getcwd(here, sizeof here) == NULL)) {
 		findings->unusable++;
-		found_problem(findings, "pass a store's URI, or the path of an nginx.conf", "%s: %s",
-		              PUBLIC_ADDRESS(path), strerror(errno));
+		found_problem(findings, "pass a store's URI, or the path of an idem.conf or an nginx.conf",
+		              "%s: %s", PUBLIC_ADDRESS(path), strerror(errno));
 		return;
 	}
 	(void)snprintf(whole, sizeof whole, "%s%s%s", here, path[0] != '/' ? "/" : "", path);

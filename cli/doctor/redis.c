@@ -194,6 +194,8 @@ check_replicas(struct findings *findings, const struct redis_uri *uri, const cha
 		              uri->wait_replicas);
 	else if (replicas == 0 && uri->plan != PLAN_SINGLE)
 		found_warning(findings, "no failover is possible: add a replica", "no replica is connected");
+	else if (replicas == 0)
+		found_ok(findings, "this Redis server has no replicas to wait for");
 	else
 		found_ok(findings, "%lu replicas are connected, and wait_replicas waits for all", replicas);
 }

@@ -59,7 +59,8 @@ list_gaps(struct report *report)
 		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
 
 	mention(list, counts[REQUESTS] - counts[WITH_KEY] - counts[SUBMIT], "request",
-	        counts[SUBMIT] > 0 ? "without a key, and without a caller or the contract double-submit."
+	        counts[SUBMIT] > 0 ? "without a key. The contract double-submit covers only its own "
+	                             "routes, and only callers that it recognizes."
 	                           : "without a key.");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",

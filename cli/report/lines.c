@@ -128,6 +128,7 @@ advice_for_file(const char *text)
 
 	for (size_t len; *text != '\0'; text += len > 0 ? len : 1) {
 		const char *line = NULL;
+		bool is_quoted = text > rest && text[-1] == '"';
 
 		len = strspn(text, VARIABLE_LETTERS "-$");
 		if (has_named_line && skip_prefix(text, " (idem serve: ") != NULL &&
@@ -143,7 +144,7 @@ advice_for_file(const char *text)
 		if (line == NULL)
 			continue;
 		done = pool_printf("%s%.*s%s", done, (int)(text - rest), rest,
-		                   text[0] == '-' ? in_quotes(line) : line);
+		                   text[0] == '-' && !is_quoted ? in_quotes(line) : line);
 		rest = text + len;
 		has_named_line = !is(line, "");
 	}

@@ -179,10 +179,11 @@ static void
 print_decisions(const struct report *report)
 {
 	size_t number = 0;
+	bool is_guarding = report->counts[GUARDED] > 0 && report->counts[OBSERVED] == 0;
 
 	if (report->decisions == NULL)
 		return;
-	put_heading("Decide before you switch the guard on");
+	put_heading(is_guarding ? "Open decisions" : "Decide before you switch the guard on");
 	for (const struct decision *each = report->decisions; each != NULL; each = each->next) {
 		const char *code = each->sample != NULL ? each->sample : show_options(report, each);
 
@@ -205,11 +206,12 @@ print_decisions(const struct report *report)
 		put_markup(each->examples.count > 0 ? "</details></article>\n" : "</article>\n", "");
 	}
 	put_markup("", "\n");
-	put_paragraph("  ", pool_printf("Then observe again with the new settings%s. To leave a point as it "
+	put_paragraph("  ", pool_printf("Then %s again with the new settings%s. To leave a point as it "
 	                                "is, pass its code to the report with --accept.",
+	                                is_guarding ? "run the gateway" : "observe",
 	                                report->history.newest->options.first != NULL
-	                                        ? "; the same log will do. After a cure outside the options, "
-	                                          "pass --since to the report"
+	                                        ? "; the same log will do. If you changed your API or "
+	                                          "clients instead, pass --since to the report"
 	                                        : ", and pass --since to the report"));
 }
 

@@ -61,7 +61,7 @@ advise_on_doubts(const struct report *report)
 	if (report->doubts.count == 0)
 		return text;
 	advice = idem_cause_explain(report->doubts.rows[0]->names[0]);
-	return pool_printf("%s You can also remove the main cause. %s %s", text, advice->meaning,
+	return pool_printf("%s You can also remove the main cause: %s %s", text, advice->meaning,
 	                   advice->cure);
 }
 

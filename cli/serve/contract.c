@@ -91,7 +91,8 @@ serve_is_contract(const char *option, const char *text)
 	if (strcmp(name, "off") == 0 || idem_contract_find(name) != NULL)
 		return true;
 	nearest_offer(&nearest, idem_contract_names);
-	say("--%s: \"%s\" is not a contract, or a path and a contract%s; the contracts are %s", option, text,
-	    nearest.hint, idem_contract_names);
+	say("--%s: \"%s\" is not a contract%s%s; the contracts are %s", option, text,
+	    strcmp(option, "contract") == 0 ? ", or a path and a contract" : "", nearest.hint,
+	    idem_contract_names);
 	return false;
 }

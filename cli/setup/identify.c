@@ -72,7 +72,8 @@ check_credential(struct setup *setup, const struct caller *caller, struct words 
 	if (setup->host == NULL && credential_find_header(headers, "Host") != NULL)
 		setup->host = pool_printf("%s", credential_find_header(headers, "Host"));
 	if (headers->count == 0)
-		found_warning(&setup->findings, "--credential-file gives one", "no credential was tried");
+		found_warning(&setup->findings, setup->yes ? "pass one with --credential-file" : NULL,
+		              "no credential was tried");
 	if (caller->kind == CALLER_OIDC)
 		return setup_check_token(setup, caller, headers);
 	if (caller->kind == CALLER_WHOAMI)

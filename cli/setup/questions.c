@@ -83,8 +83,10 @@ ask_caller(struct setup *setup)
 		answer = ask_whoami();
 	else if (strcmp(answer, "4") == 0)
 		answer = "shared";
-	else if (strlen(answer) == 1)
+	if (answer != NULL && strchr(answer, ' ') == NULL && strcmp(answer, "shared") != 0) {
+		say("type a number from 1 to 5");
 		return false;
+	}
 	return answer != NULL && serve_set_once(serve, "caller", answer);
 }
 
@@ -132,6 +134,9 @@ ask_routes(struct setup *setup)
 {
 	struct serve *serve = &setup->serve;
 
+	if (serve->caller != NULL)
+		(void)puts("   \"All\" would include a login. For a form without a key, add " DOUBLE_SUBMIT
+		           ".");
 	for (;;) {
 		const char *route = ask_route(serve);
 
@@ -208,8 +213,7 @@ static const struct question {
          "If you run more than one replica of Idem, which store will they share?"},
 	{"route", "guard", NULL, ask_routes, NULL,
          "Which routes must never run twice?\n"
-         "   Write them like POST /users/{id}/refunds. \"All\" would include a login.\n"
-         "   For a form without a key, add " DOUBLE_SUBMIT "."},
+         "   Write them like POST /users/{id}/refunds."},
 	{"observe", "", "on", ask_live, NULL,
          "Does the API have live clients?\n"
          "   If so, Idem only observes at first, and refuses nothing.\n"

@@ -107,7 +107,7 @@ def list_sections(entries: list[dict[str, str]], page: Page) -> list[dict[str, s
                 for entry in entries if entry["location"].startswith(f"{address}#")]
     if not sections:
         raise Mismatch(f"{page.path} has no heading")
-    sections[0].update(location=address, summary=f"{page.name} {page.summary}")
+    sections[0].update(location=address, summary=f"{page.name} {page.summary} {pathlib.Path(page.path).stem}")
     return sections
 
 

@@ -18,7 +18,7 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_RESET,
          {"The backend closed the connection without a response.", STILL_QUEUED,
           "Restart the backend without closing its socket. If it closes idle connections, use a new one "
-          "for each request (--upstream-idle 0)."}},
+          "for each request, with \"--upstream-idle 0\"."}},
 	{IDEM_CAUSE_REFUSED_STREAM,
          {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
           STILL_QUEUED,

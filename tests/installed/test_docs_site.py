@@ -99,6 +99,7 @@ FOUND_FIRST = {
     "Load balancers": "production.html",
     "double click": "double-submit.html",
     "double cli": "double-submit.html",
+    "nextjs": "nextjs.html",
     "tracing": "operate.html",
     "[cookie-renewed]": "warnings.html#cookie-renewed",
     "idempotency_ttl": "configure.html#idempotency_ttl",

@@ -148,7 +148,8 @@ def test_two_apis_on_one_machine_get_two_stores(site):
 def test_a_site_that_only_stops_double_clicks_needs_no_caller(site, tmp_path):
     words = [site.url, "--no-check", "--observe=off", "--store", "lmdb:keys"]
     route = "POST /orders contract=double-submit"
-    assert converse(words, ("Choose", "5\n"), ("addresses", "\n"), ("Route", "all\n"), ("Route", "POST /orders\n"), ("Another", "\n"))[0] == 0
+    assert converse(words, ("Choose", "five\n"), ("a number from 1 to 5", "5\n"), ("addresses", "\n"),
+                    ("Route", "all\n"), ("Route", "POST /orders\n"), ("Another", "\n"))[0] == 0
     idem("setup", *words, "--yes", "--route", route, "-c", "other.conf")
     for name in ("idem.conf", "other.conf"):
         assert [line for line in lines_of(tmp_path / name) if line.startswith(("caller", "route"))] == [f"route {route}"]
