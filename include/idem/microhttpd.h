@@ -222,27 +222,28 @@ IDEM_API int idem_mhd_new(struct idem *idem, const struct idem_mhd_settings *set
  *
  *   defaults          "off" or "0.4" or "0.5". Selects the defaults that a release recommends. Other
  *                     settings override them. Default: "off".
- *   anonymous         "share" or "refuse". With "refuse", a request with an empty scope gets scope-missing.
- *                     Default: "share", and from 0.5 "refuse".
- *   new_credential    "execute" or "refuse". What happens to a request with a random key that was already
- *                     sent in another unverified scope. Default: "execute", and from 0.5 "refuse".
+ *   anonymous         "share" or "refuse". Whether requests that name no caller share their keys, or are
+ *                     refused with scope-missing. Default: "share", and from 0.5 "refuse".
+ *   new_credential    "execute" or "refuse". Whether a request runs again if it returns with its random key
+ *                     but another unverified credential, such as a renewed token. Default: "execute", and
+ *                     from 0.5 "refuse".
  *   random_keys       "uuid" or "all". Which keys count as random. "uuid" means those that end in a UUID of
  *                     version 4 or 7. Default: "uuid".
- *   other_host        "replay" or "refuse". What happens to a key that is not random, and was first sent to
- *                     another host. Default: "replay", and from 0.5 "refuse".
+ *   other_host        "replay" or "refuse". Whether a key that is not random is replayed or refused if it
+ *                     was first sent to another host name. Default: "replay", and from 0.5 "refuse".
  *   request_ids       "off" or "keep". With "keep", a doubt shows the ids in X-Request-Id and traceparent.
  *                     Default: "off", and from 0.5 "keep".
- *   doubt_caller      "off" or "on". A doubt shows its scope, if that is verified and repeats no credential
- *                     of the request. Default: "off".
+ *   doubt_caller      "off" or "on". Whether a key in doubt shows its caller. Only a verified scope without
+ *                     a credential is shown. Default: "off".
  *   statuses          "gateway" or "0.1". Which lists decide a response's outcome: the nginx module's, or
  *                     those of settings.outcomes. Default: "0.1", and from 0.4 "gateway".
- *   redirects         "release" or "record". What a 307 or 308 to another resource does to the key.
- *                     Default: "release", and from 0.5 "record".
+ *   redirects         "release" or "record". Whether a 307 or 308 to another resource releases the key, or
+ *                     is recorded. Default: "release", and from 0.5 "record".
  *   local_store       "allow" or "refuse". Whether a store that replicas do not share may be used under
  *                     Kubernetes. Default: "allow", and from 0.5 "refuse".
  *   store_checks      "off" or "on". Warns if scope, key or fingerprint seem to have changed within the
  *                     ttl, or if the store can lose keys. Default: "off", and from 0.5 "on".
- *   doubt_status      "409" or "5xx". With "5xx", the request that leaves a doubt gets 502 or 504 instead
+ *   doubt_status      "409" or "5xx". With "5xx", a request whose key ends in doubt gets 502 or 504 instead
  *                     of a 4xx. Default: "409", and from 0.4 "5xx".
  *   resume            "off" or "on". Whether a replayed event stream begins after the client's
  *                     Last-Event-ID. Default: "off", and from 0.4 "on".
