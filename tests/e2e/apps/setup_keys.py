@@ -1,4 +1,5 @@
 """A FastAPI application whose customers have fixed API keys."""
+import asyncio
 import os
 
 import uvicorn
@@ -13,6 +14,7 @@ async def refund(order: int, amount: int = Body(embed=True), key: str = Security
     if key not in ("key-of-ann", "key-of-bob"):
         raise HTTPException(401)
     refunds.append(amount)
+    await asyncio.sleep(0.4)  # "idem check" needs time in which to race, and to hang up.
     return {"id": len(refunds), "order": order, "amount": amount}
 
 

@@ -36,6 +36,7 @@ def refund(order):
     except jwt.InvalidTokenError:
         return {}, 401
     refunds.append(request.json["amount"])
+    time.sleep(0.4)  # "idem check" needs time in which to race, and to hang up.
     return {"id": str(uuid.uuid4()), "order": order}, 201
 
 

@@ -1,6 +1,7 @@
 """A Django application with sessions and CSRF protection, which demands HTTPS from its balancer."""
 import json
 import os
+import time
 from wsgiref.simple_server import make_server
 
 from django.conf import settings
@@ -38,6 +39,7 @@ def me(request):
 @login_required
 def refund(request, order):
     refunds.append(json.loads(request.body)["amount"])
+    time.sleep(0.4)  # "idem check" needs time in which to race, and to hang up.
     return JsonResponse({"id": len(refunds), "order": order}, status=201)
 
 

@@ -88,7 +88,7 @@ class Rollout:
                 (self.home / option[2:]).write_text(as_lines(sign_in(caller)))
                 words += [option, f"@{self.home / option[2:]}"]
             found = Report(self.url + TARGET, *words, count=f"curl -s --noproxy '*' {self.api}/count")
-            assert idem.code == 0 and len(found.not_tried) == (not renews), found
+            assert idem.code == 0 and len(found.not_tried) == (not renews), str(found)
             self.refund(sign_in("ann"), str(uuid.uuid4()), 30)
         text = self.run("report", "idem.log")
         assert text.startswith("Ready: the guard is on") and " 2 double executions" in text, text

@@ -48,7 +48,7 @@ def test_both_hosts_judge_each_answer_alike(guarded, tally, node):
     ledger = f"location = /ledger {{ proxy_pass http://127.0.0.1:{tally.port}/?text=found&status=$http_x_status&h=$http_x_field; }}"
     for host in guarded("idempotency_defaults 0.5; idempotency_in_doubt ask=/ledger;", ledger), node(askRule="gateway"):
         assert [(status, field, retry_doubt(host, status, field)) for status, field, _ in ANSWERS] == ANSWERS
-    assert "askRule" not in host.said()
+    assert "[ask-conflict]" not in host.said()
 
 
 def test_a_bare_404_releases_no_key_in_node_without_a_level(node):
@@ -60,4 +60,4 @@ def test_the_released_rule_warns_when_it_records_what_may_describe_the_lookup(no
     assert [retry_doubt(service, 402), retry_doubt(service, 409, "Idempotency-Outcome:executed")] == ["402 replayed", "409 replayed"]
     assert "askRule" not in service.said()
     assert retry_doubt(service, 409) == "409 replayed"
-    wait_until(lambda: "status 409" in service.said() and "askRule" in service.said(), what="the warning")
+    wait_until(lambda: "status 409" in service.said() and "[ask-conflict]" in service.said(), what="the warning")

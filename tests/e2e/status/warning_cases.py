@@ -1,15 +1,17 @@
 """For each warning of the module: a setup that raises it, and that setup after the cure."""
 import dataclasses
+import time
 
 from harness.tokens import Signer, bearer
 
 SIGNER = Signer("HS256")
+TOMORROW = int(time.time()) + 86400  # These tokens are made when tests are collected.
 UUID = "0b0e7c1e-5f0a-4c58-9f43-7d2f6a1c9e55"
 
 
 def call(target="", key="k", who="alice", method="POST", body=b"{}", **headers):
     """target is a path or the backend's script. The key NEW stands for a new one. who is a credential, or a token's claims."""
-    fields = bearer(SIGNER.token(**who)) if isinstance(who, dict) else [("Authorization", who)] * bool(who)
+    fields = bearer(SIGNER.token(**{"exp": TOMORROW, **who})) if isinstance(who, dict) else [("Authorization", who)] * bool(who)
     return {"target": target if target[:1] == "/" else "/a?" + target, "key": key, "method": method, "body": body,
             "headers": fields + [(name.replace("_", "-"), value) for name, value in headers.items()]}
 
