@@ -260,7 +260,9 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
     rc = ngx_http_idempotency_join_parts(ctx->conf, part, value, key, found);
 
     if (rc != NGX_OK || part->count > 1 || ctx->has_id
-        || idem_http_takes_any_id(&ctx->conf->rules))
+        || idem_http_takes_any_id(&ctx->conf->rules)
+        || (key->len == value->len
+            && ngx_memcmp(key->text, value->data, key->len) == 0))
     {
         return rc;
     }
