@@ -13,7 +13,7 @@ import (
 )
 
 // Version is the version of this module.
-const Version = "0.5.0"
+const Version = "0.6.0"
 
 // Options changes the defaults. Its zero value is ready to use.
 type Options struct {
