@@ -126,7 +126,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     if (ex->ctx->submit) {
         idem_http_keep_cookies(ex->ctx->submit,
              ngx_http_idempotency_list_fields(r->pool, &r->headers_out.headers),
-             ex->ctx->guard);
+             ex->has_claim, ex->ctx->guard);
     }
 
     if (ngx_http_idempotency_receive_header(ex) != NGX_OK) {

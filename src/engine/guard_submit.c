@@ -4,6 +4,9 @@
  *   without a key   read the alias -> take the turn -> claim -> read the last edit and the cookies
  *   with a key      read the alias -> end the turn -> read the key's alias -> claim -> read the cookies
  *   afterwards      write the cookies, the alias and the last edit -> record
+ *
+ * A backend with a transaction writes the record first.  Its duplicates therefore wait for the cookies' cell,
+ * which is then written even if it is empty.
  */
 #include <stdlib.h>
 
@@ -13,13 +16,27 @@
 #define TURN_MS (UINT64_C(15) * 60 * 1000)
 #define RENEW_AFTER_MS (UINT64_C(60) * 1000)
 
-enum stage { IDLE, READING_ALIAS, TAKING_TURN, NOTING_EDIT, READING_EDIT, READING_COOKIES, WRITING };
+/* A backend answers right after its commit, unless it has died. */
+#define AWAIT_COOKIES_MS 2000
+
+enum stage {
+	IDLE,
+	READING_ALIAS,
+	TAKING_TURN,
+	NOTING_EDIT,
+	READING_EDIT,
+	READING_COOKIES,
+	READING_REJECTED,
+	ENDING_REJECTED_TURN,
+	WRITING,
+};
 
 struct idem_submit_state {
 	struct idem_submit given;
 	enum stage stage;
 	bool has_begun, has_used_alias, has_sought_edit, has_sought_cookies;
 	bool owes_cookies, owes_alias, owes_edit;
+	bool gave_claim;
 	struct idem_tag turn;     /* that the request has joined */
 	struct idem_id caller_id; /* the id before the turn has changed it */
 	struct idem_id next_id;
@@ -269,6 +286,12 @@ idem_guard_submit_check_replay(struct idem_guard *guard)
 	return true;
 }
 
+static uint64_t
+find_record_age(const struct idem_guard *guard)
+{
+	return guard->op.found.age_ms + (idem_guard_now(guard) - guard->op_since_ms);
+}
+
 /* Of two requests that replace one turn, the second joins the new turn of the first. */
 static enum idem_submit_next
 follow_edit(struct idem_guard *guard)
@@ -277,12 +300,29 @@ follow_edit(struct idem_guard *guard)
 	enum idem_submit_next next;
 
 	if (guard->io.status != IDEM_OK || guard->detached || edit->state == IDEM_ABSENT ||
-	    edit->age_ms > guard->op.found.age_ms + (idem_guard_now(guard) - guard->op_since_ms) ||
+	    edit->age_ms > find_record_age(guard) ||
 	    memcmp(&edit->fingerprint, &guard->op.fingerprint, IDEM_FINGERPRINT_LEN) == 0)
 		return read_cookies(guard);
 	next = write_turn(guard);
 	guard->io.expect = guard->submit->turn;
 	return next;
+}
+
+/* A claim's counter starts at zero here, and finish() keeps the lock's tag but for one bit. */
+static bool
+is_recorded_by_backend(const struct idem_cell *record)
+{
+	static const uint8_t ending[] = {0, 0, 0x80};
+
+	return memcmp(record->tag.b + IDEM_TAG_LEN - sizeof ending, ending, sizeof ending) == 0;
+}
+
+bool
+idem_guard_submit_awaits_cookies(const struct idem_guard *guard)
+{
+	return guard->submit->stage == READING_COOKIES && guard->io.status == IDEM_OK &&
+	       guard->io.seen.state == IDEM_ABSENT && !guard->detached &&
+	       is_recorded_by_backend(&guard->op.found) && find_record_age(guard) < AWAIT_COOKIES_MS;
 }
 
 /* A replay without its cookies is better than an error. */
@@ -329,6 +369,7 @@ idem_guard_keep_cookies(struct idem_guard *guard, const struct idem_submit_cooki
 	submit->owes_alias =
 		cookies->has_next_id && memcmp(&cookies->next_id, &submit->caller_id, IDEM_ID_LEN) != 0;
 	submit->owes_edit = cookies->changes_session;
+	submit->gave_claim = cookies->gave_claim;
 }
 
 /* All go before the record, which wakes the duplicates.  Each is tried once, so that the record follows. */
@@ -356,6 +397,50 @@ write_what_is_owed(struct idem_guard *guard)
 	return resume(guard);
 }
 
+/* ---- before a release ---- */
+
+/* A release cannot undo a rejection that the backend has committed.  A new turn lets the user try again. */
+static enum idem_submit_next
+read_rejected(struct idem_guard *guard)
+{
+	(void)read_cell(guard, READING_REJECTED, &guard->op.id);
+	guard->io.write.fingerprint = guard->op.fingerprint;
+	guard->io.want_payload = true;
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static enum idem_submit_next
+follow_rejected(struct idem_guard *guard)
+{
+	const struct idem_submit_state *submit = guard->submit;
+	const struct idem_io *io = &guard->io;
+	struct idem_response record;
+	struct idem_id turn;
+
+	if (io->status != IDEM_OK || io->seen.state != IDEM_STORED ||
+	    !idem_tag_same_owner(&io->seen.tag, &guard->op.owner))
+		return resume(guard);
+	if (submit->given.has_key || idem_response_decode(io->seen.payload, &record) != IDEM_OK ||
+	    record.status / 100 != 4 ||
+	    !idem_pin_name_for_turn(&submit->caller_id, &submit->given.place, &turn))
+		return write_what_is_owed(guard);
+	(void)read_cell(guard, ENDING_REJECTED_TURN, &turn);
+	guard->io.expect = submit->turn;
+	return IDEM_SUBMIT_PERFORM;
+}
+
+/* A duplicate may have renewed the turn.  Any later turn must stay. */
+static enum idem_submit_next
+follow_rejected_turn(struct idem_guard *guard)
+{
+	struct idem_io *io = &guard->io;
+
+	if (io->status == IDEM_OK && !io->applied && io->seen.state != IDEM_ABSENT &&
+	    idem_pin_has_same_writer(&io->seen.tag, &guard->submit->turn))
+		return overwrite(io);
+	return write_what_is_owed(guard);
+}
+
 /* ---- what the guard calls ---- */
 
 enum idem_submit_next
@@ -364,6 +449,11 @@ idem_guard_submit_begin(struct idem_guard *guard)
 	/* Without a key, a request that follows a redirect has a turn of its own. */
 	if (!guard->submit->given.has_key)
 		guard->redirects = false;
+	/* See is_recorded_by_backend(). */
+	if (guard->op.verb == IDEM_CLAIM || guard->op.verb == IDEM_RESOLVE_RETRY)
+		memset(guard->op.fresh.b + IDEM_TAG_OWNER_LEN, 0, IDEM_TAG_LEN - IDEM_TAG_OWNER_LEN);
+	if (guard->op.verb == IDEM_RELEASE && guard->submit->gave_claim)
+		return read_rejected(guard);
 	if (guard->op.verb == IDEM_GIVE_UP)
 		guard->submit->owes_cookies = false;
 	if (guard->op.verb == IDEM_COMPLETE || guard->op.verb == IDEM_REFUSE ||
@@ -382,6 +472,10 @@ idem_guard_submit_step(struct idem_guard *guard)
 		return follow_cookies(guard);
 	if (stage == READING_EDIT)
 		return follow_edit(guard);
+	if (stage == READING_REJECTED)
+		return follow_rejected(guard);
+	if (stage == ENDING_REJECTED_TURN)
+		return follow_rejected_turn(guard);
 	if (stage == WRITING)
 		return io->status == IDEM_OK && !io->applied ? overwrite(io) : write_what_is_owed(guard);
 	if (io->status != IDEM_OK || guard->detached)

@@ -53,10 +53,12 @@ enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
 /* Changes a setup that is otherwise complete.  False: memory is short. */
 bool idem_http_set_up_submit(struct idem_http_submit *submit, struct idem_guard_setup *setup) IDEM_MUST_CHECK;
 
-/* Gives the guard the cookies among all the fields of its response.  Without memory, a duplicate gets none.
+/*
+ * Gives the guard the cookies among all the fields of its response.  Without memory, a duplicate gets none.
+ * gave_claim tells whether the backend could record the response in its transaction.
  */
 void idem_http_keep_cookies(const struct idem_http_submit *submit, struct idem_fields response,
-                            struct idem_guard *guard);
+                            bool gave_claim, struct idem_guard *guard);
 
 /* Completes the evidence of a whole response. */
 void idem_http_judge_submit(const struct idem_http_submit *submit, struct idem_evidence *evidence);

@@ -1,0 +1,57 @@
+"""Double clicks on a form whose application records its response before it answers."""
+import concurrent.futures
+import contextlib
+
+import pytest
+
+from harness.clicks import RENEWED, RENEWING, post
+from harness.outcomes import describe
+from harness.transactions import RETRY, Session
+from harness.wait import wait_until
+
+pytestmark = [pytest.mark.level("0.5"), pytest.mark.postgres_only]
+
+
+@pytest.fixture
+def shop(guarded):
+    return guarded("idempotency_contract double-submit; idempotency_window 60s; proxy_http_version 1.1;" + RETRY)
+
+
+@pytest.fixture
+def click(shop, tally):
+    """Sends the form in the background. The application answers when its gate opens."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        yield lambda target=RENEWING: pool.submit(post, shop, target + "&gate=g")
+        tally.open("g")
+
+
+def commit(shop, tally, status):
+    (claim,) = wait_until(lambda: tally.seen("/a"))[0].header("Idempotency-Claim")
+    sql = Session(shop, "service")
+    with contextlib.closing(sql.connection):
+        sql("SELECT IDEM.finish(%s, %s, NULL, 'ordered')", claim, status)
+
+
+def test_a_duplicate_after_the_commit_waits_for_the_cookies(shop, tally, click):
+    first = click()
+    commit(shop, tally, 200)
+    second = click()
+    assert not concurrent.futures.wait([second], 0.2).done
+    tally.open("g")
+    assert [(describe(each.result()), each.result().all("Set-Cookie")) for each in (first, second)] == [
+        (outcome, [f"{RENEWED};HttpOnly"]) for outcome in ("200", "200 replayed")]
+
+
+def test_a_duplicate_gets_the_record_of_an_application_that_never_answers(shop, tally, click):
+    click()
+    commit(shop, tally, 200)
+    second = click().result()
+    assert (describe(second), second.body, second.all("Set-Cookie")) == ("200 replayed", b"ordered", [])
+
+
+@pytest.mark.parametrize("committed, answered, again", [(402, 402, "402"), (201, 429, "201 replayed"), (500, 500, "500 replayed")])
+def test_only_a_committed_rejection_can_be_tried_again(shop, tally, click, committed, answered, again):
+    first = click(f"/a?status={answered}")
+    commit(shop, tally, committed)
+    tally.open("g")
+    assert (first.result().status, describe(click(f"/a?status={answered}").result())) == (committed, again)
