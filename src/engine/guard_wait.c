@@ -19,6 +19,9 @@ changed(struct idem_watch *watch)
 	struct idem_guard *guard = CONTAINER_OF(watch, struct idem_guard, watch);
 
 	guard->hinted = true;
+	/* If the rival has ended, a request of the same caller may run next. */
+	if (memcmp(&watch->id, &guard->pin.rival, IDEM_ID_LEN) == 0)
+		guard->pin.awaits_rival = false;
 	if (guard->phase == IDEM_GUARD_WAITING)
 		ask_again(guard);
 }
@@ -31,6 +34,13 @@ stop_watching(struct idem_guard *guard)
 	guard->watching = false;
 }
 
+/* While a rival runs, each claim takes and releases the own cell, so a watch on that would wake itself. */
+static const struct idem_id *
+find_awaited(const struct idem_guard *guard)
+{
+	return guard->pin.awaits_rival ? &guard->pin.rival : idem_guard_found_id(guard);
+}
+
 static void
 start_watching(struct idem_guard *guard)
 {
@@ -38,7 +48,7 @@ start_watching(struct idem_guard *guard)
 
 	if (store->ops->watch == NULL)
 		return;
-	guard->watch.id = guard->pin.awaits_rival ? guard->pin.rival : *idem_guard_found_id(guard);
+	guard->watch.id = *find_awaited(guard);
 	guard->watch.changed = changed;
 	guard->watching = store->ops->watch(store, &guard->watch) == IDEM_OK;
 	/* It may have changed between the claim and the watch. */
@@ -70,9 +80,7 @@ wait_at_most(struct idem_guard *guard, uint64_t wait_ms)
 
 	if (guard->pin.stage == IDEM_PIN_DEFERRED)
 		return IDEM_OK;
-	/* Each claim now takes and releases the own cell, so a watch on that would wake its own guard. */
-	if (guard->watching && guard->pin.awaits_rival &&
-	    memcmp(&guard->watch.id, &guard->pin.rival, IDEM_ID_LEN) != 0) {
+	if (guard->watching && memcmp(&guard->watch.id, find_awaited(guard), IDEM_ID_LEN) != 0) {
 		stop_watching(guard);
 		start_watching(guard);
 	}

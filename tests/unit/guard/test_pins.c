@@ -155,7 +155,8 @@ begin(struct world *world, char scope, char request, const char *host_name)
 	const struct idem_guard_setup setup = {
 		.request = {.id = *make_id(scope),
 	                    .policy = world->policy,
-	                    .fingerprint = {{(uint8_t)request}}},
+	                    .fingerprint = {{(uint8_t)request}},
+	                    .wait_ms = world->wait_ms},
 		.target = bytes_of("/"),
 		.twin = &twin,
 		.pin = host_name != NULL ? IDEM_PIN_HOST : IDEM_PIN_CALLER,
@@ -185,6 +186,27 @@ TEST(an_execution_that_outlasts_the_ttl_keeps_its_pin_until_it_is_released)
 	assert_ok(idem_guard_release(first));
 	end_with(first, IDEM_EXECUTE);
 	assert_int_equal(count_cells(&world), 0);
+	assert_quiet(&world);
+}
+
+TEST(requests_that_have_waited_for_another_caller_wake_each_other)
+{
+	WORLD(world);
+	struct idem_guard *first = begin(&world, '1', 'a', NULL), *second, *third;
+
+	world.store.can_watch = true;
+	world.wait_ms = 10000;
+	second = begin(&world, '2', 'a', NULL);
+	third = begin(&world, '2', 'a', NULL);
+	sim_pass(&world.loop, 10);
+	assert_ok(idem_guard_release(first));
+	end_with(first, IDEM_EXECUTE);
+	sim_hint(&world.store, make_id('1'));
+	sim_pass(&world.loop, 10);
+	assert_ok(complete(third, "paid"));
+	end_with(third, IDEM_EXECUTE);
+	sim_hint(&world.store, make_id('2'));
+	end_with(second, IDEM_REPLAY);
 	assert_quiet(&world);
 }
 
