@@ -42,10 +42,10 @@ static inline bool
 idem_ascii_is_type(struct idem_bytes field, const char *type)
 {
 	const char *p = field.data;
-	size_t len = 0;
+	size_t len = strlen(type);
 
-	while (len < field.len && p[len] != ';' && p[len] != ' ' && p[len] != '\t')
-		len++;
+	if (field.len < len || (field.len > len && p[len] != ';' && p[len] != ' ' && p[len] != '\t'))
+		return false;
 	return idem_ascii_is((struct idem_bytes){p, len}, type);
 }
 
