@@ -4,6 +4,7 @@
 // Express closes the connection if a handler throws after its answer, which may still be waiting for the store.
 "use strict";
 const { Socket } = require("node:net");
+const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("./lifetime");
 
 /** @typedef {{ delaysClose(byClient: boolean): boolean }} Watcher */
 
@@ -16,21 +17,21 @@ class Connection {
   watchers = [];
   /** @type {(() => void) | undefined} */
   delayed;
+  onEnd = () => this.#hideEnd();
 
   /** @param {Socket} socket */
   constructor(socket) {
     this.socket = socket;
-    const destroy = socket.destroy;
-    const destroyLater = (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
+    wrapMethod(socket, "destroy", (link) => (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
       const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
-      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return destroy.apply(socket, args);
-      this.delayed ??= () => destroy.apply(socket, args);
+      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return link.inner.apply(socket, args);
+      this.delayed ??= () => link.inner.apply(socket, args);
       if (byClient) this.#hideEnd();
       return socket;
-    };
-    socket.destroy = destroyLater; // Named first: see Tap in body.js.
+    });
     if (socket.readableEnded) this.#hideEnd();
-    else socket.once("end", () => this.#hideEnd());
+    else socket.once("end", this.onEnd);
+    undoAtLastClose(socket, restoreSocket);
   }
 
   /** On a socket that has ended, Express's parsers skip the body, sendFile() never answers, and compression stalls. */
@@ -53,7 +54,17 @@ class Connection {
     if (this.watchers.length > 0) return;
     if (this.delayed) this.delayed();
     else if (this.socket.writableEnded) this.socket.destroySoon();
+    if (!isInUse()) restoreSocket(this.socket);
   }
+}
+
+/** @param {Socket} socket If it has a watcher, that one's removal restores it. */
+function restoreSocket(socket) {
+  const connection = connections.get(socket);
+  if (!connection || connection.watchers.length > 0) return;
+  connections.delete(socket);
+  unwrapMethod(socket, "destroy");
+  socket.off("end", connection.onEnd);
 }
 
 /**

@@ -3,7 +3,6 @@
 const { promisify } = require("node:util");
 const zlib = require("node:zlib");
 const { choose } = require("./binding");
-const { expectForms } = require("./session");
 const { Reader, Writer } = require("./wire");
 
 /** @typedef {import("..").Options & { contract?: string, [PLAIN]?: import("..").Options }} Options */
@@ -68,7 +67,6 @@ function inheritWithContract(outer, own, addOwn) {
 function prepareContract(values) {
   if (!values.contract_sets) return undefined;
   const isForForms = values.double_submit === "on";
-  if (isForForms) expectForms();
   return { isForForms, needsScope: !isForForms && values.for_events !== "on" };
 }
 

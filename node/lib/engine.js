@@ -4,9 +4,10 @@ const { AsyncResource } = require("node:async_hooks");
 const cluster = require("node:cluster");
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isPostgres } = require("./binding");
-const { expectBodies, startTapping, stopTapping } = require("./body");
+const { expectBodies, startTapping } = require("./body");
 const { Channel } = require("./channel");
 const { Counters } = require("./counters");
+const { addUser, removeUser } = require("./lifetime");
 const { IdemError, warn } = require("./report");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -59,6 +60,7 @@ class Engine {
     this.#hasKeyFile = query.has("key_file");
     this.isLazy = isLazy;
     this.#needsSharedStore = settings.refusesLocalStore;
+    addUser();
     startTapping(binding);
     expectBodies(settings);
   }
@@ -151,7 +153,6 @@ class Engine {
 
   /** @param {number} graceMs */
   async #close(graceMs) {
-    stopTapping();
     if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
     const channel = this.#channel;
     if (!channel || --channel.users > 0) return;
@@ -162,7 +163,7 @@ class Engine {
 
   /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
   close(graceMs) {
-    return (this.#closing ??= this.#close(graceMs));
+    return (this.#closing ??= this.#close(graceMs).finally(removeUser));
   }
 
   /** @param {number} timeoutMs After it, the keys of running handlers are left in doubt. */

@@ -1,5 +1,6 @@
 // Tells the application's own errors from those of other APIs, whose status says nothing about this request.
 "use strict";
+const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("./lifetime");
 const { getState } = require("./state");
 
 /** @typedef {import("./execution").Execution} Execution */
@@ -7,8 +8,8 @@ const { getState } = require("./state");
 
 /** @type {WeakMap<object, number>} The length of each stack of Express when it was last searched. */
 const searched = new WeakMap();
-/** @type {WeakSet<ErrorHandler>} */
-const wrappers = new WeakSet();
+/** @type {WeakSet<object>} */
+const addedLayers = new WeakSet();
 let hasMountedApps = false;
 
 /** @type {(error: any) => unknown} */
@@ -65,37 +66,60 @@ function noteReturn(request, status) {
   if (execution) execution.hasSucceeded = status < 400;
 }
 
-/** @type {(handler: ErrorHandler) => ErrorHandler} */
-function wrap(handler) {
-  /** @type {ErrorHandler} */
-  const wrapper = (error, req, res, next) => {
-    noteError(req, error);
-    return handler(error, req, res, next);
-  };
-  wrappers.add(wrapper);
-  return wrapper;
+/** @type {(link: import("./lifetime").Link) => ErrorHandler} */
+const makeWrapper = (link) => (error, req, res, next) => {
+  noteError(req, error);
+  return link.inner.call(undefined, error, req, res, next);
+};
+
+/** @type {ErrorHandler} */
+const passOn = (error, _req, _res, next) => next(error);
+
+/** @type {(layer: any) => boolean} Express knows an error handler by its four parameters. */
+const handlesErrors = (layer) => layer.handle?.length === 4;
+
+/** @param {{ stack: any[] }} router Or a route. */
+function restoreStack(router) {
+  searched.delete(router.stack);
+  for (const layer of router.stack) unwrapMethod(layer, "handle");
+  // A running request has an index into the old array, and would skip a layer if that array became shorter.
+  const kept = router.stack.filter((layer) => !addedLayers.has(layer));
+  if (kept.length < router.stack.length) router.stack = kept;
 }
 
-const passOn = wrap((error, _req, _res, next) => next(error));
+/** @type {(router: any) => boolean} */
+const needsSearch = (router) => Array.isArray(router?.stack) && searched.get(router.stack) !== router.stack.length;
 
-/** @param {any} stack The layers of a router or a route. Express knows an error handler by its four parameters. */
-function wrapErrorHandlers(stack) {
-  if (!Array.isArray(stack) || searched.get(stack) === stack.length) return;
+/** @param {any} router Or a route. */
+function wrapErrorHandlers(router) {
+  if (!needsSearch(router)) return;
+  const { stack } = router;
+  if (!searched.has(stack)) undoAtLastClose(router, restoreStack);
   searched.set(stack, stack.length);
   for (const layer of stack) {
-    if (layer.handle?.length === 4 && !wrappers.has(layer.handle)) layer.handle = wrap(layer.handle);
+    if (handlesErrors(layer)) wrapMethod(layer, "handle", makeWrapper);
     hasMountedApps ||= layer.name === "mounted_app" || layer.name === "app";
-    wrapErrorHandlers(layer.route?.stack ?? layer.handle?.stack);
+    wrapErrorHandlers(layer.route ?? layer.handle);
   }
+}
+
+/** @type {(app: any, stack: any[]) => void} It sees the errors that go to Express's own handler. */
+function addLastHandler(app, stack) {
+  // Other error handlers may follow it, or two copies of this package would take turns at adding theirs.
+  if (addedLayers.has(stack.findLast((layer) => addedLayers.has(layer) || !handlesErrors(layer)))) return;
+  const { length } = stack;
+  app.use(passOn);
+  for (const layer of stack.slice(length)) addedLayers.add(layer);
 }
 
 /** @param {any} req */
 function watchApplication(req) {
-  wrapErrorHandlers(req.route?.stack);
+  if (!isInUse()) return; // The request has outlasted close().
+  wrapErrorHandlers(req.route);
   for (let { app } = req; app; app = app.parent) {
-    const stack = (app._router ?? app.router)?.stack;
-    if (Array.isArray(stack) && searched.get(stack) !== stack.length) app.use(passOn); // for Express's own handler
-    wrapErrorHandlers(stack);
+    const router = app._router ?? app.router;
+    if (needsSearch(router)) addLastHandler(app, router.stack);
+    wrapErrorHandlers(router);
   }
 }
 

@@ -3,6 +3,7 @@
 const { clearTimeout, setTimeout } = require("node:timers");
 const { isAsyncFunction, isUint8Array } = require("node:util").types;
 const { Exchange, NO_RESPONSE } = require("./exchange");
+const { addUser, removeUser } = require("./lifetime");
 const { NO_SCOPE, toName, toScope } = require("./names");
 const { holdRequest, isInNext, isNavigation } = require("./next");
 const { configureJob, inherit } = require("./options");
@@ -17,6 +18,7 @@ const {
   toRecording,
   toResponse,
 } = require("./result");
+const { joinState } = require("./transaction");
 const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -123,7 +125,9 @@ function addTransaction({ transaction: db, codec }, schema, settings, claim, wor
         },
       );
     };
-    await inTransaction(db, true, async (/** @type {unknown} */ tx) => work(run, tx), record);
+    addUser(); // The work can outlast the timeout of close().
+    joinState();
+    await inTransaction(db, true, async (/** @type {unknown} */ tx) => work(run, tx), record).finally(removeUser);
     return result;
   };
 }

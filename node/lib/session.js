@@ -11,7 +11,6 @@ const { warn } = require("./report");
 
 const LAYER = Symbol("idem.layer");
 const arrivals = channel("http.server.request.start");
-let isExpecting = false;
 
 /** @type {(res: Response) => string[]} */
 const listCookies = (res) => [res.getHeader("set-cookie") ?? []].flat().map(String);
@@ -62,13 +61,11 @@ function addLayer({ request, response }) {
 
 /** From now on, responses get their layer. */
 function expectForms() {
-  if (!isExpecting) arrivals.subscribe(addLayer);
-  isExpecting = true;
+  arrivals.subscribe(addLayer);
 }
 
 function forgetForms() {
   arrivals.unsubscribe(addLayer);
-  isExpecting = false;
 }
 
 /** @type {(res: Response) => any} Returns the object whose methods a Capture must replace. */

@@ -24,6 +24,7 @@ struct engine {
 	napi_threadsafe_function receive;
 	unsigned users;         /* of this structure: receive, and the handle in JavaScript */
 	napi_deferred deferred; /* of open(), and later of close() */
+	bool is_disposed;
 
 	/* Opening, which blocks, in Node's pool of threads. */
 	napi_async_work work;
@@ -168,6 +169,9 @@ close_store(void *data)
 static void
 dispose(napi_env env, struct engine *engine)
 {
+	if (engine->is_disposed) /* stop() can overtake close() */
+		return;
+	engine->is_disposed = true;
 	close_store(engine);
 	(void)napi_remove_env_cleanup_hook(env, close_store, engine);
 	(void)napi_release_threadsafe_function(engine->receive, napi_tsfn_release);
@@ -344,7 +348,7 @@ js_stop(napi_env env, napi_callback_info info)
 
 	if (engine == NULL)
 		return fail(env);
-	close_store(engine);
+	dispose(env, engine);
 	return NULL;
 }
 

@@ -1,14 +1,24 @@
 """createIdem(), and what a program is told at its start."""
 import json
+import shutil
 import subprocess
 
 import pytest
 
-from harness.node import find_modules, run_node
+from harness.gateway import BUILD
+from harness.node import WASM, find_modules, run_node
+from harness.postgres import postgres
 
 
 def test_create_idem(tmp_path):
     run_node("create.test.js", DIRECTORY=str(tmp_path))
+
+
+@pytest.mark.parametrize("store", ["postgres"])
+@pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
+def test_the_last_close_undoes_what_the_package_has_changed(uri, engine, tmp_path):
+    copy = shutil.copytree(f"{BUILD}/node/package", tmp_path / "copy")
+    run_node("--expose-gc", "close.test.js", COPY=str(copy), STORE=uri, DATABASE=postgres().uri("idem", "service"), **engine)
 
 
 def read_warnings(directory, program):

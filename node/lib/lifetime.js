@@ -1,0 +1,64 @@
+// Undoes at the last close() what this copy of the package has changed in the process.
+"use strict";
+
+/** @typedef {{ inner: any }} Link What a wrapper calls. Another copy changes it to take its own wrapper out. */
+
+const LINK = Symbol.for("idem-middleware.link");
+/** @type {WeakSet<Link>} */
+const ownLinks = new WeakSet();
+/** @type {Map<WeakRef<object>, (target: any) => void>} */
+const changes = new Map();
+/** @type {FinalizationRegistry<WeakRef<object>>} */
+const collected = new FinalizationRegistry((reference) => changes.delete(reference));
+let users = 0;
+
+const isInUse = () => users > 0;
+
+function addUser() {
+  users++;
+}
+
+function removeUser() {
+  if (--users > 0) return;
+  for (const [reference, undo] of changes) {
+    const target = reference.deref();
+    if (target) undo(target);
+  }
+  changes.clear();
+}
+
+/**
+ * It does not keep the target alive, provided that undo() refers to it only by its parameter.
+ * @type {<T extends object>(target: T, undo: (target: T) => void) => void}
+ */
+function undoAtLastClose(target, undo) {
+  const reference = new WeakRef(target);
+  changes.set(reference, undo);
+  collected.register(target, reference);
+}
+
+/** @type {(object: any, name: string) => [any, string] | undefined} Returns the property that holds this copy's wrapper. */
+function findWrapper(object, name) {
+  const link = object[name]?.[LINK];
+  if (!link) return undefined;
+  return ownLinks.has(link) ? [object, name] : findWrapper(link, "inner");
+}
+
+/** @type {(object: any, name: string, makeWrapper: (link: Link) => Function) => void} A second call does nothing. */
+function wrapMethod(object, name, makeWrapper) {
+  if (findWrapper(object, name)) return;
+  const link = { inner: object[name] };
+  ownLinks.add(link);
+  object[name] = makeWrapper(link);
+  object[name][LINK] = link;
+}
+
+/** @type {(object: any, name: string) => void} A wrapper stays if another package has put its own around it. */
+function unwrapMethod(object, name) {
+  const found = findWrapper(object, name);
+  if (!found) return;
+  const [holder, property] = found;
+  holder[property] = holder[property][LINK].inner;
+}
+
+module.exports = { addUser, isInUse, removeUser, undoAtLastClose, unwrapMethod, wrapMethod };
