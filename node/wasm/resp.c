@@ -1,12 +1,14 @@
 /* Parses Redis' replies (RESP2), in the place of hiredis. */
-#define _GNU_SOURCE
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
 #include <errno.h>
-#include <hiredis/hiredis.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "../../src/base/grow.h"
+#include "include/hiredis/hiredis.h"
 
 #define DEPTH_MAX 8
 #define STRING_MAX (512 << 20)

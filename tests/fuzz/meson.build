@@ -51,6 +51,7 @@ fuzzers = {
   'postgres': [],
   'redis_cluster': [],
   'redis_reply': [],
+  'redis_resp': [],
   'redis_sentinel': [],
   'redis_text': [],
   'response': [],
