@@ -42,6 +42,7 @@ function listReplacedOptions(contract) {
     ...directives.map((name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase())),
     ...directives.flatMap((name) => RIVALS.get(name) ?? []),
     ...(values.for_events === "on" ? ABOUT_USERS : []),
+    ...(values.double_submit === "on" ? [] : ["window"]),
     ...ABOUT_SENDER,
   ];
 }

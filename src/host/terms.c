@@ -412,6 +412,25 @@ read_ignored(struct reading *reading, struct idem_option_fault *fault)
 	return true;
 }
 
+static bool
+check_window(const struct idem_settings *settings, struct idem_option_fault *fault)
+{
+	return settings->window_ms == IDEM_UNSET || settings->stops_double_submits == true ||
+	       refuse(fault, "window", "needs the contract \"double-submit\": set both in the same place");
+}
+
+/* A guard takes only one former id. */
+static bool
+check_former_scope(const struct reading *reading, struct idem_option_fault *fault)
+{
+	if (reading->settings->has_former_scope != true || reading->terms == NULL ||
+	    reading->terms->former_key.count == 0)
+		return true;
+	return refuse(fault, "former_scope",
+	              "cannot be used with this contract, which also looks for a former key; "
+	              "only a gateway can look for both");
+}
+
 int
 idem_terms_read(struct idem_settings *settings, struct idem_option_fault *fault,
                 struct idem_terms **ret_terms)
@@ -420,7 +439,8 @@ idem_terms_read(struct idem_settings *settings, struct idem_option_fault *fault,
 	bool has_contract = settings->contract.data != NULL && !idem_bytes_is(settings->contract, "off");
 
 	if ((has_contract && !read_named_contract(&reading, fault)) || !read_event_id(&reading, fault) ||
-	    !read_ignored(&reading, fault)) {
+	    !read_ignored(&reading, fault) || !check_window(settings, fault) ||
+	    !check_former_scope(&reading, fault)) {
 		idem_terms_free(reading.terms);
 		return reading.lacks_memory ? IDEM_E_NOMEM : IDEM_E_INVALID;
 	}

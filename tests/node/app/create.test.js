@@ -90,6 +90,32 @@ test("wrong options throw at once, and only routes need a scope", async (t) => {
   assert.equal((await idem.fetch(pay, { scope })(makeRequest("k"))).status, 200);
 });
 
+test("a job refuses a contract, unless it leaves it", async (t) => {
+  const [plain, forHooks] = [create(t), create(t, { contract: "stripe-webhooks" })];
+  await assert.rejects(plain.once({ ...job, contract: "stripe-webhooks" }, never), /contract "stripe-webhooks"/);
+  await assert.rejects(forHooks.once(job, never), /contract "stripe-webhooks"/);
+  assert.equal(await forHooks.once({ ...job, contract: "off" }, () => 1), 1);
+});
+
+test("a window needs double-submit, and is inherited only with that", async (t) => {
+  const idem = create(t, { scope, contract: "double-submit", window: "1h" });
+  assert.throws(() => create(t, { window: "1h" }), /window needs the contract "double-submit"/);
+  for (const contract of ["off", "stripe-webhooks"]) {
+    idem.guard({ contract });
+    assert.throws(() => idem.guard({ contract, window: "1h" }), /window needs/);
+  }
+  idem.guard({ window: "2s" });
+  await idem.fetch(pay, { contract: "double-submit", scope: (req) => req.user.id })(makeRequest());
+  assert.equal(Math.round((await idem.list().next()).value.expires_in_ms / 3_600_000), 1);
+});
+
+test("a former scope cannot displace a contract's former key", (t) => {
+  const idem = create(t, { scope, formerScope: scope });
+  assert.throws(() => idem.guard({ contract: "shopify-webhooks", formerScope: scope }), /formerScope cannot be used with this contract/);
+  idem.guard({ contract: "shopify-webhooks" });
+  idem.guard({ contract: "stripe-webhooks", formerScope: scope });
+});
+
 test("a reloaded module keeps the keys, takes its new options, and starts no thread", async (t) => {
   await create(t, { scope }).fetch(pay)(makeRequest("k"));
   const threads = fs.readdirSync("/proc/self/task").length;
