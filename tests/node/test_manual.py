@@ -3,7 +3,7 @@ import subprocess
 
 import pytest
 
-from harness.node import APP, EXAMPLES, find_modules, run_node
+from harness.node import APP, EXAMPLES, WASM, find_modules, run_node
 from harness.ports import free_port
 from harness.wait import wait_until
 
@@ -23,7 +23,8 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
             app.kill()
 
 
-def test_the_readmes_example_replays(tmp_path):
+@pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
+def test_the_readmes_example_replays(tmp_path, engine):
     assert EXAMPLES["readme"] in (APP.parents[2] / "node/README.md").read_text()
     (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
     (tmp_path / "app.mjs").write_text("""import express from "express";
@@ -35,7 +36,7 @@ def test_the_readmes_example_replays(tmp_path):
           for (const _ of [1, 2]) console.log(await (await send()).text());
           process.exit();
         });""" % EXAMPLES)
-    assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, text=True, timeout=60).split() == ["1", "1"]
+    assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, env={**find_modules(), **engine}, text=True, timeout=60).split() == ["1", "1"]
 
 
 def test_ask_settles_what_the_data_knows():
@@ -62,7 +63,7 @@ def is_part_of(example, file):
 
 
 def test_the_other_examples():
-    assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
+    assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics", "nest-refusals",
                              "hono", "koa", "nest", "next.config.mjs", "idem.ts", "route.ts", "init", "find", "resolve",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add",
                              "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts"}

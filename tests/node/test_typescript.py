@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from harness.hooks import RECIPES
 from harness.node import APP, EXAMPLES, find_modules
 
 pytestmark = pytest.mark.sweep
@@ -26,6 +27,10 @@ PROGRAMS = {
         declare const message: Message, ship: (...given: unknown[]) => Promise<Date>;
         const job = { scope: "a", key: 1 }, charge = ship, handle = ship, setAside = ship;
         %(job)s parcel satisfies string; %(steps)s %(ordered)s""",
+    "refusals": "%(nest-refusals)s",
+    "contracts": IDEM + EXPRESS + """import { Webhook } from "svix";
+        declare const secret: string, fulfil: (...given: unknown[]) => Promise<void>, placeOrder: express.Handler;
+        %(double-submit)s %(other-sender)s %(next-webhook)s""" % RECIPES,
     "worker": "%(bullmq-open)s %(job-transaction)s %(bullmq)s %(bullmq-add)s",
     "metrics": IDEM + 'import { Counter, Gauge } from "prom-client"; %(metrics)s',
     "codec": IDEM + """import { Exclude, instanceToPlain } from "class-transformer";

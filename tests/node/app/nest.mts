@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { subscribe } from "node:diagnostics_channel";
 import { test } from "node:test";
-import { Controller, HttpException, Injectable, NotFoundException, Post, UseInterceptors } from "@nestjs/common";
+import { Controller, HttpException, Inject, Injectable, NotFoundException, Post, Query, UseFilters, UseInterceptors } from "@nestjs/common";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
 import { Test } from "@nestjs/testing";
-import { IdemError, IdemModule, Idempotent } from "idem-middleware";
+import { Idem, IdemError, IdemModule, Idempotent, createIdem } from "idem-middleware";
 import { retry, tap } from "rxjs";
+import { JobRefusals } from "./refusals.mjs"; // the recipe of docs/frameworks.md
 
 const warnings: string[] = [];
 subscribe("idem:warning", ({ code, message }: any) => code === "wrong-form" && warnings.push(message));
@@ -28,6 +29,21 @@ class Orders extends Base {
   @Post("missing") missing() { fail(); }
   @Post("outer") @Idempotent() @UseInterceptors(retrying) outer() { fail(); }
   @Post("inner") @UseInterceptors(retrying) @Idempotent() inner() { fail(); }
+}
+
+@Controller()
+@UseFilters(JobRefusals)
+class Jobs {
+  @Inject(Idem) idem!: Idem;
+
+  @Post("plain") plain(@Query("key") key: string) {
+    return this.idem.once({ scope: "jobs", key, wait: 0 }, () => ({ code: "done" }));
+  }
+
+  @Post("guarded") @Idempotent() guarded(@Query("key") key: string) {
+    runs++;
+    return this.plain(key);
+  }
 }
 
 @Injectable()
@@ -89,6 +105,34 @@ for (const Adapter of [ExpressAdapter, FastifyAdapter]) {
     runs = 0;
     assert.deepEqual([await send("outer"), await send("outer"), runs], [404, 404, 1]);
     assert.deepEqual([await send("inner"), await send("inner"), runs], [404, 404, 3]);
+    assert.deepEqual(logged, []);
+  });
+
+  test(`${Adapter.name}: the manual's filter answers a job's refusal, and releases no guard's key`, async (t) => {
+    const logged: unknown[] = [];
+    const module = await Test.createTestingModule({ imports: importIdem(), controllers: [Jobs] }).compile();
+    const app = module.createNestApplication(new Adapter(), { logger: { log() {}, warn() {}, error: (error) => logged.push(error) } });
+    t.after(() => app.close());
+    await app.listen(0, "127.0.0.1");
+    const idem = app.get(Idem);
+    const send = async (path: string, key: string) => {
+      const response = await fetch(`${await app.getUrl()}/${path}?key=${key}`, { method: "POST", headers: { "Idempotency-Key": `for-${key}` } });
+      return `${response.status} ${(await response.json()).code}`;
+    };
+    async function expect(key: string, answer: string, retry = answer) {
+      runs = 0;
+      assert.deepEqual([await send("plain", key), await send("guarded", key), await send("guarded", key), runs], [answer, answer, retry, 1]);
+    }
+    await expect("new", "201 done");
+    await expect("", "400 key-missing");
+    await idem.once({ scope: "jobs", key: "running" }, () => expect("running", "409 in-progress"));
+    await idem.once({ scope: "jobs", key: "used", input: 1 }, () => {});
+    await expect("used", "422 key-reused");
+    await assert.rejects(idem.once({ scope: "jobs", key: "failed" }, fail));
+    await expect("failed", "409 outcome-unknown");
+    app.get(Jobs).idem = createIdem({ store: `unix:${import.meta.dirname}/absent?timeout=100ms` }) as Idem;
+    t.after(() => app.get(Jobs).idem.close({ timeout: "1s" }));
+    await expect("down", "503 store-unavailable", "409 outcome-unknown");
     assert.deepEqual(logged, []);
   });
 }
