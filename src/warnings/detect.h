@@ -49,8 +49,8 @@ struct idem_detector {
 	enum idem_host host;
 	bool has_former[IDEM_IDENTITY_COUNT]; /* so a change of that setting is prepared for */
 
-	/* Optional digests: of where a scope's function finds its result, and of which callers are
-	 * unverified. */
+	/* Optional digests: of where a scope's function finds its result or of its plainest spelling, and of
+	 * which callers are unverified. */
 	uint32_t scope_origin, unverified;
 
 	uint32_t digests[IDEM_IDENTITY_COUNT];
