@@ -76,7 +76,7 @@ function publishWarning(event, isRepeat) {
 }
 
 /**
- * Gives a warning that does not come from the driver. Its code must be in src/warnings/catalog.c.
+ * Gives a warning that does not come from the driver. Its code must be in src/warnings/warnings.def.
  * @param {import("./options").Settings} settings
  * @param {string} code
  * @param {string} message
