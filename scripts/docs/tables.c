@@ -95,12 +95,13 @@ print_warnings(void)
 {
 	for (const struct idem_warning_row *row = idem_warnings; row < idem_warnings + IDEM_WARN_COUNT; row++)
 		print_row("warnings",
-		          json_pack("{ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss* ss*}", "code", row->code,
-		                    "harm", idem_harm_names[row->harm], "cured_by", row->cured_by,
-		                    "is_listed", row->is_listed, "level", IDEM_NEWEST_LEVEL, "node_code",
-		                    row->node_code, "lead", row->lead, "cause", row->cause, "subject",
-		                    row->subject, "detail", row->detail, "gateway", row->gateway, "node",
-		                    row->node, "adapter", row->adapter, "embedded", row->embedded));
+		          json_pack("{ss ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss* ss*}", "name",
+		                    row->name, "code", row->code, "harm", idem_harm_names[row->harm],
+		                    "cured_by", row->cured_by, "is_listed", row->is_listed, "level",
+		                    IDEM_NEWEST_LEVEL, "node_code", row->node_code, "lead", row->lead,
+		                    "cause", row->cause, "subject", row->subject, "detail", row->detail,
+		                    "gateway", row->gateway, "node", row->node, "adapter", row->adapter,
+		                    "embedded", row->embedded));
 }
 
 static void

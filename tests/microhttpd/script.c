@@ -8,6 +8,8 @@
 #include <string.h>
 #include <zlib.h>
 
+#define SCRIPT_PLACES (MHD_GET_ARGUMENT_KIND | MHD_HEADER_KIND)
+
 struct upload {
 	size_t len;
 	char *data;
@@ -57,7 +59,7 @@ pass_gate(void)
 static const char *
 said(struct MHD_Connection *connection, const char *name)
 {
-	return MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, name);
+	return MHD_lookup_connection_value(connection, SCRIPT_PLACES, name);
 }
 
 static size_t
@@ -68,17 +70,34 @@ number(struct MHD_Connection *connection, const char *name, size_t otherwise)
 	return text != NULL ? strtoul(text, NULL, 10) : otherwise;
 }
 
-/* Adds the field of h=Name:Value. */
+struct adding {
+	struct idem_mhd_reply *reply;
+	enum MHD_Result result;
+};
+
 static enum MHD_Result
-add_scripted_field(struct MHD_Connection *connection, struct idem_mhd_reply *reply)
+add_if_field(void *cls, enum MHD_ValueKind kind, const char *word, const char *line)
 {
-	const char *line = said(connection, "h"), *colon = line != NULL ? strchr(line, ':') : NULL;
+	struct adding *adding = cls;
+	const char *colon = strcmp(word, "h") == 0 && line != NULL ? strchr(line, ':') : NULL;
 	char name[512];
 
+	(void)kind;
 	if (colon == NULL)
 		return MHD_YES;
 	(void)snprintf(name, sizeof name, "%.*s", (int)(colon - line), line);
-	return idem_mhd_header(reply, name, colon + 1);
+	adding->result = idem_mhd_header(adding->reply, name, colon + 1);
+	return adding->result;
+}
+
+/* Adds the field of each h=Name:Value. */
+static enum MHD_Result
+add_scripted_fields(struct MHD_Connection *connection, struct idem_mhd_reply *reply)
+{
+	struct adding adding = {reply, MHD_YES};
+
+	(void)MHD_get_connection_values(connection, SCRIPT_PLACES, add_if_field, &adding);
+	return adding.result;
 }
 
 static enum MHD_Result
@@ -103,7 +122,7 @@ answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const ch
 	if (text != NULL && said(connection, "gz") != NULL)
 		return answer_packed(reply, text);
 	if (text != NULL)
-		return add_scripted_field(connection, reply) == MHD_YES
+		return add_scripted_fields(connection, reply) == MHD_YES
 		               ? idem_mhd_queue(reply, status, text, strlen(text))
 		               : MHD_NO;
 	if (idem_mhd_header(reply, "Content-Type", "text/plain") != MHD_YES ||
@@ -112,7 +131,7 @@ answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const ch
 	    idem_mhd_header(reply, "Location", "/things/1") != MHD_YES ||
 	    idem_mhd_header(reply, "Idempotent-Replayed", "true") != MHD_YES)
 		return MHD_NO;
-	if (add_scripted_field(connection, reply) != MHD_YES)
+	if (add_scripted_fields(connection, reply) != MHD_YES)
 		return MHD_NO;
 	if (word != NULL && idem_mhd_header(reply, IDEM_OUTCOME_FIELD, word) != MHD_YES)
 		return MHD_NO;
@@ -133,6 +152,8 @@ execute(struct MHD_Connection *connection, const struct upload *upload, struct i
 	int head;
 	enum MHD_Result result;
 
+	if (said(connection, "claim") != NULL && idem_mhd_claimed(reply, &(struct idem_claim){0}) != IDEM_OK)
+		return MHD_NO;
 	if (said(connection, "gate") != NULL)
 		pass_gate();
 	if (said(connection, "fail") != NULL)

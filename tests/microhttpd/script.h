@@ -14,8 +14,11 @@
  *          &gate=1        waits until there was a GET /open
  *          &field=VALUE   X-Field
  *          &word=WORD     Idempotency-Outcome
+ *          &claim=1       takes the claim, and does not finish it
  * GET /count              how many executions there were, as text; GET /questions: how many questions
  * GET /open               lets them through
+ *
+ * Each word can also be a header, which is not part of the fingerprint.
  */
 enum MHD_Result script_handle(void *cls, struct MHD_Connection *connection, const char *url,
                               const char *method, const char *version, const char *upload_data,

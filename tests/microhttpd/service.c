@@ -49,6 +49,10 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 
 	if (strcmp(name, "lease_ms") == 0)
 		options->lease_ms = n;
+	else if (strcmp(name, "ttl_ms") == 0)
+		options->ttl_ms = n;
+	else if (strcmp(name, "key_field") == 0)
+		settings->key_field = value;
 	else if (strcmp(name, "retry") == 0)
 		options->retry_in_doubt = n != 0;
 	else if (strcmp(name, "wait_ms") == 0)

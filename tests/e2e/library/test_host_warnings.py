@@ -1,10 +1,8 @@
-"""One table of mistakes, of which the module, the adapter and the Node package all warn, unless that code is silenced."""
+"""One table of mistakes, of which the module, the adapter and the Node package all warn. The tests of silence and cures are in status/."""
 import dataclasses
 import functools
-import itertools
 import re
 import subprocess
-import time
 import uuid
 
 import pytest
@@ -69,8 +67,8 @@ def start(guarded, tmp_path):
     """Returns a host, and a function that reads its log."""
     services = []
 
-    def start_host(kind, settings=None, silence="store-too-small", store="memory:?size=4m", needs_level=False):
-        silence += " level-missing" * (not needs_level)
+    def start_host(kind, settings=None, store="memory:?size=4m", needs_level=False):
+        silence = "store-too-small" + " level-missing" * (not needs_level)
         if kind == "module":
             directives = (settings or "").replace("JWKS", str(publish(tmp_path / "jwks.json", SIGNER.jwk)))
             gateway = guarded(directives, http=f"idempotency_store keys {store}; idempotency_silence {silence};")
@@ -113,29 +111,6 @@ def test_a_mistake_is_reported_once_in_the_words_of_its_host(start, kind, mistak
     assert not re.search({"module": r"the option|settings\.", "adapter": "idempotency_|the option", "node": r"idempotency_|settings\."}[kind], line)
     assert ("POST /a" in line) == (kind != "module" and mistake.code not in ("store-filling", "label-sensitive"))
 
-    host, log = start(kind, mistake.settings.get(kind), f"store-too-small {mistake.code}")
-    send(host, mistake.requests)
-    assert list_codes(log()) == []
-
-
-BY_USER = ["token-expires", "request-signed", "cookie-renewed", "often-empty", "scope-is-address", "scope-incomplete"]
-BY_TENANT = ["host-ignored", "claim-ignored", "header-ignored"]
-OTHER_CURES = {"session-replayed": {"adapter": {"session_cookies": "hide"}}, "label-sensitive": {"node": {"label": "() => 'mail'"}}}
-
-
-@pytest.mark.extra
-@pytest.mark.parametrize("kind", EMBEDDED)
-@pytest.mark.parametrize("mistake", [each for each in MISTAKES if each.code in [*BY_USER, *BY_TENANT, *OTHER_CURES]], ids=lambda mistake: mistake.code)
-def test_its_cure_ends_it_in_a_program(start, kind, mistake):
-    """The program's login names the user, and if need be the tenant. test_warning_rows.py has the module's cures."""
-    host, log = start(kind, OTHER_CURES.get(mistake.code, VERIFIED).get(kind))
-    for tenant, (script, key, headers) in enumerate(mistake.requests):
-        account = f"user-of-{tenant if mistake.code in BY_TENANT else 0}"
-        answer = request(host, "/a" + "?" * (script[:1] != "/") + script, key, headers=list({**dict(headers), "X-Account": account}.items()))
-        assert answer.status < 300
-    send(host, [])
-    assert list_codes(log()) == []
-
 
 @pytest.mark.level("off", reason="the missing level is the subject")
 @pytest.mark.parametrize("settings, codes", [({}, ["level-missing"]), ({"defaults": "off"}, []), ({"defaults": "0.5"}, [])])
@@ -175,21 +150,6 @@ def test_retries_that_a_crash_has_left_in_doubt_are_reported(start, kind, tmp_pa
     host.start()
     assert [describe(request(host, "/a?gate=1", "k", headers=ALICE)) for _ in range(3)] == ["409 outcome-unknown"] * 3
     assert list_codes(log()) == ["retry-in-doubt"] and "gateway-died" in log()
-
-
-@pytest.mark.parametrize("kind", EMBEDDED)
-def test_a_store_that_is_too_small_for_its_ttl_is_reported(start, kind):
-    host, log = start(kind, silence="store-filling", store="memory:?size=1m")
-    keys = map(str, itertools.count())
-
-    def is_reported():
-        # A released key takes no room, so the store grows by a fifth in each window.
-        began = time.monotonic()
-        request(host, "/a?len=200000", next(keys), headers=ALICE)
-        wait_until(lambda: request(host, "/a?status=429", "k", headers=ALICE) and time.monotonic() > began + 1.2)
-        return list_codes(log())
-
-    assert wait_until(is_reported) == ["store-too-small"] and "restart the process" in log()
 
 
 @pytest.mark.parametrize("level, is_printed", [("off", False), ("0.4", True)])
@@ -234,6 +194,24 @@ def test_a_change_that_hides_records_is_reported_once(start, tmp_path, kind, set
         host.stop()
         found = re.findall(r"another (\w+)", log()[before:]) if list_codes(log()[before:]) else []
         assert set(found) == ({changed} if changed and number == 1 else set())
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("directive, first, second, is_same", [
+    ("scope", "$http_a", "${http_a}", True),
+    ("scope", "${HTTP_A}:${http_b}c", "$http_a:${http_B}c", True),
+    ("token JWKS; idempotency_fallback_scope", "$http_a", "${http_a}", True),
+    ("scope", "${http_a}b", "$http_ab", False),
+    ("scope", "${http_a}B", "${http_a}b", False),
+    ("scope", "{a}$http_a", "a$http_a", False),
+    ("scope", "$1A$http_a", "$1a$http_a", False),
+])
+def test_another_spelling_of_a_variable_is_no_change(start, tmp_path, directive, first, second, is_same):
+    for scope in first, second:
+        host, log = start("module", at_level("module", f"idempotency_{directive} '{scope}';"), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        send(host, [("", "NEW", [("A", "1"), ("AB", "2")])])
+        host.stop()
+    assert list_codes(log()) == ([] if is_same else ["settings-changed"])
 
 
 @pytest.mark.parametrize("namespace, codes", [("idempotency_namespace shop;", ["settings-changed"]), ("", [])])

@@ -1,41 +1,35 @@
 """Each warning of a gateway reaches every place where operators look, can be silenced, and ends with the cure that it prints."""
 import itertools
-import json
 import pathlib
 import re
 import socket
 import subprocess
-import uuid
 
 import pytest
 
 from harness.client import request
-from harness.gateway import BUILD, ROOT
+from harness.gateway import ROOT
 from harness.packaged import load_module
 from harness.redis import Redis
 from harness.status import LOCATION, samples, status
 from harness.stores import store_line
 from harness.tokens import publish
+from harness.tools import tool
 from harness.wait import wait_until
-from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, SIGNER, WORDS, Case, call
+from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, SIGNER, WORDS, Case, call, choose, make_call, preload_network_disk, read_table
 
 pytestmark = pytest.mark.level("0.5")
 in_memory = pytest.mark.memory_only("no store is concerned")
 
 ECHO = load_module("ngx_http_echo")
+FOREIGN = f"load_module {tool('libforeign_module.so')};"
 CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
 IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-missing", "sender-token", "status-public"}
 
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "slashless-unguarded",
             "jwks-without-tls", "upstream-unnamed"}  # test_serve_warnings.py
-BELOW = {"store-volatile", "no-record", "redirect-committed"}
-NEED_MORE = {"store-too-small": "seconds of traffic, as in test_capacity.py", "store-on-network": "a network file system",
-             "answered-unguarded": "a foreign module"}
-
-
-def choose(text, is_cured):
-    return re.sub("<<(.*?)>>(.*?)>>", r"\2" if is_cured else r"\1", text)
+BELOW = {"store-volatile", "store-on-network", "no-record", "redirect-committed"}
 
 
 @pytest.fixture
@@ -54,17 +48,16 @@ def play(nginx, tally, tmp_path):
         http += f"log_format codes $idempotency_log_warnings; access_log codes{next(numbers)} codes;"
         for word, text in {**WORDS, "API": "http://127.0.0.1:PORT", "PORT": tally.port, "SILENCED": silenced, "DIR": tmp_path}.items():
             server, http = (part.replace(word, str(text)) for part in (server, http))
-        return {"server": server, "http": http, "main": ECHO * ("LATER" in main), "modules": ECHO * ("EARLIER" in main)}
+        return {"server": server, "http": http, "main": ECHO * ("LATER" in main), "modules": ECHO * ("EARLIER" in main) + FOREIGN * ("FOREIGN" in main)}
 
     def send(gateway, calls, is_cured):
-        count = len(gateway.results()) + len(calls)
+        count = len(gateway.results()) + sum(not isinstance(each, float) for each in calls)
         for each in calls:
             if isinstance(each, bytes):
                 with socket.create_connection(("127.0.0.1", gateway.port)) as client:
                     client.sendall(each)
             else:
-                request(gateway, choose(each["target"], is_cured), str(uuid.uuid4()) if each["key"] == "NEW" else each["key"],
-                        method=each["method"], body=each["body"], headers=each["headers"])
+                make_call(gateway, each, is_cured)
         wait_until(lambda: len(gateway.results()) >= count)
 
     def start(case, is_cured=False, silenced=""):
@@ -119,6 +112,14 @@ def test_so_is_a_redis_that_would_restart_empty(play):
 
 
 @pytest.mark.extra
+@in_memory
+def test_so_is_a_store_on_a_network_disk(play, monkeypatch):
+    for name, value in preload_network_disk().items():
+        monkeypatch.setenv(name, value)
+    check(play, Case("store-on-network", "local disk", "| | idempotency_store keys lmdb:DIR/<<nfs>>keys>>?size=8m&sync=process;", [call(key="NEW")]))
+
+
+@pytest.mark.extra
 @pytest.mark.postgres_only
 @pytest.mark.parametrize("case", [
     Case("no-record", "does not send $idempotency_claim", f"<<{CLAIM}>>>>", [call(key="NEW")]),
@@ -128,16 +129,13 @@ def test_so_is_a_mistake_in_a_transaction(play, case):
     check(play, case)
 
 
-def read_table(name):
-    lines = subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines()
-    return [row for row in map(json.loads, lines) if row["table"] == name]
-
-
 @in_memory
-def test_every_code_has_a_case_and_one_harm(nginx):
+def test_every_row_has_a_case_and_every_code_one_harm(nginx):
     rows = read_table("warnings")
     codes = {row["code"] for row in rows if "gateway" in row}
-    assert codes == {case.code for case in AT_START + IN_REQUESTS} | OF_SERVE | BELOW | set(NEED_MORE)
+    # Rows share a code only if one is found at the start and one in requests. "idem serve" has two for option-ignored.
+    tested = [*{case.code for case in AT_START}, *{case.code for case in IN_REQUESTS}, *OF_SERVE, "option-ignored", *BELOW]
+    assert sorted(row["code"] for row in rows if "gateway" in row) == sorted(tested)
     assert len({(row["code"], row["harm"]) for row in rows}) == len({row["code"] for row in rows})
     assert codes == set(re.search(r"one of (.*) in /", nginx("idempotency_silence typo;", run=False).test()[1])[1].split(", "))
 

@@ -1,11 +1,20 @@
 """For each warning of the module: a setup that raises it, and that setup after the cure."""
 import dataclasses
+import functools
+import json
+import os
+import re
+import subprocess
 import time
+import uuid
 
+from harness.client import Response, request
+from harness.gateway import BUILD, settle
 from harness.tokens import Signer, bearer
+from harness.tools import tool
 
 SIGNER = Signer("HS256")
-TOMORROW = int(time.time()) + 86400  # These tokens are made when tests are collected.
+TOMORROW = int(time.time()) + 23 * 3600  # Within the ttl. These tokens are made when tests are collected.
 UUID = "0b0e7c1e-5f0a-4c58-9f43-7d2f6a1c9e55"
 
 
@@ -14,6 +23,31 @@ def call(target="", key="k", who="alice", method="POST", body=b"{}", **headers):
     fields = bearer(SIGNER.token(**{"exp": TOMORROW, **who})) if isinstance(who, dict) else [("Authorization", who)] * bool(who)
     return {"target": target if target[:1] == "/" else "/a?" + target, "key": key, "method": method, "body": body,
             "headers": fields + [(name.replace("_", "-"), value) for name, value in headers.items()]}
+
+
+def choose(text: str, is_cured: bool) -> str:
+    return re.sub("<<(.*?)>>(.*?)>>", r"\2" if is_cured else r"\1", text)
+
+
+def make_call(server: object, step: dict | float, is_cured: bool) -> Response | None:
+    """A number is a pause in seconds. Empty headers are left out."""
+    if isinstance(step, float):
+        settle(step)
+        return None
+    return request(server, choose(step["target"], is_cured), str(uuid.uuid4()) if step["key"] == "NEW" else step["key"], method=step["method"],
+                   body=step["body"], headers=[(name, value) for name, text in step["headers"] if (value := choose(text, is_cured))])
+
+
+@functools.cache
+def read_table(name: str) -> list[dict]:
+    lines = subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines()
+    return [row for row in map(json.loads, lines) if row["table"] == name]
+
+
+def preload_network_disk() -> dict[str, str]:
+    """Returns the variables with which a directory named "nfs" seems to be on the network."""
+    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {tool('libnetwork_disk.so')}",
+            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 
 @dataclasses.dataclass
@@ -36,6 +70,8 @@ LOGIN = "status=302&h=Location:/login"
 BY_HOST = " | | map $http_authorization $caller { '' ''; default '$host $http_authorization'; }"
 STRANGER = {"method": "GET", "X_Real_IP": "192.0.2.1"}
 ADMIN_TOKEN = "a-token-that-nobody-can-guess"
+# A store's growth is measured twice, each time for at least a second and an eighth of its size, which is 1 MB here.
+GROWTH = [call("len=150000", "NEW"), 1.1] * 3 + [call("len=150000", "NEW")]
 
 AT_START = [
     Case("scope-constant", "$http_x_api_key", "SCOPE <<X-Api-Key>>$http_x_api_key>>;"),
@@ -141,5 +177,8 @@ IN_REQUESTS = [
          [call("/b")]),
     Case("request-resent", 'remove that "error_page"', "proxy_intercept_errors on; <<error_page 402 = @on;>>>> | location @on { rewrite ^ /b last; } location /b { PASS }",
          [call("status=402")]),
+    Case("answered-unguarded", 'guard a "proxy_pass" to it', "| location /b { idempotency keys; error_page 404 /a; <<>>proxy_pass http://unix:DIR/s;>> }"
+         "| <<>>server { listen unix:DIR/s; }>> | FOREIGN", [call("/b")]),
+    Case("store-too-small", 'lower "idempotency_ttl"', "<<>>idempotency_ttl 1s;>> | | idempotency_store keys memory:?size=1m;", GROWTH),
     Case("store-filling", "size=", "| | idempotency_store keys memory:?size=<<4m>>64m>>; idempotency_silence store-too-small SILENCED;", [call("len=50000", "NEW")] * 75),
 ]

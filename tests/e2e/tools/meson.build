@@ -1,8 +1,10 @@
 if not get_option('nginx').disabled()
   executable('fcgi_tally', 'fcgi_tally.c', dependencies: fcgi)
   shared_module('shifted_clock', 'shifted_clock.c')
+  shared_module('network_disk', 'network_disk.c')
   shared_module('steady_network', 'steady_network.c')
   shared_module('moving_name', 'moving_name.c', dependencies: cc.find_library('dl', required: false))
+  shared_module('foreign_module', 'foreign_module.c', dependencies: nginx_dep)
   executable('verify_store', 'verify_store.c', dependencies: idem_dep)
   executable('fill_store', 'fill_store.c', dependencies: idem_dep)
 
