@@ -171,7 +171,8 @@ class Engine {
     const timer = setTimeout(() => {
       const message =
         `close() has reached its timeout with ${this.counters.requestsInFlight} requests or jobs unfinished. ` +
-        'Find the keys that are left in doubt with "npx idem-middleware list --state in_doubt".';
+        'Find the keys that are left in doubt with "npx idem-middleware list --state in_doubt". ' +
+        "Give close() more time than your slowest handler needs.";
       warn(this.settings, "closed-early", message);
       this.#isOverdue = true;
       if (this.#channel && this.#channel.users > 1) this.#channel.giveUp(this);

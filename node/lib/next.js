@@ -98,7 +98,8 @@ function watchCookies(settings, request) {
   // Next.js has no public way to list the cookies that were set.
   const cookies = findState("work-unit-async-storage.external.js", "workUnitAsyncStorage")?.mutableCookies;
   if (!Array.isArray(cookies?.[CHANGED])) {
-    const message = "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response.";
+    const message =
+      "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response. Then silence this warning.";
     warn(settings, "cookies-unseen", message);
     return () => [];
   }

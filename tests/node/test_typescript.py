@@ -28,9 +28,10 @@ PROGRAMS = {
         const job = { scope: "a", key: 1 }, charge = ship, handle = ship, setAside = ship;
         %(job)s parcel satisfies string; %(steps)s %(ordered)s""",
     "refusals": "%(nest-refusals)s",
-    "contracts": IDEM + EXPRESS + """import { Webhook } from "svix";
+    "contracts": IDEM + EXPRESS + """import { Webhook } from "svix"; import { exactlyOnce } from "idem-transaction";
+        import pg from "pg"; import Stripe from "stripe"; declare const stripe: Stripe, pool: pg.Pool;
         declare const secret: string, fulfil: (...given: unknown[]) => Promise<void>, placeOrder: express.Handler;
-        %(double-submit)s %(other-sender)s %(next-webhook)s""" % RECIPES,
+        %(double-submit)s %(other-sender)s %(next-webhook)s %(express-webhook)s %(transaction-webhook)s""" % RECIPES,
     "worker": "%(bullmq-open)s %(job-transaction)s %(bullmq)s %(bullmq-add)s",
     "metrics": IDEM + 'import { Counter, Gauge } from "prom-client"; %(metrics)s',
     "codec": IDEM + """import { Exclude, instanceToPlain } from "class-transformer";
