@@ -1,4 +1,5 @@
 """Each warning of a gateway reaches every place where operators look, can be silenced, and ends with the cure that it prints."""
+import contextlib
 import itertools
 import pathlib
 import re
@@ -10,7 +11,9 @@ import pytest
 from harness.client import request
 from harness.gateway import ROOT
 from harness.packaged import load_module
+from harness.postgres import postgres
 from harness.redis import Redis
+from harness.service import Service
 from harness.status import LOCATION, samples, status
 from harness.stores import store_line
 from harness.tokens import publish
@@ -29,7 +32,7 @@ IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-mis
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "slashless-unguarded",
             "jwks-without-tls", "upstream-unnamed"}  # test_serve_warnings.py
-BELOW = {"store-volatile", "store-on-network", "no-record", "redirect-committed"}
+BELOW = {"store-volatile", "store-on-network", "no-record", "redirect-committed", "rejection-committed"}
 
 
 @pytest.fixture
@@ -127,6 +130,18 @@ def test_so_is_a_store_on_a_network_disk(play, monkeypatch):
          [call("status=<<307>>303>>&h=Location:/b", "NEW")])], ids=lambda case: case.code)
 def test_so_is_a_mistake_in_a_transaction(play, case):
     check(play, case)
+
+
+@pytest.mark.extra
+@pytest.mark.postgres_only
+def test_so_is_a_rejected_event_that_was_committed(play):
+    with contextlib.closing(Service(postgres())) as service:
+        service.schema = "events"
+        postgres().make_schema(service.schema, 3, "-v", "service=service")
+        setup = (f"idempotency_contract standard-webhooks; idempotency_key $http_idempotency_key; {CLAIM}"
+                 f"proxy_pass http://127.0.0.1:{service.port}; | | idempotency_store keys {postgres().uri(service.schema)};")
+        deliveries = [call(script, "NEW", None) for script in ("finish=200", "finish=400&status=400<<>>&end=rollback>>")]
+        check(play, Case("rejection-committed", "roll back", setup, deliveries))
 
 
 @in_memory
