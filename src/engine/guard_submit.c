@@ -3,7 +3,7 @@
  *
  *   without a key   read the alias -> take the turn -> claim -> read the last edit and the cookies
  *   with a key      read the alias -> end the turn -> read the key's alias -> claim -> read the cookies
- *   afterwards      write the cookies, the alias and the last edit -> record
+ *   afterwards      write the alias, the last edit and the cookies -> record
  *
  * A backend with a transaction writes the record first.  Its duplicates therefore wait for the cookies' cell,
  * which is then written even if it is empty.
@@ -18,6 +18,9 @@
 
 /* A backend answers right after its commit, unless it has died. */
 #define AWAIT_COOKIES_MS 2000
+
+/* Two ages are read at different times, and a loop's clock can lag. */
+#define AGE_ERROR_MS 100
 
 enum stage {
 	IDLE,
@@ -317,12 +320,23 @@ is_recorded_by_backend(const struct idem_cell *record)
 	return memcmp(record->tag.b + IDEM_TAG_LEN - sizeof ending, ending, sizeof ending) == 0;
 }
 
+/* A backend's record expires before its cookies, so those of an earlier execution can still be there. */
+static bool
+has_read_cookies(const struct idem_guard *guard)
+{
+	const struct idem_io *io = &guard->io;
+
+	return io->status == IDEM_OK && io->seen.state == IDEM_STORED &&
+	       (!is_recorded_by_backend(&guard->op.found) ||
+	        io->seen.age_ms <= find_record_age(guard) + AGE_ERROR_MS);
+}
+
 bool
 idem_guard_submit_awaits_cookies(const struct idem_guard *guard)
 {
 	return guard->submit->stage == READING_COOKIES && guard->io.status == IDEM_OK &&
-	       guard->io.seen.state == IDEM_ABSENT && !guard->detached &&
-	       is_recorded_by_backend(&guard->op.found) && find_record_age(guard) < AWAIT_COOKIES_MS;
+	       !has_read_cookies(guard) && !guard->detached && is_recorded_by_backend(&guard->op.found) &&
+	       find_record_age(guard) < AWAIT_COOKIES_MS;
 }
 
 /* A replay without its cookies is better than an error. */
@@ -332,7 +346,7 @@ follow_cookies(struct idem_guard *guard)
 	struct idem_submit_state *submit = guard->submit;
 	const struct idem_io *io = &guard->io;
 
-	if (io->status == IDEM_OK && io->seen.state == IDEM_STORED && io->seen.payload.len > 0)
+	if (has_read_cookies(guard) && io->seen.payload.len > 0)
 		submit->cookies = malloc(io->seen.payload.len);
 	if (submit->cookies != NULL) {
 		submit->cookies_len = io->seen.payload.len;
@@ -372,7 +386,10 @@ idem_guard_keep_cookies(struct idem_guard *guard, const struct idem_submit_cooki
 	submit->gave_claim = cookies->gave_claim;
 }
 
-/* All go before the record, which wakes the duplicates.  Each is tried once, so that the record follows. */
+/*
+ * A duplicate can deliver the cookies once they and the record exist, so their alias must go first.  Each
+ * write is tried once, so that the record follows.
+ */
 static enum idem_submit_next
 write_what_is_owed(struct idem_guard *guard)
 {
@@ -380,12 +397,6 @@ write_what_is_owed(struct idem_guard *guard)
 	uint64_t ttl_ms = guard->op.policy.ttl_ms;
 	struct idem_id id;
 
-	if (submit->owes_cookies && idem_cookies_name_cell(&guard->op.id, &guard->op.fingerprint, &id)) {
-		submit->owes_cookies = false;
-		(void)write_cell(guard, WRITING, &id, submit->given.session.b, submit->given.window_ms);
-		guard->io.write.payload = (struct idem_bytes){submit->cookies, submit->cookies_len};
-		return IDEM_SUBMIT_PERFORM;
-	}
 	if (submit->owes_alias && idem_pin_name_for_alias(&submit->next_id, &id)) {
 		submit->owes_alias = false;
 		return write_cell(guard, WRITING, &id, submit->caller_id.b, ttl_ms + TURN_MS);
@@ -393,6 +404,12 @@ write_what_is_owed(struct idem_guard *guard)
 	if (submit->owes_edit && idem_pin_name_for_edit(&submit->given.browser, &id)) {
 		submit->owes_edit = false;
 		return write_cell(guard, WRITING, &id, guard->op.fingerprint.b, submit->given.window_ms);
+	}
+	if (submit->owes_cookies && idem_cookies_name_cell(&guard->op.id, &guard->op.fingerprint, &id)) {
+		submit->owes_cookies = false;
+		(void)write_cell(guard, WRITING, &id, submit->given.session.b, submit->given.window_ms);
+		guard->io.write.payload = (struct idem_bytes){submit->cookies, submit->cookies_len};
+		return IDEM_SUBMIT_PERFORM;
 	}
 	return resume(guard);
 }

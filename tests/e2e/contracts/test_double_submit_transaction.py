@@ -6,6 +6,8 @@ import pytest
 
 from harness.clicks import RENEWED, RENEWING, post
 from harness.outcomes import describe
+from harness.postgres import postgres
+from harness.stores import schema
 from harness.transactions import RETRY, Session
 from harness.wait import wait_until
 
@@ -40,6 +42,14 @@ def test_a_duplicate_after_the_commit_waits_for_the_cookies(shop, tally, click):
     tally.open("g")
     assert [(describe(each.result()), each.result().all("Set-Cookie")) for each in (first, second)] == [
         (outcome, [f"{RENEWED};HttpOnly"]) for outcome in ("200", "200 replayed")]
+
+
+def test_a_response_without_cookies_tells_its_duplicates_not_to_wait(shop, tally, click):
+    first = click("/a?status=200")
+    commit(shop, tally, 200)
+    tally.open("g")
+    assert first.result().all("Set-Cookie") == []
+    assert postgres().sql(f"SELECT count(*) FROM {schema(shop.dir)}.cells_readable WHERE label = 'cookies of a form'").strip() == "1"
 
 
 def test_a_duplicate_gets_the_record_of_an_application_that_never_answers(shop, tally, click):

@@ -77,6 +77,56 @@ TEST(equal_clicks_run_at_most_once_under_any_faults_and_leave_no_edit_blocked)
 	assert_true(replays > 5000);
 }
 
+/* The backend commits its response.  Its cookies make the caller '2'. */
+static struct idem_guard *
+click_and_commit(struct world *world)
+{
+	struct idem_guard *guard = click(world, '1', 'a');
+	struct idem_claim claim;
+
+	assert_ok(idem_guard_claimed(guard, &claim));
+	assert_true(sim_record_for(&world->store, &claim.id, claim.owner, "paid"));
+	idem_guard_keep_cookies(guard, &(struct idem_submit_cookies){.record = strdup("cookies"),
+	                                                             .len = 7,
+	                                                             .gave_claim = true,
+	                                                             .has_next_id = true,
+	                                                             .next_id = *make_id('2')});
+	return guard;
+}
+
+TEST(a_click_with_the_cookies_that_a_duplicate_got_from_a_transaction_is_a_duplicate)
+{
+	WORLD(world);
+	struct idem_guard *first = click_and_commit(&world), *second;
+
+	world.store.faults[world.store.calls + 1] = SIM_UNAVAILABLE;
+	assert_int_equal(complete(first, "paid"), IDEM_PENDING);
+	second = click(&world, '1', 'a');
+	while (idem_guard_status(second) == IDEM_PENDING)
+		sim_pass(&world.loop, 1);
+	assert_int_equal(finish(second), IDEM_REPLAY);
+	assert_int_equal(finish(click(&world, '2', 'a')), IDEM_REPLAY);
+	idem_guard_free(first);
+	assert_quiet(&world);
+}
+
+TEST(a_duplicate_waits_for_the_cookies_of_its_own_transaction_while_earlier_ones_are_stored)
+{
+	WORLD(world);
+
+	world.policy.ttl_ms = 10000;
+	for (int order = 0; order < 2; order++) {
+		struct idem_guard *first = click_and_commit(&world), *second = click(&world, '1', 'a');
+
+		assert_int_equal(idem_guard_status(second), IDEM_PENDING);
+		assert_ok(complete(first, "paid"));
+		idem_guard_free(first);
+		sim_pass(&world.loop, 100);
+		assert_int_equal(finish(second), IDEM_REPLAY);
+		sim_pass(&world.loop, 20000);
+	}
+}
+
 TEST(a_request_just_before_the_end_of_its_turn_keeps_that_turn_for_its_duplicates)
 {
 	WORLD(world);
