@@ -79,12 +79,18 @@ make_line(struct warning *warning)
 		               words.joint, words.cure, words.code);
 }
 
-/* Finds the next that is not silenced.  *next starts at 0.  Each note is the warning option-ignored. */
+/* It starts zeroed.  Each kind is looked up only once, because that reads all routes. */
+struct cursor {
+	size_t next;
+	bool is_known[IDEM_WARN_COUNT], is_silenced[IDEM_WARN_COUNT];
+};
+
+/* Finds the next that is not silenced.  Each note is the warning option-ignored. */
 static bool
-find_next(const struct serve *serve, size_t *next, struct warning *warning)
+find_next(const struct serve *serve, struct cursor *cursor, struct warning *warning)
 {
-	while (*next < serve->notes.count + serve->warnings.count) {
-		size_t i = (*next)++;
+	while (cursor->next < serve->notes.count + serve->warnings.count) {
+		size_t i = cursor->next++;
 
 		*warning = (struct warning){.kind = IDEM_WARN_OPTION_IGNORED};
 		if (i < serve->notes.count) {
@@ -97,7 +103,10 @@ find_next(const struct serve *serve, size_t *next, struct warning *warning)
 			warning->about.detail = idem_bytes_of(end + 1);
 			warning->about.subject = idem_bytes_split(&warning->about.detail, '\n');
 		}
-		if (!serve_is_silenced(serve, warning->kind)) {
+		if (!cursor->is_known[warning->kind])
+			cursor->is_silenced[warning->kind] = serve_is_silenced(serve, warning->kind);
+		cursor->is_known[warning->kind] = true;
+		if (!cursor->is_silenced[warning->kind]) {
 			make_line(warning);
 			return true;
 		}
@@ -110,7 +119,7 @@ serve_say_notes(const struct serve *serve)
 {
 	struct warning warning;
 
-	for (size_t next = 0; find_next(serve, &next, &warning);)
+	for (struct cursor cursor = {0}; find_next(serve, &cursor, &warning);)
 		say("%s", warning.line);
 }
 
@@ -119,7 +128,7 @@ serve_put_warning_comments(FILE *out, const struct serve *serve)
 {
 	struct warning warning;
 
-	for (size_t next = 0; find_next(serve, &next, &warning);)
+	for (struct cursor cursor = {0}; find_next(serve, &cursor, &warning);)
 		(void)fprintf(out, "# %.*s\n", (int)strcspn(warning.line, "\r\n"), warning.line);
 }
 
@@ -129,7 +138,7 @@ serve_put_warnings(FILE *out, const struct serve *serve)
 {
 	struct warning warning;
 
-	for (size_t next = 0; find_next(serve, &next, &warning);) {
+	for (struct cursor cursor = {0}; find_next(serve, &cursor, &warning);) {
 		(void)fprintf(out, "    idem_serve_warning %s ", idem_warning_code(warning.kind));
 		put_quoted(out, warning.about.subject.data, warning.about.subject.len);
 		(void)fputs(";\n", out);
