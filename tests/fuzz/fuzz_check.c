@@ -54,6 +54,13 @@ require_edits(struct fields (*read)(struct text), struct text text)
 	}
 }
 
+/* The text can have a NUL. */
+static bool
+has_words(struct text text, const char *words)
+{
+	return memmem(text.data, text.len, words, strlen(words)) != NULL;
+}
+
 static void
 require_events(struct text text)
 {
@@ -61,8 +68,8 @@ require_events(struct text text)
 
 	if (fields.text.data != text.data)
 		require(fields_have(&fields, "/jsonrpc") &&
-		        (strstr(text.data, pool_printf("data:%s", fields.text.data)) != NULL ||
-		         strstr(text.data, pool_printf("data: %s", fields.text.data)) != NULL));
+		        (has_words(text, pool_printf("data:%s", fields.text.data)) ||
+		         has_words(text, pool_printf("data: %s", fields.text.data))));
 }
 
 /* Whatever a response says, it is not taken for another execution than itself. */

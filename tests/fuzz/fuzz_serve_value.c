@@ -12,6 +12,7 @@
 #include "serve/builtin.c"   /* NOLINT(bugprone-suspicious-include) */
 #include "serve/jwks.c"      /* NOLINT(bugprone-suspicious-include) */
 #include "serve/locations.c" /* NOLINT(bugprone-suspicious-include) */
+#include "serve/warnings.c"  /* NOLINT(bugprone-suspicious-include) */
 
 /* The states of ngx_conf_read_token(), for text without tabs and line breaks. */
 enum lexer { BETWEEN, BARE, QUOTED, AFTER_QUOTE };
@@ -90,6 +91,7 @@ require_key_file(const char *text)
 	require(serve.jwks_urls.count > 0 ? strncmp(serve.token, "jwks-", 5) == 0
 	                                  : strcmp(serve.token, text) == 0);
 	words_free(&serve.jwks_urls);
+	words_free(&serve.warnings);
 	free(serve.token);
 }
 
