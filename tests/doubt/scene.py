@@ -160,8 +160,9 @@ class Scene(contextlib.ExitStack):
         return re.findall(r"^start (\S+) (\d+)\n", (self.dir / "ledger").read_text(), re.M)
 
     def list_warnings(self):
-        """The codes in the log of the last gateway."""
-        return re.findall(r"\[([a-z]+(?:-[a-z]+)+)\]$", self.gateway.said(), re.M)
+        """The codes in the log of the last gateway. One setup has no level on purpose."""
+        codes = re.findall(r"\[([a-z]+(?:-[a-z]+)+)\]$", self.gateway.said(), re.M)
+        return [code for code in codes if code != "level-missing" or self.texts["gateway"] != PLAIN["gateway"]]
 
     def log(self):
         return (self.dir / "log").read_text()
