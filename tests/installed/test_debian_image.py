@@ -13,6 +13,7 @@ import pytest
 from checkout import VERSION
 from container import Container, System, assert_charges_once
 from fences import ROOT
+from harness.client import request
 from harness.ports import free_port
 from harness.wait import wait_until
 from chroot import run
@@ -101,11 +102,14 @@ def test_a_store_that_a_file_names_is_used(images, image, tally, tmp_path):
         assert "keys in memory:;" in gateway.output.read_text()
 
 
-@pytest.mark.parametrize("user, old_volume", [("33:33", True), ("4711:4711", False), ("1000650000:0", False)])
-def test_any_uid_serves_on_a_read_only_root_with_only_variables(root, image, tally, tmp_path, user, old_volume):
+@pytest.mark.parametrize("user, old_volume, more", [
+    ("33:33", True, {}), ("4711:4711", False, {}), ("1000650000:0", False, {}),
+    ("33:33", False, {"IDEM_SERVE_CALLER": "header Authorization", "IDEM_SERVE_TTL": "7d",
+                      "IDEM_SERVE_ROUTE": "POST /charges\nPOST /users/{id}/refunds"})])
+def test_any_uid_serves_on_a_read_only_root_with_only_variables(root, image, tally, tmp_path, user, old_volume, more):
     port, (kind, *check) = free_port(), image["Healthcheck"]["Test"]
     environment = {**dict(each.split("=", 1) for each in image["Env"]),
-                   "IDEM_SERVE_UPSTREAM": f"http://127.0.0.1:{tally.port}", "IDEM_SERVE_LISTEN": f"127.0.0.1:{port}"}
+                   "IDEM_SERVE_UPSTREAM": f"http://127.0.0.1:{tally.port}", "IDEM_SERVE_LISTEN": f"127.0.0.1:{port}", **more}
     # Like "docker run --read-only", which leaves only these writable.
     with contextlib.closing(Container(root, tmp_path, environment, user, ["/dev/shm", *image["Volumes"]])) as gateway:
         gateway.port = port
@@ -116,4 +120,6 @@ def test_any_uid_serves_on_a_read_only_root_with_only_variables(root, image, tal
         assert kind == "CMD" and not gateway.succeeds(*check)
         gateway.start(*image["Entrypoint"], *image.get("Cmd") or ()).wait_until(lambda: gateway.succeeds(*check))
         assert_charges_once(gateway, tally)
+        keyless = [request(gateway, path, None, headers=[("Authorization", "me")]).status for path in ("/users/7/refunds", "/search")]
+        assert keyless == [400, 200 if more else 400]
         assert (volume / "data.mdb").stat().st_mode & 0o777 == 0o600
