@@ -13,10 +13,11 @@ INDEX = "docs/README.md"
 SECTION = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`([^`]*)`(?: Context: `(\w+)`\.| Default: .*)?$", re.M)
 DEFAULT = re.compile(r"^### (idempotency\w*)\n\n(?:<!--.*\n\n)?`[^`]*` Default: `([^`]*)`\.$", re.M)
 REFERENCE = [f"docs/{name}.md" for name in "admin admin-api commands configure defaults errors monitoring node-options warnings".split()]
-# The messages, man pages, alerts and examples of 0.1.0 to 0.5.0 send their users to these pages and headings.
-NAMED_BY_RELEASES = """admin backends browsers bullmq callers callers#sessions causes clients contracts deploy embed errors
-    guarantees#what-is-promised helpers install install#another-nginx lmdb nextjs node oauth operate outcomes performance redis serve
-    sessions stores tenants threats transactions warnings""".split()
+# The messages, man pages, alerts and examples of 0.1.0 to 0.6.0 send their users to these pages and headings.
+NAMED_BY_RELEASES = """admin backends browsers bullmq callers callers#sessions causes clients configure configure#asking-the-backend
+    contracts defaults deploy double-submit doubts embed errors guarantees#what-is-promised helpers install install#another-nginx
+    lmdb monitoring nextjs nginx node oauth operate outcomes performance production redis serve sessions stores tenants threats
+    transactions warnings""".split()
 LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
