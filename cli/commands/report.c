@@ -131,6 +131,9 @@ run(struct context *context)
 	if (report->history.newest == NULL) {
 		if (report->earlier > 0)
 			say("all requests are older than --since");
+		else if (!report->failed && report->lines == 0)
+			say("found no request, because the log is empty: let requests pass through a gateway "
+			    "that has --log-format json");
 		else if (!report->failed)
 			say("found no request in %s: the report needs the standard output of \"idem serve "
 			    "--log-format json\", or the JSON log_format of docs/operate.md, plain or as "

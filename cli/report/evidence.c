@@ -36,6 +36,40 @@ list_options(const struct report *report, const char *word, const struct options
 	return is(text, "") ? "" : pool_printf(" %s%s", word, text);
 }
 
+static bool
+has_observe(const struct options *options)
+{
+	for (const struct serve_option *each = options->first; each != NULL; each = each->next)
+		if (is(each->name, "observe"))
+			return true;
+	return false;
+}
+
+/* Switching the guard on is no change of the settings, unless a replica was left out. */
+static void
+judge_modes(struct report *report)
+{
+	const struct settings *newest = report->history.newest;
+
+	for (size_t i = 0; i < report->history.settings.count; i++) {
+		const struct settings *other = report->history.settings.rows[i]->data;
+		const struct settings *observer = newest->guards ? other : newest;
+
+		if (other->guards == newest->guards || observer->watched == 0 ||
+		    !(has_observe(&other->removed) || has_observe(&other->added)) ||
+		    !spans_overlap(&other->span, &newest->span))
+			continue;
+		(void)report_add_decision(
+			report, "settings-differ", "Switch the guard on at every gateway",
+			pool_printf(
+				"Until %s, a gateway only observed, although the guard had been switched on. "
+				"It executes each retry that reaches it. If that is over, or you have gone "
+		                "back to observing on purpose, leave it out with --since.",
+				date_of(observer->span.last)));
+		return;
+	}
+}
+
 static void
 judge_settings(struct report *report)
 {
@@ -186,6 +220,7 @@ report_judge_evidence(struct report *report)
 {
 	judge_files(report);
 	judge_settings(report);
+	judge_modes(report);
 	judge_stores(report);
 	judge_ttls(report);
 	judge_command(report);

@@ -104,6 +104,10 @@ print_verdict(const struct report *report)
 		                        "show a retry under a renewed opaque token, or tenants in an unusual "
 		                        "header. If you have either, read docs/callers.md first.",
 		                        count_of(report->unrandom_keys, "request")));
+	if (open == 0 && report->history.has_server)
+		put_paragraph(
+			"",
+			"If the gateway has replicas, pass the logs of all, and make each change on all.");
 	if (report->level_note != NULL)
 		put_paragraph("", report->level_note);
 	put_markup("</header>\n", "");

@@ -64,6 +64,8 @@ note_store(struct history *history, const struct entry *entry)
 
 	if (is(entry->store, "memory:"))
 		(void)snprintf(owner, sizeof owner, "%.64s %.16s", entry->gateway, entry->settings);
+	else if (strncmp(entry->store, "lmdb:", 5) != 0)
+		history->has_server = true;
 	row = table_get(&history->stores, entry->store,
 	                strncmp(entry->store, "lmdb:", 5) == 0 ? entry->gateway : owner, entry->route);
 	if (row->data == NULL)

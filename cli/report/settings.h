@@ -34,6 +34,7 @@ struct history {
 	struct table settings; /* of struct settings, by id */
 	struct table stores;   /* of struct span, by address, owner and route */
 	const struct settings *newest;
+	bool has_server; /* one of the stores is on a server, so there may be replicas */
 };
 
 /* Notes a line, and returns its settings. */

@@ -98,7 +98,8 @@ judge_missed(struct report *report, const struct summary *found)
 		report, "duplicates-missed", "Find out why retries were not recognized",
 		pool_printf("%s repeated a key unnoticed, so a guard would execute these "
 	                    "again. Check that --guard covers their paths and methods, and that "
-	                    "all gateways share one store that keeps its keys.",
+	                    "all gateways share one store that keeps its keys. If an operator has released "
+	                    "these keys, accept this.",
 	                    found->requests));
 }
 

@@ -116,6 +116,18 @@ def test_gateways_side_by_side_must_agree(options, members, expected):
     assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == ["stores-differ"] * ("gateway" in members)
 
 
+@pytest.mark.parametrize("until, expected", [(52, []), (99, ["settings-differ"]), (101, ["settings-differ"])])
+def test_a_replica_must_not_go_on_observing_beside_a_guard(until, expected):
+    guarding = [under("listen=1&observe=off", second, mode="guard") for second in (50, 100)]
+    observing = [under("listen=1&observe=on", second, mode="observe") for second in (0, until)]
+    assert decisions(report(observing + guarding)) == expected
+
+
+@pytest.mark.parametrize("store, reminds", [("redis://keys", True), ("lmdb:/keys", False)])
+def test_ready_reminds_of_the_replicas_of_a_shared_store(store, reminds):
+    assert ("pass the logs of all" in idem("report", input=under("listen=1", 0, store=store).encode())) == reminds
+
+
 @pytest.mark.parametrize("members, change, expected", [
     ({"warnings": "header-ignored=X-Org"}, "scope=$http_x_api_key", "header-ignored"), ({"warnings": "host-ignored=b.example"}, "set=namespace=1", "host-ignored"),
     ({"key": "", "key_header": "x-github-delivery"}, "set=key=$http_x_key", "contract"), ({"key": "", "key_header": "x-dedup"}, "set=key=$http_x_key", "key-not-found"),
@@ -257,6 +269,7 @@ def test_a_log_of_0_3_gives_what_it_can():
 def test_mistakes_are_refused_with_their_cure(tmp_path):
     for data in (b"", b'2026-03-01T14:05:00+00:00 192.0.2.1 "POST / HTTP/1.1" 200 3 0.001s executed\n'):
         assert idem("report", input=data, code=1) == "" and "--log-format json" in idem.said
+        assert ("the log is empty" in idem.said) == (not data)
     for path in (tmp_path, tmp_path / "absent"):
         assert idem("report", "-", path, input=BYTES, code=1) == "" and str(path) in idem.said
     for words in (["--window", "0"], ["--json", "--html"], ["--", "log"], ["--", "idem", "serve", "--store", "redis://:hunter2@host"]):
