@@ -39,6 +39,7 @@ add_scalar(struct walk *walk, const struct idem_json_value *value, size_t name_s
 		end++;
 	} else {
 		end += value->len;
+		start -= start > 0 && text[start - 1] == '-'; /* the reader takes -0 for 0 */
 	}
 	field->start = start;
 	field->end = end;
