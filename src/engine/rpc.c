@@ -7,6 +7,7 @@
 #include <openssl/evp.h>
 
 #include "../base/ascii.h"
+#include "../base/bytes.h"
 #include "../formats/gzip.h"
 #include "../formats/json.h"
 #include "../formats/percent.h"
@@ -24,17 +25,20 @@ static const char *const names[] = {
 enum idem_rpc
 idem_rpc_of_type(struct idem_bytes type)
 {
-	const char *codec = type.len > 0 ? memchr(type.data, '+', type.len) : NULL;
+	const char *codec;
 
+	if (!idem_ascii_is(idem_bytes_take(&type, strlen("application/")), "application/"))
+		return IDEM_RPC_NONE;
+	codec = memchr(type.data, '+', type.len);
 	if (codec != NULL)
 		type.len = (size_t)(codec - (const char *)type.data);
-	if (idem_ascii_is_type(type, "application/grpc"))
+	if (idem_ascii_is_type(type, "grpc"))
 		return IDEM_RPC_GRPC;
-	if (idem_ascii_is_type(type, "application/grpc-web"))
+	if (idem_ascii_is_type(type, "grpc-web"))
 		return IDEM_RPC_WEB;
-	if (idem_ascii_is_type(type, "application/grpc-web-text"))
+	if (idem_ascii_is_type(type, "grpc-web-text"))
 		return IDEM_RPC_WEB_TEXT;
-	return idem_ascii_is(type, "application/connect") ? IDEM_RPC_CONNECT_STREAM : IDEM_RPC_NONE;
+	return idem_ascii_is(type, "connect") ? IDEM_RPC_CONNECT_STREAM : IDEM_RPC_NONE;
 }
 
 unsigned
