@@ -64,7 +64,7 @@ judge_modes(struct report *report)
 			pool_printf(
 				"Until %s, a gateway only observed, although the guard had been switched on. "
 				"It executes each retry that reaches it. If that is over, or you have gone "
-		                "back to observing on purpose, leave it out with --since.",
+				"back to observing on purpose, leave it out with --since.",
 				date_of(observer->span.last)));
 		return;
 	}

@@ -1,5 +1,6 @@
 // The service for tests/e2e/status/program_cases.py. It has no framework, so it starts quickly.
 // CONFIG has two pieces of code, which can use the names here: "own" adds options, and "script" runs before the service listens.
+/* eslint-disable no-unused-vars, prefer-const -- ESLint cannot see that code */
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
