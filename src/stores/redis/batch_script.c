@@ -29,20 +29,28 @@
 	"    reply = {serial, i, outcome, text, ttl}\n"                                                      \
 	"  end\n"
 
-/* After a megabyte of long responses, further ones are declined, because Lua holds them all at once. */
+/*
+ * A single claim reads its cell first.  A replay then needs neither TIME nor SET, which makes up for sending
+ * its unused rider.
+ *
+ * After a megabyte of long responses, further ones are declined, because Lua holds them all at once.
+ */
 static const char claims[] =
 	"local KEYS, ARGV, call, sub = KEYS, ARGV, redis.pcall, string.sub\n"
 	"local n, room, reply = #KEYS, 1048576\n"
 	"local serial, keep_ms, until_ms, rider_ms = ARGV[n + 1], ARGV[n + 2], ARGV[n + 3], ARGV[n + 4]\n"
 	"if not serial then " SAMPLE_SCRIPT " end\n"
 	"if rider_ms then n = n / 2 end\n"
-	"local time = redis.call('TIME')\n"
-	"local is_in_time = time[1] * 1000 + time[2] / 1000 <= until_ms + 0\n"
+	"local seen, may_write = n == 1 and call('GETRANGE', KEYS[1], '0', '1023')\n"
+	"if not seen or seen == '' then\n"
+	"  local time = redis.call('TIME')\n"
+	"  seen, may_write = nil, time[1] * 1000 + time[2] / 1000 <= until_ms + 0\n"
+	"end\n"
 	"for i = 1, n do\n"
 	"  local text, ttl, outcome = 0, 0\n"
-	"  local made = is_in_time and call('SET', KEYS[i], ARGV[i], 'PX', keep_ms, 'NX')\n"
+	"  local made = may_write and call('SET', KEYS[i], ARGV[i], 'PX', keep_ms, 'NX')\n"
 	"  if not (made and made.ok) then\n"
-	"    outcome, text, ttl = 0, call('GETRANGE', KEYS[i], '0', '1023'), call('PTTL', KEYS[i])\n"
+	"    outcome, text, ttl = 0, seen or call('GETRANGE', KEYS[i], '0', '1023'), call('PTTL', KEYS[i])\n"
 	"    if #text < 176 or sub(text, 1, 7) ~= 'idem/1 ' or type(ttl) ~= 'number'\n"
 	"        or (#text == 1024 and room < 0) then\n"
 	"      outcome, text, ttl = 6, 0, 0\n"

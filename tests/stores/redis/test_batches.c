@@ -246,6 +246,41 @@ TEST(what_one_claim_finds_does_not_affect_the_others)
 	stage_free(&stage);
 }
 
+/* Returns how often the server has run TIME and SET, also within scripts. */
+static long
+count_writing_calls(void)
+{
+	const char *stats = SAY("INFO commandstats");
+	const char *time = strstr(stats, "cmdstat_time:calls="), *set = strstr(stats, "cmdstat_set:calls=");
+
+	assert_non_null(time);
+	assert_non_null(set);
+	return strtol(strchr(time, '=') + 1, NULL, 10) + strtol(strchr(set, '=') + 1, NULL, 10);
+}
+
+TEST(a_single_claim_only_reads_a_cell_that_exists)
+{
+	static const struct idem_fingerprint other;
+	long calls;
+
+	begin();
+	for (int is_same = 0; is_same <= 1; is_same++) {
+		make_claims(1);
+		put(&io_of(0)->id, is_same ? &io_of(0)->write.fingerprint : &other, bytes_of("paid"));
+		calls = count_writing_calls();
+		assert_int_equal(run(1), 1);
+		assert_int_equal(count_writing_calls(), calls);
+		assert_finds(0, IDEM_STORED, bytes_of(is_same ? "paid" : ""));
+		assert_rider(0, false);
+	}
+	make_claims(1);
+	assert_string_equal(SAY("LPUSH %s x", name_of(0)), "1");
+	assert_int_equal(run(1), 2); /* it is no cell, so it is sent again */
+	assert_int_equal(await(0), IDEM_E_CORRUPT);
+	assert_rider(0, false);
+	stage_free(&stage);
+}
+
 TEST(of_two_claims_with_one_rider_only_the_first_gets_it)
 {
 	begin();
