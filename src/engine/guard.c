@@ -253,7 +253,8 @@ idem_guard_claimed(const struct idem_guard *guard, struct idem_claim *ret_claim)
 	ret_claim->id = guard->op.id;
 	memcpy(ret_claim->owner, guard->owner.b, sizeof ret_claim->owner);
 	ret_claim->attempt = guard->attempt;
-	ret_claim->ttl_ms = guard->op.policy.ttl_ms;
+	ret_claim->ttl_ms =
+		guard->submit != NULL ? idem_guard_submit_claim_ttl_ms(guard) : guard->op.policy.ttl_ms;
 	return IDEM_OK;
 }
 

@@ -6,7 +6,8 @@
  *   afterwards      write the alias, the last edit and the cookies -> record
  *
  * A backend with a transaction writes the record first.  Its duplicates therefore wait for the cookies' cell,
- * which is then written even if it is empty.
+ * which is then written even if it is empty.  The backend may also work on after its commit, so a record
+ * without a key is kept as long as a turn, until the settlement finds it and cuts that down to the window.
  */
 #include <stdlib.h>
 
@@ -29,9 +30,9 @@ enum stage {
 	NOTING_EDIT,
 	READING_EDIT,
 	READING_COOKIES,
-	READING_REJECTED,
-	ENDING_REJECTED_TURN,
 	WRITING,
+	ENDING_REJECTED_TURN,
+	STARTING_WINDOW,
 };
 
 struct idem_submit_state {
@@ -39,12 +40,12 @@ struct idem_submit_state {
 	enum stage stage;
 	bool has_begun, has_used_alias, has_sought_edit, has_sought_cookies;
 	bool owes_cookies, owes_alias, owes_edit;
-	bool gave_claim;
 	struct idem_tag turn;     /* that the request has joined */
 	struct idem_id caller_id; /* the id before the turn has changed it */
 	struct idem_id next_id;
 	void *cookies; /* a record, or NULL */
 	size_t cookies_len;
+	void *backends_record; /* a copy, once the settlement has found it */
 };
 
 bool
@@ -60,7 +61,14 @@ void
 idem_guard_submit_free(struct idem_guard *guard)
 {
 	free(guard->submit->cookies);
+	free(guard->submit->backends_record);
 	free(guard->submit);
+}
+
+uint64_t
+idem_guard_submit_claim_ttl_ms(const struct idem_guard *guard)
+{
+	return guard->op.policy.ttl_ms + (guard->submit->given.has_key ? 0 : TURN_MS);
 }
 
 bool
@@ -320,7 +328,7 @@ is_recorded_by_backend(const struct idem_cell *record)
 	return memcmp(record->tag.b + IDEM_TAG_LEN - sizeof ending, ending, sizeof ending) == 0;
 }
 
-/* A backend's record expires before its cookies, so those of an earlier execution can still be there. */
+/* A backend's record comes before its cookies, so older ones are those of an earlier attempt. */
 static bool
 has_read_cookies(const struct idem_guard *guard)
 {
@@ -383,14 +391,13 @@ idem_guard_keep_cookies(struct idem_guard *guard, const struct idem_submit_cooki
 	submit->owes_alias =
 		cookies->has_next_id && memcmp(&cookies->next_id, &submit->caller_id, IDEM_ID_LEN) != 0;
 	submit->owes_edit = cookies->changes_session;
-	submit->gave_claim = cookies->gave_claim;
 }
 
 /*
  * A duplicate can deliver the cookies once they and the record exist, so their alias must go first.  Each
- * write is tried once, so that the record follows.
+ * write is tried once, so that the record follows.  Returns false if nothing is left to write.
  */
-static enum idem_submit_next
+static bool
 write_what_is_owed(struct idem_guard *guard)
 {
 	struct idem_submit_state *submit = guard->submit;
@@ -399,51 +406,53 @@ write_what_is_owed(struct idem_guard *guard)
 
 	if (submit->owes_alias && idem_pin_name_for_alias(&submit->next_id, &id)) {
 		submit->owes_alias = false;
-		return write_cell(guard, WRITING, &id, submit->caller_id.b, ttl_ms + TURN_MS);
+		(void)write_cell(guard, WRITING, &id, submit->caller_id.b, ttl_ms + TURN_MS);
+		return true;
 	}
 	if (submit->owes_edit && idem_pin_name_for_edit(&submit->given.browser, &id)) {
 		submit->owes_edit = false;
-		return write_cell(guard, WRITING, &id, guard->op.fingerprint.b, submit->given.window_ms);
+		(void)write_cell(guard, WRITING, &id, guard->op.fingerprint.b, submit->given.window_ms);
+		return true;
 	}
 	if (submit->owes_cookies && idem_cookies_name_cell(&guard->op.id, &guard->op.fingerprint, &id)) {
 		submit->owes_cookies = false;
 		(void)write_cell(guard, WRITING, &id, submit->given.session.b, submit->given.window_ms);
 		guard->io.write.payload = (struct idem_bytes){submit->cookies, submit->cookies_len};
-		return IDEM_SUBMIT_PERFORM;
+		return true;
 	}
-	return resume(guard);
+	return false;
 }
 
-/* ---- before a release ---- */
+/* ---- after a settlement that has found the backend's record ---- */
 
-/* A release cannot undo a rejection that the backend has committed.  A new turn lets the user try again. */
+/* Writes the record again, with the window as its retention.  Its new tag shows that no cookies will follow.
+ */
 static enum idem_submit_next
-read_rejected(struct idem_guard *guard)
+start_window(struct idem_guard *guard)
 {
-	(void)read_cell(guard, READING_REJECTED, &guard->op.id);
-	guard->io.write.fingerprint = guard->op.fingerprint;
-	guard->io.want_payload = true;
+	const struct idem_cell *record = &guard->op.found;
+	struct idem_io *io = &guard->io;
+
+	if (guard->submit->given.has_key || record->retain_ms <= guard->op.policy.ttl_ms)
+		return end(guard, IDEM_OK, IDEM_REPLAY);
+	(void)read_cell(guard, STARTING_WINDOW, &guard->op.id);
+	io->expect = record->tag;
+	io->write = (struct idem_cell){.state = IDEM_STORED,
+	                               .tag = record->tag,
+	                               .attempt = record->attempt,
+	                               .fingerprint = record->fingerprint,
+	                               .retain_ms = guard->op.policy.ttl_ms,
+	                               .payload = record->payload};
+	io->write.tag.b[IDEM_TAG_LEN - 2] ^= 0x80;
 	return IDEM_SUBMIT_PERFORM;
 }
 
 static enum idem_submit_next
-follow_rejected(struct idem_guard *guard)
+follow_write(struct idem_guard *guard)
 {
-	const struct idem_submit_state *submit = guard->submit;
-	const struct idem_io *io = &guard->io;
-	struct idem_response record;
-	struct idem_id turn;
-
-	if (io->status != IDEM_OK || io->seen.state != IDEM_STORED ||
-	    !idem_tag_same_owner(&io->seen.tag, &guard->op.owner))
-		return resume(guard);
-	if (submit->given.has_key || idem_response_decode(io->seen.payload, &record) != IDEM_OK ||
-	    record.status / 100 != 4 ||
-	    !idem_pin_name_for_turn(&submit->caller_id, &submit->given.place, &turn))
-		return write_what_is_owed(guard);
-	(void)read_cell(guard, ENDING_REJECTED_TURN, &turn);
-	guard->io.expect = submit->turn;
-	return IDEM_SUBMIT_PERFORM;
+	if (write_what_is_owed(guard))
+		return IDEM_SUBMIT_PERFORM;
+	return guard->submit->backends_record != NULL ? start_window(guard) : resume(guard);
 }
 
 /* A duplicate may have renewed the turn.  Any later turn must stay. */
@@ -455,7 +464,47 @@ follow_rejected_turn(struct idem_guard *guard)
 	if (io->status == IDEM_OK && !io->applied && io->seen.state != IDEM_ABSENT &&
 	    idem_pin_has_same_writer(&io->seen.tag, &guard->submit->turn))
 		return overwrite(io);
-	return write_what_is_owed(guard);
+	return follow_write(guard);
+}
+
+/* A release cannot undo a rejection that the backend has committed.  A new turn lets the user try again. */
+static enum idem_submit_next
+follow_backends_record(struct idem_guard *guard)
+{
+	const struct idem_submit_state *submit = guard->submit;
+	struct idem_response record;
+	struct idem_id turn;
+
+	if (guard->op.verb != IDEM_RELEASE || submit->given.has_key ||
+	    idem_response_decode(guard->op.found.payload, &record) != IDEM_OK || record.status / 100 != 4 ||
+	    !idem_pin_name_for_turn(&submit->caller_id, &submit->given.place, &turn))
+		return follow_write(guard);
+	(void)read_cell(guard, ENDING_REJECTED_TURN, &turn);
+	guard->io.expect = submit->turn;
+	return IDEM_SUBMIT_PERFORM;
+}
+
+static bool
+ends_lock(enum idem_verb verb)
+{
+	return verb == IDEM_COMPLETE || verb == IDEM_REFUSE || verb == IDEM_GIVE_UP || verb == IDEM_RELEASE;
+}
+
+/* idem_guard_keep_found() would free the host's record, which a repeated settlement needs. */
+bool
+idem_guard_submit_check_settlement(struct idem_guard *guard)
+{
+	struct idem_bytes *payload = &guard->op.found.payload;
+	void *copy;
+
+	if (!ends_lock(guard->op.verb) || guard->op.verdict != IDEM_REPLAY || payload->len == 0)
+		return false;
+	copy = malloc(payload->len);
+	if (copy == NULL)
+		return false;
+	payload->data = memcpy(copy, payload->data, payload->len);
+	guard->submit->backends_record = copy;
+	return follow_backends_record(guard) == IDEM_SUBMIT_PERFORM;
 }
 
 /* ---- what the guard calls ---- */
@@ -469,13 +518,13 @@ idem_guard_submit_begin(struct idem_guard *guard)
 	/* See is_recorded_by_backend(). */
 	if (guard->op.verb == IDEM_CLAIM || guard->op.verb == IDEM_RESOLVE_RETRY)
 		memset(guard->op.fresh.b + IDEM_TAG_OWNER_LEN, 0, IDEM_TAG_LEN - IDEM_TAG_OWNER_LEN);
-	if (guard->op.verb == IDEM_RELEASE && guard->submit->gave_claim)
-		return read_rejected(guard);
+	/* A repeated settlement finds the record again. */
+	free(guard->submit->backends_record);
+	guard->submit->backends_record = NULL;
 	if (guard->op.verb == IDEM_GIVE_UP)
 		guard->submit->owes_cookies = false;
-	if (guard->op.verb == IDEM_COMPLETE || guard->op.verb == IDEM_REFUSE ||
-	    guard->op.verb == IDEM_GIVE_UP)
-		return write_what_is_owed(guard);
+	if (ends_lock(guard->op.verb) && guard->op.verb != IDEM_RELEASE)
+		return follow_write(guard);
 	return guard->submit->has_begun ? resume(guard) : begin_claim(guard);
 }
 
@@ -489,12 +538,12 @@ idem_guard_submit_step(struct idem_guard *guard)
 		return follow_cookies(guard);
 	if (stage == READING_EDIT)
 		return follow_edit(guard);
-	if (stage == READING_REJECTED)
-		return follow_rejected(guard);
+	if (stage == STARTING_WINDOW)
+		return end(guard, IDEM_OK, IDEM_REPLAY);
 	if (stage == ENDING_REJECTED_TURN)
 		return follow_rejected_turn(guard);
 	if (stage == WRITING)
-		return io->status == IDEM_OK && !io->applied ? overwrite(io) : write_what_is_owed(guard);
+		return io->status == IDEM_OK && !io->applied ? overwrite(io) : follow_write(guard);
 	if (io->status != IDEM_OK || guard->detached)
 		return end(guard, io->status, IDEM_UNDECIDED);
 	if (stage == NOTING_EDIT)

@@ -50,7 +50,6 @@ struct idem_submit {
 struct idem_submit_cookies {
 	void *record; /* from malloc(3), with the cookies as its fields; or NULL */
 	size_t len;
-	bool gave_claim; /* so the backend may have recorded the response, and duplicates wait for record */
 	bool has_next_id, changes_session;
 	struct idem_id next_id; /* that the request would have with them */
 };

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "../../engine/guard_replace.h"
+#include "../../engine/guard_submit.h"
 #include "internal.h"
 
 #define SURVEY_MS 4000
@@ -50,7 +51,7 @@ static const char statement[] =
 
 /* ---- lost data ---- */
 
-/* Makes a record the newest witness, unless a request may replace it, as it may a refusal. */
+/* Makes a record the newest witness, unless a request may replace it, as it may a refusal or a form's. */
 void
 idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
                                  const struct idem_cell *cell, uint64_t retain_ms)
@@ -58,7 +59,8 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 	/* The record may be as old as the timeout, and the survey may take as long. */
 	uint64_t margin_ms = 2 * shared->core.options.timeout_ms;
 
-	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_replaceable(cell))
+	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_replaceable(cell) &&
+	    !idem_cell_is_keyless(cell))
 		shared->survey.witnesses[WITNESS_NEWEST] = (struct witness){
 			*id, cell->tag,
 			idem_server_store_read_clock_ms(&shared->core) + retain_ms - margin_ms};

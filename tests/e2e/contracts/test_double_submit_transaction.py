@@ -65,3 +65,24 @@ def test_only_a_committed_rejection_can_be_tried_again(shop, tally, click, commi
     commit(shop, tally, committed)
     tally.open("g")
     assert (first.result().status, describe(click(f"/a?status={answered}").result())) == (committed, again)
+
+
+@pytest.mark.parametrize("ending", ["status=200", "status=429", "drop=1"])
+def test_the_window_begins_with_the_answer_and_not_with_the_commit(shop, tally, click, ending):
+    """It moves the record's times back, instead of waiting."""
+    def let_pass(seconds):
+        postgres().sql(f"UPDATE {schema(shop.dir)}.cells SET written = written - interval '{seconds} s', expires = expires - interval '{seconds} s' "
+                       "WHERE position('ordered' IN payload) > 0")
+
+    target = f"/a?{ending}"
+    first = click(target)
+    commit(shop, tally, 200)
+    let_pass(120)
+    assert describe(click(target).result(10)) == "200 replayed"
+    tally.open("g")
+    assert (describe(first.result()), first.result().body) == ("200", b"ordered")
+    let_pass(30)
+    assert describe(click(target).result()) == "200 replayed" and tally.count("/a") == 1
+    let_pass(31)
+    click(target).result()
+    assert tally.count("/a") == 2

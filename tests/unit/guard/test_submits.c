@@ -86,9 +86,9 @@ click_and_commit(struct world *world)
 
 	assert_ok(idem_guard_claimed(guard, &claim));
 	assert_true(sim_record_for(&world->store, &claim.id, claim.owner, "paid"));
+	sim_find(&world->store, &claim.id)->cell.retain_ms = claim.ttl_ms;
 	idem_guard_keep_cookies(guard, &(struct idem_submit_cookies){.record = strdup("cookies"),
 	                                                             .len = 7,
-	                                                             .gave_claim = true,
 	                                                             .has_next_id = true,
 	                                                             .next_id = *make_id('2')});
 	return guard;
@@ -124,6 +124,48 @@ TEST(a_duplicate_waits_for_the_cookies_of_its_own_transaction_while_earlier_ones
 		sim_pass(&world.loop, 100);
 		assert_int_equal(finish(second), IDEM_REPLAY);
 		sim_pass(&world.loop, 20000);
+	}
+}
+
+static enum idem_verdict
+click_and_wait(struct world *world)
+{
+	struct idem_guard *guard = click(world, '1', 'a');
+
+	while (idem_guard_status(guard) == IDEM_PENDING)
+		sim_pass(&world->loop, 1);
+	return finish(guard);
+}
+
+TEST(the_window_of_a_transaction_begins_at_any_end_of_its_request_even_if_one_write_fails)
+{
+	for (int ending = 0; ending < 3; ending++) {
+		for (size_t at = 0; at < 4 * SIM_FAULTS; at++) {
+			WORLD(world);
+			struct idem_guard *first;
+
+			world.policy.ttl_ms = 5000;
+			first = click_and_commit(&world);
+			sim_pass(&world.loop, 600000);
+			assert_int_equal(click_and_wait(&world), IDEM_REPLAY);
+			world.store.calls = 0;
+			world.store.faults[at / SIM_FAULTS] = at % SIM_FAULTS;
+			assert_true((ending == 0   ? complete(first, "mail")
+			             : ending == 1 ? idem_guard_release(first)
+			                           : idem_guard_give_up(first)) >= IDEM_OK);
+			sim_pass(&world.loop, 3000);
+			memset(world.store.faults, 0, sizeof world.store.faults);
+			assert_int_equal(click_and_wait(&world), IDEM_REPLAY);
+			if (at % SIM_FAULTS == 0) {
+				assert_int_equal(idem_guard_settled_verdict(first), IDEM_REPLAY);
+				assert_memory_equal(idem_guard_found(first)->payload.data, "paid", 4);
+				sim_pass(&world.loop, 2100);
+				assert_int_equal(click_and_wait(&world), IDEM_EXECUTE);
+			}
+			idem_guard_free(first);
+			sim_pass(&world.loop, 20000);
+			assert_quiet(&world);
+		}
 	}
 }
 
