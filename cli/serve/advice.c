@@ -87,6 +87,38 @@ note_route_callers(struct serve *serve, const struct plan *plan, const struct bl
 	                  route->line->pattern, describe_refusal(callers.token != NULL));
 }
 
+static bool
+has_guarded_post(const struct plan *plan, const char *pattern)
+{
+	for (size_t i = 0; i < plan->route_count; i++) {
+		const struct block *route = &plan->routes[i].block;
+
+		if (strcmp(route->line->pattern, pattern) == 0 && plan_stops_double_submits(route) &&
+		    is_listed(route->line->methods, "POST", strlen("POST")))
+			return true;
+	}
+	return false;
+}
+
+/* Notes a line "route" that asks for the guard against double submits, and does not get it. */
+static bool
+note_double_submits(struct serve *serve, const struct plan *plan, const struct block *route)
+{
+	const struct directive *window = plan_find(route, "idempotency_window");
+	const struct route *line = route->line;
+
+	if (!plan_stops_double_submits(route))
+		return window == NULL || !window->of_route ||
+		       words_add(&serve->notes, "window= has no effect on %s: add contract=double-submit",
+		                 line->name);
+	/* Another method only ends the window of a POST. */
+	return route->contract == NULL || !route->contract->of_route ||
+	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan, line->pattern) ||
+	       words_add(&serve->notes,
+	                 "the contract of %s stops no double submit, because only a POST can be one",
+	                 line->name);
+}
+
 /* On a command line, a general setting looks as if it stood beside the contract. */
 static bool
 note_overridden(struct serve *serve, const struct block *route, const struct directive *directive)
@@ -219,6 +251,13 @@ note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct b
 	return good;
 }
 
+static bool
+note_route(struct serve *serve, const struct plan *plan, const struct route_location *location)
+{
+	return note_route_callers(serve, plan, &location->block) &&
+	       (location->is_for_edits || note_double_submits(serve, plan, &location->block));
+}
+
 bool
 serve_note_routes(struct serve *serve)
 {
@@ -232,7 +271,7 @@ serve_note_routes(struct serve *serve)
 		       note_unguarded_twin(serve, &plan, &route);
 	}
 	for (size_t i = 0; good && i < plan.route_count; i++)
-		good = plan.routes[i].is_partial || note_route_callers(serve, &plan, &plan.routes[i].block);
+		good = plan.routes[i].is_partial || note_route(serve, &plan, &plan.routes[i]);
 	good = good && (serve_can_verify(serve) ||
 	                serve_warn(serve, IDEM_WARN_UPSTREAM_UNNAMED, "\n%s", serve->upstreams.all[0]));
 	good = good && note_escaped(serve, &plan, "idempotency_token") &&
