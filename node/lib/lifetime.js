@@ -58,7 +58,9 @@ function unwrapMethod(object, name) {
   const found = findWrapper(object, name);
   if (!found) return;
   const [holder, property] = found;
-  holder[property] = holder[property][LINK].inner;
+  const { inner } = holder[property][LINK];
+  if (Object.getPrototypeOf(holder)?.[property] === inner) delete holder[property];
+  else holder[property] = inner;
 }
 
 module.exports = { addUser, isInUse, removeUser, undoAtLastClose, unwrapMethod, wrapMethod };

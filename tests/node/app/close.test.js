@@ -39,7 +39,7 @@ for (const name of ["express", "express4"]) {
       app.post("/:number/translated", guard, charge, (_error, _req, res, _next) => res.sendStatus(429));
       app.post("/:number/plain", guard, charge);
       const send = await listen(t, app);
-      const look = () => [listHandlers((app._router ?? app.router).stack), socket.destroy, socket.listeners("end")];
+      const look = () => [listHandlers((app._router ?? app.router).stack), socket.destroy, Object.hasOwn(socket, "destroy"), socket.listeners("end")];
       async function expectOneRunEach(number, query) {
         runs = 0;
         for (const way of ["translated", "translated", "plain", "plain"]) assert.equal(await send(`/${number}/${way}?${query}`), 429);
