@@ -35,15 +35,19 @@ const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
 
+/** @type {(own: string | undefined, inherited: string | undefined) => void} */
+function checkContract(own, inherited) {
+  const named = own ?? inherited ?? "off";
+  if (named === "off") return;
+  const cure = own
+    ? "Guard the route with that contract instead of calling once()."
+    : 'It comes from the options that all guards share, so give the job contract: "off".';
+  throw new TypeError(`idem: a job cannot have the contract "${named}". ${cure}`);
+}
+
 /** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
 function configure(engine, { scope, key, step, label, input, retryOn, transaction, codec, contract, ...own }) {
-  const named = contract ?? engine.settings.options.contract ?? "off";
-  if (named !== "off") {
-    throw new TypeError(
-      `idem: a job cannot have or inherit the contract "${named}". ` +
-        'Guard the route with that contract, or give the job contract: "off" to run it without.',
-    );
-  }
+  checkContract(contract, engine.settings.options.contract);
   if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
     throw new TypeError("idem: the option codec needs the functions encode and decode");
   if (isAsyncFunction(codec?.encode)) throw new TypeError("idem: a codec's function encode must not be async");
