@@ -279,6 +279,23 @@ may_have_returned(const struct idem_guard *guard)
 	       guard->wait_until_ms == 0 && !submit->has_sought_edit;
 }
 
+/* A claim's counter starts at zero here, and finish() keeps the lock's tag but for one bit. */
+static bool
+is_recorded_by_backend(const struct idem_cell *record)
+{
+	static const uint8_t ending[] = {0, 0, 0x80};
+
+	return memcmp(record->tag.b + IDEM_TAG_LEN - sizeof ending, ending, sizeof ending) == 0;
+}
+
+/* The cookies of a backend's record are stored when the backend answers, which can be much later. */
+static bool
+may_have_cookies(const struct idem_guard *guard)
+{
+	return guard->op.found.age_ms < guard->submit->given.window_ms ||
+	       is_recorded_by_backend(&guard->op.found);
+}
+
 bool
 idem_guard_submit_check_replay(struct idem_guard *guard)
 {
@@ -287,8 +304,7 @@ idem_guard_submit_check_replay(struct idem_guard *guard)
 	struct idem_id id;
 
 	if (op->verb != IDEM_CLAIM || op->verdict != IDEM_REPLAY || guard->detached ||
-	    submit->has_sought_cookies || op->found.age_ms >= submit->given.window_ms ||
-	    !idem_guard_keep_found(guard))
+	    submit->has_sought_cookies || !may_have_cookies(guard) || !idem_guard_keep_found(guard))
 		return false;
 	if (!may_have_returned(guard) || !idem_pin_name_for_edit(&submit->given.browser, &id))
 		return read_cookies(guard) == IDEM_SUBMIT_PERFORM;
@@ -317,15 +333,6 @@ follow_edit(struct idem_guard *guard)
 	next = write_turn(guard);
 	guard->io.expect = guard->submit->turn;
 	return next;
-}
-
-/* A claim's counter starts at zero here, and finish() keeps the lock's tag but for one bit. */
-static bool
-is_recorded_by_backend(const struct idem_cell *record)
-{
-	static const uint8_t ending[] = {0, 0, 0x80};
-
-	return memcmp(record->tag.b + IDEM_TAG_LEN - sizeof ending, ending, sizeof ending) == 0;
 }
 
 /* A backend's record comes before its cookies, so older ones are those of an earlier attempt. */
@@ -425,8 +432,7 @@ write_what_is_owed(struct idem_guard *guard)
 
 /* ---- after a settlement that has found the backend's record ---- */
 
-/* Writes the record again, with the window as its retention.  Its new tag shows that no cookies will follow.
- */
+/* Writes the record again, to last for the window.  Its new tag shows that no cookies will follow. */
 static enum idem_submit_next
 start_window(struct idem_guard *guard)
 {

@@ -34,6 +34,12 @@ def commit(shop, tally, status):
         sql("SELECT IDEM.finish(%s, %s, NULL, 'ordered')", claim, status)
 
 
+def let_pass(shop, seconds):
+    """Moves the times of the application's record back, instead of waiting."""
+    postgres().sql(f"UPDATE {schema(shop.dir)}.cells SET written = written - interval '{seconds} s', expires = expires - interval '{seconds} s' "
+                   "WHERE position('ordered' IN payload) > 0")
+
+
 def test_a_duplicate_after_the_commit_waits_for_the_cookies(shop, tally, click):
     first = click()
     commit(shop, tally, 200)
@@ -69,20 +75,26 @@ def test_only_a_committed_rejection_can_be_tried_again(shop, tally, click, commi
 
 @pytest.mark.parametrize("ending", ["status=200", "status=429", "drop=1"])
 def test_the_window_begins_with_the_answer_and_not_with_the_commit(shop, tally, click, ending):
-    """It moves the record's times back, instead of waiting."""
-    def let_pass(seconds):
-        postgres().sql(f"UPDATE {schema(shop.dir)}.cells SET written = written - interval '{seconds} s', expires = expires - interval '{seconds} s' "
-                       "WHERE position('ordered' IN payload) > 0")
-
     target = f"/a?{ending}"
     first = click(target)
     commit(shop, tally, 200)
-    let_pass(120)
+    let_pass(shop, 120)
     assert describe(click(target).result(10)) == "200 replayed"
     tally.open("g")
     assert (describe(first.result()), first.result().body) == ("200", b"ordered")
-    let_pass(30)
+    let_pass(shop, 30)
     assert describe(click(target).result()) == "200 replayed" and tally.count("/a") == 1
-    let_pass(31)
+    let_pass(shop, 31)
     click(target).result()
     assert tally.count("/a") == 2
+
+
+def test_a_form_with_a_key_gets_its_cookies_long_after_the_commit(shop, tally, click):
+    target = RENEWING + "&idempotency_key=order-1"
+    first = click(target)
+    commit(shop, tally, 200)
+    let_pass(shop, 120)
+    tally.open("g")
+    first.result()
+    second = click(target).result()
+    assert (describe(second), second.all("Set-Cookie")) == ("200 replayed", [f"{RENEWED};HttpOnly"])

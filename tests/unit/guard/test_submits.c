@@ -156,17 +156,35 @@ TEST(the_window_of_a_transaction_begins_at_any_end_of_its_request_even_if_one_wr
 			sim_pass(&world.loop, 3000);
 			memset(world.store.faults, 0, sizeof world.store.faults);
 			assert_int_equal(click_and_wait(&world), IDEM_REPLAY);
-			if (at % SIM_FAULTS == 0) {
-				assert_int_equal(idem_guard_settled_verdict(first), IDEM_REPLAY);
+			if (idem_guard_settled_status(first) == IDEM_OK)
 				assert_memory_equal(idem_guard_found(first)->payload.data, "paid", 4);
-				sim_pass(&world.loop, 2100);
+			sim_pass(&world.loop, at % SIM_FAULTS == SIM_WORKS ? 2100 : 5100);
+			if (at % SIM_FAULTS != SIM_FULL) /* a full store keeps the longer window */
 				assert_int_equal(click_and_wait(&world), IDEM_EXECUTE);
-			}
 			idem_guard_free(first);
 			sim_pass(&world.loop, 20000);
 			assert_quiet(&world);
 		}
 	}
+}
+
+TEST(the_window_of_a_slow_transaction_begins_after_a_short_outage_of_the_store)
+{
+	WORLD(world);
+	struct idem_guard *first;
+
+	world.policy.ttl_ms = 5000;
+	first = click_and_commit(&world);
+	sim_pass(&world.loop, 600000);
+	world.store.calls = 0;
+	for (size_t i = 0; i < 6; i++)
+		world.store.faults[i] = SIM_UNAVAILABLE;
+	assert_int_equal(complete(first, "paid"), IDEM_PENDING);
+	sim_pass(&world.loop, 20000);
+	assert_int_equal(idem_guard_settled_status(first), IDEM_E_UNAVAILABLE);
+	idem_guard_free(first);
+	memset(world.store.faults, 0, sizeof world.store.faults);
+	assert_int_equal(click_and_wait(&world), IDEM_EXECUTE);
 }
 
 TEST(a_request_just_before_the_end_of_its_turn_keeps_that_turn_for_its_duplicates)
