@@ -63,10 +63,9 @@ judge_modes(struct report *report)
 			report, "settings-differ", "Switch the guard on at every gateway",
 			pool_printf(
 				"Until %s, a gateway only observed, although the guard had been switched on. "
-				"It executes each retry that reaches it, so set observe off there too. If "
-		                "that is "
-				"over, or you have gone back to observing on purpose, leave it out with "
-		                "--since.",
+				"It executes each retry that reaches it, so set observe off there too. "
+				"If that is over, or you have gone back to observing on purpose, "
+				"leave it out with --since.",
 				date_of(observer->span.last)));
 		return;
 	}

@@ -88,12 +88,12 @@ note_route_callers(struct serve *serve, const struct plan *plan, const struct bl
 }
 
 static bool
-has_guarded_post(const struct plan *plan, const char *pattern)
+has_guarded_post(const struct plan *plan)
 {
 	for (size_t i = 0; i < plan->route_count; i++) {
 		const struct block *route = &plan->routes[i].block;
 
-		if (strcmp(route->line->pattern, pattern) == 0 && plan_stops_double_submits(route) &&
+		if (plan_stops_double_submits(route) &&
 		    is_listed(route->line->methods, "POST", strlen("POST")))
 			return true;
 	}
@@ -113,7 +113,7 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 		                 line->name);
 	/* Another method only ends the window of a POST. */
 	return route->contract == NULL || !route->contract->of_route ||
-	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan, line->pattern) ||
+	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan) ||
 	       words_add(&serve->notes,
 	                 "the contract of %s stops no double submit, because only a POST can be one",
 	                 line->name);
