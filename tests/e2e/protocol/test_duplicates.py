@@ -75,18 +75,19 @@ def test_the_adapter_replays_an_old_record_and_resolves_an_old_doubt_with_the_ne
 
 
 @pytest.mark.redis_only
-@pytest.mark.parametrize("mode", ["threads", "pool"])
-def test_the_adapter_does_not_pass_a_waiting_duplicate_when_the_store_dies(stack, guarded, tally, tmp_path, key, mode):
+@pytest.mark.parametrize("mode,fault", [("threads", "kill"), ("pool", "kill"), ("pool", "freeze")])
+def test_the_adapter_does_not_pass_a_waiting_duplicate_when_the_store_dies(stack, guarded, tally, tmp_path, key, mode, fault):
     server = start_server(stack)
     send(stack, guarded(http=line_to(server)), "/a?gate=1", key)
     stack.callback(tally.open, "1")
     wait_until(tally.count)
-    service = start_adapter(stack, tmp_path, mode, line_to(server).split()[2], wait_ms=30000, **{"pass": 1})
+    # If the fault cuts off a claim, idem_close() tries to release it for as long as a lease lasts.
+    service = start_adapter(stack, tmp_path, mode, line_to(server).split()[2], wait_ms=30000, lease_ms=3000, **{"pass": 1})
     service.open()
     duplicate = send(stack, service, "/a?gate=1", key)
     (name, _, _), = server.records("")
     wait_until(lambda: name in server.cli("PUBSUB", "CHANNELS"))
-    server.kill()
+    getattr(server, fault)()
     assert problem(duplicate.read()) == "store-unavailable" and service.count() == 0
     assert request(service, "/a", "another").status == 201
 
