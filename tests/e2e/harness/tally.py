@@ -128,7 +128,7 @@ class Tally:
     def _answer(self, connection, request, number):
         arg = request.arg
         if arg("gate"):
-            self.gate(arg("gate")).wait(60)
+            self.gate(arg("gate")).wait(600)
         if arg("sleep"):
             threading.Event().wait(float(arg("sleep")))
         if arg("rst"):

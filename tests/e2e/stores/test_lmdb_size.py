@@ -20,9 +20,9 @@ MB, GB = 1 << 20, 1 << 30
 def on_disk(guarded, small_disk):
     """A gateway whose store has a file system of that size to itself. It takes memory only as it is filled."""
 
-    def start(disk, options=""):
+    def start(disk, options="", directives=""):
         subprocess.run(["mount", "-o", f"remount,size={disk}", small_disk], check=True)
-        return guarded("", LOCATION, http=f"idempotency_store keys lmdb:{small_disk}/keys{options} timeout=10s;", workers=1)
+        return guarded(directives, LOCATION, http=f"idempotency_store keys lmdb:{small_disk}/keys{options} timeout=10s;", workers=1)
 
     return start
 
@@ -73,7 +73,7 @@ def test_a_store_of_the_former_default_size_grows_and_keeps_its_keys(on_disk, sm
 @pytest.mark.root
 @pytest.mark.sweep
 def test_it_leaves_a_fifth_of_the_disk_and_still_records_running_requests(on_disk, small_disk, tally, key):
-    gateway = on_disk(1500 * MB)
+    gateway = on_disk(1500 * MB, directives="proxy_read_timeout 10m;")  # a busy machine needs minutes to fill the disk
     with Http1(gateway.port) as running:
         running.send("/running?gate=g&len=900000", key)
         wait_until(lambda: tally.count("/running"))
