@@ -43,9 +43,10 @@ def complaint(served):
 
 
 @pytest.fixture(autouse=True)
-def without_the_variable_of_the_tests(monkeypatch):
-    """The gateway takes it for a misspelt setting."""
-    monkeypatch.delenv("IDEM_STORE", raising=False)
+def without_the_variables_of_the_tests(monkeypatch):
+    """The gateway takes them for misspelt settings."""
+    for name in ("IDEM_STORE", "IDEM_MODULE"):
+        monkeypatch.delenv(name, raising=False)
 
 
 def notes(*words, **more):
