@@ -25,6 +25,15 @@ hear(void *data, const char *sentence)
 
 /* ---- LMDB ---- */
 
+bool
+client_restore_user(void)
+{
+	if (seteuid(getuid()) == 0 && setegid(getgid()) == 0)
+		return true;
+	say("cannot switch back to root: %s", strerror(errno));
+	return false;
+}
+
 /* Root acts as the one whose files these are: what it makes must be theirs. */
 static bool
 become_owner(const char *path)
@@ -32,10 +41,8 @@ become_owner(const char *path)
 	struct stat st;
 
 	/* Of two stores, the first may have made us somebody who may not see the second. */
-	if (seteuid(getuid()) == -1 || setegid(getgid()) == -1) {
-		say("%s: cannot switch back to root: %s", path, strerror(errno));
+	if (!client_restore_user())
 		return false;
-	}
 	if (stat(path, &st) == -1) {
 		say("%s: %s: %s", path, strerror(errno),
 		    errno == EACCES ? "run idem as the store's owner or as root"

@@ -38,6 +38,9 @@ bool client_open_beside(struct client *client, const struct client *host, const 
                         uint64_t timeout_ms);
 void client_close(struct client *client);
 
+/* Opening an LMDB store makes root act as its owner.  This undoes that.  False: said on stderr why not. */
+bool client_restore_user(void);
+
 /* Reads the key_file of a URI; *ret_keyring is left as it is if there is none.  False: said on stderr why
  * not. */
 bool client_read_keyring(const struct store_uri *uri, struct idem_keyring **ret_keyring);

@@ -39,6 +39,10 @@ doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t ti
 	for (size_t i = 0; i < sizeof checks / sizeof *checks; i++)
 		if (store_is(uri, checks[i].kind)) {
 			checks[i].check(findings, uri, timeout_ms);
+			/* Later checks read files that the store's owner may not. */
+			if (!client_restore_user())
+				found_problem(findings, NULL,
+				              "the next checks lack root's rights; the reason is above");
 			return;
 		}
 	if (doctor_open(findings, &client, uri, timeout_ms))

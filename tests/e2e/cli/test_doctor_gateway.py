@@ -1,4 +1,7 @@
 """What idem doctor says about a gateway."""
+import os
+import tempfile
+
 import pytest
 
 from harness.client import request
@@ -72,6 +75,17 @@ def test_a_correct_file_has_no_trouble_before_its_first_start(user):
         text = user.shell(command)
         assert list_troubles(text) == [] and "the API at" in text and "can start" in text and "no gateway is running" in text
     assert {sent.method for sent in user.api.requests} == {"HEAD"} and [path.name for path in user.home.iterdir()] == ["idem.conf"]
+
+
+@pytest.mark.root
+def test_root_keeps_its_rights_after_a_look_into_the_store_of_another_user(user):
+    with tempfile.TemporaryDirectory() as directory:
+        os.chmod(directory, 0o755)
+        user.settings.update(STORE=f"lmdb:{directory}/keys", USER="www-data")
+        idem("init", user.settings["STORE"], "--role", "www-data")
+        user.env["TMPDIR"] = directory  # only root may write to it
+        user.write_file("caller header X-Api-Key")
+        assert "a gateway can start" in user.shell("idem doctor idem.conf")
 
 
 @pytest.mark.extra
