@@ -17,8 +17,10 @@ forget(struct context *context, const struct idem_cell *cell)
 		    "forget it anyway");
 		return EXIT_NO;
 	}
-	if (!options.yes)
+	if (!options.yes) {
+		show_key_label(cell);
 		show_risk(cell);
+	}
 	if (!agreed(options.yes, "Forget this key, which is %s? Its next request will be executed.",
 	            idem_cell_state(cell)))
 		return EXIT_NO;

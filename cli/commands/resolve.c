@@ -134,6 +134,8 @@ resolve(struct context *context, const struct idem_cell *cell)
 		    cell->state == IDEM_STORED ? "; --replace corrects a wrong resolution" : "");
 		return EXIT_NO;
 	}
+	if (!options.yes && !options.dry_run)
+		show_key_label(cell);
 	if (cell->state == IDEM_STORED)
 		preview("recorded so far", cell->payload);
 	if (options.done != NULL && client_tell_encrypted(&context->client, cell)) {

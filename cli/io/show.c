@@ -31,13 +31,19 @@ show_time(uint64_t ms, char text[TIME_TEXT_LEN])
 /* ---- for people ---- */
 
 /* A terminal obeys what it is told; nothing that came over the network is to tell it anything. */
-void
-show_line(struct idem_bytes bytes)
+static void
+put_printable(FILE *out, struct idem_bytes bytes)
 {
 	const unsigned char *p = bytes.data;
 
 	for (size_t i = 0; i < bytes.len; i++)
-		(void)putchar(p[i] < 0x20 || p[i] >= 0x7f ? '?' : p[i]);
+		(void)fputc(p[i] < 0x20 || p[i] >= 0x7f ? '?' : p[i], out);
+}
+
+void
+show_line(struct idem_bytes bytes)
+{
+	put_printable(stdout, bytes);
 }
 
 #define DOUBT_COLUMNS "%-15s  %-21s  %-24s  %-20s  %-20s  "
@@ -141,6 +147,18 @@ show_doubt(const struct idem_cell *cell)
 	if (cell->attempt > 1 && clues.request_id.len + clues.trace_id.len > 0)
 		(void)puts("The ids are those of the last attempt. Check the earlier attempts too.");
 	(void)puts("\nThe request may have been executed. Check the backend, then run \"idem resolve\".");
+}
+
+void
+show_key_label(const struct idem_cell *cell)
+{
+	struct idem_bytes label = idem_cell_label(cell);
+
+	if (label.len == 0)
+		return;
+	(void)fputs("idem: the key's label is ", stderr);
+	put_printable(stderr, label);
+	(void)fputc('\n', stderr);
 }
 
 void

@@ -22,6 +22,9 @@ enum {
 void show_heading(unsigned columns);
 bool show_row(const struct idem_id *id, const struct idem_cell *cell, uint64_t read_ms, unsigned columns);
 
+/* Names a key on stderr before a question about it, because the ids of one caller look alike. */
+void show_key_label(const struct idem_cell *cell);
+
 /* Warns on stderr before a key in doubt is released. */
 #define RISK_OF_RELEASE "If a request finishes after its key is released, a retry executes it a second time."
 void show_risk(const struct idem_cell *cell);

@@ -89,6 +89,16 @@ def test_each_way_to_release_warns_before_its_question(gateway):
         assert words[0] == "purge" or "cause status-504" in seen
 
 
+def test_a_question_about_an_id_names_its_key(guarded, tmp_path):
+    gateway = guarded("idempotency_label '$http_idempotency_key $uri';")
+    request(gateway, "/a?drop=1", "order-7")
+    (doubt,) = Store(gateway).list()
+    (tmp_path / "response").write_text("HTTP/1.1 201 Created\n\n", encoding="ascii")
+    for words in (("resolve", "--retry"), ("resolve", "--done", str(tmp_path / "response")), ("forget",)):
+        status, seen = at_a_terminal(*words, "--id", doubt["id"], "-s", Store(gateway).uri, typed="n\n")
+        assert status == 1 and re.search(r"label is order-7 /a\n.*\[y/N\]", seen, re.S)
+
+
 def test_one_key_is_resolved_quietly_or_in_a_dry_run(gateway):
     store, response = Store(gateway), b"HTTP/1.1 201 Created\n\nok"
     for words in (("--retry",), ("--done", "-")):
