@@ -105,9 +105,8 @@ print_verdict(const struct report *report)
 		                        "header. If you have either, read docs/callers.md first.",
 		                        count_of(report->unrandom_keys, "request")));
 	if (open == 0 && report->history.has_server)
-		put_paragraph(
-			"",
-			"If the gateway has replicas, pass the logs of all, and make each change on all.");
+		put_paragraph("", "If the gateway has replicas, pass the logs of all, or the figures are too "
+		                  "low. Make each change on all replicas.");
 	if (report->level_note != NULL)
 		put_paragraph("", report->level_note);
 	put_markup("</header>\n", "");
@@ -220,11 +219,15 @@ print_decisions(const struct report *report)
 }
 
 static void
-print_requests(const char *title, const struct examples *examples, bool with_code)
+print_requests(const char *title, const struct examples *examples, bool with_code, uint64_t total)
 {
-	if (examples->count > 0)
-		put_heading(title);
+	if (examples->count == 0)
+		return;
+	put_heading(title);
 	print_examples("", examples, with_code);
+	if (examples->count < total)
+		put_paragraph("  ", pool_printf("and %s more, which only the log has",
+		                                count_of(total - examples->count, NULL)));
 }
 
 static void
@@ -367,14 +370,16 @@ report_print(const struct report *report, bool as_html)
 	print_offer(report);
 	if (as_html)
 		report_plot(report);
-	print_requests("Double executions to look up in your API's log", &report->doubled, false);
-	print_requests("Probable ones, which may also be intended", &report->probably_doubled, false);
+	print_requests("Double executions to look up in your API's log", &report->doubled, false,
+	               report->counts[DOUBLED]);
+	print_requests("Probable ones, which may also be intended", &report->probably_doubled, false,
+	               report->counts[KEYLESS]);
 	print_table("Routes", &report->routes, "route", NULL, NULL);
 	print_table("Clients", &report->clients, "user agent", "credential", NULL);
 	print_table(report->counts[OBSERVED] > 0 ? "Who would be refused without the recommended rules"
 	                                         : "Who was refused",
 	            &report->refusals, "code", "route", "client");
-	print_requests("Requests that would still be refused", &report->refused, true);
+	print_requests("Requests that would still be refused", &report->refused, true, report->refuses);
 	print_table("Keys on unguarded paths or methods", &report->outside, "route", "client", NULL);
 	print_table("Requests whose outcome is unknown", &report->doubts, "cause", "route", "client");
 	put_heading("Not counted as duplicates");

@@ -5,6 +5,7 @@ import json
 import lzma
 import os
 import pathlib
+import re
 import subprocess
 import uuid
 
@@ -121,6 +122,12 @@ def test_a_replica_must_not_go_on_observing_beside_a_guard(until, expected):
     guarding = [under("listen=1&observe=off", second, mode="guard") for second in (50, 100)]
     observing = [under("listen=1&observe=on", second, mode="observe") for second in (0, until)]
     assert decisions(report(observing + guarding)) == expected
+
+
+@pytest.mark.parametrize("retries, omitted", [(2, []), (3, ["1"]), (7, ["5"])])
+def test_a_list_of_examples_says_how_many_it_omits(retries, omitted):
+    log = "".join([keyed(0), *(keyed(1 + second, "replayed") for second in range(retries))])
+    assert re.findall(r"and (\d+) more, which only the log has", idem("report", input=log.encode())) == omitted
 
 
 @pytest.mark.parametrize("store, reminds", [("redis://keys", True), ("lmdb:/keys", False)])
