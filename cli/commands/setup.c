@@ -105,6 +105,9 @@ print_next_steps(const struct serve *written)
 
 	(void)printf("\nClients connect to %s%s. The status page is http://%s/.\n",
 	             strchr(address, ':') == NULL ? "port " : "", address, written->status);
+	if (written->store_name != NULL)
+		(void)printf("Keys are kept in %s, if this user starts the gateway.\n",
+		             PUBLIC_ADDRESS(written->store));
 	if (setup.serve.observe != NULL)
 		(void)printf("Idem only observes. After some days of traffic, run: idem report %s\n"
 		             "If this replaces a gateway that guards, write \"observe off\" now, or retries "

@@ -145,6 +145,12 @@ def test_two_apis_on_one_machine_get_two_stores(site):
     assert store_of("a.conf", "http://api:1") == store_of("again.conf", "http://api:1/") != store_of("b.conf", "http://api:2")
 
 
+def test_the_directory_of_the_default_store_is_named(site):
+    out = idem("setup", "http://api:1", "--yes", "--no-check")
+    store = re.search(r"idempotency_store keys \"?(lmdb:[^ ;\"]+)", idem("serve", "-c", "idem.conf", "--print-config"))[1]
+    assert f"Keys are kept in {store}," in out
+
+
 def test_a_site_that_only_stops_double_clicks_needs_no_caller(site, tmp_path):
     words = [site.url, "--no-check", "--observe=off", "--store", "lmdb:keys"]
     route = "POST /orders contract=double-submit"
