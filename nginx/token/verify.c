@@ -32,7 +32,7 @@ static ngx_int_t ngx_http_idempotency_token_values(ngx_http_request_t *r,
 
 #define NGX_HTTP_IDEMPOTENCY_UNSUPPORTED                                      \
     " are not supported: the gateway would have to check them with "          \
-    "auth_request."
+    "whoami or auth_request."
 
 static const char  *ngx_http_idempotency_jwt_details[] = {
     [IDEM_JWT_TOO_LONG] =

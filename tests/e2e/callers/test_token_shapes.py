@@ -225,6 +225,7 @@ def test_a_shape_that_is_not_supported_is_named(guarded, tally, keys, key):
     for name, value in shapes.items():
         detail = refusal(request(gateway, "/a", key, headers=[("Authorization", value)]))
         assert name in detail and "not supported" in detail and "auth_request" in detail
+        assert name == "DPoP" or "whoami" in detail
     assert "Microsoft Graph" in refusal(pay(gateway, key, RSA.token({"nonce": "a"})[:-4] + "AAAA"))
     assert tally.count() == 0
 
