@@ -152,7 +152,7 @@ def test_stripes_event_is_fulfilled_once_and_only_with_its_signature(site):
         headers = [("Content-Type", "application/json"), ("Stripe-Signature", f"t={now},v1={signature}")]
         return describe(request(site, "/hooks/stripe", body=body, headers=headers))
 
-    assert [deliver(secret) for secret in (b"wrong", b"whsec_test", b"whsec_test")] == ["500", "200", "200 replayed"]
+    assert [deliver(secret) for secret in (b"wrong", b"whsec_test", b"whsec_test", b"wrong")] == ["400", "200", "200 replayed", "400"]
     assert (site.home / "fulfilled").read_text() == "evt_1"
 
 
