@@ -21,7 +21,7 @@ from harness.clock import Clock  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
 from harness.http3 import speaks_http3  # noqa: E402
 from harness.served import Served  # noqa: E402
-from harness.stores import NAMES, ON_SERVER, STORE, line_to, own_server  # noqa: E402
+from harness.stores import NAMES, ON_SERVER, STORE, drop_schemas, line_to, own_server  # noqa: E402
 from harness.tally import Tally  # noqa: E402
 
 
@@ -135,10 +135,18 @@ def own_store():
     server.stop()
 
 
-@pytest.fixture
-def nginx(tmp_path):
-    """Starts gateways; they are stopped, and their logs checked, at the end."""
+@pytest.fixture(autouse=True)
+def _own_gateways():
+    """Those that nginx() has made. Being autouse, this ends after the fixtures that may still use their stores."""
     gateways = []
+    yield gateways
+    drop_schemas([gateway.dir for gateway in gateways])
+
+
+@pytest.fixture
+def nginx(tmp_path, _own_gateways):
+    """Starts gateways; they are stopped, and their logs checked, at the end."""
+    gateways = _own_gateways
     numbers = itertools.count()
 
     def start(server, run=True, **parts):

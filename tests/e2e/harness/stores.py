@@ -103,6 +103,17 @@ def placed(text, directory):
     return text
 
 
+def drop_schemas(directories):
+    """Drops what placed() has made. PostgreSQL looks a function up among all of its name, so each schema slows the later tests."""
+    if postgres.cache_info().currsize == 0:
+        return
+    server = postgres()
+    found = {name for name in server.schemas if name.startswith(tuple(f"idem_{mark(directory)}_" for directory in directories))}
+    if found:
+        server.sql(f"DROP SCHEMA IF EXISTS {', '.join(found)} CASCADE")
+        server.schemas -= found
+
+
 def mark(directory):
     return MARK if directory == DIR else hashlib.sha256(directory.encode()).hexdigest()[:12]
 
