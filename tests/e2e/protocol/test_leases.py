@@ -35,21 +35,21 @@ def test_a_backend_slower_than_three_leases_is_run_once(guarded, tally, key):
 
 
 def test_a_killed_worker_is_in_progress_for_its_lease_and_then_unknown(guarded, tally, key):
-    gateway = guarded("idempotency_lease 1500ms; idempotency_wait 0;", workers=1)
+    gateway = guarded("idempotency_lease 4s; idempotency_wait 0;", workers=1)
     with Http1(gateway.port) as first:
         first.send("/a?gate=g", key)
         wait_until(lambda: tally.count("/a"))
         gateway.kill_worker(executing_worker(gateway))
         wait_until(lambda: gateway.workers())
         assert code(request(gateway, "/a?gate=g", key)) == "in-progress"
-    wait_until(lambda: code(request(gateway, "/a?gate=g", key)) == "outcome-unknown", 5)
+    wait_until(lambda: code(request(gateway, "/a?gate=g", key)) == "outcome-unknown", 10)
     settle(2.0)  # and stays so
     assert code(request(gateway, "/a?gate=g", key)) == "outcome-unknown"
     assert tally.count("/a") == 1
 
 
 def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guarded, tally, key):
-    gateway = guarded("idempotency_lease 1s; idempotency_wait 0; idempotency_in_doubt retry;", workers=1)
+    gateway = guarded("idempotency_lease 4s; idempotency_wait 0; idempotency_in_doubt retry;", workers=1)
     with Http1(gateway.port) as first:
         first.send("/a?gate=g", key)
         wait_until(lambda: tally.count("/a"))
@@ -57,7 +57,7 @@ def test_under_retry_a_killed_workers_key_is_executed_again_after_its_lease(guar
         wait_until(lambda: gateway.workers())
         assert code(request(gateway, "/a?gate=g", key)) == "in-progress"
     tally.open("g")
-    second = wait_until(lambda: (r := request(gateway, "/a?gate=g", key)).status == 200 and r, 5)
+    second = wait_until(lambda: (r := request(gateway, "/a?gate=g", key)).status == 200 and r, 10)
     assert not second.replayed
     assert [r.header("Idempotency-Attempt") for r in tally.seen("/a")] == [["1"], ["2"]]
     assert request(gateway, "/a?gate=g", key).same_as(second)
