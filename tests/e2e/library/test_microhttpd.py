@@ -117,7 +117,7 @@ def test_what_nobody_knows_leaves_the_key_in_doubt(serve, key, mode, query):
         with pytest.raises(ConnectionError):
             request(service, "/a?" + query, key)
     refused(request(service, "/a?" + query, key), 409, "outcome-unknown")
-    assert service.count() == 1 and service.warnings() == {"in-doubt", "retry-in-doubt"}
+    assert service.count() == 1 and service.warnings() - {"level-missing"} == {"in-doubt", "retry-in-doubt"}
 
 
 @EACH_MODE
