@@ -121,10 +121,15 @@ def test_a_pinned_request_takes_two_scripts_with_the_released_rights(own, served
     uri = uri_of(server, "&batch=on", "gateway")
     gateway = served(uri)
     assert_executes_once(gateway)
-    for count, most in ((1, 2), (10, 11)):  # The backend's responses need not come at once.
+
+    def count_scripts(requests):
         server.cli("CONFIG", "RESETSTAT")
-        execute(gateway, count)
-        assert int(re.search(r"cmdstat_evalsha:calls=(\d+)", server.cli("INFO", "commandstats"))[1]) <= most
+        execute(gateway, requests)
+        return int(re.search(r"cmdstat_evalsha:calls=(\d+)", server.cli("INFO", "commandstats"))[1])
+
+    # The gateway's periodic work can add a script to any one count.
+    assert min(count_scripts(1) for _ in range(5)) == 2
+    assert min(count_scripts(10) for _ in range(5)) <= 11  # The backend's responses need not come at once.
     assert server.cli("ACL", "LOG") == ""
     assert "keys are sent in batches" in doctor(uri)
 
