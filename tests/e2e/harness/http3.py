@@ -13,7 +13,10 @@ def speaks_http3():
 
 
 def words_for(port, target, key, *words):
-    return ["--http3-only", "-k", "-s", "-i", "-H", f"Idempotency-Key: {key}", *words, f"https://127.0.0.1:{port}{target}"]
+    """After some handshakes, curl 8.14 never sends its QPACK table, so nginx waits for the headers that refer to it. Only the
+    user agent and the host would enter that table. The former is left out, and zeros before the port make the latter too large."""
+    without_table = ["--user-agent", "", "-H", f"Host: 127.0.0.1:{port:04096}"]
+    return ["--http3-only", "-k", "-s", "-i", *without_table, "-H", f"Idempotency-Key: {key}", *words, f"https://127.0.0.1:{port}{target}"]
 
 
 class Http3:
