@@ -58,8 +58,10 @@ name_headers(const char *words)
 struct serve_option
 make_plain(const char *name, const char *value)
 {
-	if (is(name, "in_doubt") && skip_prefix(value, "ask=") != NULL)
-		return (struct serve_option){.name = "ask", .value = skip_prefix(value, "ask=")};
+	const char *asked = is(name, "in_doubt") ? skip_prefix(value, "ask=") : NULL;
+
+	if (asked != NULL)
+		return (struct serve_option){.name = "ask", .value = asked};
 	if (names_have("key former_key fallback_scope", name))
 		value = name_headers(value);
 	return (struct serve_option){.name = with_dashes(name), .value = value};
