@@ -204,7 +204,7 @@ static int
 offer_claims(struct server_scene *scene, const struct request *request, size_t count)
 {
 	struct idem_store *store = scene->actor.store;
-	struct idem_offer offers[2];
+	struct idem_offer offers[2] = {0};
 
 	for (size_t i = 0; i < count; i++) {
 		struct idem_io *io = &offers[i].io;
