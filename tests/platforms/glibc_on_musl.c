@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/random.h>
 
 /* The variants of _FORTIFY_SOURCE, without their checks. */
 int checked_vsnprintf(char *text, size_t cap, int flag, size_t size, const char *format,
@@ -73,6 +74,16 @@ checked_printf(int flag, const char *format, ...)
 	len = vprintf(format, values);
 	va_end(values);
 	return len;
+}
+
+/* Node's resolver, c-ares, needs it. */
+void fill_randomly(void *buffer, size_t len) __asm__("arc4random_buf");
+
+void
+fill_randomly(void *buffer, size_t len)
+{
+	if (getrandom(buffer, len, 0) != (ssize_t)len)
+		abort();
 }
 
 #ifdef __aarch64__
