@@ -2,6 +2,7 @@
 import contextlib
 import re
 import socket
+import statistics
 import subprocess
 import uuid
 
@@ -128,8 +129,8 @@ def test_a_pinned_request_takes_two_scripts_with_the_released_rights(own, served
         return int(re.search(r"cmdstat_evalsha:calls=(\d+)", server.cli("INFO", "commandstats"))[1])
 
     # The gateway's periodic work can add a script to any one count.
-    assert min(count_scripts(1) for _ in range(5)) == 2
-    assert min(count_scripts(10) for _ in range(5)) <= 11  # The backend's responses need not come at once.
+    assert statistics.median(count_scripts(1) for _ in range(5)) == 2
+    assert statistics.median(count_scripts(10) for _ in range(5)) <= 11  # The backend's responses need not come at once.
     assert server.cli("ACL", "LOG") == ""
     assert "keys are sent in batches" in doctor(uri)
 
