@@ -15,6 +15,7 @@ RELEASES = {
     "0.3.0": "27d1227",
     "0.4.0": "83237294",
     "0.5.0": "1f3a7436",
+    "0.6.0": "32bc40c5",
 }
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
