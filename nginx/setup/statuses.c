@@ -166,6 +166,22 @@ ngx_http_idempotency_set_condition(ngx_conf_t *cf, ngx_str_t *value,
     u_char     *p;
     ngx_str_t   text;
 
+    if (ngx_http_idempotency_after(value, "text=", &text)) {
+
+        if (text.len == 0 || text.len > IDEM_BODY_TEXT_MAX
+            || text.data[0] <= ' ' || text.data[text.len - 1] <= ' ')
+        {
+            return ngx_http_idempotency_invalid(cf, value,
+                       "the text must have 1 to %d bytes, and no white space "
+                       "around it", IDEM_BODY_TEXT_MAX);
+        }
+
+        condition->wanted = IDEM_BODY_TEXT;
+        condition->value = ngx_http_idempotency_bytes(&text);
+
+        return NGX_CONF_OK;
+    }
+
     if (ngx_http_idempotency_after(value, "absent=", &text)) {
         condition->wanted = IDEM_BODY_ABSENT;
 
@@ -183,8 +199,8 @@ ngx_http_idempotency_set_condition(ngx_conf_t *cf, ngx_str_t *value,
         return ngx_http_idempotency_invalid(cf, value,
                    "it must be \"body=POINTER\", \"body=POINTER=TEXT\", "
                    "\"absent=POINTER\", \"truthy=POINTER\", "
-                   "\"string=POINTER\", \"alone\", or one status such as "
-                   "\"status=200\" or \"status=2xx\"");
+                   "\"string=POINTER\", \"text=TEXT\", \"alone\", or one "
+                   "status such as \"status=200\" or \"status=2xx\"");
     }
 
     p = ngx_strlchr(text.data, text.data + text.len, '=');

@@ -25,6 +25,9 @@ struct idem_content {
 
 	struct idem_json last; /* it has no values unless it is JSON */
 	size_t documents;
+
+	char plain[IDEM_BODY_TEXT_MAX]; /* a short body, copied because reading JSON changes the text */
+	size_t plain_len;
 };
 
 int
@@ -176,6 +179,18 @@ idem_content_add(struct idem_content *content, struct idem_bytes piece)
 		content->status = add_unpacked(content, piece);
 }
 
+static void
+keep_plain(struct idem_content *content)
+{
+	static const char space[] = " \t\r\n";
+	size_t start = strspn(content->text, space), end = content->len;
+
+	while (end > start && memchr(space, content->text[end - 1], sizeof space - 1) != NULL)
+		end--;
+	content->plain_len = end - start <= sizeof content->plain ? end - start : 0;
+	memcpy(content->plain, content->text + start, content->plain_len);
+}
+
 int
 idem_content_end(struct idem_content *content, bool is_proven, struct idem_evidence *evidence)
 {
@@ -188,6 +203,8 @@ idem_content_end(struct idem_content *content, bool is_proven, struct idem_evide
 		return idem_rpc_note_end(content->rpc, content->text, content->len, evidence);
 	if (content->is_stream)
 		end_line(content);
+	else if (is_proven && content->text != NULL)
+		keep_plain(content);
 	end_document(content);
 	if (content->is_stream && !is_proven)
 		forget_last(content);
@@ -208,6 +225,8 @@ enum idem_judgement
 idem_content_judge(const struct idem_content *content, unsigned status, const struct idem_content_rule *rules,
                    size_t count)
 {
-	return idem_content_judge_json(idem_content_last(content), content->documents == 1, status, rules,
-	                               count);
+	const struct idem_bytes plain = {content->plain, content->plain_len};
+
+	return idem_content_judge_json(idem_content_last(content), plain, content->documents == 1, status,
+	                               rules, count);
 }

@@ -13,12 +13,16 @@ enum idem_body_wanted {
 	IDEM_BODY_ABSENT,
 	IDEM_BODY_TRUTHY, /* as in JavaScript: not null, false, 0 or "" */
 	IDEM_BODY_STRING, /* that is not empty */
+	IDEM_BODY_TEXT,   /* no member: the whole body is the value, apart from white space around it */
 };
+
+/* The longest value of IDEM_BODY_TEXT. */
+#define IDEM_BODY_TEXT_MAX 64
 
 struct idem_body_test {
 	const struct idem_pointer *member;
 	enum idem_body_wanted wanted;
-	struct idem_bytes value; /* of IDEM_BODY_VALUE; without data: any value but null */
+	struct idem_bytes value; /* for IDEM_BODY_VALUE, one without data is any value but null */
 };
 
 /* A rule gives its outcome if all of its other members hold. */
@@ -57,14 +61,18 @@ int idem_content_end(struct idem_content *content, bool is_proven,
 const struct idem_json *idem_content_last(const struct idem_content *content);
 
 /*
- * Returns the outcome of the first rule that matches the JSON body or the last event, or IDEM_JUDGED_NONE.
+ * Returns the outcome of the first rule that matches the body or the last event, or IDEM_JUDGED_NONE.
  * A rule without conditions matches any body.  Before the end, it tells what the events so far would mean.
  */
 enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
                                        const struct idem_content_rule *rules, size_t count);
 
-/* Does the same for a body that the caller has read.  json is NULL if it is no JSON. */
-enum idem_judgement idem_content_judge_json(const struct idem_json *json, bool is_alone, unsigned status,
+/*
+ * Does the same for a body that the caller has read.  json is NULL if it is no JSON.  text is for
+ * IDEM_BODY_TEXT, and is empty unless the whole body is known.
+ */
+enum idem_judgement idem_content_judge_json(const struct idem_json *json, struct idem_bytes text,
+                                            bool is_alone, unsigned status,
                                             const struct idem_content_rule *rules, size_t count);
 
 /* Tells whether any of the rules is for responses of this status. */

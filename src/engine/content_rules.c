@@ -1,6 +1,7 @@
 /* Applies rules to a body that has been read.  Unlike content.c, this needs no zlib. */
 #include <string.h>
 
+#include "../base/bytes.h"
 #include "../formats/pointer.h"
 #include "content.h"
 
@@ -63,14 +64,20 @@ idem_content_may_keep(unsigned status, const struct idem_content_rule *rules, si
 }
 
 enum idem_judgement
-idem_content_judge_json(const struct idem_json *json, bool is_alone, unsigned status,
+idem_content_judge_json(const struct idem_json *json, struct idem_bytes text, bool is_alone, unsigned status,
                         const struct idem_content_rule *rules, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		bool matches = covers(&rules[i], status) && (!rules[i].alone || is_alone);
 
-		for (size_t j = 0; matches && j < rules[i].condition_count; j++)
-			matches = json != NULL && holds(&rules[i].conditions[j], json);
+		for (size_t j = 0; matches && j < rules[i].condition_count; j++) {
+			const struct idem_body_test *condition = &rules[i].conditions[j];
+
+			if (condition->wanted == IDEM_BODY_TEXT)
+				matches = text.len > 0 && idem_bytes_equal(text, condition->value);
+			else
+				matches = json != NULL && holds(condition, json);
+		}
 		if (matches)
 			return rules[i].outcome;
 	}

@@ -78,8 +78,8 @@ judge_body(const struct idem_terms *terms, const struct idem_recording *recordin
 		return IDEM_JUDGED_UNKNOWN;
 	rc = idem_json_read(memcpy(text, body.data, body.len), body.len, &json);
 	if (rc == IDEM_OK) {
-		outcome = idem_content_judge_json(&json, true, recording->status, terms->rules,
-		                                  terms->rule_count);
+		outcome = idem_content_judge_json(&json, (struct idem_bytes){0}, true, recording->status,
+		                                  terms->rules, terms->rule_count);
 		free(json.values);
 	}
 	free(text);

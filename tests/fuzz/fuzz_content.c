@@ -15,7 +15,9 @@ static struct idem_evidence
 read_body(const char *type, const char *coding, const uint8_t *data, size_t size, size_t piece)
 {
 	struct idem_body_test present = {0};
-	const struct idem_content_rule rules[] = {{IDEM_JUDGED_NOT_EXECUTED, 200, true, &present, 1},
+	const struct idem_body_test fail = {.wanted = IDEM_BODY_TEXT, .value = to_bytes("fail")};
+	const struct idem_content_rule rules[] = {{IDEM_JUDGED_REFUSED, 0, false, &fail, 1},
+	                                          {IDEM_JUDGED_NOT_EXECUTED, 200, true, &present, 1},
 	                                          {IDEM_JUDGED_UNKNOWN, 0, false, &present, 1}};
 	struct idem_evidence evidence = {0};
 	struct idem_content *content = NULL;
@@ -29,7 +31,7 @@ read_body(const char *type, const char *coding, const uint8_t *data, size_t size
 		idem_content_add(content,
 		                 (struct idem_bytes){data + at, size - at < piece ? size - at : piece});
 	rc = idem_content_end(content, true, &evidence);
-	evidence.configured = idem_content_judge(content, 200, rules, 2);
+	evidence.configured = idem_content_judge(content, 200, rules, 3);
 	require(rc == IDEM_OK || (evidence.configured == IDEM_JUDGED_NONE && !evidence.grpc));
 	idem_content_free(content);
 	idem_pointer_free(pointer);

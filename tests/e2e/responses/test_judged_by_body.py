@@ -36,6 +36,23 @@ def judged(gateway, tally, body, script="", path="/"):
     return outcome(gateway, f"{path}?is=it&{script}" + ("" if "status=" in script else "&status=200"))
 
 
+def test_a_text_is_compared_with_the_whole_body(guarded, tally):
+    gateway = guarded(f"""idempotency_outcome not-executed status=200 text=fail; idempotency_outcome refused 'text="a\\\\nb"';
+                          idempotency_outcome unknown text={"x" * 64}; idempotency_clean_close on;""")
+    for body, script, expected in [
+        (b"fail", "", "not-executed"),
+        (b" \n" * 100 + b"fail\r\n", "chunked=1&pieces=3", "not-executed"),
+        (b"fail", "gz=1", "not-executed"),
+        (b"fail", "status=201", "executed"),
+        (b"fail", "cut=3", "unknown"),
+        (b"fail", EVENTS, "executed"),
+        *((other, "", "executed") for other in (b"", b" ", b"fai", b"failed", b"FAIL", b'"fail"', b"fail\0", b"x" * 65)),
+        (b'"a\\nb"', "", "refused"),
+        (b"x" * 64, "", "unknown"),
+    ]:
+        assert judged(gateway, tally, body, script) == expected, (body, script)
+
+
 def test_the_first_matching_rule_decides(guarded, tally):
     gateway = guarded(RULES)
     for body, script, expected in [
@@ -158,6 +175,7 @@ def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
 
 @pytest.mark.parametrize("words, cure", [
     ("$arg_word body=/a", "must begin with"), ("unknown alone", 'have "body="'), ("unknown body=a", "JSON Pointer"),
+    ("unknown text=", "1 to 64 bytes"), (f"unknown text={'x' * 65}", "1 to 64 bytes"), ("unknown 'text=a '", "white space"),
     ("unknown absent=/a=1", '"absent=POINTER"'), ("unknown body=/a status=200 status=201", "one status")])
 def test_a_wrong_rule_is_refused(guarded, words, cure):
     code, said = guarded(f"idempotency_outcome {words};", run=False).test()

@@ -1,0 +1,35 @@
+"""The recipes of docs/webhooks.md for a sender that posts forms, and is told of a failure by the body "fail"."""
+import json
+import pathlib
+import re
+
+import pytest
+
+from harness.clicks import RAN, REPLAYED, send
+from harness.gateway import ROOT
+from harness.hooks import RECIPES, also_in_node, start_application
+from harness.node import run_node
+
+pytestmark = pytest.mark.level("0.5")
+
+LINES, = re.findall(r"^```text idem.conf\n(route POST /notify.*?)^```", pathlib.Path(ROOT, "docs/webhooks.md").read_text("utf-8"), re.M | re.S)
+READ_OPTIONS = "const idem = { guard: (all) => console.log(JSON.stringify(all, (_, it) => (typeof it === 'function' ? String(it) : it))) };"
+
+
+@pytest.fixture
+def receiver(engine, serve, tally, tmp_path):
+    if engine:
+        return start_application(engine, tally, json.loads(run_node("-e", READ_OPTIONS + RECIPES["form-sender"])))
+    (tmp_path / "idem.conf").write_text(LINES)
+    return serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5", scope=None).ready()
+
+
+def deliver(host, tally, body, answer=b"success"):
+    tally.bodies["it"] = answer
+    return send(host, "/notify?is=it", body.encode(), cookie=None)
+
+
+@also_in_node
+def test_deliveries_run_until_the_body_says_success(receiver, tally):
+    answers = b"fail", b"fail\r\n", b"success", b"fail"
+    assert [deliver(receiver, tally, "notify_id=7", answer) for answer in answers] == [RAN, RAN, RAN, REPLAYED]
