@@ -111,6 +111,9 @@ typedef struct {
     /* what the master has read from "key_file", or NULL */
     struct idem_keyring             *keyring;
 
+    /* backends can finish its claims, and some location may send them */
+    ngx_uint_t                       shares_claims;
+
     ngx_http_idempotency_row_t      *row;
     ngx_http_idempotency_warnings_t *warnings;
 

@@ -9,7 +9,6 @@
 #include "stores.h"
 
 
-static ngx_uint_t ngx_http_idempotency_uses_claims(ngx_conf_t *cf);
 static ngx_uint_t ngx_http_idempotency_has_plain_database(ngx_conf_t *cf);
 static void ngx_http_idempotency_free_keyring(void *data);
 
@@ -32,10 +31,7 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
 
     /* if the claims may be another store's, the variable refuses at run time */
 
-    if (store->kind->has_transactions
-        && ngx_http_idempotency_uses_claims(cf)
-        && !ngx_http_idempotency_has_plain_database(cf))
-    {
+    if (store->shares_claims && !ngx_http_idempotency_has_plain_database(cf)) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "idempotency store \"%V\" has \"key_file\", so "
                            "$idempotency_claim is refused: idem.finish() "
@@ -56,30 +52,6 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     cln->data = store->keyring;
 
     return ngx_http_idempotency_store_checked(cf, store, status, why);
-}
-
-
-static ngx_uint_t
-ngx_http_idempotency_uses_claims(ngx_conf_t *cf)
-{
-    ngx_uint_t                  i;
-    ngx_http_variable_t        *v;
-    ngx_http_core_main_conf_t  *cmcf;
-
-    static ngx_str_t  name = ngx_string("idempotency_claim");
-
-    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
-
-    v = cmcf->variables.elts;
-
-    for (i = 0; i < cmcf->variables.nelts; i++) {
-
-        if (ngx_http_idempotency_equal(&v[i].name, &name)) {
-            return 1;
-        }
-    }
-
-    return 0;
 }
 
 

@@ -10,6 +10,7 @@
 #define NGX_HTTP_IDEMPOTENCY_STORE_RETRY    500
 
 
+static ngx_uint_t ngx_http_idempotency_uses_claims(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idempotency_store_check(ngx_conf_t *cf, void *data);
 static ngx_uint_t ngx_http_idempotency_loads_certificates(
     ngx_http_idempotency_store_t *store);
@@ -21,6 +22,9 @@ ngx_int_t
 ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
     ngx_http_idempotency_store_t *store)
 {
+    store->shares_claims = store->kind->has_transactions
+                           && ngx_http_idempotency_uses_claims(cf);
+
     if (ngx_http_idempotency_encryption_prepare(cf, store) != NGX_OK) {
         return NGX_ERROR;
     }
@@ -44,6 +48,30 @@ ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
 
     return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_store_check,
                                           store);
+}
+
+
+static ngx_uint_t
+ngx_http_idempotency_uses_claims(ngx_conf_t *cf)
+{
+    ngx_uint_t                  i;
+    ngx_http_variable_t        *v;
+    ngx_http_core_main_conf_t  *cmcf;
+
+    static ngx_str_t  name = ngx_string("idempotency_claim");
+
+    cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
+
+    v = cmcf->variables.elts;
+
+    for (i = 0; i < cmcf->variables.nelts; i++) {
+
+        if (ngx_http_idempotency_equal(&v[i].name, &name)) {
+            return 1;
+        }
+    }
+
+    return 0;
 }
 
 
