@@ -5,6 +5,7 @@
 
 
 #include "request.h"
+#include "../../src/http/rollback.h"
 
 
 /* A field for the backend, and its name behind FastCGI and its like. */
@@ -15,6 +16,8 @@ typedef struct {
 } ngx_http_idempotency_field_t;
 
 
+static ngx_int_t ngx_http_idempotency_send_rollback(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex);
 static ngx_int_t ngx_http_idempotency_set_field(ngx_http_request_t *r,
     ngx_http_idempotency_field_t *field, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_drop_deadline(ngx_http_request_t *r);
@@ -31,6 +34,13 @@ static ngx_http_idempotency_field_t  ngx_http_idempotency_execution = {
     ngx_string("Idempotency-Execution"),
     ngx_string("idempotency_execution"),
     (u_char *) "idempotency-execution"
+};
+
+
+static ngx_http_idempotency_field_t  ngx_http_idempotency_rollback = {
+    ngx_string(IDEM_ROLLBACK_FIELD),
+    ngx_string("idempotency_rollback"),
+    (u_char *) "idempotency-rollback"
 };
 
 
@@ -100,6 +110,12 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    if (ex->conf->store->shares_claims
+        && ngx_http_idempotency_send_rollback(r, ex) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     /* a 304 or 412 for a file of "X-Accel-Redirect" is no record of it */
 
     r->disable_not_modified = 1;
@@ -107,6 +123,85 @@ ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     ngx_http_idempotency_disable_slices(r);
 
     return NGX_OK;
+}
+
+
+/*
+ * Writes the claim for the backend, which has IDEM_CLAIM_TEXT_LEN characters.
+ * Behind another guard, it is that guard's.  NGX_DECLINED: there is none.
+ */
+
+ngx_int_t
+ngx_http_idempotency_encode_claim(ngx_http_idempotency_ctx_t *ctx, char *text)
+{
+    struct idem_claim  claim;
+
+    if (ctx->outer) {
+        claim = *ctx->outer;
+
+    } else if (ctx->guard == NULL || ctx->conf->observe
+               || idem_guard_claimed(ctx->guard, &claim) != IDEM_OK)
+    {
+        return NGX_DECLINED;
+    }
+
+    idem_claim_encode(&claim, text);
+
+    return NGX_OK;
+}
+
+
+/* Tells the backend's helper which responses it must not commit. */
+
+static ngx_int_t
+ngx_http_idempotency_send_rollback(ngx_http_request_t *r,
+    ngx_http_idempotency_exec_t *ex)
+{
+    char                           claim[IDEM_CLAIM_TEXT_LEN + 1];
+    char                           buf[IDEM_HTTP_ROLLBACK_MAX];
+    ngx_str_t                      value;
+    struct idem_bytes              text;
+    struct idem_http_rollback      rollback;
+    ngx_http_idempotency_ctx_t    *ctx;
+    ngx_http_idempotency_field_t  *field;
+
+    ctx = ex->ctx;
+    field = &ngx_http_idempotency_rollback;
+
+    if (ngx_http_idempotency_encode_claim(ctx, claim) != NGX_OK) {
+        return NGX_OK;
+    }
+
+    rollback.rules = &ex->conf->rules;
+    rollback.body_rules = ex->conf->outcome_rules.elts;
+    rollback.body_rule_count = ex->conf->outcome_rules.nelts;
+    rollback.claim.data = claim;
+    rollback.claim.len = IDEM_CLAIM_TEXT_LEN;
+    rollback.host = ngx_http_idempotency_bytes(&ctx->host);
+    rollback.is_keyless = ngx_http_idempotency_is_keyless_submit(ctx);
+    rollback.is_call = (ctx->call_id.len != 0);
+
+    if (!idem_http_write_rollback(&rollback, buf, &text)) {
+        return NGX_ERROR;
+    }
+
+    /* without rules, an outer guard's field stays, and a client's is emptied */
+
+    if (text.len == 0
+        && (ctx->outer
+            || ngx_http_idempotency_count_fields(r, &field->param) == 0))
+    {
+        return NGX_OK;
+    }
+
+    if (ngx_http_idempotency_format(r->pool, &value, text.len + 1, "%*s",
+                                    text.len, text.data)
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_set_field(r, field, &value);
 }
 
 

@@ -68,6 +68,8 @@ ngx_int_t ngx_http_idempotency_find_clues(ngx_http_idempotency_ctx_t *ctx,
 
 ngx_int_t ngx_http_idempotency_prepare_execution(ngx_http_request_t *r,
     ngx_http_idempotency_exec_t *ex);
+ngx_int_t ngx_http_idempotency_encode_claim(ngx_http_idempotency_ctx_t *ctx,
+    char *text);
 
 /* host.c */
 

@@ -240,6 +240,7 @@ void ngx_http_idempotency_watch_duplicate(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_changes(ngx_http_idempotency_ctx_t *ctx);
 void ngx_http_idempotency_watch_outcome(ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_watch_commit(ngx_http_idempotency_exec_t *ex);
 void ngx_http_idempotency_watch_end(ngx_http_idempotency_ctx_t *ctx);
 
 /* whole.c */

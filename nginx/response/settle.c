@@ -7,14 +7,12 @@
 #include "response.h"
 #include "../../src/base/ascii.h"
 #include "../../src/engine/guard_lease.h"
-#include "../../src/http/events.h"
 
 
 static ngx_int_t ngx_http_idempotency_write_outcome(
     ngx_http_idempotency_exec_t *ex);
 static u_char *ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex,
     size_t *len);
-static void ngx_http_idempotency_check_event(ngx_http_idempotency_exec_t *ex);
 static void ngx_http_idempotency_check_outer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
@@ -264,7 +262,7 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                           "it", ctx->attempt, id);
         }
 
-        ngx_http_idempotency_check_event(ex);
+        ngx_http_idempotency_watch_commit(ex);
 
         ex->evidence.recorded = 1;
         ex->outcome = IDEM_JUDGED_EXECUTED;
@@ -305,25 +303,6 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
     ctx->guard = NULL;
 
     return NGX_OK;
-}
-
-
-/* The backend's helper cannot know that the sender will deliver it again. */
-
-static void
-ngx_http_idempotency_check_event(ngx_http_idempotency_exec_t *ex)
-{
-    struct idem_response  record;
-
-    if (ex->conf->rules.is_for_events
-        && idem_response_decode(idem_guard_found(ex->ctx->guard)->payload,
-                                &record)
-           == IDEM_OK
-        && record.status >= IDEM_HTTP_EVENT_FAILS_FROM)
-    {
-        ngx_http_idempotency_warn(ex->request, ex->conf->watch,
-                                  IDEM_WARN_REJECTION_COMMITTED);
-    }
 }
 
 

@@ -121,6 +121,20 @@ ngx_http_idempotency_watch_outcome(ngx_http_idempotency_exec_t *ex)
 }
 
 
+/* Called when the store has the backend's own record of an execution. */
+
+void
+ngx_http_idempotency_watch_commit(ngx_http_idempotency_exec_t *ex)
+{
+    struct idem_facts  facts = ngx_http_idempotency_facts(ex->ctx);
+
+    facts.rules = &ex->conf->rules;
+    facts.guard = ex->ctx->guard;
+
+    idem_detect_commit(&facts, &ex->evidence);
+}
+
+
 /* Called for a replay and for a mismatch. */
 
 void

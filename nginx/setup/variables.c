@@ -171,8 +171,7 @@ static ngx_int_t
 ngx_http_idempotency_get_claim(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value)
 {
-    char               text[IDEM_CLAIM_TEXT_LEN + 1];
-    struct idem_claim  claim;
+    char  text[IDEM_CLAIM_TEXT_LEN + 1];
 
     if (ctx->attempt && ctx->conf->store->keyring && !ctx->conf->observe) {
         ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
@@ -187,16 +186,9 @@ ngx_http_idempotency_get_claim(ngx_http_idempotency_ctx_t *ctx,
         return NGX_OK;
     }
 
-    if (ctx->outer) {
-        claim = *ctx->outer;
-
-    } else if (ctx->guard == NULL || ctx->conf->observe
-               || idem_guard_claimed(ctx->guard, &claim) != IDEM_OK)
-    {
+    if (ngx_http_idempotency_encode_claim(ctx, text) != NGX_OK) {
         return NGX_DECLINED;
     }
-
-    idem_claim_encode(&claim, text);
 
     if (ctx->exec) {
         ngx_http_idempotency_note_claim(ctx->exec);

@@ -59,7 +59,11 @@ async function readBody(request, framework, limit) {
  * @type {(request: Request, verdict?: Reply) => Request}
  */
 function tellHandler(request, verdict) {
-  const fields = { "idempotency-attempt": verdict?.attempt.toString(), "idempotency-claim": verdict?.body.toString() };
+  const fields = {
+    "idempotency-attempt": verdict?.attempt.toString(),
+    "idempotency-claim": verdict?.body.toString(),
+    "idempotency-rollback": verdict?.reason,
+  };
   /** @param {Headers} headers */
   const change = (headers) => {
     for (const [name, value] of Object.entries(fields)) {

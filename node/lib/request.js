@@ -7,9 +7,9 @@ const { Exchange } = require("./exchange");
 const { Execution } = require("./execution");
 const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless } = require("./identity");
 const { IdemError, toError, warn } = require("./report");
-const { applyReply, getHeaders } = require("./response");
+const { applyReply, chooseOutcome, getHeaders } = require("./response");
 const { captureSession, keepFirstSession } = require("./session");
-const { ROLLS_BACK_FROM } = require("./state");
+const { JUDGE, ROLLS_BACK_FROM } = require("./state");
 const { markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 
@@ -54,6 +54,8 @@ function tellHandler(headers, verdict) {
   else delete headers["idempotency-attempt"];
   if (verdict?.body.length) headers["idempotency-claim"] = verdict.body.toString();
   else delete headers["idempotency-claim"];
+  if (verdict?.reason) headers["idempotency-rollback"] = verdict.reason;
+  else delete headers["idempotency-rollback"];
   if (verdict?.status) Reflect.set(headers, ROLLS_BACK_FROM, verdict.status);
 }
 
@@ -108,6 +110,11 @@ async function follow(engine, exchange, settings, req, res, framework) {
     if (settings.contract?.isForForms) captureSession(settings, res, earlier);
     execution = new Execution(exchange, settings, res, earlier, connection);
     tellHandler(req.headers, verdict);
+    if (verdict.body.length && settings.options.outcome) {
+      /** @type {(status: number, body: Buffer) => string} */
+      const judge = (status, body) => chooseOutcome(settings, { status, headers: getHeaders(res) }, body);
+      Reflect.set(req.headers, JUDGE, judge);
+    }
     run(execution);
     execution.answer(await exchange.end());
     execution = undefined;

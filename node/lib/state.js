@@ -4,6 +4,8 @@
 const STATE = Symbol("idem.state");
 /** On a handler's headers: the least status whose work idem-transaction must not commit. */
 const ROLLS_BACK_FROM = Symbol.for("idem.rollsBackFrom");
+/** On a handler's headers: a function that tells idem-transaction what the option outcome makes of a response. */
+const JUDGE = Symbol.for("idem.judge");
 
 class State {
   /** @type {import("./exchange").Exchange | undefined} */
@@ -21,4 +23,4 @@ class State {
 /** @type {(request: any) => State} */
 const getState = (request) => (request[STATE] ??= new State());
 
-module.exports = { ROLLS_BACK_FROM, getState };
+module.exports = { JUDGE, ROLLS_BACK_FROM, getState };

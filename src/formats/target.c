@@ -104,3 +104,15 @@ idem_target_find_host(struct idem_bytes reference)
 
 	return idem_bytes_split(&authority, ':');
 }
+
+struct idem_bytes
+idem_target_find_path(struct idem_bytes reference)
+{
+	struct idem_bytes path = split(reference, false).path;
+
+	while (path.len > 0 && *(const char *)path.data == '/')
+		(void)idem_bytes_take(&path, 1);
+	while (path.len > 0 && ((const char *)path.data)[path.len - 1] == '/')
+		path.len--;
+	return path;
+}

@@ -17,4 +17,7 @@ uint64_t idem_target_hash_end(struct idem_bytes reference);
 /* Returns the host of a reference, without its port.  It is empty if the reference names none. */
 struct idem_bytes idem_target_find_host(struct idem_bytes reference);
 
+/* Returns the path of a reference, without the slashes at its start and its end. */
+struct idem_bytes idem_target_find_path(struct idem_bytes reference);
+
 #endif

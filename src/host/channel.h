@@ -21,7 +21,7 @@
  *
  * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
  * idem_result, the key's id, code, reason, fields, coding and body.  The status of EXECUTE is 0, or the least
- * one that a transaction must not commit.
+ * one that a transaction must not commit.  Its reason is empty, or the value of IDEM_ROLLBACK_FIELD.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H

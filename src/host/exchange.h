@@ -13,6 +13,7 @@ void idem_exchange_watch_key(struct idem_exchange *exchange);
 void idem_exchange_watch_changes(struct idem_exchange *exchange);
 void idem_exchange_watch_duplicate(struct idem_exchange *exchange);
 void idem_exchange_watch_response(struct idem_exchange *exchange, const struct idem_recording *recording);
+void idem_exchange_watch_commit(struct idem_exchange *exchange);
 void idem_exchange_watch_answer(struct idem_exchange *exchange, enum idem_judgement outcome,
                                 struct idem_bytes body);
 void idem_exchange_watch_replay(struct idem_exchange *exchange, unsigned status);

@@ -14,6 +14,7 @@ http_sources = files(
   'redirect.c',
   'replay.c',
   'result.c',
+  'rollback.c',
   'settings.c',
   'statuses.c',
   'submit.c',

@@ -141,6 +141,10 @@ uint64_t idem_recent_count(struct idem_recent *recent, uint64_t about);
 /* Of an execution, it needs rules, follows_login and all response_fields. */
 void idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *evidence);
 
+/* Of an execution that its backend has recorded, it needs rules and the guard, which has found that record.
+ */
+void idem_detect_commit(const struct idem_facts *facts, const struct idem_evidence *evidence);
+
 /* Needs the status that was replayed. */
 void idem_detect_replay(const struct idem_facts *facts);
 

@@ -1,6 +1,7 @@
 /* Finds responses whose usual outcome is likely to be wrong for this backend. */
 #include <stdio.h>
 
+#include "../http/events.h"
 #include "../http/fields.h"
 #include "detect.h"
 
@@ -43,6 +44,32 @@ idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *
 		warn(facts, IDEM_WARN_VALIDATION_RECORDED);
 	else if (status == 403 && facts->follows_login)
 		warn(facts, IDEM_WARN_CHECK_AFTER_GUARD);
+}
+
+/* The evidence describes the HTTP response, which may be missing, or differ from the record. */
+void
+idem_detect_commit(const struct idem_facts *facts, const struct idem_evidence *evidence)
+{
+	struct idem_evidence committed = {.sent = true, .answered = true, .whole = true};
+	struct idem_response record;
+	enum idem_judgement stated;
+
+	if (idem_response_decode(idem_guard_found(facts->guard)->payload, &record) != IDEM_OK)
+		return;
+	committed.status = record.status;
+	if (evidence->status == record.status) {
+		committed.said = evidence->said;
+		committed.configured = evidence->configured;
+	}
+	stated = committed.said != IDEM_JUDGED_NONE ? committed.said : committed.configured;
+	if (facts->rules->is_for_events) {
+		if (stated == IDEM_JUDGED_NOT_EXECUTED ||
+		    (record.status >= IDEM_HTTP_EVENT_FAILS_FROM &&
+		     !idem_http_is_kept(idem_judge(&facts->rules->outcomes, &committed))))
+			warn(facts, IDEM_WARN_REJECTION_COMMITTED);
+	} else if (stated == IDEM_JUDGED_NOT_EXECUTED) {
+		warn(facts, IDEM_WARN_RELEASE_COMMITTED);
+	}
 }
 
 void

@@ -134,13 +134,16 @@ def test_so_is_a_mistake_in_a_transaction(play, case):
 
 @pytest.mark.extra
 @pytest.mark.postgres_only
-def test_so_is_a_rejected_event_that_was_committed(play):
+@pytest.mark.parametrize("route, rejection", [
+    ("idempotency_contract standard-webhooks; idempotency_key $http_idempotency_key;", 400),
+    ("idempotency_outcome not-executed status=409;", 409)], ids=["event", "rule"])
+def test_so_is_a_rejection_that_was_committed(play, route, rejection):
     with contextlib.closing(Service(postgres())) as service:
-        service.schema = "events"
+        service.schema = f"rejections_{rejection}"
         postgres().make_schema(service.schema, 3, "-v", "service=service")
-        setup = (f"idempotency_contract standard-webhooks; idempotency_key $http_idempotency_key; {CLAIM}"
+        setup = (f"{route} {CLAIM}"
                  f"proxy_pass http://127.0.0.1:{service.port}; | | idempotency_store keys {postgres().uri(service.schema)};")
-        deliveries = [call(script, "NEW", None) for script in ("finish=200", "finish=400&status=400<<>>&end=rollback>>")]
+        deliveries = [call(script, "NEW", None) for script in ("finish=200", f"finish={rejection}&status={rejection}<<>>&end=rollback>>")]
         check(play, Case("rejection-committed", "roll back", setup, deliveries))
 
 

@@ -1,0 +1,203 @@
+/* Writes a route's rules for outcomes in the form that the helpers read. */
+#include "../base/sha256.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "../base/hex.h"
+#include "../formats/pointer.h"
+#include "../formats/target.h"
+#include "events.h"
+#include "fields.h"
+#include "rollback.h"
+
+#define DIGEST_LEN (2 * (size_t)IDEM_SHA256_LEN)
+
+/* The helpers always roll a 5xx back, so no rule needs to say that. */
+#define LAST_STATUS 499
+
+struct writer {
+	char *buf;
+	size_t len;
+	size_t useful_len; /* up to the end of the last whole rule that rolls back */
+	bool is_full;
+};
+
+static void
+add_text(struct writer *out, const char *text)
+{
+	size_t len = strlen(text);
+
+	out->is_full |= len > IDEM_HTTP_ROLLBACK_MAX - out->len;
+	if (out->is_full)
+		return;
+	memcpy(out->buf + out->len, text, len);
+	out->len += len;
+}
+
+/* Adds an argument to a condition.  "+" is encoded too, because some decoders read it as a space. */
+static void
+add_argument(struct writer *out, struct idem_bytes argument)
+{
+	const uint8_t *bytes = argument.data;
+
+	add_text(out, ":");
+	for (size_t i = 0; i < argument.len && !out->is_full; i++) {
+		char text[sizeof "%00"] = {(char)bytes[i]};
+
+		if (bytes[i] <= ' ' || bytes[i] > '~' || strchr("\"%+,:\\", bytes[i]) != NULL) {
+			text[0] = '%';
+			idem_hex_write(&bytes[i], 1, &text[1]);
+		}
+		add_text(out, text);
+	}
+}
+
+static void
+begin_rule(struct writer *out, enum idem_judgement outcome, unsigned first_status, unsigned last_status)
+{
+	char text[64];
+
+	(void)snprintf(text, sizeof text, ", %s status:%u:%u", idem_judgement_name(outcome), first_status,
+	               last_status);
+	add_text(out, text);
+}
+
+static void
+end_rule(struct writer *out, enum idem_judgement outcome)
+{
+	if (!out->is_full && outcome != IDEM_JUDGED_EXECUTED)
+		out->useful_len = out->len;
+}
+
+static void
+add_condition(struct writer *out, const struct idem_body_test *condition)
+{
+	static const char *const names[] = {
+		[IDEM_BODY_VALUE] = " equals",  [IDEM_BODY_ABSENT] = " absent",
+		[IDEM_BODY_TRUTHY] = " truthy", [IDEM_BODY_STRING] = " string",
+		[IDEM_BODY_TEXT] = " text",
+	};
+
+	if (condition->wanted == IDEM_BODY_VALUE && condition->value.data == NULL)
+		add_text(out, " present");
+	else
+		add_text(out, names[condition->wanted]);
+	if (condition->value.data != NULL)
+		add_argument(out, condition->value);
+	for (size_t i = 0; condition->member != NULL && i < condition->member->count; i++)
+		add_argument(out, condition->member->tokens[i]);
+}
+
+/* A commit ends a doubt, so a rule for the outcome "unknown" rolls nothing back. */
+static void
+add_body_rule(struct writer *out, const struct idem_content_rule *rule)
+{
+	unsigned first = rule->status, last = rule->status;
+
+	if (rule->status == 0) {
+		first = 200;
+		last = LAST_STATUS;
+	} else if (rule->status > IDEM_STATUS_CLASS) {
+		first = 100 * (rule->status - IDEM_STATUS_CLASS);
+		last = first + 99;
+	}
+	if (rule->outcome == IDEM_JUDGED_UNKNOWN || first > LAST_STATUS)
+		return;
+	begin_rule(out, rule->outcome, first, last);
+	for (size_t i = 0; i < rule->condition_count; i++)
+		add_condition(out, &rule->conditions[i]);
+	end_rule(out, rule->outcome);
+}
+
+/*
+ * A sender repeats a rejected event, and a visitor a rejected form.  Other routes commit every status below
+ * 500, because their handlers may have written something that belongs to the rejection.
+ */
+static bool
+is_rolled_back(const struct idem_http_rollback *rollback, unsigned status)
+{
+	const struct idem_evidence evidence = {
+		.sent = true, .answered = true, .whole = true, .status = status};
+
+	if (rollback->is_keyless && status / 100 == 4)
+		return true;
+	return rollback->rules->is_for_events && status <= LAST_STATUS &&
+	       !idem_http_is_kept(idem_judge(&rollback->rules->outcomes, &evidence));
+}
+
+static void
+add_statuses(struct writer *out, const struct idem_http_rollback *rollback)
+{
+	for (unsigned status = IDEM_HTTP_EVENT_FAILS_FROM; status <= LAST_STATUS; status++) {
+		unsigned first = status;
+
+		if (!is_rolled_back(rollback, status))
+			continue;
+		while (is_rolled_back(rollback, status + 1))
+			status++;
+		begin_rule(out, IDEM_JUDGED_NOT_EXECUTED, first, status);
+		end_rule(out, IDEM_JUDGED_NOT_EXECUTED);
+	}
+}
+
+static void
+add_location(struct writer *out, struct idem_bytes host, struct idem_bytes path, struct idem_bytes query)
+{
+	begin_rule(out, IDEM_JUDGED_NOT_EXECUTED, 301, 308);
+	add_text(out, " location");
+	add_argument(out, host);
+	add_argument(out, path);
+	add_argument(out, query);
+	end_rule(out, IDEM_JUDGED_NOT_EXECUTED);
+}
+
+/* The backend may know itself under another host than its clients do, so a page of its own gets two rules. */
+static void
+add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes page)
+{
+	struct idem_bytes query = page, place = idem_bytes_split(&query, '?');
+	struct idem_bytes host = idem_target_find_host(place), path = idem_target_find_path(place);
+
+	if (host.len == 0 || is_same_name(host, own_host)) {
+		add_location(out, (struct idem_bytes){0}, path, query);
+		host = own_host;
+	}
+	if (host.len > 0)
+		add_location(out, host, path, query);
+}
+
+/* A gateway before 0.7 passes a client's field on.  No client knows the claim, so none can forge this. */
+static bool
+write_digest(struct idem_bytes claim, char *buf)
+{
+	uint8_t digest[IDEM_SHA256_LEN];
+	struct idem_sha256 sha;
+
+	if (idem_sha256_init(&sha) != IDEM_OK || idem_sha256_add(&sha, claim.data, claim.len) != IDEM_OK ||
+	    idem_sha256_end(&sha, digest) != IDEM_OK)
+		return false;
+	idem_hex_write(digest, sizeof digest, buf);
+	return true;
+}
+
+bool
+idem_http_write_rollback(const struct idem_http_rollback *rollback, char buf[IDEM_HTTP_ROLLBACK_MAX],
+                         struct idem_bytes *ret_value)
+{
+	struct writer out = {.buf = buf, .len = DIGEST_LEN};
+
+	/* A round of MCP that returns a state may have done work, whatever the rules say. */
+	if (rollback->is_call)
+		add_text(&out, ", executed status:200:200 string:result:requestState");
+	for (size_t i = 0; i < rollback->body_rule_count; i++)
+		add_body_rule(&out, &rollback->body_rules[i]);
+	if (rollback->is_keyless || rollback->rules->is_for_events)
+		add_statuses(&out, rollback);
+	for (struct idem_bytes rest = rollback->rules->login_pages; rest.len > 0;)
+		add_login_page(&out, rollback->host, idem_bytes_split(&rest, ' '));
+	if (out.useful_len > 0 && !write_digest(rollback->claim, buf))
+		return false;
+	*ret_value = (struct idem_bytes){buf, out.useful_len};
+	return true;
+}
