@@ -21,7 +21,8 @@ const (
 type HandlerFunc func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error
 
 // ExactlyOnce commits the work together with its response, and answers after that.
-// An error, a panic or a 5xx rolls the work back. An error is logged, and answered with 500.
+// An error, a panic or a 5xx rolls the work back, and so does a response that the route counts as not executed.
+// An error is logged, and answered with 500.
 func ExactlyOnce(db *sql.DB, work HandlerFunc) http.Handler {
 	return Options{}.ExactlyOnce(db, work)
 }
@@ -75,6 +76,9 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		o.warnIfEnded(tx, r)
 		return nil
 	}
+	if outcome := findRollback(r, held); outcome != "" {
+		return o.rollBack(tx, r, held, outcome)
+	}
 	if o.Guard {
 		_, err = tx.ExecContext(r.Context(), closeGuard)
 	}
@@ -91,6 +95,20 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	default:
 		return o.recordFailure(db, r)
 	}
+}
+
+// rollBack adds the outcome to the response, unless the work may have committed by itself. The caller ends the transaction.
+func (o Options) rollBack(tx *sql.Tx, r *http.Request, held *heldResponse, outcome string) error {
+	err := o.confirm(tx, r)
+	if err != nil && !errors.Is(err, sql.ErrTxDone) {
+		return err
+	}
+	if err != nil && !o.Guard {
+		o.warnIfEnded(tx, r)
+	} else if held.header.Get(outcomeHeader) == "" {
+		held.header.Set(outcomeHeader, outcome)
+	}
+	return nil
 }
 
 // A handler that rolls back by itself looks the same, so the warning is given once.

@@ -25,6 +25,8 @@ type Options struct {
 	Guard bool
 }
 
+const claimHeader = "Idempotency-Claim"
+
 var schemaName = regexp.MustCompile(`^\w+$`)
 
 // In version 2 of the schema, finish() has no result and refuses an empty claim.
@@ -39,24 +41,41 @@ func Finish(tx *sql.Tx, r *http.Request, status int, header http.Header, body []
 
 // Finish is like the function [Finish].
 func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Header, body []byte) (recorded bool, err error) {
-	if o.Schema == "" {
-		o.Schema = "idem"
-	}
-	if !schemaName.MatchString(o.Schema) {
-		return false, fmt.Errorf("%q is not a schema name: use letters, digits and underscores", o.Schema)
+	schema, err := o.schema()
+	if err != nil {
+		return false, err
 	}
 	fields, err := encodeHeader(header, body)
 	if err != nil {
 		return false, err
 	}
-	claim := r.Header.Get("Idempotency-Claim")
-	if _, err := tx.ExecContext(r.Context(), fmt.Sprintf(statement, o.Schema), claim, status, string(fields), body); err != nil {
+	claim := r.Header.Get(claimHeader)
+	if _, err := tx.ExecContext(r.Context(), fmt.Sprintf(statement, schema), claim, status, string(fields), body); err != nil {
 		return false, fmt.Errorf("recording the response: %w", err)
 	}
 	if claim == "" {
 		log.Print("idem: the request has no claim, so a retry would repeat its work")
 	}
 	return claim != "", nil
+}
+
+// confirm fails for a forged claim, whose rules must not roll work back.
+func (o Options) confirm(tx *sql.Tx, r *http.Request) error {
+	schema, err := o.schema()
+	if err == nil {
+		_, err = tx.ExecContext(r.Context(), fmt.Sprintf(`SELECT "%s".confirm($1::text) WHERE $1::text <> ''`, schema), r.Header.Get(claimHeader))
+	}
+	return err
+}
+
+func (o Options) schema() (string, error) {
+	if o.Schema == "" {
+		return "idem", nil
+	}
+	if !schemaName.MatchString(o.Schema) {
+		return "", fmt.Errorf("%q is not a schema name: use letters, digits and underscores", o.Schema)
+	}
+	return o.Schema, nil
 }
 
 func encodeHeader(header http.Header, body []byte) ([]byte, error) {

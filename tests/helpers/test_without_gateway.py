@@ -81,3 +81,9 @@ def test_a_handler_that_ignores_its_claim_is_reported(open_shop, key):
     shop = open_shop()
     assert shop.post("/forgets", key).status == 200
     wait_until(lambda: "[not-finished]" in shop.said())
+
+
+def test_finish_records_a_rejection_and_that_is_reported(open_shop, key):
+    shop = open_shop()
+    assert [describe(shop.post("/by-hand", key)) for _ in range(2)] == ["429", "429 replayed"]
+    wait_until(lambda: "[rejection-committed]" in shop.said())

@@ -6,7 +6,7 @@ namespace Idem;
 
 use PDO;
 
-/** @internal Calls finish() through PDO. */
+/** @internal Calls the SQL functions through PDO. */
 final class Database
 {
     private const EARLY = 'idem: the work is rolled back, because it was answered early: return instead of exit or flush()';
@@ -27,8 +27,11 @@ final class Database
         }
     }
 
-    /** @param callable(): Record $work */
-    public static function transact(PDO $db, string $schema, ?string $isolation, bool $guard, callable $work): void
+    /**
+     * @param callable(): Record $work
+     * @return ?string the value of Outcome::HEADER, if the response needs that header
+     */
+    public static function transact(PDO $db, string $schema, ?string $isolation, bool $guard, callable $work): ?string
     {
         if ($isolation !== null && !in_array(strtolower($isolation), self::ISOLATION_LEVELS, true)) {
             throw new \InvalidArgumentException('idem: isolation must be one of: ' . implode(', ', self::ISOLATION_LEVELS));
@@ -44,7 +47,7 @@ final class Database
             }
         });
         try {
-            (new self($db, $schema))->run($isolation, $guard, static function () use ($work, &$working): Record {
+            return (new self($db, $schema))->run($isolation, $guard, static function () use ($work, &$working): Record {
                 $record = $work();
                 return $working ? $record : throw new \LogicException(self::EARLY);
             });
@@ -57,10 +60,10 @@ final class Database
     }
 
     /** @param callable(): Record $work */
-    private function run(?string $isolation, bool $guard, callable $work): void
+    private function run(?string $isolation, bool $guard, callable $work): ?string
     {
         $this->db->beginTransaction();
-        $record = null;
+        $record = $outcome = null;
         try {
             if ($isolation !== null) {
                 $this->db->exec("SET TRANSACTION ISOLATION LEVEL $isolation");
@@ -70,9 +73,15 @@ final class Database
             }
             $record = $work();
             if ($record->status >= 500) {
-                return;
+                return null;
             }
             $ended = !$this->db->inTransaction();
+            $outcome = Outcome::ofRollback($record);
+            if ($outcome !== null) {
+                $this->confirm($record->claim());
+                $mayHaveCommitted = $ended && !$guard;
+                return $mayHaveCommitted || $record->header(Outcome::HEADER) !== '' ? null : $outcome;
+            }
             if ($ended) {
                 $this->db->beginTransaction();
             } elseif ($guard) {
@@ -85,10 +94,11 @@ final class Database
             if ($failed) {
                 throw new \LogicException('idem: the work must not commit, and must answer with an error after a rollback: retries get a 500');
             }
+            return null;
         } finally {
             if ($this->db->inTransaction()) {
                 $this->db->rollBack();
-            } elseif (!$guard && ($record === null || $record->status >= 500)) {
+            } elseif (!$guard && ($record === null || $record->status >= 500 || $outcome !== null)) {
                 error_log('idem: the work ended its transaction and then failed; if it committed, a retry repeats it: '
                     . 'pass guard: true [commit-unguarded]');
             }
@@ -100,23 +110,36 @@ final class Database
         if (!$this->db->inTransaction()) {
             throw new \LogicException('idem: the connection is in autocommit mode: begin a transaction before the work, and commit last');
         }
-        // PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client.
-        $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
         // In version 2 of the schema, finish() has no result and refuses an empty claim.
         $sql = "SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea) WHERE ?::text <> ''";
-        $statement = $this->db->prepare($sql, [$unnamed => true]);
-        $statement->bindValue(1, $record->claim);
+        $statement = $this->prepare($sql);
+        $statement->bindValue(1, $record->claim());
         $statement->bindValue(2, $record->status, PDO::PARAM_INT);
         $statement->bindValue(3, json_encode($record->headers, JSON_THROW_ON_ERROR));
         $statement->bindValue(4, $record->body, PDO::PARAM_LOB);
-        $statement->bindValue(5, $record->claim);
+        $statement->bindValue(5, $record->claim());
         if (!$statement->execute()) { // With emulated prepares, PDO throws nothing if it cannot quote a string.
             throw new \PDOException('idem: finish() was not called: is the claim valid text?');
         }
-        $recorded = ($record->claim ?? '') !== '';
+        $recorded = $record->claim() !== '';
         if (!$recorded) {
             error_log('idem: the request has no claim, so a retry would repeat its work');
         }
         return $recorded;
+    }
+
+    /** Fails for a forged claim, whose rules must not roll work back. */
+    private function confirm(string $claim): void
+    {
+        if ($claim !== '' && !$this->prepare("SELECT \"$this->schema\".confirm(?::text)")->execute([$claim])) {
+            throw new \PDOException('idem: confirm() was not called: is the claim valid text?');
+        }
+    }
+
+    /** PDO cannot deallocate a named statement that has failed, and PgBouncer would pass it on to the next client. */
+    private function prepare(string $sql): \PDOStatement
+    {
+        $unnamed = PHP_VERSION_ID >= 80400 ? \Pdo\Pgsql::ATTR_DISABLE_PREPARES : PDO::PGSQL_ATTR_DISABLE_PREPARES;
+        return $this->db->prepare($sql, [$unnamed => true]);
     }
 }

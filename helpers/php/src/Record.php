@@ -10,14 +10,17 @@ use Symfony\Component\HttpFoundation\BinaryFileResponse;
 use Symfony\Component\HttpFoundation\Request;
 use Symfony\Component\HttpFoundation\Response;
 
-/** @internal A claim with its response, taken from PHP itself, Symfony or PSR-7. */
+/** @internal A response with the headers of its request, taken from PHP itself, Symfony or PSR-7. */
 final class Record
 {
     private const STREAMED = 'idem: a streamed response cannot be recorded: make the whole body, and do not flush it';
 
-    /** @param array<string, list<string>> $headers */
+    /**
+     * @param \Closure(string): string $readRequest returns a header of the request, or ''
+     * @param array<string, list<string>> $headers
+     */
     private function __construct(
-        public readonly ?string $claim,
+        private readonly \Closure $readRequest,
         public readonly int $status,
         public readonly array $headers,
         public readonly string $body,
@@ -26,7 +29,8 @@ final class Record
 
     public static function of(Request|RequestInterface $request, Response|ResponseInterface $response): self
     {
-        $claim = $request instanceof Request ? $request->headers->get('Idempotency-Claim') : $request->getHeaderLine('Idempotency-Claim');
+        $readRequest = static fn (string $name): string =>
+            $request instanceof Request ? $request->headers->get($name) ?? '' : $request->getHeaderLine($name);
         if ($response instanceof Response) {
             if (!$request instanceof Request) {
                 throw new \TypeError('idem: for a response of Symfony, request must be one of Symfony, not ' . get_debug_type($request));
@@ -44,7 +48,7 @@ final class Record
         if ($body === false) {
             throw new \LogicException(self::STREAMED);
         }
-        return new self($claim, $response->getStatusCode(), $headers, $body);
+        return new self($readRequest, $response->getStatusCode(), $headers, $body);
     }
 
     /**
@@ -69,13 +73,30 @@ final class Record
         if (ini_get('default_mimetype')) { // PHP adds it only while it sends.
             $headers['Content-Type'] ??= [ini_get('default_mimetype') . '; charset=' . ini_get('default_charset')];
         }
-        return new self($_SERVER['HTTP_IDEMPOTENCY_CLAIM'] ?? null, http_response_code() ?: 200, $headers, ob_get_contents());
+        $readRequest = static fn (string $name): string => $_SERVER['HTTP_' . strtoupper(strtr($name, '-', '_'))] ?? '';
+        return new self($readRequest, http_response_code() ?: 200, $headers, ob_get_contents());
+    }
+
+    /** Returns '' if the request has none. So do the next two. */
+    public function claim(): string
+    {
+        return $this->requestHeader('Idempotency-Claim');
+    }
+
+    public function requestHeader(string $name): string
+    {
+        return ($this->readRequest)($name);
+    }
+
+    public function header(string $name): string
+    {
+        return (string) (array_change_key_case($this->headers)[strtolower($name)][0] ?? '');
     }
 
     /** A 500 for the same claim. */
     public function failure(): self
     {
-        return new self($this->claim, 500, ['Content-Type' => ['text/plain']], "Internal Server Error\n");
+        return new self($this->readRequest, 500, ['Content-Type' => ['text/plain']], "Internal Server Error\n");
     }
 
     /**

@@ -13,7 +13,8 @@ use Symfony\Component\HttpFoundation\Request;
 use Symfony\Component\HttpFoundation\Response;
 
 /**
- * Commits the work together with its response, and answers after that. An exception, a 5xx or exit rolls it back.
+ * Commits the work together with its response, and answers after that. An exception, a 5xx or exit rolls it back,
+ * and so does a response that Idem's route counts as not executed.
  *
  * @param callable(PDO): void $work answers with http_response_code(), header() and echo
  * @param ?string $isolation the transaction's level, such as 'serializable'
@@ -26,7 +27,7 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $
     $earlierHeaders = headers_list();
     ob_start(flags: PHP_OUTPUT_HANDLER_CLEANABLE | PHP_OUTPUT_HANDLER_REMOVABLE);
     try {
-        Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $work, $level, $earlierHeaders): Record {
+        $outcome = Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $work, $level, $earlierHeaders): Record {
             if (is_object($work($db))) {
                 throw new \LogicException('idem: use Idem\respond() for work that returns a response');
             }
@@ -38,11 +39,15 @@ function exactlyOnce(PDO $db, callable $work, string $schema = 'idem', ?string $
         }
         throw $error;
     }
+    if ($outcome !== null) {
+        header(Outcome::HEADER . ": $outcome");
+    }
     ob_end_flush();
 }
 
 /**
- * Commits the work together with the response that it returns. An exception, a 5xx or exit rolls it back.
+ * Commits the work together with the response that it returns. An exception, a 5xx or exit rolls it back,
+ * and so does a response that Idem's route counts as not executed.
  *
  * @template T of Response|ResponseInterface
  * @param callable(PDO): T $work
@@ -59,13 +64,20 @@ function respond(
     ?string $isolation = null,
     bool $guard = false,
 ): Response|ResponseInterface {
-    Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $request, $work, &$response): Record {
+    $outcome = Database::transact($db, $schema, $isolation, $guard, static function () use ($db, $request, $work, &$response): Record {
         $response = $work($db);
         if (!$response instanceof Response && !$response instanceof ResponseInterface) {
             throw new \TypeError('idem: the work must return a response of Symfony or PSR-7, not ' . get_debug_type($response));
         }
         return Record::of($request, $response);
     });
+    if ($outcome === null) {
+        return $response;
+    }
+    if ($response instanceof ResponseInterface) {
+        return $response->withHeader(Outcome::HEADER, $outcome);
+    }
+    $response->headers->set(Outcome::HEADER, $outcome);
     return $response;
 }
 

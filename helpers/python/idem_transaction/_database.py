@@ -26,9 +26,7 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     db is a connection of psycopg2 or psycopg, or a Session or Connection of SQLAlchemy. claim is the request's CLAIM_HEADER;
     without one nothing is recorded, and the result is False. Text is recorded as UTF-8. After an exception, roll back.
     """
-    require("schema", schema, str, "a str")
-    if not re.fullmatch(r"\w+", schema, re.ASCII):
-        raise ValueError(f"{schema!r} is not a schema name: use letters, digits and underscores")
+    require_schema(schema)
     require("claim", claim, str | None, "a str or None")
     require("status", status, int, "an int")
     require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")
@@ -52,6 +50,12 @@ def require(name: str, value: object, types: Any, wanted: str) -> None:
         raise TypeError(f"{name} must be {wanted}, not {type(value).__name__}")
 
 
+def require_schema(schema: str) -> None:
+    require("schema", schema, str, "a str")
+    if not re.fullmatch(r"\w+", schema, re.ASCII):
+        raise ValueError(f"{schema!r} is not a schema name: use letters, digits and underscores")
+
+
 def encode_headers(headers: Headers) -> str:
     require("headers", headers, Iterable, "a mapping or pairs")
     if isinstance(headers, str | bytes):
@@ -65,8 +69,12 @@ def encode_headers(headers: Headers) -> str:
     return json.dumps(fields)
 
 
-def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str, unseen: bool) -> None:
-    """Ends the transaction as its response asks. After an unseen end of it, records a 500 instead."""
+def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str, *, unseen: bool,
+             undone: bool) -> None:
+    """Ends the transaction as its response asks. After an unseen end of it, records a 500 instead.
+
+    undone says that a response below 500 is rolled back.
+    """
     if unseen:
         db.rollback()
         if hasattr(db, "exec_driver_sql"):
@@ -76,9 +84,19 @@ def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: by
         raise UsageError(UNSEEN)
     if status >= 500:
         db.rollback()
+    elif undone:
+        confirm(db, claim, schema)
+        db.rollback()
     else:
         finish(db, claim, status, headers, body, schema=schema)
         db.commit()
+
+
+def confirm(db: Any, claim: str | None, schema: str) -> None:
+    """Fails for a forged claim, whose rules must not roll work back."""
+    require_schema(schema)
+    if claim:
+        query(db, f'SELECT "{schema}".confirm(CAST(:claim AS text))', {"claim": claim})
 
 
 def is_session(db: Any) -> bool:

@@ -8,8 +8,9 @@ from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.http import FileResponse, HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from ._database import CLAIM_HEADER, STREAMED, UsageError, finish, require
+from ._database import CLAIM_HEADER, STREAMED, UsageError, confirm, finish, require
 from ._guard import Guard, unprepared
+from ._outcome import rolls_back
 
 View = Callable[..., Any]
 
@@ -25,7 +26,10 @@ class _Watch(Guard):
 
 
 def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Callable[[View], View]:
-    """Commits the work of a view, or of a view's method, together with its response. An exception or a 5xx rolls it back."""
+    """Commits the work of a view, or of a view's method, together with its response.
+
+    An exception or a 5xx rolls the work back, and so does a response that Idem's route counts as not executed.
+    """
     def decorate(view: View) -> View:
         if asyncio.iscoroutinefunction(view):
             raise UsageError("Django has no transactions in asynchronous views: use def instead of async def")
@@ -48,6 +52,11 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                         transaction.set_rollback(True, using)
                         return response
                     response, body = _render(request, response)
+                if rolls_back(request.headers, response.status_code, response.headers, body):
+                    if not transaction.get_rollback(using):
+                        confirm(db, request.headers.get(CLAIM_HEADER), schema)
+                    transaction.set_rollback(True, using)
+                    return response
                 cookies = [("Set-Cookie", cookie.OutputString()) for cookie in response.cookies.values()]
                 record = functools.partial(finish, db, request.headers.get(CLAIM_HEADER), response.status_code,
                                            [*response.items(), *cookies], body, schema=schema)

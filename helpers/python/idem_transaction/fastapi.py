@@ -15,13 +15,15 @@ from sqlalchemy.pool import QueuePool
 
 from ._database import CLAIM_HEADER, STREAMED, UsageError, conclude, require
 from ._guard import AlchemyGuard
+from ._outcome import rolls_back
 
 _admissions = RunVar("idem_admissions")  # for each pool, a Semaphore
 
 
 def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[APIRoute]:
-    """A route class that commits a route's work together with its response. An exception or a 5xx rolls it back.
+    """A route class that commits a route's work together with its response.
 
+    An exception or a 5xx rolls the work back, and so does a response that Idem's route counts as not executed.
     sessions makes a Session or an AsyncSession of SQLAlchemy. The route gets it by Depends(transaction).
     """
     require("sessions", sessions, Callable, "a sessionmaker")
@@ -40,7 +42,7 @@ def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[A
                         if session.in_transaction():
                             await _call(db, lambda _: guard.watch(session.connection()))
                         response = await handler(request)
-                        await _call(db, _conclude, guard, request.headers.get(CLAIM_HEADER), response, await _body(response), schema)
+                        await _call(db, _conclude, guard, request, response, await _body(response), schema)
                         return response
                     finally:
                         guard.detach()
@@ -93,9 +95,11 @@ async def _body(response: Response) -> bytes:
     return response.body
 
 
-def _conclude(session: Any, guard: AlchemyGuard, claim: str | None, response: Response, body: bytes, schema: str) -> None:
-    unseen = response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
-    conclude(session, claim, response.status_code, response.headers.items(), body, schema, unseen)
+def _conclude(session: Any, guard: AlchemyGuard, request: Request, response: Response, body: bytes, schema: str) -> None:
+    status = response.status_code
+    undone = rolls_back(request.headers, status, response.headers, body)
+    unseen = status < 500 and guard.close(succeeded=status < 400 and not undone)
+    conclude(session, request.headers.get(CLAIM_HEADER), status, response.headers.items(), body, schema, unseen=unseen, undone=undone)
 
 
 async def _call(db: Any, function: Callable[..., None], *args: Any) -> None:

@@ -1,19 +1,22 @@
 """Exactly once for views of Flask."""
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from flask import Response, current_app, make_response, request
 
 from ._database import CLAIM_HEADER, STREAMED, UsageError, conclude, is_session, refuse_autocommit, require
 from ._guard import AlchemyGuard, PsycopgGuard
+from ._outcome import rolls_back
 
 View = Callable[..., Any]
 
 
 def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool = False) -> Callable[[View], View]:
-    """Commits a view's work together with its response. An exception or a 5xx rolls it back.
+    """Commits a view's work together with its response.
 
+    An exception or a 5xx rolls the work back, and so does a response that Idem's route counts as not executed.
     get_db returns the DB-API connection or the Session that the view uses in this request, as a scoped_session does.
     A commit in the view fails. With psycopg2's cursor(cursor_factory=...), that needs guard=True, which takes the transaction's
     snapshot before the view runs.
@@ -25,14 +28,14 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool
         def guarded(*args: Any, **kwargs: Any) -> Response:
             db = get_db()
             refuse_autocommit(db)
-
-            def respond() -> Response:
-                return _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs)))
-
             try:
-                response, unseen = _run_with_driver(db, respond, guard) if hasattr(db, "cursor") else _run_with_alchemy(db, respond)
-                conclude(db, request.headers.get(CLAIM_HEADER), response.status_code,
-                         response.get_wsgi_headers(request.environ).to_wsgi_list(), response.get_data(), schema, unseen)
+                with _watch(db, guard) as watcher:
+                    response = _whole(make_response(current_app.ensure_sync(view)(*args, **kwargs)))
+                    status, body = response.status_code, response.get_data()
+                    undone = rolls_back(request.headers, status, response.headers, body)
+                    unseen = status < 500 and watcher.close(succeeded=status < 400 and not undone)
+                conclude(db, request.headers.get(CLAIM_HEADER), status, response.get_wsgi_headers(request.environ).to_wsgi_list(), body,
+                         schema, unseen=unseen, undone=undone)
             except BaseException:
                 db.rollback()
                 raise
@@ -52,22 +55,14 @@ def _whole(response: Response) -> Response:
     return response
 
 
-def _run_with_alchemy(db: Any, view: Callable[[], Response]) -> tuple[Response, bool]:
-    guard = AlchemyGuard(db)
+@contextmanager
+def _watch(db: Any, at_once: bool) -> Iterator[AlchemyGuard | PsycopgGuard]:
+    guard: AlchemyGuard | PsycopgGuard = PsycopgGuard(db) if hasattr(db, "cursor") else AlchemyGuard(db)
     try:
-        guard.watch(db.connection() if is_session(db) else db)
-        response = view()
-        return response, response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
-    finally:
-        guard.detach()
-
-
-def _run_with_driver(db: Any, view: Callable[[], Response], at_once: bool) -> tuple[Response, bool]:
-    guard = PsycopgGuard(db)
-    try:
-        if at_once:
+        if isinstance(guard, AlchemyGuard):
+            guard.watch(db.connection() if is_session(db) else db)
+        elif at_once:
             guard.before(None)
-        response = view()
-        return response, response.status_code < 500 and guard.close(succeeded=response.status_code < 400)
+        yield guard
     finally:
         guard.detach()

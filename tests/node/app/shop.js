@@ -2,7 +2,7 @@
 "use strict";
 const express = require("express");
 const { Idem } = require("idem-middleware");
-const { exactlyOnce } = require("idem-transaction");
+const { exactlyOnce, finish } = require("idem-transaction");
 const { Pool } = require("pg");
 
 const config = JSON.parse(process.argv[2]);
@@ -31,11 +31,42 @@ async function charge(req, res, client) {
   res.status(201).json(rows[0]);
 }
 
+const ROUTES = {
+  "/keys": { loginPage: ["/login?next=", "https://id.example/auth"] },
+  "/stripe": { contract: "stripe-webhooks" },
+  "/dapr": { contract: "cloudevents" },
+  "/form": { contract: "double-submit" },
+  "/text": {
+    contract: "stripe-webhooks",
+    outcome: ({ body }) => (String(body).trim() === "fail" ? "not-executed" : undefined),
+  },
+};
+
+// X-Query has the status and the headers, and X-Answer the body.
+async function answerAsAsked(req, res, client) {
+  const query = new URLSearchParams(req.get("X-Query"));
+  await client.query("INSERT INTO charges (amount) VALUES (10)");
+  res.status(Number(query.get("status"))).set(JSON.parse(query.get("headers")));
+  res.send(req.get("X-Answer"));
+}
+
+async function recordRejection(req, res) {
+  const client = await pool.connect();
+  await client.query("BEGIN");
+  await finish(client, req, { status: 429 });
+  await client.query("COMMIT");
+  client.release();
+  res.status(429).set("Idempotency-Outcome", "not-executed").end();
+}
+
 Idem.open(config.uri, { scope: (req) => req.get("Authorization"), ...config.options }).then((idem) => {
   const app = express();
   app.post("/charges", idem.guard({ transaction: true }),
     exactlyOnce(pool, charge));
   app.post("/a", points("arrived", "settled"), idem.guard({ transaction: true }), points("claimed", "committed"), exactlyOnce(pool, charge));
+  for (const [path, options] of Object.entries(ROUTES))
+    app.post(path, express.raw({ type: "*/*" }), idem.guard({ transaction: true, ...options }), exactlyOnce(pool, answerAsAsked));
+  app.post("/by-hand", idem.guard({ transaction: true }), recordRejection);
   app.post("/forgets", idem.guard({ transaction: true }), (_req, res) => res.json({}));
   app.listen(config.port, "127.0.0.1", () => console.log("ready"));
 });

@@ -90,6 +90,11 @@ func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 	}
 	http.SetCookie(w, &http.Cookie{Name: "a", Value: "1"})
 	http.SetCookie(w, &http.Cookie{Name: "b", Value: "2"})
+	var headers map[string]string
+	_ = json.Unmarshal([]byte(r.FormValue("headers")), &headers)
+	for name, value := range headers {
+		w.Header().Set(name, value)
+	}
 	w.WriteHeader(must(strconv.Atoi(r.FormValue("status"))))
 	must(w.Write(body))
 	switch r.FormValue("do") {

@@ -8,6 +8,7 @@ import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 
@@ -95,8 +96,12 @@ public final class Service {
             if (argument(exchange, "do").equals("text")) {
                 body = new Response(200, "text/plain", new String(body, StandardCharsets.UTF_8)).body();
             }
-            return new Response(Integer.parseInt(argument(exchange, "status")),
-                    Map.of("Content-Type", List.of("text/plain"), "Set-Cookie", List.of("a=1", "b=2")), body);
+            var headers = new HashMap<>(Map.of("Content-Type", List.of("text/plain"), "Set-Cookie", List.of("a=1", "b=2")));
+            String[] asked = argument(exchange, "headers").split("\""); // a JSON object of strings without escapes
+            for (int i = 1; i < asked.length; i += 4) {
+                headers.put(asked[i], List.of(asked[i + 2]));
+            }
+            return new Response(Integer.parseInt(argument(exchange, "status")), Map.copyOf(headers), body);
         });
     }
 

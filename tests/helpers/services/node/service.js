@@ -125,7 +125,7 @@ async function echo(req, res, tx) {
   if (req.query.do === "commit") await tx.commit();
   if (req.query.do === "head") return res.writeHead(201, { "Set-Cookie": ["a=1", "b=2"] }).end(req.body);
   if (req.query.do === "list") return res.writeHead(201, "Made", ["Set-Cookie", "a=1", "Set-Cookie", "b=2"]).end(req.body);
-  res.status(Number(req.query.status)).cookie("a", "1").cookie("b", "2");
+  res.status(Number(req.query.status)).cookie("a", "1").cookie("b", "2").set(JSON.parse(req.query.headers ?? "{}"));
   if (req.query.do === "chained") return res.send(req.body).end();
   if (req.query.do === "array") return res.end([1, 2]);
   if (req.query.do === "flush") res.flushHeaders();

@@ -48,6 +48,11 @@ function work(PDO $db): void
     }
 }
 
+function askedHeaders(): array
+{
+    return json_decode($_GET['headers'] ?? '{}', true);
+}
+
 function plain(PDO $db, string $path, string $body): void
 {
     if ($path === '/charges') {
@@ -60,6 +65,9 @@ function plain(PDO $db, string $path, string $body): void
     }
     Idem\exactlyOnce($db, function (PDO $db) use ($body) {
         work($db);
+        foreach (askedHeaders() as $name => $value) {
+            header("$name: $value");
+        }
         header("HTTP/1.1 $_GET[status] As asked");
         setcookie('a', '1');
         setcookie('b', '2');
@@ -91,7 +99,7 @@ function symfony(PDO $db, string $path, string $body): Response
             'raise' => throw new RuntimeException('as asked'),
             'exit' => exit('sorry'),
             'stream' => new StreamedResponse(fn () => print $body),
-            default => new Response($body, $_GET['status']),
+            default => new Response($body, $_GET['status'], askedHeaders()),
         };
         $response->headers->setCookie(Cookie::create('a', '1'));
         $response->headers->setCookie(Cookie::create('b', '2'));
@@ -103,7 +111,7 @@ function psr7(PDO $db, string $path, string $body): Response
 {
     $response = Idem\respond($db, new Nyholm\Psr7\Request('POST', $path, getallheaders()), function (PDO $db) use ($path, $body) {
         $id = insertCharge($db);
-        $headers = ['Content-Type' => 'application/json', 'Set-Cookie' => ['a=1', 'b=2']];
+        $headers = ['Content-Type' => 'application/json', 'Set-Cookie' => ['a=1', 'b=2'], ...askedHeaders()];
         return new Nyholm\Psr7\Response($_GET['status'], $headers, match ($_GET['do']) {
             'raise' => throw new RuntimeException('as asked'),
             'stream' => popen('true', 'r'),

@@ -1,6 +1,7 @@
 """Django. In the variant "rest", /charges is a view of REST framework, which renders lazily."""
 import contextlib
 import io
+import json
 import os
 from wsgiref.simple_server import make_server
 
@@ -121,6 +122,8 @@ def echo(request):
     response = StreamingHttpResponse([body]) if do == "stream" else HttpResponse(body, status=int(request.GET["status"]))
     response.set_cookie("a", "1")
     response.set_cookie("b", "2")
+    for name, value in json.loads(request.GET.get("headers", "{}")).items():
+        response[name] = value
     if do == "raise":
         raise RuntimeError("as asked")
     if do == "commit":

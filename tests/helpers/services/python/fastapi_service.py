@@ -1,5 +1,6 @@
 """FastAPI with SQLAlchemy. In the variant "asyncpg", /charges has an AsyncSession."""
 import contextlib
+import json
 import os
 import pathlib
 
@@ -45,7 +46,9 @@ app.include_router(router)
 async def echo(request: Request, do: str, status: int, db=Depends(transaction)):
     body = await request.body()
     arguments = (do, status, body, request.query_params.get("sql"), request.query_params.get("then"))
-    return await db.run_sync(respond, *arguments) if isinstance(db, AsyncSession) else respond(db, *arguments)
+    response = await db.run_sync(respond, *arguments) if isinstance(db, AsyncSession) else respond(db, *arguments)
+    response.headers.update(json.loads(request.query_params.get("headers", "{}")))
+    return response
 
 
 def respond(db, do, status, body, script, steps):

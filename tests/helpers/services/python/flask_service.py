@@ -134,6 +134,7 @@ def echo():
         response = Response(iter([body]) if do == "stream" else body, int(request.args["status"]))
         response.set_cookie("a", "1")
         response.set_cookie("b", "2")
+        response.headers.update(json.loads(request.args.get("headers", "{}")))
         if do == "raise":
             raise RuntimeError("as asked")
         if do == "dict" and VARIANT == "psycopg":

@@ -5,6 +5,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
 import org.postgresql.PGConnection;
@@ -20,6 +21,7 @@ public final class Idem {
 
     private static final System.Logger LOG = System.getLogger(Idem.class.getName());
     private final String sql;
+    private final String confirmSql;
 
     /** Uses the schema "idem". */
     public Idem() {
@@ -33,10 +35,12 @@ public final class Idem {
         }
         // In version 2 of the schema, finish() has no result and refuses an empty claim.
         sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea) WHERE ?::text <> ''";
+        confirmSql = "SELECT \"" + schema + "\".confirm(claim) FROM (SELECT ?::text AS claim) AS request WHERE claim <> ''";
     }
 
     /**
-     * Commits the work together with its response. An exception or a 5xx rolls it back.
+     * Commits the work together with its response. An exception or a 5xx rolls it back, and so does a response that
+     * the route counts as not executed.
      *
      * @param requestHeader looks up a header of the request, as {@code request::getHeader} does
      * @return the response, for the caller to send
@@ -46,15 +50,22 @@ public final class Idem {
         try (Connection connection = pool.getConnection(); Transaction transaction = new Transaction(connection)) {
             Guard guard = new Guard(connection);
             Response response = Objects.requireNonNull(work.run(guard.connection()), "idem: the work must return a Response, not null");
-            if (response.status() < 400 && guard.isLost()) {
+            if (response.status() >= 500) {
+                return response;
+            }
+            boolean isLost = guard.isLost();
+            Optional<Response> rolledBack = new Outcome(connection, requestHeader, response).findRollback();
+            if (rolledBack.isPresent()) {
+                confirm(connection, requestHeader.apply("Idempotency-Claim"));
+                return rolledBack.get();
+            }
+            if (response.status() < 400 && isLost) {
                 throw new SQLException("idem: the handler reports success, but its work is rolled back: answer with an error, "
                         + "or roll back to a savepoint", "2D000");
             }
-            if (response.status() < 500) {
-                guard.close();
-                finish(connection, requestHeader, response);
-                transaction.commit();
-            }
+            guard.close();
+            finish(connection, requestHeader, response);
+            transaction.commit();
             return response;
         }
     }
@@ -84,6 +95,14 @@ public final class Idem {
                 LOG.log(Level.WARNING, "idem: the request has no claim, so a retry would repeat its work");
             }
             return !claim.isEmpty();
+        }
+    }
+
+    /** Fails for a forged claim, whose rules must not roll work back. */
+    private void confirm(Connection connection, String claim) throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(confirmSql)) {
+            statement.setString(1, claim);
+            statement.execute();
         }
     }
 

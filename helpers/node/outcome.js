@@ -1,0 +1,99 @@
+// Decides whether a response below 500 is rolled back. docs/transactions.md describes the header with the route's rules.
+"use strict";
+const { createHash } = require("node:crypto");
+const { unescape } = require("node:querystring");
+const { isObject } = require("./arguments");
+
+/** @typedef {import("node:http").IncomingMessage} Request */
+/** @typedef {import("node:http").ServerResponse} Response */
+/** @typedef {{ req: Request, res: Response, status: number, body: Buffer, json?: unknown }} Answer */
+
+const OUTCOME = "Idempotency-Outcome";
+const ROLLED_BACK = ["not-executed", "refused"];
+const LOCATION = /^(?:(?:https?:)?\/\/([^/:?#]*)[^/?#]*|(?=\/))([^?#]*)\??([^#]*)/i;
+
+/** @type {(text: string, characters: string) => string} */
+function strip(text, characters) {
+  let [start, end] = [0, text.length];
+  while (start < end && characters.includes(text[start])) start++;
+  while (start < end && characters.includes(text[end - 1])) end--;
+  return text.slice(start, end);
+}
+
+/** @type {(answer: Answer, page: string[]) => boolean} */
+function leadsTo({ req, res }, [host, path, parameter]) {
+  const location = LOCATION.exec(String(res.getHeader("Location") ?? ""));
+  if (!location) return false;
+  let target = location[1]?.toLowerCase() ?? "";
+  if (target === req.headers.host?.split(":")[0].toLowerCase()) target = "";
+  return target === host.toLowerCase() && strip(location[2], "/") === path && `&${location[3]}`.includes(`&${parameter}`);
+}
+
+/** @type {(body: Buffer) => unknown} */
+function parse(body) {
+  try {
+    return JSON.parse(body.toString());
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Tests a member of a JSON object or array. For any other body, the result is false.
+ * @type {(answer: Answer, names: string[], test: (value: unknown) => boolean) => boolean}
+ */
+function testMember(answer, names, test) {
+  if (!("json" in answer)) answer.json = parse(answer.body);
+  /** @type {any} */
+  let value = answer.json;
+  if (!isObject(value)) return false;
+  for (const name of names) value = isObject(value) && Object.prototype.propertyIsEnumerable.call(value, name) ? value[name] : undefined;
+  return test(value);
+}
+
+/** @type {Record<string, (answer: Answer, values: string[]) => boolean>} */
+const CONDITIONS = {
+  status: ({ status }, [first, last]) => status >= Number(first) && status <= Number(last),
+  location: leadsTo,
+  text: ({ body }, [text]) => strip(body.toString(), " \t\r\n") === text,
+  equals: (answer, [text, ...names]) =>
+    testMember(answer, names, (value) => value !== undefined && !isObject(value) && String(value) === text),
+  present: (answer, names) => testMember(answer, names, (value) => value !== undefined && value !== null),
+  absent: (answer, names) => testMember(answer, names, (value) => value === undefined),
+  truthy: (answer, names) => testMember(answer, names, Boolean),
+  string: (answer, names) => testMember(answer, names, (value) => typeof value === "string" && value !== ""),
+};
+
+/**
+ * Returns the outcome of the first rule that matches. An unknown condition ends the search.
+ * @type {(answer: Answer, claim: string) => string}
+ */
+function applyRules(answer, claim) {
+  const [digest, ...rules] = String(answer.req.headers["idempotency-rollback"] ?? "").split(",");
+  // An older gateway passes a client's header on. No client knows the claim.
+  if (!claim || rules.length === 0 || digest !== createHash("sha256").update(claim).digest("hex")) return "";
+  for (const rule of rules) {
+    const [outcome, ...words] = rule.trim().split(" ");
+    const conditions = words.map((word) => word.split(":").map((text) => unescape(text)));
+    if (conditions.some(([name]) => !Object.hasOwn(CONDITIONS, name))) return "";
+    if (conditions.every(([name, ...values]) => CONDITIONS[name](answer, values))) return outcome;
+  }
+  return "";
+}
+
+/**
+ * Asks the handler's own header, then idem-middleware's option outcome, and then the route's rules. If one of the last
+ * two decides, its outcome is added to the response.
+ * @type {(req: Request, res: Response, response: { status: number, body: Buffer }, claim: string) => boolean}
+ */
+function rollsBack(req, res, { status, body }, claim) {
+  const stated = String(res.getHeader(OUTCOME) ?? "").trim().toLowerCase();
+  if (stated === "executed" || ROLLED_BACK.includes(stated)) return stated !== "executed";
+  let outcome = Reflect.get(req.headers, Symbol.for("idem.judge"))?.(status, body);
+  if (!outcome || outcome === "unknown") outcome = applyRules({ req, res, status, body }, claim);
+  if (!ROLLED_BACK.includes(outcome)) return false;
+  if (!stated) res.setHeader(OUTCOME, outcome);
+  return true;
+}
+
+module.exports = { rollsBack };
