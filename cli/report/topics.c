@@ -86,8 +86,10 @@ judge_blocked_retries(struct report *report, const struct summary *found)
 	if (strstr(found->subjects, "outcome-unknown") != NULL)
 		decision->text = pool_printf("%s %s", decision->text, advise_on_doubts(report));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
-		if (is(each->subject, "outcome-unknown") && !asks_at(report, each->path))
+		if (is(each->subject, "outcome-unknown") && !asks_at(report, each->path)) {
 			suggest_setting(report, decision, each, "in_doubt", "ask=/PATH/OF/LOOKUP");
+			suggest_setting(report, decision, each, "ask_proof", "strict");
+		}
 	return decision;
 }
 

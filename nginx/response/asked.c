@@ -112,9 +112,20 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
         ask->outcome = IDEM_JUDGED_UNKNOWN;
     }
 
+    if (found == IDEM_HTTP_FOUND_UNPROVEN) {
+        ask->outcome = IDEM_JUDGED_UNKNOWN;
+
+        ngx_log_error(NGX_LOG_ERR, ask->request->connection->log, 0,
+                      "idempotency: status %ui from \"ask=%V\" does not prove "
+                      "that the request was executed; check that the route "
+                      "looks the key up, and let it send "
+                      "\"" IDEM_OUTCOME_FIELD ": executed\"",
+                      u->headers_in.status_n, &ask->conf->ask.path);
+    }
+
     if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED
         && found != IDEM_HTTP_FOUND_DENIAL
-        && ask->conf->settings.needs_explicit_proof)
+        && ask->conf->settings.ask_proof != IDEM_PROOF_STATUS)
     {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
 

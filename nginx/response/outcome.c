@@ -47,6 +47,11 @@ ngx_http_idempotency_judge(ngx_http_idempotency_exec_t *ex)
         idem_http_judge_submit(ex->ctx->submit, e);
     }
 
+    if (ex == ex->ctx->exec && !ngx_http_idempotency_is_keyless_submit(ex->ctx))
+    {
+        idem_http_doubt_error(&ex->conf->rules, e);
+    }
+
     /* it has a copy of the body, which need not wait for a slow client */
 
     idem_content_free(ex->content);

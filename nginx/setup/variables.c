@@ -37,6 +37,8 @@ static ngx_int_t ngx_http_idempotency_get_sha256(
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
 static ngx_int_t ngx_http_idempotency_get_label(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *value);
+static ngx_int_t ngx_http_idempotency_get_retry_asks(
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value);
 
 
 static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
@@ -73,6 +75,9 @@ static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
 
     { ngx_string("idempotency_label"),
       ngx_http_idempotency_get_label, 1 },
+
+    { ngx_string("idempotency_retry_asks"),
+      ngx_http_idempotency_get_retry_asks, 1 },
 
     { ngx_null_string, NULL, 0 }
 };
@@ -289,4 +294,21 @@ ngx_http_idempotency_get_label(ngx_http_idempotency_ctx_t *ctx,
     *value = ctx->label;
 
     return value->len ? NGX_OK : NGX_DECLINED;
+}
+
+
+/* Contracts tell their clients with this whether to retry outcome-unknown. */
+
+static ngx_int_t
+ngx_http_idempotency_get_retry_asks(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *value)
+{
+    if (ctx->ask && idem_http_asks_strictly(&ctx->conf->rules)) {
+        ngx_str_set(value, "true");
+
+    } else {
+        ngx_str_set(value, "false");
+    }
+
+    return NGX_OK;
 }

@@ -65,11 +65,14 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 	if (denies_execution(&evidence))
 		return IDEM_HTTP_FOUND_DENIAL;
 	/* These are more often a failed lookup than the attempt's own response. */
-	if (exchange->route->settings.needs_explicit_proof && evidence.configured == IDEM_JUDGED_NONE &&
-	    (evidence.status == 404 || evidence.status >= 500))
+	if (exchange->route->settings.ask_proof != IDEM_PROOF_STATUS &&
+	    evidence.configured == IDEM_JUDGED_NONE && (evidence.status == 404 || evidence.status >= 500))
 		evidence.configured = IDEM_JUDGED_UNKNOWN;
 	if (!idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence)))
 		return IDEM_HTTP_FOUND_DOUBT;
+	if (idem_http_asks_strictly(&exchange->route->rules) && evidence.said == IDEM_JUDGED_NONE &&
+	    evidence.configured == IDEM_JUDGED_NONE)
+		return IDEM_HTTP_FOUND_UNPROVEN;
 	if (may_describe_lookup(&evidence)) {
 		(void)snprintf(status, sizeof status, "%u", evidence.status);
 		idem_exchange_warn(exchange, IDEM_WARN_ASK_CONFLICT, status);

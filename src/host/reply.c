@@ -105,6 +105,11 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 		(void)idem_doubt_read(idem_guard_found(exchange->guard), 0, &note);
 		reply.reason = idem_bytes_of(note.error);
 	}
+	if (problem.code == IDEM_PROBLEM_OUTCOME_UNKNOWN && exchange->was_asked && !exchange->evidence.sent &&
+	    idem_http_asks_strictly(&exchange->route->rules)) {
+		problem.status = idem_http_choose_doubt_status(&exchange->route->rules, exchange->ask_status);
+		answer.invites_retry = true;
+	}
 	answer.status = problem.status = problem.status != 0 ? problem.status : answer.status;
 	problem.docs_url = exchange->route->settings.docs_url;
 	if (idem_problem_render(&problem, &json, &reply.body.len) != IDEM_OK) {

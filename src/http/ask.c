@@ -57,5 +57,33 @@ idem_http_judge_answer(const struct idem_http_rules *rules, unsigned status, str
 	outcome = idem_judge(&rules->outcomes, evidence);
 	if (outcome == IDEM_JUDGED_NOT_EXECUTED)
 		return is_explicit ? IDEM_HTTP_FOUND_DENIAL : IDEM_HTTP_FOUND_NOTHING;
-	return idem_http_is_kept(outcome) ? IDEM_HTTP_FOUND_RESPONSE : IDEM_HTTP_FOUND_DOUBT;
+	if (!idem_http_is_kept(outcome))
+		return IDEM_HTTP_FOUND_DOUBT;
+	/* A list or a catch-all route answers 200 for any key. */
+	if (idem_http_asks_strictly(rules) && evidence->said == IDEM_JUDGED_NONE)
+		return IDEM_HTTP_FOUND_UNPROVEN;
+	return IDEM_HTTP_FOUND_RESPONSE;
+}
+
+void
+idem_http_doubt_error(const struct idem_http_rules *rules, struct idem_evidence *evidence)
+{
+	if (idem_http_asks_strictly(rules) && evidence->status / 100 == 5 &&
+	    evidence->configured == IDEM_JUDGED_NONE &&
+	    idem_http_is_kept(idem_http_judge_last_try(rules, evidence)))
+		evidence->configured = IDEM_JUDGED_UNKNOWN;
+}
+
+/*
+ * Clients give up at a 409, although the backend may be back in a moment.  The status is never 503: with
+ * Retry-After, that tells an outer gateway that nothing was executed.
+ */
+unsigned
+idem_http_choose_doubt_status(const struct idem_http_rules *rules, unsigned status)
+{
+	if (!idem_http_asks_strictly(rules))
+		return 0;
+	if (status == 408 || status == 504)
+		return 504;
+	return status == 0 || status == 429 || status >= 500 ? 502 : 0;
 }

@@ -69,7 +69,8 @@ find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence
 		               : IDEM_CAUSE_GAVE_UP;
 	if (evidence->said != IDEM_JUDGED_NONE)
 		return IDEM_CAUSE_BACKEND_SAID;
-	if (evidence->configured != IDEM_JUDGED_NONE)
+	if (evidence->configured != IDEM_JUDGED_NONE &&
+	    !(idem_http_asks_strictly(rules) && evidence->status / 100 == 5))
 		return IDEM_CAUSE_CONFIGURED;
 	return evidence->answered && evidence->whole ? NULL : failure;
 }

@@ -20,6 +20,13 @@ enum idem_trust_setting {
 	IDEM_TRUSTS_AUTO, /* verified, unless the scope is the request's credential */
 };
 
+/* The words of the setting "ask_proof". */
+enum idem_ask_proof {
+	IDEM_PROOF_STATUS,
+	IDEM_PROOF_EXPLICIT,
+	IDEM_PROOF_STRICT,
+};
+
 #define IDEM_MEMBER_FLAG uint64_t
 #define IDEM_MEMBER_CHOICE(...) uint64_t
 #define IDEM_MEMBER_TIME(...) uint64_t

@@ -178,7 +178,7 @@ static void
 answer_question(struct node *node)
 {
 	sights[ANSWERS]++;
-	if (node->route.settings.needs_explicit_proof && draw(4) == 0) {
+	if (node->route.settings.ask_proof != IDEM_PROOF_STATUS && draw(4) == 0) {
 		respond(node, draw(2) ? 404 : 500);
 	} else if (life.effects[node->sender][node->path].count > 0) {
 		respond(node, choose_success(node));

@@ -65,7 +65,7 @@ def test_the_rules_that_keep_clients_working_are_lines(user, routes, rules):
 
 
 @pytest.mark.parametrize("routes, status, code, expected", [
-    ([], "502", "retries-blocked", f"guard /\n{REFUNDS} ask=/PATH"), ([f"{REFUNDS} in_doubt=reject ttl=7d"], "502", "retries-blocked", f"{REFUNDS} ttl=7d ask=/PATH"),
+    ([], "502", "retries-blocked", f"guard /\n{REFUNDS} ask=/PATH/OF/LOOKUP ask-proof=strict"), ([f"{REFUNDS} in_doubt=reject ttl=7d"], "502", "retries-blocked", f"{REFUNDS} ttl=7d ask=/PATH"),
     ([REFUNDS], "500", "errors-replayed", f'{REFUNDS} retryable="500 ')], ids=["new route", "changed route", "quotes"])
 def test_a_setting_for_one_path_goes_on_its_route(user, routes, status, code, expected):
     def fail_once():

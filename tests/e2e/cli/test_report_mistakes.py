@@ -22,11 +22,12 @@ def test_retries_after_a_502_are_what_a_guard_blocks_until_it_may_ask(user):
     with user.observe():
         for _ in range(10):
             fail_once(user, "502")
-    text, (option, value) = user.decide("retries-blocked")
+    text, options = user.decide("retries-blocked")
+    assert options[-1].endswith(" ask_proof=strict")
     assert " 0 double executions" in text and " 10 retries in doubt" in text and "prevents 0 of 0" in text
     assert "A proxy behind Idem answered 502" in text and "Idempotency-Outcome: not-executed" in text
     assert [user.report()["duplicates"][name] for name in ("executed", "blocked")] == [0, 10]
-    with user.observe(option, value.replace("/PATH/OF/LOOKUP", "/never-ran")):
+    with user.observe(*(word.replace("/PATH/OF/LOOKUP", "/never-ran") for word in options)):
         fail_once(user, "502")
     assert "1 request would make a guard ask" in user.read_ready_report() and user.report()["recommendation"]["refuses"] == 0
     with user.switch_on():

@@ -52,8 +52,11 @@ class Reader:
 
     def post(self, target, key, user="ann", crash=None):
         """Each request has a new token."""
-        headers = [("Authorization", f"Bearer {self.token(user)}"), *([("X-Crash", crash)] if crash else [])]
+        headers = [("Authorization", f"Bearer {self.token(user)}"), ("Content-Type", "application/json"), *([("X-Crash", crash)] if crash else [])]
         return send(self.front, target, key, headers=headers, body=b'{"amount":10}')
+
+    def count_provider_charges(self):
+        return json.loads(send(self.api, "/provider", method="GET", body=None).body)["count"]
 
     def leave_in_doubt(self, target, crash="after"):
         key = str(uuid.uuid4())
@@ -102,8 +105,19 @@ def test_the_production_file_guards_users_and_webhooks_without_a_warning(product
 
 def test_the_api_is_asked_about_a_doubt(production):
     retries = [production.post("/charges", production.leave_in_doubt("/charges", crash)) for crash in ("before", "after", "during")]
-    assert [(retry.status, retry.replayed) for retry in retries] == [(201, False), (201, True), (409, False)]
-    assert [json.loads(retry.body)["id"] for retry in retries[:2]] == [1, 2]
+    assert [(retry.status, retry.replayed) for retry in retries] == [(201, False), (201, True), (201, False)]
+    assert [json.loads(retry.body)["id"] for retry in retries] == [1, 2, 3]
+    assert production.count_provider_charges() == 3
+
+
+def test_the_retry_of_a_500_finishes_the_charge(production):
+    assert [production.post("/charges", "order-1", crash=crash).status for crash in ("error", "error", None)] == [500, 500, 201]
+    assert production.count_provider_charges() == 1
+
+
+def test_two_users_with_one_key_are_both_charged_by_the_provider(production):
+    assert [production.post("/charges", "order-1", user).status for user in ("ann", "bob")] == [201, 201]
+    assert production.count_provider_charges() == 2
 
 
 def test_a_doubt_is_resolved_by_hand(production):

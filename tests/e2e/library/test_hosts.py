@@ -34,6 +34,7 @@ PROFILES = {
     "level 0.4": ("idempotency_defaults 0.4;", {"defaults": "0.4", "rules": None}),
     "level 0.5": ("idempotency_defaults 0.5;", {"defaults": "0.5", "rules": None}),
     "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
+    "ask strictly": ("idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;", {"ask": "ledger"}),  # the adapter lacks it
     "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
 }
 NODE_PROFILES = {
@@ -46,6 +47,7 @@ NODE_PROFILES = {
     "ask": {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })"},
     "late": {"timeout": "100ms"},
 }
+NODE_PROFILES["ask strictly"] = {**NODE_PROFILES["ask"], "askProof": "strict"}
 NODE_FORMS = {"memory": ["express4", "wasm"], "lmdb": ["fastify"], "redis": ["route"], "postgres": ["express5"]}[STORE]
 OTHER_FORMS = ["fetch", "hono", "koa"]  # before the sweep, only over the memory store
 LEVELS = ("level 0.4", "level 0.5")
@@ -161,6 +163,14 @@ SCENARIOS = [
     Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, LEVELS),
     Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
     Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
+    Scenario("a lookup must say that it has found the execution", "status=504",
+             [Step("504"), asks(DOUBT, 200), asks("201 replayed", 201, "executed")], 1, "ask strictly", "module node"),
+    Scenario("after a 500 the retry asks", "status=500",
+             [Step("500"), asks("500", 404, "not-executed"), asks("201 replayed", 201, "executed")], 2, "ask strictly", "module node"),
+    Scenario("a 500 that says that it was executed is replayed", f"status=500&{says('executed')}", [Step("500"), Step("500 replayed")], 1, "ask strictly", "module node"),
+    Scenario("a lookup that fails invites a retry", "status=504",
+             [Step("504"), *(dataclasses.replace(asks(f"{ours} outcome-unknown", theirs, "unknown"), fields={"Retry-After": "1"})
+                             for theirs, ours in ((500, 502), (503, 502), (429, 502), (504, 504), (409, 409)))], 1, "ask strictly", "module node"),
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
 
     # What level 0.5 changes.

@@ -467,3 +467,38 @@ def test_the_location_that_asks_can_declare_an_answer_unknown(guarded, tally, ke
         assert code(request(gateway, "/a", key, headers=[("X-Script", f"status={status}")])) == "outcome-unknown"
     assert request(gateway, "/a", key, headers=[("X-Script", "status=404&h=Idempotency-Outcome:not-executed")]).status == 200
     assert tally.count("/a") == 2
+
+
+STRICT = "idempotency_ask_proof strict;"
+
+
+def test_with_strict_proof_a_list_is_not_taken_for_the_result(asking, tally, key):
+    gateway = asking("text=[]", STRICT)
+    doubt(gateway, key)
+    retry = request(gateway, "/a", key)
+    assert (retry.status, code(retry), tally.count("/a")) == (409, "outcome-unknown", 1)
+    assert 'let it send "Idempotency-Outcome: executed"' in gateway.log()
+
+
+@pytest.mark.parametrize("script, status", [("drop=1", 502), ("rst=1", 502), ("len=1000&cut=5&h=Idempotency-Outcome:executed", 502),
+                                            ("status=503&h=Retry-After:1", 502), ("gate=never", 504)])
+def test_with_strict_proof_a_backend_that_is_down_invites_a_retry(asking, tally, key, script, status):
+    gateway = asking(script, STRICT + ("proxy_read_timeout 2s;" if status == 504 else ""))
+    doubt(gateway, key)
+    retry = request(gateway, "/a", key, headers=[("Idempotency-Attempt", "1")])
+    assert (retry.status, code(retry), retry.get("Retry-After"), tally.count("/a")) == (status, "outcome-unknown", "1", 1)
+    assert retry.get("Idempotency-Outcome") == "unknown", "an outer gateway keeps its key"
+
+
+@pytest.mark.parametrize("contract, header", [("stripe", "Stripe-Should-Retry"), ("openai", "X-Should-Retry")])
+@pytest.mark.parametrize("proof, retries", [("strict", "true"), ("explicit", "false")])
+def test_with_strict_proof_the_clients_of_contracts_may_retry(asking, key, contract, header, proof, retries):
+    gateway = asking("drop=1", f"idempotency_contract {contract}; idempotency_ask_proof {proof};")
+    doubt(gateway, key)
+    retry = request(gateway, "/a", key)
+    assert (retry.status, retry.all(header)) == (500, [retries])
+
+
+def test_strict_proof_changes_nothing_where_nobody_is_asked(guarded, tally, key):
+    gateway = guarded(STRICT)
+    assert [request(gateway, "/a?status=500", key).replayed for _ in range(2)] == [False, True]
