@@ -5,6 +5,9 @@
  * The gateway becomes ready when it has reached its stores and resolved its
  * upstream.  A later outage of either hits all replicas alike, and each can
  * still serve something, so only draining ends readiness.
+ *
+ * It does not wait for a store whose routes all have "store_error pass".  That
+ * setting is rolled out during an outage.
  */
 
 
@@ -23,7 +26,10 @@ typedef struct {
 
 
 static ngx_int_t ngx_http_idem_serve_ready_handler(ngx_http_request_t *r);
+static ngx_uint_t ngx_http_idem_serve_awaits_store(ngx_http_request_t *r);
 static ngx_http_idempotency_store_t *ngx_http_idem_serve_unreached(void);
+static ngx_uint_t ngx_http_idem_serve_is_unreached(
+    ngx_http_idempotency_store_t *store);
 static void ngx_http_idem_serve_probe(ngx_event_t *ev);
 static void ngx_http_idem_serve_probe_done(struct idem_io *io);
 
@@ -76,7 +82,7 @@ ngx_http_idem_serve_ready_handler(ngx_http_request_t *r)
     if (conf->draining) {
         text = "not ready: draining\n";
 
-    } else if (ngx_http_idem_serve_unreached()) {
+    } else if (ngx_http_idem_serve_awaits_store(r)) {
         text = "not ready: the store has not been reached yet\n";
 
     } else if (conf->upstream && !conf->resolved) {
@@ -102,7 +108,26 @@ ngx_http_idem_serve_ready_handler(ngx_http_request_t *r)
 }
 
 
-/* The counters are shared by all workers, and survive a reload. */
+static ngx_uint_t
+ngx_http_idem_serve_awaits_store(ngx_http_request_t *r)
+{
+    ngx_http_idempotency_watch_t      *watch;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
+
+    for (watch = mcf->watches; watch; watch = watch->next) {
+
+        if (!watch->conf->settings.passes_store_errors
+            && ngx_http_idem_serve_is_unreached(watch->conf->store))
+        {
+            return 1;
+        }
+    }
+
+    return 0;
+}
+
 
 static ngx_http_idempotency_store_t *
 ngx_http_idem_serve_unreached(void)
@@ -116,17 +141,24 @@ ngx_http_idem_serve_unreached(void)
     store = mcf->stores.elts;
 
     for (i = 0; i < mcf->stores.nelts; i++) {
-
-        if (store[i]->row->table
-            && ngx_http_idempotency_latest(store[i]->row,
-                                           NGX_HTTP_IDEMPOTENCY_CELL_WORKED)
-               == 0)
-        {
+        if (ngx_http_idem_serve_is_unreached(store[i])) {
             return store[i];
         }
     }
 
     return NULL;
+}
+
+
+/* The counters are shared by all workers, and survive a reload. */
+
+static ngx_uint_t
+ngx_http_idem_serve_is_unreached(ngx_http_idempotency_store_t *store)
+{
+    return store->row->table
+           && ngx_http_idempotency_latest(store->row,
+                                          NGX_HTTP_IDEMPOTENCY_CELL_WORKED)
+              == 0;
 }
 
 
