@@ -1,5 +1,6 @@
 /* The nginx configuration of a ready gateway: complete, and a start for one of one's own. */
 #include <grp.h>
+#include <inttypes.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -262,6 +263,8 @@ put_directory(FILE *out, const struct plan *plan, const char *dir)
 {
 	static const char *const names[] = {"client_body_temp_path", "proxy_temp_path", "fastcgi_temp_path",
 	                                    "uwsgi_temp_path", "scgi_temp_path"};
+	const char *timeout = plan->serve->unguarded_shutdown_timeout;
+	uint64_t timeout_ms;
 
 	if (dir == NULL)
 		return;
@@ -270,6 +273,8 @@ put_directory(FILE *out, const struct plan *plan, const char *dir)
 			(void)fprintf(out, "    %s \"%s/%.*s\";\n", names[i], dir,
 			              (int)(strlen(names[i]) - strlen("_temp_path")), names[i]);
 	(void)fprintf(out, "    idem_serve_state \"%s\" " STATE_FILE ";\n", dir);
+	if (timeout != NULL && idem_read_time(timeout, &timeout_ms))
+		(void)fprintf(out, "    idem_serve_unguarded_timeout %" PRIu64 "ms;\n", timeout_ms);
 }
 
 /* In the order that nginx needs: log formats and stores before their use, hash sizes before the maps. */

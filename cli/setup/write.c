@@ -28,6 +28,8 @@ static const struct section {
 	{"route guard", "# What is guarded. A route's settings, such as ttl=7d, go on the same line.\n",
          "# Every path is guarded. To guard only some, list them:\n#route POST /users/{id}/refunds\n"},
 	{"status", "# The status page, metrics and probes. They have no password.\n", NULL},
+	{"unguarded-shutdown-timeout",
+         "# At a stop, Idem waits for guarded requests, but only this long for others.\n", NULL},
 	{"observe", "# Once \"idem report\" says Ready, change this to off to start guarding.\n", NULL},
 	{"log-format log-file log-secret-file",
          "# The log for \"idem report\". Replicas need the same secret.\n", NULL},
@@ -164,6 +166,8 @@ set_defaults(struct serve *serve)
 {
 	return (serve->defaults != NULL || set_text(&serve->defaults, IDEM_NEWEST_LEVEL)) &&
 	       (serve->listens.count > 0 || words_add(&serve->listens, "%u", choose_port(serve, 8080))) &&
+	       (serve->unguarded_shutdown_timeout != NULL ||
+	        set_text(&serve->unguarded_shutdown_timeout, "15s")) &&
 	       (serve->status != NULL || set_text(&serve->status, "127.0.0.1:%u", choose_port(serve, 8081)));
 }
 

@@ -54,12 +54,19 @@ static ngx_http_idempotency_transition_t  ngx_http_idempotency_exec_states[] = {
 };
 
 
+ngx_uint_t  ngx_http_idempotency_guarded;
+
+
 void
 ngx_http_idempotency_set_state(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_state_e state)
 {
     ngx_http_idempotency_transition(ctx->request, ngx_http_idempotency_states,
                                     ctx->state, state);
+
+    ngx_http_idempotency_guarded -= ngx_http_idempotency_is_guarded(ctx->state);
+    ngx_http_idempotency_guarded += ngx_http_idempotency_is_guarded(state);
+
     ctx->state = state;
 }
 

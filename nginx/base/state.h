@@ -29,6 +29,14 @@ typedef enum {
 } ngx_http_idempotency_state_e;
 
 
+#define ngx_http_idempotency_is_guarded(state)                                \
+    ((state) != NGX_HTTP_IDEMPOTENCY_ROUTING                                  \
+     && (state) != NGX_HTTP_IDEMPOTENCY_PASSING)
+
+/* How many of this worker's requests are in such a state, and not ended. */
+extern ngx_uint_t  ngx_http_idempotency_guarded;
+
+
 /*
  * An execution takes these in order.  It skips RECEIVING if its request ends
  * without a response, and the answer to "ask=" stops at JUDGED.

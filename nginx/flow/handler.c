@@ -286,6 +286,8 @@ ngx_http_idempotency_cleanup_request(void *data)
 
     ngx_http_idempotency_detach(ctx);
 
+    ngx_http_idempotency_guarded -= ngx_http_idempotency_is_guarded(ctx->state);
+
     ngx_http_idempotency_watch_end(ctx);
 
     cell = ctx->conf->observe ? NGX_HTTP_IDEMPOTENCY_CELL_OBSERVED

@@ -33,6 +33,8 @@ typedef struct {
 
     ngx_uint_t                     readyz;    /* "idem_serve_ready" is used */
 
+    ngx_msec_t                     unguarded_timeout;
+
     /* a worker's own */
     ngx_str_t                      state;     /* the file as it was read last */
     ngx_uint_t                     draining;

@@ -31,6 +31,13 @@ static ngx_command_t  ngx_http_idem_serve_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idem_serve_unguarded_timeout"),
+      NGX_HTTP_MAIN_CONF|NGX_CONF_TAKE1,
+      ngx_conf_set_msec_slot,
+      NGX_HTTP_MAIN_CONF_OFFSET,
+      offsetof(ngx_http_idem_serve_conf_t, unguarded_timeout),
+      NULL },
+
     { ngx_string("idem_serve_follow"),
       NGX_HTTP_UPS_CONF|NGX_CONF_1MORE,
       ngx_http_idem_serve_set_follow,
@@ -160,7 +167,16 @@ ngx_http_idem_serve_add_variables(ngx_conf_t *cf)
 static void *
 ngx_http_idem_serve_create_conf(ngx_conf_t *cf)
 {
-    return ngx_pcalloc(cf->pool, sizeof(ngx_http_idem_serve_conf_t));
+    ngx_http_idem_serve_conf_t  *conf;
+
+    conf = ngx_pcalloc(cf->pool, sizeof(ngx_http_idem_serve_conf_t));
+    if (conf == NULL) {
+        return NULL;
+    }
+
+    conf->unguarded_timeout = NGX_CONF_UNSET_MSEC;
+
+    return conf;
 }
 
 

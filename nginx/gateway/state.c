@@ -19,6 +19,7 @@ static void ngx_http_idem_serve_poll(ngx_event_t *ev);
 static ngx_int_t ngx_http_idem_serve_load(ngx_http_idem_serve_conf_t *conf,
     ngx_str_t *text);
 static void ngx_http_idem_serve_close_waiting(void);
+static void ngx_http_idem_serve_close_all(void);
 
 
 static ngx_event_t  ngx_http_idem_serve_poll_event;
@@ -97,6 +98,15 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 
     if (ngx_exiting && conf->draining && ++polls > NGX_HTTP_IDEM_SERVE_GRACE) {
         ngx_http_idem_serve_close_waiting();
+    }
+
+    /* the worker must stay for its guarded requests, so others may too */
+
+    if (conf->unguarded_timeout != NGX_CONF_UNSET_MSEC
+        && polls * NGX_HTTP_IDEM_SERVE_POLL > conf->unguarded_timeout
+        && ngx_http_idempotency_guarded == 0)
+    {
+        ngx_http_idem_serve_close_all();
     }
 
     ngx_add_timer(ev, NGX_HTTP_IDEM_SERVE_POLL);
@@ -219,5 +229,34 @@ ngx_http_idem_serve_close_waiting(void)
                 ngx_add_timer(c->read, 1);
             }
         }
+    }
+}
+
+
+/* Ends the clients' connections, as "worker_shutdown_timeout" does. */
+
+static void
+ngx_http_idem_serve_close_all(void)
+{
+    ngx_uint_t         i;
+    ngx_connection_t  *c;
+
+    for (i = 0; i < ngx_cycle->connection_n; i++) {
+        c = &ngx_cycle->connections[i];
+
+        if (c->fd == (ngx_socket_t) -1 || c->listening == NULL
+            || c->read->accept || c->close)
+        {
+            continue;
+        }
+
+        ngx_log_error(NGX_LOG_NOTICE, c->log, 0,
+                      "idempotency: the gateway is stopping, and closes an "
+                      "unguarded request after \"unguarded-shutdown-timeout\"");
+
+        c->close = 1;
+        c->error = 1;
+
+        c->read->handler(c->read);
     }
 }

@@ -106,6 +106,25 @@ def test_a_connection_without_a_request_does_not_delay_the_exit(serve, certifica
         assert served.end() == 0
 
 
+def test_an_unguarded_stream_does_not_delay_the_exit_but_a_guarded_request_does(serve, tally, key):
+    served = serve("--unguarded-shutdown-timeout", "1ms", "--guard", "/held", "--set", "required=off").ready()
+    assert [request(served, "/held", each).status for each in ("done", "done", None)] == [200] * 3
+    with contextlib.ExitStack() as stack:
+        streams = [stack.enter_context(Http1(served.port)) for _ in range(2)]
+        for stream, target in zip(streams, ("/events?sse=1", "/held?sse=1")):
+            stream.send(target)
+            assert stream.read_head()[0] == 200
+        idle, client = (stack.enter_context(Http1(served.port)) for _ in range(2))
+        client.send("/held/up?gate=g", key)
+        wait_until(lambda: tally.count("/held/up"))
+        served.process.terminate()
+        assert idle.stream.read() == b"", "this takes a second, so the timeout is over"
+        tally.open("g")
+        assert client.read().status == 200
+        assert served.process.wait(30) == 0
+    assert "closes an unguarded request" in served.said()
+
+
 def test_a_slow_upload_is_not_cut_off_with_them(serve, tally, key):
     served = serve().ready()
     with Http1(served.port) as idle, Http1(served.port) as client:
