@@ -342,6 +342,20 @@ bool serve_choose_http2(struct serve *serve);
 /* Whether it was built with a user of its own for its workers. */
 bool serve_nginx_has_user(const struct serve *serve);
 
+/* rotation.c */
+
+#define SERVE_ROTATION_MS 1000
+
+/* It starts zeroed. */
+struct serve_rotation {
+	uint64_t inode; /* 0: there is no file */
+	uint64_t due_ms;
+	bool is_changed; /* at the last look */
+};
+
+/* Call it at least every SERVE_ROTATION_MS.  True: nginx must open its logs again. */
+bool serve_is_log_rotated(struct serve_rotation *rotation, const char *path);
+
 /* store.c */
 
 /* What nobody asked for.  False, said why. */

@@ -1,8 +1,6 @@
 """Logs that are rotated as packaging/ has it: nginx opens them anew, and no line is lost."""
 import gzip
-import grp
 import os
-import pwd
 import subprocess
 import threading
 
@@ -10,6 +8,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import ROOT, open_files
+from harness.served import Served
 from harness.wait import wait_until
 
 pytestmark = [pytest.mark.extra, pytest.mark.memory_only("logs know of no store")]
@@ -27,12 +26,10 @@ def logrotate(*words):
 def shipped(tmp_path):
     """The rules of packaging/, for a gateway elsewhere; the file must be its owner's alone."""
 
-    def write(gateway):
+    def write(directory):
         with open(SHIPPED, encoding="ascii") as file:
             text = file.read()
-        me = f"{pwd.getpwuid(os.geteuid()).pw_name} {grp.getgrgid(os.getegid()).gr_name}"
-        for ours, here in (("/var/log/idem/", gateway.dir + "/logs/"), ("/run/nginx.pid", gateway.path("nginx.pid")),
-                           ("www-data adm", me)):
+        for ours, here in (("/var/log/idem/", f"{directory}/logs/"), ("/run/nginx.pid", f"{directory}/nginx.pid")):
             assert ours in text
             text = text.replace(ours, here)
         path = tmp_path / "idem.logrotate"
@@ -64,7 +61,7 @@ def test_no_line_is_lost_and_new_ones_are_in_the_new_file(nginx, tally, shipped,
     }}""", http="idempotency_store keys memory:; log_format numbers '$arg_n $idempotency_result';", run=False)
     logs.mkdir(mode=0o755)
     gateway.start()
-    rules, over, sent = shipped(gateway), threading.Event(), []
+    rules, over, sent = shipped(gateway.dir), threading.Event(), []
 
     def load(client):
         n = 0
@@ -99,6 +96,22 @@ def test_no_line_is_lost_and_new_ones_are_in_the_new_file(nginx, tally, shipped,
         assert sorted(lines) == sorted(f"{number} executed" for number in [*sent, "last"])
         assert "last executed" in read(logs / f"{log}.log")
     assert len(list(logs.glob("plain.log.*"))) == 4 and len(list(logs.glob("plain.log.*.gz"))) == 3  # not the newest
+
+
+def test_idem_serve_follows_its_log_without_a_signal(tally, shipped, tmp_path):
+    (logs := tmp_path / "logs").mkdir(mode=0o755)
+    sent = []
+
+    def is_logged_in_the_new_file():
+        sent.append(request(served, "/a", f"key-{len(sent)}").status)
+        return read(logs / "idem.log")
+
+    with Served(tmp_path, "--log-file", str(logs / "idem.log"), upstream=f"http://127.0.0.1:{tally.port}") as served:
+        wait_until(is_logged_in_the_new_file)
+        logrotate("-f", "-s", str(tmp_path / "state"), shipped(tmp_path))
+        wait_until(is_logged_in_the_new_file)
+    assert [len(read(path).splitlines()) > 0 for path in logs.iterdir()] == [True, True]
+    assert sum(len(read(path).splitlines()) for path in logs.iterdir()) == len(sent)
 
 
 def opened(gateway, path):

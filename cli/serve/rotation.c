@@ -1,0 +1,21 @@
+/* Notices that the log file was moved away, so that a tool which rotates it need not know the process. */
+#include <sys/stat.h>
+
+#include "serve/serve.h"
+
+bool
+serve_is_log_rotated(struct serve_rotation *rotation, const char *path)
+{
+	struct stat st;
+	uint64_t now_ms = serve_now_ms(), inode;
+	bool was_changed = rotation->is_changed;
+
+	if (now_ms < rotation->due_ms)
+		return false;
+	inode = stat(path, &st) == 0 ? st.st_ino : 0;
+	rotation->is_changed = rotation->due_ms != 0 && inode != rotation->inode;
+	rotation->inode = inode;
+	rotation->due_ms = now_ms + SERVE_ROTATION_MS;
+	/* logrotate renames the file, and then creates the new one.  nginx must not create it in between. */
+	return was_changed && !rotation->is_changed;
+}
