@@ -7,6 +7,7 @@
 #include "io/nearest.h"
 #include "io/secrets.h"
 #include "runner/command.h"
+#include "serve/serve.h"
 
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
@@ -97,6 +98,8 @@ main(int argc, char **argv)
 	}
 	if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-V") == 0) {
 		(void)puts("idem " IDEM_VERSION);
+		(void)fflush(stdout);
+		serve_print_components(stderr); /* Scripts read standard output as one line. */
 		return finish(EXIT_DONE);
 	}
 	return finish(run(argv[1], argc - 1, argv + 1));

@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* memfd_create() */
 #include <errno.h>
 #include <limits.h>
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -125,6 +126,37 @@ serve_choose_nginx(struct serve *serve)
 	if (serve->nginx == NULL)
 		serve->nginx = find_shipped("nginx");
 	return serve->nginx != NULL || set_text(&serve->nginx, "%s", find_nginx());
+}
+
+/* Debian fixes a fault without changing the version, so the bundle's list of packages tells more. */
+static void
+print_bundled(FILE *out)
+{
+	char *path = find_shipped("../licenses/SOURCES"), line[256];
+	FILE *list = path != NULL ? fopen(path, "re") : NULL;
+
+	while (list != NULL && fgets(line, sizeof line, list) != NULL)
+		if (is_listed("nginx openssl", line, strcspn(line, "=")))
+			(void)fprintf(out, "bundled from the package %s", line);
+	if (list != NULL)
+		(void)fclose(list);
+	free(path);
+}
+
+void
+serve_print_components(FILE *out)
+{
+	char *shipped = find_shipped("nginx"), answer[ANSWER_MAX];
+	const char *version =
+		ask(shipped != NULL ? shipped : find_nginx(), answer) ? strchr(answer, '/') : NULL;
+
+	if (version != NULL)
+		(void)fprintf(out, "nginx %.*s\n", (int)strcspn(version + 1, "\n"), version + 1);
+	else
+		(void)fputs("nginx was not found\n", out);
+	(void)fprintf(out, "%s\n", OpenSSL_version(OPENSSL_VERSION));
+	print_bundled(out);
+	free(shipped);
 }
 
 /* Puts the working directory before a relative path.  An empty one is left to nginx. */

@@ -341,6 +341,8 @@ bool serve_make_absolute(struct serve *serve);
 bool serve_choose_http2(struct serve *serve);
 /* Whether it was built with a user of its own for its workers. */
 bool serve_nginx_has_user(const struct serve *serve);
+/* Prints the versions of the nginx that "idem serve" would run, and of OpenSSL. */
+void serve_print_components(FILE *out);
 
 /* rotation.c */
 

@@ -44,7 +44,8 @@ def test_it_runs_from_any_directory(bundle, tally, tmp_path, place):
 def test_it_runs_through_links_of_another_name(system, tmp_path):
     (tmp_path / "first link").symlink_to(os.path.relpath(system.path("/opt/idem/bin/idem"), tmp_path))
     (tmp_path / "gateway").symlink_to("first link")
-    assert run("./gateway", "--version", cwd=tmp_path) == f"idem {VERSION}\n"
+    assert re.fullmatch(rf"idem {VERSION}\nnginx 1\S+\nOpenSSL 3.*\nbundled from the package nginx=1\S+\n"
+                        r"bundled from the package openssl=3\S+\n", run("./gateway", "--version", cwd=tmp_path))
     printed = run("./gateway", "serve", "--upstream", "http://127.0.0.1:9000", "--print-config", cwd=tmp_path)
     assert f'load_module "{system.path("/opt/idem/nginx")}/' in printed
 

@@ -40,7 +40,7 @@ def tarball(checkout, **more):
 
 def test_the_sources_and_what_is_built_have_one_version():
     assert run(ROOT / "packaging/version") == f"{VERSION}\n"
-    assert run(BUILD / "cli/idem", "--version") == f"idem {VERSION}\n"
+    assert run(BUILD / "cli/idem", "--version").startswith(f"idem {VERSION}\n")
     assert f"Idem {VERSION}" in run("man", "-l", BUILD / "cli/idem.1")
 
 

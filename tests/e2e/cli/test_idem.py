@@ -46,6 +46,7 @@ def test_each_command_says_what_it_takes(command):
 def test_the_help_lists_all_commands():
     assert {line.split()[0] for line in idem("--help").splitlines() if line.startswith("  ")} == set(COMMANDS)
     assert re.fullmatch(r"idem \d+\.\d+\.\d+\n", idem("--version"))
+    assert re.fullmatch(r"nginx (1\.\d+\.\d+.*|was not found)\nOpenSSL 3\.\d.*\n", idem.said)
 
 
 @pytest.mark.parametrize("command", COMMANDS)

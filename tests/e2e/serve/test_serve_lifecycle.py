@@ -118,7 +118,7 @@ def test_an_unguarded_stream_does_not_delay_the_exit_but_a_guarded_request_does(
         client.send("/held/up?gate=g", key)
         wait_until(lambda: tally.count("/held/up"))
         served.process.terminate()
-        assert idle.stream.read() == b"", "this takes a second, so the timeout is over"
+        assert idle.stream.read() == b"", "the timeout is over"
         tally.open("g")
         assert client.read().status == 200
         assert served.process.wait(30) == 0
