@@ -45,8 +45,8 @@ def test_each_command_says_what_it_takes(command):
 @WITHOUT_A_STORE
 def test_the_help_lists_all_commands():
     assert {line.split()[0] for line in idem("--help").splitlines() if line.startswith("  ")} == set(COMMANDS)
-    assert re.fullmatch(r"idem \d+\.\d+\.\d+\n", idem("--version"))
-    assert re.fullmatch(r"nginx (1\.\d+\.\d+.*|was not found)\nOpenSSL 3\.\d.*\n", idem.said)
+    assert re.fullmatch(r"idem \d+\.\d+\.\d+\n", idem("--version", code=None))
+    assert idem.code == 0 and re.search(r"^nginx 1\.\d+\.\d+.*\nOpenSSL 3\.\d.*\n\Z", idem.said, re.M)
 
 
 @pytest.mark.parametrize("command", COMMANDS)

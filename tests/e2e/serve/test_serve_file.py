@@ -175,7 +175,8 @@ OPTIONS = {
 
 def test_each_option_is_known_here():
     helped = re.findall(r"^ +(?:-\w, )?--([\w-]+)\[?=", idem("serve", "--help"), re.M)
-    assert {*helped, "in-doubt"} == {*OPTIONS, "nginx", "config", "drain-delay", "store-name", "store-file", "set-file", "jwks-refresh", "jwks-dir", "jwks-ca"}
+    assert {*helped, "in-doubt"} == {*OPTIONS, "nginx", "config", "drain-delay", "unguarded-shutdown-timeout", "store-name", "store-file",
+                                    "set-file", "jwks-refresh", "jwks-dir", "jwks-ca"}
 
 
 @pytest.mark.parametrize("name", OPTIONS)

@@ -49,7 +49,7 @@ def test_it_is_ready_once_the_store_was_reached_and_stays_ready(probed, tally, k
     assert {served.probe("/readyz") for _ in range(8)} == {200} and served.health(0) == "ready\n"
 
 
-@pytest.mark.parametrize("exception, ready", [((), 200), (("--set", "/b store_error=reject"), 503)], ids=["all routes", "one route"])
+@pytest.mark.parametrize("exception, ready", [((), 200), (("--set", "/b store_error=fail"), 503)], ids=["all routes", "one route"])
 def test_it_is_ready_without_its_store_only_if_all_routes_pass(probed, key, exception, ready):
     served = probed("--store", f"redis://127.0.0.1:{free_port()}", "--guard", "/a", "--guard", "/b", "--set", "store_error=pass", *exception)
     assert (request(served, "/a", key).status, served.probe("/readyz")) == (200, ready)
