@@ -142,6 +142,8 @@ extern const char  *ngx_http_idempotency_loss_names[];
 /* meter.c */
 
 void ngx_http_idempotency_meter_init(ngx_http_idempotency_store_t *store);
+void ngx_http_idempotency_add_time(ngx_http_idempotency_row_t *row,
+    ngx_uint_t cell, const ngx_uint_t *bounds, uint64_t took);
 void ngx_http_idempotency_note_status(ngx_http_idempotency_row_t *row,
     int status);
 ngx_uint_t ngx_http_idempotency_store_up(ngx_http_idempotency_store_t *store);

@@ -69,7 +69,7 @@ static void
 ngx_http_idempotency_meter_op(struct idem_guard_meter *meter,
     const struct idem_op *op, uint64_t took)
 {
-    ngx_uint_t                   i, kind, outcome;
+    ngx_uint_t                   kind, outcome;
     ngx_http_idempotency_row_t  *row;
 
     row = ngx_http_idempotency_meter_store(meter)->row;
@@ -91,21 +91,11 @@ ngx_http_idempotency_meter_op(struct idem_guard_meter *meter,
 
     outcome = ngx_http_idempotency_meter_outcome(op->status);
 
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BOUNDS; i++) {
-        if (took <= ngx_http_idempotency_bounds[i]) {
-            break;
-        }
-    }
-
     ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_OP(kind, outcome),
                              1);
-    ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(kind, i),
-                             1);
-
-    if (took) {
-        ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_SUM(kind),
-                                 took);
-    }
+    ngx_http_idempotency_add_time(row,
+                                  NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(kind, 0),
+                                  ngx_http_idempotency_bounds, took);
 
     if (op->status == IDEM_OK && op->verdict == IDEM_LOST) {
         ngx_http_idempotency_add(row, NGX_HTTP_IDEMPOTENCY_CELL_LOST, 1);
@@ -123,6 +113,29 @@ ngx_http_idempotency_meter_op(struct idem_guard_meter *meter,
     }
 
     ngx_http_idempotency_note_status(row, op->status);
+}
+
+
+/* Adds microseconds to the histogram whose buckets begin at that cell. */
+
+void
+ngx_http_idempotency_add_time(ngx_http_idempotency_row_t *row, ngx_uint_t cell,
+    const ngx_uint_t *bounds, uint64_t took)
+{
+    ngx_uint_t  i;
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BOUNDS; i++) {
+        if (took <= bounds[i]) {
+            break;
+        }
+    }
+
+    ngx_http_idempotency_add(row, cell + i, 1);
+
+    if (took) {
+        ngx_http_idempotency_add(row, cell + NGX_HTTP_IDEMPOTENCY_BUCKETS,
+                                 took);
+    }
 }
 
 

@@ -57,6 +57,8 @@ static void ngx_http_idempotency_operations(
     ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_operation_times(
     ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_histogram(ngx_http_idempotency_samples_t out,
+    u_char *labels, char **le, ngx_uint_t cell);
 static void ngx_http_idempotency_up(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_full(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_usage(ngx_http_idempotency_samples_t *out);
@@ -260,33 +262,47 @@ ngx_http_idempotency_operations(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_operation_times(ngx_http_idempotency_samples_t *out)
 {
-    u_char      labels[256];
-    ngx_uint_t  i, op, count, us;
+    u_char      label[64];
+    ngx_uint_t  op;
 
     for (op = 0; op < NGX_HTTP_IDEMPOTENCY_OPS; op++) {
-        ngx_sprintf(labels, "store=\"%V\",operation=\"%s\"%Z", &out->row->store,
+        ngx_sprintf(label, ",operation=\"%s\"%Z",
                     ngx_http_idempotency_op_names[op]);
-        count = 0;
 
-        for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
-            count += ngx_http_idempotency_sum(out->row,
-                                       NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, i));
-
-            ngx_http_idempotency_print(out->text,
-                                       "%s_bucket{%s,le=\"%s\"} %ui\n",
-                                       out->name, labels,
-                                       ngx_http_idempotency_le[i], count);
-        }
-
-        us = ngx_http_idempotency_sum(out->row,
-                                      NGX_HTTP_IDEMPOTENCY_CELL_SUM(op));
-
-        ngx_http_idempotency_print(out->text, "%s_sum{%s} %ui.%06ui\n",
-                                   out->name, labels, us / 1000000,
-                                   us % 1000000);
-        ngx_http_idempotency_print(out->text, "%s_count{%s} %ui\n", out->name,
-                                   labels, count);
+        ngx_http_idempotency_histogram(*out, label, ngx_http_idempotency_le,
+                                       NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, 0));
     }
+}
+
+
+/* The buckets begin at that cell, and the sum in microseconds follows them. */
+
+static void
+ngx_http_idempotency_histogram(ngx_http_idempotency_samples_t out,
+    u_char *labels, char **le, ngx_uint_t cell)
+{
+    u_char      *suffix;
+    ngx_uint_t   i, count, us;
+
+    suffix = out.name + ngx_strlen(out.name);
+    count = 0;
+
+    ngx_sprintf(suffix, "_bucket%Z");
+
+    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_BUCKETS; i++) {
+        count += ngx_http_idempotency_sum(out.row, cell + i);
+        ngx_http_idempotency_sample(&out, "%s,le=\"%s\"} %ui", labels, le[i],
+                                    count);
+    }
+
+    us = ngx_http_idempotency_sum(out.row, cell + NGX_HTTP_IDEMPOTENCY_BUCKETS);
+
+    ngx_sprintf(suffix, "_sum%Z");
+    ngx_http_idempotency_sample(&out, "%s} %ui.%06ui", labels, us / 1000000,
+                                us % 1000000);
+
+    ngx_sprintf(suffix, "_count%Z");
+    ngx_http_idempotency_sample(&out, "%s} %ui", labels, count);
 }
 
 
