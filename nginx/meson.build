@@ -42,6 +42,7 @@ module_sources = files(
   'counters/hazards.c',
   'counters/meter.c',
   'counters/redirects.c',
+  'counters/responses.c',
   'counters/routes.c',
   'counters/startup.c',
   'counters/warnings.c',

@@ -14,7 +14,7 @@ tests:
       - series: 'idempotency_store_bytes{store="keys",kind="used",instance="a"}'
         values: 80x8 86x12
       - series: 'idempotency_requests_total{store="keys",zone="_",result="in_doubt",instance="a"}'
-        values: 0x9 1x10
+        values: 0x9 1+1x20
       - series: 'idempotency_requests_total{store="keys",zone="_",result="executed",instance="a"}'
         values: 0+100x20
     alert_rule_test:
@@ -38,8 +38,8 @@ tests:
             exp_annotations:
               summary: The store keys of a is full.
               description: >-
-                New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store, or lower
-                idempotency_ttl.
+                New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store. A lower ttl
+                frees nothing at once.
       - alertname: IdempotencyStoreFilling
         eval_time: 12m
       - alertname: IdempotencyStoreFilling
@@ -53,7 +53,7 @@ tests:
       - alertname: IdempotencyOutcomeUnknown
         eval_time: 8m
       - alertname: IdempotencyOutcomeUnknown
-        eval_time: 12m
+        eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, store: keys, zone: _, instance: a}
             exp_annotations:
@@ -194,7 +194,7 @@ tests:
       - alertname: IdempotencyDoubtExpiring
         eval_time: 59m
       - alertname: IdempotencyDoubtExpiring
-        eval_time: 62m
+        eval_time: 67m
         exp_alerts:
           - exp_labels: {severity: critical, store: keys}
             exp_annotations:
@@ -213,3 +213,80 @@ tests:
               summary: The gateway a may miss keys in doubt of the store keys.
               description: >-
                 The status page gives the cause and the fix. Until then, use "idem list --state in_doubt".
+
+  # A doubt that a retry resolves after two minutes, on a route with a ttl of one hour.
+  - interval: 1m
+    input_series:
+      - series: 'idempotency_requests_total{store="keys",zone="_",result="in_doubt",instance="a"}'
+        values: 0x4 1 2x30
+      - series: 'idempotency_keys{store="keys",state="in_doubt",instance="a"}'
+        values: 0x4 1 1 0x30
+      - series: 'idempotency_doubt_expiry_seconds{store="keys",instance="a"}'
+        values: _x5 3600 3540 stale
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+
+  - interval: 1m
+    input_series:
+      - series: 'idempotency_build_info{job="pay",instance="a"}'
+        values: 1x9 stale
+      - series: 'idempotency_build_info{job="pay",instance="b"}'
+        values: 1x19 stale
+      - series: 'idempotency_build_info{job="shop",instance="c"}'
+        values: 1x40
+      - series: 'idempotency_backend_responses_total{store="keys",zone="_",status="2xx",instance="a"}'
+        values: 0+100x10 1000x20
+      - series: 'idempotency_backend_responses_total{store="keys",zone="_",status="none",instance="a"}'
+        values: 0+1x10 110+100x20
+      - series: 'idempotency_replays_total{store="keys",zone="_",status="2xx",instance="a"}'
+        values: 0+5x30
+      - series: 'idempotency_replays_total{store="keys",zone="_",status="5xx",instance="a"}'
+        values: 0x9 1x20
+      - series: 'idempotency_route_requests_total{job="pay",store="keys",zone="_",route="/a",mode="guard",result="none",instance="a"}'
+        values: _x5 0x40
+      - series: 'idempotency_route_requests_total{job="pay",store="keys",zone="_",route="/a",mode="observe",result="none",instance="b"}'
+        values: 0x45
+      - series: 'idempotency_route_requests_total{job="pay",store="keys",zone="_",route="/b",mode="observe",result="none",instance="b"}'
+        values: 0x45
+    alert_rule_test:
+      - alertname: IdempotencyGatewaysDown
+        eval_time: 18m
+      - alertname: IdempotencyGatewaysDown
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: pay}
+            exp_annotations:
+              summary: No gateway of the job pay can be scraped.
+              description: >-
+                If they are dead, clients cannot reach the API. Otherwise no other alert about Idem can fire.
+      - alertname: IdempotencyBackendFailing
+        eval_time: 10m
+      - alertname: IdempotencyBackendFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical, store: keys, zone: _}
+            exp_annotations:
+              summary: The API behind _ fails most guarded requests.
+              description: >-
+                It is down, or answers 5xx. The gateway's error log gives the cause.
+      - alertname: IdempotencyErrorsReplayed
+        eval_time: 9m
+      - alertname: IdempotencyErrorsReplayed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, store: keys, zone: _}
+            exp_annotations:
+              summary: Retries to _ get a recorded 5xx.
+              description: >-
+                They cannot succeed with their keys, even after the API has recovered. With ask= and ask-proof=strict, they can.
+      - alertname: IdempotencyReplicaObserves  # a rollout
+        eval_time: 15m
+      - alertname: IdempotencyReplicaObserves
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pay, store: keys, zone: _, route: /a, instance: b}
+            exp_annotations:
+              summary: The gateway b only observes /a, which others guard.
+              description: >-
+                A retry that reaches this gateway is executed again. Give it the configuration of the others.

@@ -3,6 +3,52 @@
 groups:
   - name: idempotency
     rules:
+      # Its metrics vanish with the last gateway, so this one remembers them for a day.
+      - alert: IdempotencyGatewaysDown
+        expr: >-
+          count by (job, namespace) (max_over_time(idempotency_build_info[1d]))
+          unless count by (job, namespace) (idempotency_build_info)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No gateway of the job {{ $labels.job }} can be scraped.
+          description: >-
+            If they are dead, clients cannot reach the API. Otherwise no other alert about Idem can fire.
+
+      - alert: IdempotencyBackendFailing
+        expr: >-
+          sum without (instance, pod, status) (rate(idempotency_backend_responses_total{status=~"none|5xx"}[5m]))
+          > 0.5 * sum without (instance, pod, status) (rate(idempotency_backend_responses_total[5m]))
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The API behind {{ $labels.zone }} fails most guarded requests.
+          description: >-
+            It is down, or answers 5xx. The gateway's error log gives the cause.
+
+      - alert: IdempotencyErrorsReplayed
+        expr: sum without (instance, pod, status) (increase(idempotency_replays_total{status="5xx"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Retries to {{ $labels.zone }} get a recorded 5xx.
+          description: >-
+            They cannot succeed with their keys, even after the API has recovered. With ask= and ask-proof=strict, they can.
+
+      - alert: IdempotencyReplicaObserves
+        expr: >-
+          max without (result, mode) (idempotency_route_requests_total{mode="observe"})
+          and on (job, namespace, store, zone, route) idempotency_route_requests_total{mode="guard"}
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The gateway {{ $labels.instance }} only observes {{ $labels.route }}, which others guard.
+          description: >-
+            A retry that reaches this gateway is executed again. Give it the configuration of the others.
+
       - alert: IdempotencyStoreDown
         expr: idempotency_store_up == 0
         for: 1m
@@ -21,8 +67,8 @@ groups:
         annotations:
           summary: The store {{ $labels.store }} of {{ $labels.instance }} is full.
           description: >-
-            New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store, or lower
-            idempotency_ttl.
+            New keys are refused or run unguarded. Existing keys are still replayed. Enlarge the store. A lower ttl
+            frees nothing at once.
 
       - alert: IdempotencyStoreFilling
         expr: >-
@@ -88,8 +134,10 @@ groups:
             In the last five minutes, {{ $value | humanize }} requests were refused, ran unguarded, or have an outcome that
             is not yet recorded.
 
+      # This and the next two wait, because a retry resolves most doubts if the route has ask= or a transaction.
       - alert: IdempotencyOutcomeUnknown
-        expr: sum by (instance, store, zone) (increase(idempotency_requests_total{result="in_doubt"}[15m])) > 0
+        expr: sum by (instance, store, zone) (increase(idempotency_requests_total{result="in_doubt"}[5m])) > 0
+        for: 10m
         labels:
           severity: warning
         annotations:
@@ -101,6 +149,7 @@ groups:
       # Replicas share one alert. The two minutes bridge a restart.
       - alert: IdempotencyKeysInDoubt
         expr: max without (instance, pod, state) (max_over_time(idempotency_keys{state="in_doubt"}[2m])) > 0
+        for: 10m
         labels:
           severity: warning
         annotations:
@@ -111,6 +160,7 @@ groups:
 
       - alert: IdempotencyDoubtExpiring
         expr: min without (instance, pod) (min_over_time(idempotency_doubt_expiry_seconds[2m])) < 4 * 3600
+        for: 5m
         labels:
           severity: critical
         annotations:

@@ -68,6 +68,7 @@ typedef struct {
     ngx_http_idempotency_loc_conf_t *claimed_in;  /* may be a later location */
 
     ngx_http_idempotency_exec_state_e  state;
+    ngx_msec_t                       began;
 
     /* the tries: request/try.c, response/evidence.c */
 

@@ -51,6 +51,10 @@ typedef enum {
 } ngx_http_idempotency_ask_e;
 
 
+/* Of statuses, from 2xx to 5xx. */
+#define NGX_HTTP_IDEMPOTENCY_CLASSES  4
+
+
 /* The cells of a row of a store and a server. */
 
 enum {
@@ -61,8 +65,16 @@ enum {
                                       + NGX_HTTP_IDEMPOTENCY_ASK_ANSWERS,
     NGX_HTTP_IDEMPOTENCY_CELL_AGAIN,
     NGX_HTTP_IDEMPOTENCY_CELL_LATE,
+    NGX_HTTP_IDEMPOTENCY_CELL_UNANSWERED,
+    NGX_HTTP_IDEMPOTENCY_CELL_ANSWERS,
+    NGX_HTTP_IDEMPOTENCY_CELL_REPLAYS = NGX_HTTP_IDEMPOTENCY_CELL_ANSWERS
+                                        + NGX_HTTP_IDEMPOTENCY_CLASSES,
+    NGX_HTTP_IDEMPOTENCY_CELL_DURATIONS = NGX_HTTP_IDEMPOTENCY_CELL_REPLAYS
+                                          + NGX_HTTP_IDEMPOTENCY_CLASSES,
 
-    NGX_HTTP_IDEMPOTENCY_ROW_GAUGES,       /* the rest are gauges */
+    /* the rest are gauges */
+    NGX_HTTP_IDEMPOTENCY_ROW_GAUGES = NGX_HTTP_IDEMPOTENCY_CELL_DURATIONS
+                                      + NGX_HTTP_IDEMPOTENCY_BUCKETS + 1,
     NGX_HTTP_IDEMPOTENCY_CELL_RUNNING = NGX_HTTP_IDEMPOTENCY_ROW_GAUGES,
     NGX_HTTP_IDEMPOTENCY_CELL_LATE_RUNNING,
 
@@ -134,6 +146,7 @@ struct ngx_http_idempotency_watch_s {
 
 extern const char  *ngx_http_idempotency_attempt_names[];
 extern const char  *ngx_http_idempotency_ask_names[];
+extern const char  *ngx_http_idempotency_class_names[];
 extern const char  *ngx_http_idempotency_op_names[];
 extern const char  *ngx_http_idempotency_outcome_names[];
 extern const char  *ngx_http_idempotency_loss_names[];
@@ -153,6 +166,12 @@ void ngx_http_idempotency_store_condition(void *data,
     enum idem_condition condition, uint64_t value);
 enum idem_eviction ngx_http_idempotency_store_eviction(
     ngx_http_idempotency_store_t *store);
+
+/* responses.c */
+
+void ngx_http_idempotency_count_execution(ngx_http_idempotency_exec_t *ex);
+void ngx_http_idempotency_count_replay(ngx_http_idempotency_row_t *row,
+    ngx_uint_t status);
 
 /* routes.c */
 

@@ -205,6 +205,8 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
 
     ctx->result = IDEM_RESULT_REPLAYED;
 
+    ngx_http_idempotency_count_replay(ctx->conf->row, response->status);
+
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
 
     /* the record has the fields that a router sent with "X-Accel-Redirect" */

@@ -56,6 +56,10 @@ ngx_http_idempotency_settle(ngx_http_idempotency_exec_t *ex)
 
     ngx_http_idempotency_advance(ex, NGX_HTTP_IDEMPOTENCY_SETTLING);
 
+    if (!ex->cut_by_observing) {
+        ngx_http_idempotency_count_execution(ex);
+    }
+
     /*
      * Behind another guard the backend finishes that guard's claim, so our own
      * write cannot tell.  Only a warning depends on this read: nothing waits.

@@ -57,6 +57,8 @@ static void ngx_http_idempotency_operations(
     ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_operation_times(
     ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_execution_times(
+    ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_histogram(ngx_http_idempotency_samples_t out,
     u_char *labels, char **le, ngx_uint_t cell);
 static void ngx_http_idempotency_up(ngx_http_idempotency_samples_t *out);
@@ -272,6 +274,21 @@ ngx_http_idempotency_operation_times(ngx_http_idempotency_samples_t *out)
         ngx_http_idempotency_histogram(*out, label, ngx_http_idempotency_le,
                                        NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(op, 0));
     }
+}
+
+
+static void
+ngx_http_idempotency_execution_times(ngx_http_idempotency_samples_t *out)
+{
+    /* the bounds of counters/responses.c */
+
+    static char  *le[NGX_HTTP_IDEMPOTENCY_BUCKETS] = {
+        "0.005", "0.01", "0.025", "0.05", "0.1", "0.25", "0.5", "1.0", "2.5",
+        "5.0", "10.0", "20.0", "30.0", "60.0", "120.0", "+Inf"
+    };
+
+    ngx_http_idempotency_histogram(*out, (u_char *) "", le,
+                                   NGX_HTTP_IDEMPOTENCY_CELL_DURATIONS);
 }
 
 

@@ -443,10 +443,13 @@ def told_to_prometheus(expressions, series):
 
 @pytest.mark.memory_only("what stores on servers tell is told by the second one")
 @pytest.mark.extra
-def test_each_panel_and_alert_finds_what_it_asks_for(shown, tmp_path):
+def test_each_panel_and_alert_finds_what_it_asks_for(shown, tally, tmp_path):
     """The dashboard and the alerts of packaging/, over the metrics that a gateway really has."""
     token = f"idempotency_token {publish(tmp_path / 'jwks.json', Signer().jwk)};"
-    gateway = shown("idempotency_token off; idempotency_anonymous share;", http=store_line() + NOBODY.replace("keys", "server") + token, workers=1)
+    observed = f"location /observed {{ idempotency keys observe; proxy_pass http://127.0.0.1:{tally.port}; }}"
+    gateway = shown("idempotency_token off; idempotency_anonymous share;" + observed, http=store_line() + NOBODY.replace("keys", "server") + token,
+                    workers=1)
+    request(gateway, "/observed", "seen")
     request(gateway, "/a?rst=1", "lost")
     wait_until(lambda: "idempotency_doubts" in {name for name, _ in samples(gateway)}, what="the keys to be counted")
     series = [{"series": name + "{" + ",".join(f"{label}={json.dumps(value)}" for label, value in
@@ -460,6 +463,23 @@ def test_each_panel_and_alert_finds_what_it_asks_for(shown, tmp_path):
     assert len(panels) > 15 and len(alerts) > 5
     told_to_prometheus([each.replace("$__rate_interval", "5m").replace("$instance", ".*").replace("$store", ".*")
                         for each in panels] + alerts, series)
+
+
+def test_statuses_and_latency_are_counted(shown, tally):
+    gateway = shown()
+    for number, script in enumerate(["status=201", "status=303", "status=402", "status=500", "status=500&sleep=0.3", "rst=1"]):
+        for _ in range(2):
+            request(gateway, f"/a?{script}", f"key-{number}")
+    found = samples(gateway)
+
+    def by(label, wanted):
+        return {dict(labels)[label]: value for (name, labels), value in found.items() if name == wanted}
+
+    assert by("status", "idempotency_backend_responses_total") == {"2xx": 1, "3xx": 1, "4xx": 1, "5xx": 2, "none": 1}
+    assert by("status", "idempotency_replays_total") == {"2xx": 1, "3xx": 1, "4xx": 1, "5xx": 2}
+    buckets = by("le", "idempotency_execution_seconds_bucket")
+    assert buckets["0.25"] <= 5 and buckets["120.0"] == buckets["+Inf"] == 6
+    assert by("store", "idempotency_execution_seconds_sum")["keys"] > 0.25
 
 
 def test_names_are_escaped(nginx, tally, key):
