@@ -51,6 +51,14 @@ service:
   port: 80
   annotations: {}
 
+# How Prometheus finds the pods. The Service leaves port 8081 out, because that has no password.
+metrics:
+  # prometheus.io/scrape, prometheus.io/port and prometheus.io/path.
+  annotations: true
+  # For the Prometheus Operator, with the labels by which it selects its monitors.
+  podMonitor: false
+  podMonitorLabels: {}
+
 # These go into the pod as they are.
 env: []
 volumes: []
@@ -60,9 +68,11 @@ resources:
 podAnnotations: {}
 podLabels: {}
 serviceAccountName: ""
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}
+# If this is empty, the replicas are spread over nodes and zones where possible.
 topologySpreadConstraints: []
 # OpenShift assigns the ids itself: set the three to null there.
 podSecurityContext:

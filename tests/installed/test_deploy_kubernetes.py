@@ -185,6 +185,15 @@ def test_the_usual_values_of_a_platform_reach_the_pod_and_the_service(namespace)
     assert namespace.get("service", "idem")["metadata"]["annotations"]["internal"] == "true"
 
 
+def test_the_pods_are_spread_prioritized_and_can_be_scraped(namespace):
+    deployment = install(namespace, priorityClassName="payments", podAnnotations={"prometheus.io/path": "/other"})
+    pod, annotations = deployment["template"]["spec"], deployment["template"]["metadata"]["annotations"]
+    assert pod["priorityClassName"] == "payments"
+    assert [(each["topologyKey"], each["labelSelector"]) for each in pod["topologySpreadConstraints"]] == [
+        (key, deployment["selector"]) for key in ("kubernetes.io/hostname", "topology.kubernetes.io/zone")]
+    assert [annotations[f"prometheus.io/{name}"] for name in ("scrape", "port", "path")] == ["true", "8081", "/other"]
+
+
 @pytest.mark.parametrize("values, cure", [
     ({"image": {"repository": "registry.example.com/idem:1"}}, "into image.tag"),
     ({"image": {"repository": f"idem@{DIGEST}"}}, "into image.tag"),

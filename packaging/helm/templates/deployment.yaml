@@ -22,12 +22,21 @@ spec:
     metadata:
       labels: {{ include "idem.strings" (merge (include "idem.selector" . | fromYaml) (.Values.podLabels | default dict)) }}
       {{- /* A new URI replaces the pods. */}}
-      annotations: {{ include "idem.strings" (merge (dict "checksum/store" (sha256sum $uri)) (.Values.podAnnotations | default dict)) }}
+      {{- $annotations := merge (dict "checksum/store" (sha256sum $uri)) (.Values.podAnnotations | default dict) }}
+      {{- if dig "annotations" true (.Values.metrics | default dict) }}
+      {{- range $name, $value := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8081" "prometheus.io/path" "/metrics" }}
+      {{- if not (hasKey $annotations $name) }}{{ $_ := set $annotations $name $value }}{{ end }}
+      {{- end }}
+      {{- end }}
+      annotations: {{ include "idem.strings" $annotations }}
     spec:
       {{- $late := and (gt (int .Values.replicas) 1) (ne (get (.Values.options | default dict) "defaults" | default "off" | toString) "off") }}
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.upstreamTimeoutSeconds 30 (ternary 600 0 $late) }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
       {{- end }}
       automountServiceAccountToken: false
       # They would add variables that begin with IDEM_.
@@ -37,7 +46,17 @@ spec:
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
       affinity: {{ toJson .Values.affinity }}
+      {{- if .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
+      {{- else }}
+      topologySpreadConstraints:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - maxSkew: 1
+          topologyKey: {{ . }}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {{ include "idem.selector" $ | fromYaml | toJson }}}
+        {{- end }}
+      {{- end }}
       containers:
         - name: idem
           image: {{ print $repository (ternary "@" ":" (hasPrefix "sha256:" $tag)) $tag | quote }}
