@@ -50,6 +50,7 @@ module_sources = files(
   'counters/zone.c',
   'flow/answer.c',
   'flow/claim.c',
+  'flow/execute.c',
   'flow/handler.c',
   'flow/verdict.c',
   'gateway/headers.c',

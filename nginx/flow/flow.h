@@ -1,7 +1,7 @@
 
 /*
  * The flow of a request: it takes the steps, answers, counts and goes on.  Read
- * handler.c, claim.c, verdict.c and answer.c in this order.
+ * handler.c, claim.c, verdict.c, execute.c and answer.c in this order.
  *
  * A function that returns ngx_int_t says how the request goes on:
  *
@@ -33,6 +33,11 @@ ngx_int_t ngx_http_idempotency_replay(ngx_http_request_t *r,
 /* claim.c */
 
 void ngx_http_idempotency_read_request(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
+
+/* execute.c */
+
+ngx_int_t ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
 /* handler.c */
