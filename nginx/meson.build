@@ -72,6 +72,8 @@ module_sources = files(
   'policy/html.c',
   'policy/json.c',
   'policy/location.c',
+  'probe/hold.c',
+  'probe/send.c',
   'request/age.c',
   'request/ask.c',
   'request/body.c',

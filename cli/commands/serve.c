@@ -114,7 +114,7 @@ const struct command command_serve = {
 		      "  --ttl TIME               how long keys are kept (default: 24h)\n"
 		      "  --required off           let requests without a key pass\n"
 		      "  --observe                only log what a guard would do\n"
-		      "  --status ADDRESS:PORT    the status page, metrics and probes\n"
+		      "  --status ADDRESS:PORT    the status page, metrics and health checks\n"
 		      "  --check                  validate the configuration and exit\n\n"
 		      "\"idem serve --help\" lists all options.\n",
 	.help = "Runs a gateway in front of an HTTP API. It executes the first request with each "

@@ -184,6 +184,8 @@ add_general(struct plan *plan)
 	                  spell_for_nginx(serve->shutdown_timeout, (char[TIME_TEXT_LEN]){0}), NULL) &&
 	       add_option(plan, "http client_max_body_size", serve->max_body, "64m") &&
 	       add_all(plan, texts, COUNT(texts)) && add_connections(plan) && add_idle_time(plan) &&
+	       add_option(plan, "upstream keepalive_time",
+	                  spell_for_nginx(serve->upstream_age, (char[TIME_TEXT_LEN]){0}), NULL) &&
 	       ((serve->tls_cert == NULL && serve->admin_tls == NULL) ||
 	        words_add(&plan->defaults, "http ssl_protocols=TLSv1.2 TLSv1.3")) &&
 	       add_environment(plan);

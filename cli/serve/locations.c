@@ -411,10 +411,23 @@ keeps_its_path(const struct block *route)
 	return false;
 }
 
+/* False, said why: gRPC has no HEAD. */
+static bool
+can_probe(const struct plan *plan)
+{
+	for (const struct directive *each = plan->all; each < plan->all + plan->count; each++)
+		if (plan->upstream.grpc && strcmp(each->name, "idempotency_probe") == 0 &&
+		    strcmp(each->value, "off") != 0) {
+			say("\"probe\" sends HEAD, which a gRPC upstream does not answer: remove it");
+			return serve_blame(plan->serve, "set", each->text);
+		}
+	return true;
+}
+
 bool
 plan_put_routes(FILE *out, const struct plan *plan)
 {
-	bool good = true;
+	bool good = can_probe(plan);
 
 	for (size_t i = 0; good && i < plan->serve->guards.count; i++)
 		good = stays_guarded(plan, plan->serve->guards.all[i]);

@@ -57,7 +57,7 @@ struct serve {
 	char *tls_cert, *tls_key, *upstream_ca, *upstream_host, *upstream_name;
 	char *upstream_idle, *upstream_timeout, *drain_delay,
 		*shutdown_timeout; /* times, as nginx has them */
-	char *unguarded_shutdown_timeout;
+	char *upstream_age, *unguarded_shutdown_timeout;
 	char *http2; /* "on", "off" */
 	enum http2_form http2_form;
 	char *workers, *user;

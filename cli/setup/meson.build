@@ -1,5 +1,6 @@
 setup_sources = files(
   'credential.c',
+  'health.c',
   'identify.c',
   'probe.c',
   'questions.c',

@@ -100,7 +100,8 @@ configure(struct transfer *transfer, const struct probe_request *request)
 	CURL *curl = transfer->curl;
 
 	return curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK && /* nginx uses none */
-	       curl_easy_setopt(curl, CURLOPT_NOBODY, (long)(request->path == NULL)) == CURLE_OK &&
+	       curl_easy_setopt(curl, CURLOPT_NOBODY, (long)(request->path == NULL || request->is_trial)) ==
+	               CURLE_OK &&
 	       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, transfer->headers) == CURLE_OK &&
 	       curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, receive) == CURLE_OK &&
 	       curl_easy_setopt(curl, CURLOPT_WRITEDATA, transfer) == CURLE_OK &&
@@ -154,7 +155,7 @@ probe_send(struct findings *findings, const struct serve *serve, const struct pr
 		code = curl_easy_perform(transfer.curl);
 	if (code == CURLE_OK)
 		code = read_response(&transfer, request->wanted_header, ret_response);
-	if (code != CURLE_OK)
+	if (code != CURLE_OK && !request->is_trial)
 		found_problem(findings, find_cure(code), "no answer from the API at %s: %s",
 		              request->upstream,
 		              transfer.error[0] != '\0' ? transfer.error : curl_easy_strerror(code));

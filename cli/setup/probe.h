@@ -16,6 +16,7 @@ struct probe_request {
 	const char *path;            /* NULL: a HEAD for the root */
 	const struct words *headers; /* "Name: value"; or NULL */
 	const char *wanted_header;   /* of the response; or NULL */
+	bool is_trial;               /* send HEAD, and report no failure */
 	bool as_https;               /* say that the client has used TLS */
 	uint64_t timeout_ms;
 };

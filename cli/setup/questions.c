@@ -300,5 +300,7 @@ setup_ask(struct setup *setup)
 		good = setup->no_check || reaches_api(setup, setup->serve.upstreams.all[i]);
 	for (size_t i = 0; good && i < sizeof questions / sizeof *questions; i++)
 		good = settle(setup, &questions[i]);
+	if (good)
+		setup_find_probe(setup);
 	return good;
 }

@@ -11,7 +11,8 @@ struct setup {
 	struct serve serve; /* the flags and the answers */
 	const char *file;   /* to be written */
 	const char *credential_file;
-	const char *host; /* the API's public name, for the checks; or NULL */
+	const char *host;  /* the API's public name, for the checks; or NULL */
+	const char *probe; /* the value that was found for that setting; or NULL */
 	bool yes, no_check;
 	struct findings findings;
 };
@@ -41,6 +42,13 @@ const char *credential_skip_scheme(const char *value);
 
 bool setup_check_token(struct setup *setup, const struct caller *caller, const struct words *headers);
 bool setup_check_whoami(struct setup *setup, const struct caller *caller, const struct words *headers);
+
+/* health.c */
+
+/* False if a flag has named a probe, or the upstream can have none. */
+bool setup_needs_probe(const struct setup *setup);
+/* Sets probe, or says that it has found none. */
+void setup_find_probe(struct setup *setup);
 
 /* identify.c */
 

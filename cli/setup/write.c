@@ -18,6 +18,8 @@ static const struct section {
 	{"defaults", "# The recommended defaults. An upgrade never changes them.\n", NULL},
 	{"upstream listen trusted-proxy",
          "# Your API, where clients connect, and any balancer before Idem.\n", NULL},
+	{"upstream-idle upstream-age",
+         "# Connections to the API end early, so that none outlives its server.\n", NULL},
 	{"caller", "# Each caller has its own keys. Before you change this, see former-caller.\n", NULL},
 	{"store store-file",
          "# Where keys are kept. All replicas need this store, and no other API may use it.\n", NULL},
@@ -27,7 +29,7 @@ static const struct section {
          NULL},
 	{"route guard", "# What is guarded. A route's settings, such as ttl=7d, go on the same line.\n",
          "# Every path is guarded. To guard only some, list them:\n#route POST /users/{id}/refunds\n"},
-	{"status", "# The status page, metrics and probes. They have no password.\n", NULL},
+	{"status", "# The status page, metrics and health checks. They have no password.\n", NULL},
 	{"unguarded-shutdown-timeout",
          "# At a stop, Idem waits for guarded requests, but only this long for others.\n", NULL},
 	{"observe", "# Once \"idem report\" says Ready, change this to off to start guarding.\n", NULL},
@@ -168,6 +170,8 @@ set_defaults(struct serve *serve)
 	       (serve->listens.count > 0 || words_add(&serve->listens, "%u", choose_port(serve, 8080))) &&
 	       (serve->unguarded_shutdown_timeout != NULL ||
 	        set_text(&serve->unguarded_shutdown_timeout, "15s")) &&
+	       (serve->upstream_idle != NULL || set_text(&serve->upstream_idle, "50ms")) &&
+	       (serve->upstream_age != NULL || set_text(&serve->upstream_age, "2s")) &&
 	       (serve->status != NULL || set_text(&serve->status, "127.0.0.1:%u", choose_port(serve, 8081)));
 }
 
@@ -234,6 +238,12 @@ write_config(struct setup *setup, struct words *created)
 	for (size_t i = 0; i < SECTIONS; i++)
 		if (!put_section(out, serve, i, sections[i].comment) && sections[i].otherwise != NULL)
 			(void)fprintf(out, "\n%s", sections[i].otherwise);
+	if (setup_needs_probe(setup))
+		(void)fprintf(out,
+		              "\n# Idem holds requests while the API does not answer HEAD for this "
+		              "path.\n%sprobe %s\n",
+		              setup->probe != NULL ? "" : "#",
+		              setup->probe != NULL ? setup->probe : "/health");
 	if (serve->observe != NULL && serve_find_set(serve, "idempotency_required") == NULL)
 		(void)fputs("\n# Requests without a key pass unguarded. Remove this when all clients send "
 		            "one.\nrequired off\n",

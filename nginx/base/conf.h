@@ -60,6 +60,15 @@ typedef struct {
 } ngx_http_idempotency_target_t;
 
 
+/* One "idempotency_probe". */
+typedef struct {
+    ngx_http_idempotency_target_t    target;
+    ngx_str_t                        request;  /* all that is sent */
+} ngx_http_idempotency_probe_t;
+
+typedef struct ngx_http_idempotency_prober_s  ngx_http_idempotency_prober_t;
+
+
 /* One "idempotency_whoami". */
 typedef struct {
     ngx_http_idempotency_target_t    target;
@@ -173,6 +182,7 @@ typedef struct {
     ngx_array_t                      rows;     /* ngx_http_idempotency_row_t * */
     ngx_http_idempotency_table_t    *table;    /* NULL: there is no store */
     ngx_http_idempotency_route_t    *routes;
+    ngx_http_idempotency_prober_t   *probers;
     ngx_str_t                        status_policy;  /* of the status page */
     ngx_int_t                        passage;  /* index of a variable */
     ngx_int_t                        slice_range;  /* or NGX_ERROR */
@@ -307,6 +317,8 @@ struct ngx_http_idempotency_loc_conf_s {
                                                /* struct idem_content_rule */
     ngx_uint_t                       in_doubt;
     ngx_http_idempotency_target_t    ask;      /* of "ask=" */
+    ngx_http_idempotency_probe_t    *probe;    /* or NULL */
+    ngx_http_idempotency_prober_t   *prober;   /* NULL: nothing is held */
 
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
     ngx_str_t                        trace_header;      /* empty: none */

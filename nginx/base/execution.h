@@ -147,6 +147,7 @@ typedef struct {
     ngx_http_event_handler_pt        flush_answer;   /* until that is written */
 
     /* of the tries */
+    unsigned    is_trial:1;      /* of a probe that fails */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
     unsigned    timed_out:1;     /* the last one */
     unsigned    refusal_counts:1;  /* refused_try was not executed */

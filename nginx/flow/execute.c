@@ -1,16 +1,27 @@
 
 /*
- * A request that has claimed its key goes to the backend.
+ * A request that has claimed its key goes to the backend, once that is up.
  */
 
 
 #include "flow.h"
+#include "../../src/engine/guard_lease.h"
+
+
+static void ngx_http_idempotency_unhold(ngx_http_idempotency_ctx_t *ctx,
+    enum idem_probe_step step);
+static ngx_int_t ngx_http_idempotency_begin_execution(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_probe_step step);
+static ngx_int_t ngx_http_idempotency_refuse_held(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx);
 
 
 ngx_int_t
 ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    enum idem_probe_step  step;
+
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
 
         /* it is too late to record an observed duplicate's response */
@@ -25,6 +36,49 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
         return NGX_DECLINED;
     }
 
+    step = ctx->conf->prober
+           ? ngx_http_idempotency_hold(ctx, ngx_http_idempotency_unhold)
+           : IDEM_PROBE_SEND;
+
+    if (step != IDEM_PROBE_HOLD) {
+        return ngx_http_idempotency_begin_execution(r, ctx, step);
+    }
+
+    /* if the client leaves now, its key is released */
+
+    return ngx_http_idempotency_park(r);
+}
+
+
+static void
+ngx_http_idempotency_unhold(ngx_http_idempotency_ctx_t *ctx,
+    enum idem_probe_step step)
+{
+    ngx_connection_t    *c;
+    ngx_http_request_t  *r;
+
+    r = ctx->request;
+    c = r->connection;
+
+    ngx_http_set_log_request(c->log, r);
+    c->log->action = NULL;
+
+    /* the store has been down as well, and a retry may have the key by now */
+
+    if (idem_guard_lease_is_over(ctx->guard)) {
+        step = IDEM_PROBE_REFUSE;
+    }
+
+    ngx_http_idempotency_resume(r, ctx,
+                           ngx_http_idempotency_begin_execution(r, ctx, step));
+    ngx_http_run_posted_requests(c);
+}
+
+
+static ngx_int_t
+ngx_http_idempotency_begin_execution(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, enum idem_probe_step step)
+{
     ctx->exec = ctx->observed ? ctx->observed
                               : ngx_http_idempotency_create_exec(r, ctx);
     if (ctx->exec == NULL) {
@@ -35,11 +89,16 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
 
     ctx->attempt = idem_guard_attempt(ctx->guard);
     ctx->exec->began = ngx_current_msec;
+    ctx->exec->is_trial = (step == IDEM_PROBE_TRY);
     ctx->exec->evidence.earlier_doubt = (ctx->attempt > 1);
     ctx->result = IDEM_RESULT_EXECUTED;
 
     if (ctx->outer) {
         ctx->attempt += ctx->outer->attempt - 1;
+    }
+
+    if (step == IDEM_PROBE_REFUSE) {
+        return ngx_http_idempotency_refuse_held(r, ctx);
     }
 
     ngx_http_idempotency_add(ctx->conf->row,
@@ -51,4 +110,38 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
 
     return (ngx_http_idempotency_prepare_execution(r, ctx->exec) == NGX_OK)
            ? NGX_DECLINED : NGX_ERROR;
+}
+
+
+/*
+ * The execution ends with nothing sent, which releases a first attempt's key.
+ * A later attempt returns to doubt, and so must not get 503: with Retry-After,
+ * that tells an outer gateway that nothing was ever executed.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_refuse_held(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_str_t  seconds;
+
+    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                  "idempotency: the request is not sent, because the backend "
+                  "still fails its probe \"%V\"",
+                  &ctx->conf->probe->target.path);
+
+    r->read_event_handler = ngx_http_block_reading;
+
+    if (ngx_http_idempotency_format(r->pool, &seconds, NGX_INT64_LEN, "%uL",
+                            (ctx->conf->settings.retry_after_ms + 999) / 1000)
+        != NGX_OK
+        || ngx_http_idempotency_add_field(r, "Retry-After",
+                                          (char *) seconds.data)
+           != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    return (ctx->attempt > 1) ? NGX_HTTP_BAD_GATEWAY
+                              : NGX_HTTP_SERVICE_UNAVAILABLE;
 }

@@ -78,7 +78,7 @@ ngx_http_idempotency_after_access(ngx_http_request_t *r)
     ngx_http_idempotency_ctx_t       *ctx;
     ngx_http_idempotency_loc_conf_t  *conf;
 
-    if (r != r->main || r->post_action) {
+    if (r != r->main || r->post_action || ngx_http_idempotency_is_probe(r)) {
         return NGX_DECLINED;
     }
 
@@ -318,6 +318,7 @@ ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
     }
 
     ngx_http_idempotency_turn_leave(ctx);
+    ngx_http_idempotency_leave_hold(ctx);
     ngx_http_idempotency_peek_cancel(ctx);
     ngx_http_idempotency_waiter_remove(ctx);
     ngx_http_idempotency_ask_restore(ctx->ask);

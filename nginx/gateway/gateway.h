@@ -9,6 +9,7 @@
 #define _NGX_HTTP_IDEM_SERVE_H_INCLUDED_
 
 
+#include "../probe/probe.h"
 #include "../stores/stores.h"
 
 

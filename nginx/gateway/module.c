@@ -231,7 +231,8 @@ ngx_http_idem_serve_handler(ngx_http_request_t *r)
         r->keepalive = 0;
     }
 
-    return ngx_http_idem_serve_filter_headers(r, conf);
+    return ngx_http_idempotency_is_probe(r)
+           ? NGX_DECLINED : ngx_http_idem_serve_filter_headers(r, conf);
 }
 
 

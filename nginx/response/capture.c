@@ -43,6 +43,11 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
     ngx_http_idempotency_ctx_t   *ctx;
     ngx_http_idempotency_exec_t  *ex;
 
+    if (r == r->main && ngx_http_idempotency_is_probe(r)) {
+        ngx_http_idempotency_probe_answered(r);
+        return ngx_http_idempotency_next_header_filter(r);
+    }
+
     ctx = ngx_http_idempotency_get_ctx(r);
 
     if (ctx && r != r->main && ngx_http_idempotency_is_question(r, ctx)) {
@@ -120,6 +125,7 @@ ngx_http_idempotency_capture_header(ngx_http_request_t *r,
     ngx_uint_t  stream;
 
     ngx_http_idempotency_note_handler(ex);
+    ngx_http_idempotency_tell_prober(ex);
     ngx_http_idempotency_watch(r, ex->ctx);
     ngx_http_idempotency_watch_sender(r, ex->ctx);
 

@@ -8,6 +8,7 @@
 #define _NGX_HTTP_IDEMPOTENCY_RESPONSE_H_INCLUDED_
 
 
+#include "../probe/probe.h"
 #include "../scope/scope.h"
 #include "../stores/stores.h"
 #include "../../src/engine/doubt.h"

@@ -132,6 +132,13 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
+    { ngx_string("idempotency_probe"),
+      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE12,
+      ngx_http_idempotency_set_probe,
+      NGX_HTTP_LOC_CONF_OFFSET,
+      offsetof(ngx_http_idempotency_loc_conf_t, probe),
+      NULL },
+
     { ngx_string("idempotency_whoami"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE123,
       ngx_http_idempotency_set_whoami,

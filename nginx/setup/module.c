@@ -155,6 +155,7 @@ ngx_http_idempotency_add_handlers(ngx_conf_t *cf)
         ngx_http_handler_pt     handler;
     } first[] = {
         { NGX_HTTP_POST_READ_PHASE, ngx_http_idempotency_check_orphans },
+        { NGX_HTTP_POST_READ_PHASE, ngx_http_idempotency_mark_probe },
         { NGX_HTTP_SERVER_REWRITE_PHASE, ngx_http_idempotency_expect_sets },
         { NGX_HTTP_SERVER_REWRITE_PHASE, ngx_http_idempotency_after_redirect },
         { NGX_HTTP_REWRITE_PHASE, ngx_http_idempotency_expect_sets },

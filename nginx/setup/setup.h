@@ -181,6 +181,8 @@ void ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
 
 /* values.c */
 
+char *ngx_http_idempotency_set_probe(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
 char *ngx_http_idempotency_read_target(ngx_conf_t *cf, ngx_str_t *value,
     size_t prefix, ngx_http_idempotency_target_t *target);
 char *ngx_http_idempotency_set_setting(ngx_conf_t *cf, ngx_command_t *cmd,

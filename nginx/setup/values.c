@@ -212,6 +212,68 @@ ngx_http_idempotency_set_in_doubt(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
+char *
+ngx_http_idempotency_set_probe(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
+{
+    ngx_http_idempotency_loc_conf_t *lcf = conf;
+
+    ngx_str_t                     *value, host;
+    ngx_http_idempotency_probe_t  *probe;
+
+    static char  letters[] = "abcdefghijklmnopqrstuvwxyz0123456789"
+                             "ABCDEFGHIJKLMNOPQRSTUVWXYZ.-_:[]";
+
+    if (lcf->probe != NGX_CONF_UNSET_PTR) {
+        return "is duplicate";
+    }
+
+    value = cf->args->elts;
+    lcf->probe = NULL;
+
+    if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
+        return NGX_CONF_OK;
+    }
+
+    probe = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_probe_t));
+
+    if (probe == NULL
+        || ngx_http_idempotency_read_target(cf, &value[1], 0, &probe->target)
+           != NGX_CONF_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    ngx_str_set(&host, "");
+
+    if (cf->args->nelts == 3
+        && (!ngx_http_idempotency_after(&value[2], "host=", &host)
+            || host.len == 0
+            || strspn((char *) host.data, letters) != host.len))
+    {
+        return ngx_http_idempotency_invalid(cf, &value[2],
+                   "it must be a fixed name, as in \"host=api.example.com\"");
+    }
+
+    /* an API that demands HTTPS would redirect a probe without that field */
+
+    if (ngx_http_idempotency_format(cf->pool, &probe->request,
+                                    128 + value[1].len + host.len,
+                                    "HEAD %V HTTP/1.0" CRLF "%s%V%s"
+                                    "User-Agent: idem-probe" CRLF
+                                    "X-Forwarded-Proto: https" CRLF CRLF,
+                                    &value[1], host.len ? "Host: " : "", &host,
+                                    host.len ? CRLF : "")
+        != NGX_OK)
+    {
+        return NGX_CONF_ERROR;
+    }
+
+    lcf->probe = probe;
+
+    return NGX_CONF_OK;
+}
+
+
 /* The location may have variables in what it passes on; its name has none. */
 
 char *

@@ -10,6 +10,7 @@ http_sources = files(
   'key_header.c',
   'next.c',
   'pin.c',
+  'probe.c',
   'record.c',
   'redirect.c',
   'replay.c',

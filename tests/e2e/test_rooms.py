@@ -14,7 +14,7 @@ from harness.packaged import packaged
 pytestmark = pytest.mark.memory_only("no store is used")
 
 # From the bottom up. A room uses only those before it.
-ROOMS = ["base", "counters", "stores", "token", "scope", "response", "request", "flow", "log", "status", "admin", "policy", "gateway", "setup"]
+ROOMS = ["base", "counters", "stores", "token", "scope", "probe", "response", "request", "flow", "log", "status", "admin", "policy", "gateway", "setup"]
 HOUSE = pathlib.Path(ROOT, "nginx").resolve()
 # The same for the Redis store. Its other files are below all of these, except store.c, which joins them.
 REDIS_LAYERS = ["net", "topology", "health", "ops", "store.c"]

@@ -8,6 +8,7 @@ unit_tests = {
   'response': ['test_response.c'],
   'answers': ['test_answers.c'],
   'judge': ['test_judge.c'],
+  'probe': ['test_probe.c'],
   'step': ['test_step.c'],
   'guard': [
     'guard/world.c',

@@ -32,7 +32,7 @@ class Site(http.server.BaseHTTPRequestHandler):
         self.server.seen.append((self.command, self.path, self.headers["Cookie"]))
         url, path = self.server.url, self.path.removeprefix("/secure")
         pages = {"/.well-known/openid-configuration": {"issuer": url + "/", "jwks_uri": url + "/keys"}, "/keys": {"keys": [SIGNER.jwk]},
-                 "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}}
+                 "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}, **dict.fromkeys(self.server.pages)}
         if path != self.path and self.headers["Host"] != "shop.example":
             self.send_response(400)
         elif path == "/moved" or (path != self.path and self.headers["X-Forwarded-Proto"] != "https"):
@@ -57,7 +57,7 @@ class Site(http.server.BaseHTTPRequestHandler):
 def site(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site) as server:
-        server.url, server.seen = f"http://127.0.0.1:{server.server_port}", []
+        server.url, server.seen, server.pages = f"http://127.0.0.1:{server.server_port}", [], []
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()
@@ -131,6 +131,38 @@ def test_an_api_that_refuses_the_host_is_not_called_ok(site):
     words = ("setup", site.url + "/secure", "--yes", "--store", "lmdb:keys", *listeners())
     assert "would loop" in idem(*words, "--host", "shop.example", code=3)
     assert "redirects cannot be checked" in idem(*words)
+
+
+@pytest.mark.parametrize("pages, options, line", [
+    (["/", "/healthz"], [], "probe /healthz"),
+    (["/health", "/api/up"], ["--route", "POST /api/v1/charges"], "probe /api/up"),
+    (["/health"], ["--host", "shop.example"], "probe /health host=shop.example"),
+    (["/health"], ["--probe", "/mine"], "probe /mine"),
+    (["/orders/health"], ["--route", "POST /orders/*"], None)])
+def test_a_probe_is_found_or_its_lack_is_said(site, tmp_path, pages, options, line):
+    site.pages = pages
+    said = idem("setup", site.url, "--yes", "--store", "lmdb:keys", *options, *listeners())
+    lines = lines_of(tmp_path / "idem.conf")
+    assert [each for each in lines if each.startswith("probe")] == [line] * bool(line)
+    assert ("Found no path" in said) == (line is None) and lines >= {"upstream-idle 50ms", "upstream-age 2s"}
+
+
+def test_the_gateway_of_that_file_sends_the_probe_and_a_route_may_have_its_own(site, key):
+    site.pages = ["/health"]
+    idem("setup", site.url, "--yes", "--observe", "off", "--host", "shop.example", "--store", "lmdb:keys", *listeners(),
+         "--route", "POST /charges", "--route", "POST /bills probe=/anybody", "--route", "POST /notes probe=off")
+    site.seen.clear()
+    with Served(".", "--defaults", "0.5", scope=None, own_store=False) as gateway:
+        for path in ("/charges", "/bills", "/notes"):
+            request(gateway, path, f"{path}-{key}", headers=[("Authorization", "ann")])
+    assert [path for _, path, _ in site.seen] == ["/health", "/charges", "/anybody", "/bills", "/notes"]
+
+
+def test_a_grpc_upstream_gets_no_probe(site, tmp_path):
+    idem("serve", "--upstream", "grpc://127.0.0.1:1", "--probe", "/health", "--print-config", code=2)
+    assert "a gRPC upstream does not answer" in idem.said
+    idem("setup", "grpc://127.0.0.1:1", "--yes", "--no-check")
+    assert "probe " not in (tmp_path / "idem.conf").read_text()
 
 
 def test_the_warnings_of_the_start_are_shown(site):

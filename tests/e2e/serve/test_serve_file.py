@@ -161,6 +161,7 @@ OPTIONS = {
                     "-u", "https://a"),
     "upstream-host": ("one", "two:1", "proxy_set_header Host one;", "proxy_set_header Host two:1;"),
     "upstream-name": ("one", "two", 'proxy_ssl_name "one";', 'proxy_ssl_name "two";', "-u", "https://a"),
+    "upstream-age": ("2s", "3s", "keepalive_time 2s;", "keepalive_time 3s;"),
     "upstream-idle": ("2s", "3s", "keepalive_timeout 2s;", "keepalive_timeout 3s;"),
     "upstream-timeout": ("2s", "3m", "proxy_read_timeout 2s;", "proxy_read_timeout 3m;"),
     "trusted-proxy": ("10.0.0.0/8", "::1", "set_real_ip_from 10.0.0.0/8;", "set_real_ip_from ::1;"),

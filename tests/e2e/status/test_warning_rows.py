@@ -32,6 +32,7 @@ IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-mis
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "slashless-unguarded",
             "jwks-without-tls", "upstream-unnamed"}  # test_serve_warnings.py
+ELSEWHERE = ["probe-wrong", "probe-wrong", "rejection-committed"]  # protocol/test_probe.py, and tests/helpers/test_outcomes.py
 BELOW = {"store-volatile", "store-on-network", "no-record", "redirect-committed", "rejection-committed"}
 
 
@@ -151,8 +152,8 @@ def test_so_is_a_rejection_that_was_committed(play, route, rejection):
 def test_every_row_has_a_case_and_every_code_one_harm(nginx):
     rows = read_table("warnings")
     codes = {row["code"] for row in rows if "gateway" in row}
-    # Rows share a code only if one is found at the start and one in requests. "idem serve" has two for option-ignored.
-    tested = [*{case.code for case in AT_START}, *{case.code for case in IN_REQUESTS}, *OF_SERVE, "option-ignored", *BELOW]
+    # Most rows that share a code are one at the start and one in requests. "idem serve" has two for option-ignored.
+    tested = [*{case.code for case in AT_START}, *{case.code for case in IN_REQUESTS}, *OF_SERVE, "option-ignored", *BELOW, *ELSEWHERE]
     assert sorted(row["code"] for row in rows if "gateway" in row) == sorted(tested)
     assert len({(row["code"], row["harm"]) for row in rows}) == len({row["code"] for row in rows})
     assert codes == set(re.search(r"one of (.*) in /", nginx("idempotency_silence typo;", run=False).test()[1])[1].split(", "))

@@ -1,0 +1,203 @@
+
+/*
+ * Keeps claimed requests in a queue until the backend is known to be up.
+ */
+
+
+#include "probe.h"
+
+
+static void ngx_http_idempotency_wake_held(ngx_event_t *ev);
+static enum idem_probe_step ngx_http_idempotency_decide_hold(
+    ngx_http_idempotency_prober_t *prober, ngx_msec_t came);
+static void ngx_http_idempotency_probe_if_due(
+    ngx_http_idempotency_prober_t *prober);
+
+
+/* Locations of one server that name the same probe share its state. */
+
+ngx_int_t
+ngx_http_idempotency_add_prober(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    ngx_http_core_srv_conf_t          *cscf;
+    ngx_http_idempotency_prober_t     *prober;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    if (conf->probe == NULL || conf->observe) {
+        return NGX_OK;
+    }
+
+    mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
+    cscf = ngx_http_conf_get_module_srv_conf(cf, ngx_http_core_module);
+
+    for (prober = mcf->probers; prober; prober = prober->next) {
+
+        if (prober->address.conf.default_server == cscf
+            && ngx_http_idempotency_equal(&prober->probe->request,
+                                          &conf->probe->request))
+        {
+            conf->prober = prober;
+            return NGX_OK;
+        }
+    }
+
+    prober = ngx_pcalloc(cf->pool, sizeof(ngx_http_idempotency_prober_t));
+    if (prober == NULL) {
+        return NGX_ERROR;
+    }
+
+    prober->state.shared = ngx_http_idempotency_alloc_shared(cf,
+                                              sizeof(struct idem_probe_shared));
+    if (prober->state.shared == NULL) {
+        return NGX_ERROR;
+    }
+
+    prober->probe = conf->probe;
+    prober->watch = conf->watch;
+
+    ngx_queue_init(&prober->held);
+
+    prober->wake.handler = ngx_http_idempotency_wake_held;
+    prober->wake.data = prober;
+    prober->wake.log = &cf->cycle->new_log;
+
+    ngx_http_idempotency_init_sender(prober, cscf);
+
+    prober->next = mcf->probers;
+    mcf->probers = prober;
+
+    conf->prober = prober;
+
+    return NGX_OK;
+}
+
+
+/* After IDEM_PROBE_HOLD, unhold() is called, unless the request leaves. */
+
+enum idem_probe_step
+ngx_http_idempotency_hold(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_unhold_pt unhold)
+{
+    enum idem_probe_step            step;
+    ngx_http_idempotency_prober_t  *prober;
+
+    prober = ctx->conf->prober;
+
+    step = ngx_queue_empty(&prober->held)
+           ? ngx_http_idempotency_decide_hold(prober, ngx_current_msec)
+           : IDEM_PROBE_HOLD;
+
+    if (step == IDEM_PROBE_HOLD) {
+        prober->unhold = unhold;
+
+        ctx->is_held = 1;
+        ctx->held_since = ngx_current_msec;
+
+        ngx_queue_insert_tail(&prober->held, &ctx->held);
+    }
+
+    return step;
+}
+
+
+void
+ngx_http_idempotency_leave_hold(ngx_http_idempotency_ctx_t *ctx)
+{
+    if (ctx->is_held) {
+        ctx->is_held = 0;
+        ngx_queue_remove(&ctx->held);
+    }
+}
+
+
+static void
+ngx_http_idempotency_wake_held(ngx_event_t *ev)
+{
+    ngx_http_idempotency_prober_t  *prober = ev->data;
+
+    enum idem_probe_step         step;
+    ngx_http_idempotency_ctx_t  *ctx;
+
+    while (!ngx_queue_empty(&prober->held)) {
+        ctx = ngx_queue_data(ngx_queue_head(&prober->held),
+                             ngx_http_idempotency_ctx_t, held);
+
+        step = ngx_http_idempotency_decide_hold(prober, ctx->held_since);
+
+        if (step == IDEM_PROBE_HOLD) {
+            return;
+        }
+
+        ngx_http_idempotency_leave_hold(ctx);
+        prober->unhold(ctx, step);
+    }
+
+    ngx_http_idempotency_probe_if_due(prober);
+}
+
+
+/* Decides about the first request, and starts the probe or timer it needs. */
+
+static enum idem_probe_step
+ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
+    ngx_msec_t came)
+{
+    uint64_t              wake;
+    enum idem_probe_step  step;
+
+    step = idem_probe_decide(&prober->state, came, ngx_current_msec, &wake);
+
+    ngx_http_idempotency_probe_if_due(prober);
+
+    if (step != IDEM_PROBE_HOLD) {
+        return step;
+    }
+
+    /* nginx would leave a timer as it is that is less than 300 ms off */
+
+    if (prober->wake.timer_set) {
+        ngx_del_timer(&prober->wake);
+    }
+
+    ngx_add_timer(&prober->wake, (ngx_msec_t) (wake - ngx_current_msec));
+
+    return step;
+}
+
+
+static void
+ngx_http_idempotency_probe_if_due(ngx_http_idempotency_prober_t *prober)
+{
+    if (prober->socket == (ngx_socket_t) -1
+        && idem_probe_begin(&prober->state, ngx_current_msec))
+    {
+        ngx_http_idempotency_send_probe(prober);
+    }
+}
+
+
+/* Called with the header of an execution's response. */
+
+void
+ngx_http_idempotency_tell_prober(ngx_http_idempotency_exec_t *ex)
+{
+    ngx_http_idempotency_prober_t  *prober;
+
+    prober = ex->conf->prober;
+
+    if (prober == NULL || ex->upstream == NULL) {
+        return;
+    }
+
+    if (idem_probe_note_request(&prober->state, ex->is_trial, ex->began,
+                                ex->upstream->headers_in.status_n))
+    {
+        ngx_http_idempotency_warn(ex->request, prober->watch,
+                                  IDEM_WARN_PROBE_BLIND);
+    }
+
+    if (ex->is_trial) {
+        ngx_post_event(&prober->wake, &ngx_posted_events);
+    }
+}

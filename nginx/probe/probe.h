@@ -1,0 +1,66 @@
+
+/*
+ * "idempotency_probe": holds claimed requests while the backend is down.
+ * src/http/probe.h decides, hold.c keeps the requests, and send.c probes.
+ */
+
+#ifndef _NGX_HTTP_IDEMPOTENCY_PROBE_H_INCLUDED_
+#define _NGX_HTTP_IDEMPOTENCY_PROBE_H_INCLUDED_
+
+
+#include "../counters/counters.h"
+#include "../../src/http/probe.h"
+
+
+/* Gets a held request back, with any step but IDEM_PROBE_HOLD. */
+typedef void (*ngx_http_idempotency_unhold_pt)(ngx_http_idempotency_ctx_t *ctx,
+    enum idem_probe_step step);
+
+
+/* One probe of one server block.  Each worker has its own copy. */
+
+struct ngx_http_idempotency_prober_s {
+    ngx_http_idempotency_prober_t    *next;
+    ngx_http_idempotency_probe_t     *probe;
+    ngx_http_idempotency_watch_t     *watch;     /* of its first location */
+    struct idem_probe                 state;
+
+    /* hold.c */
+    ngx_queue_t                       held;
+    ngx_event_t                       wake;
+    ngx_http_idempotency_unhold_pt    unhold;
+
+    /* send.c: a listening socket that only the probes reach */
+    ngx_listening_t                   listening;
+    ngx_http_port_t                   port;
+    ngx_http_in_addr_t                address;
+
+    /* send.c: the probe that is under way */
+    ngx_socket_t                      socket;    /* -1: there is none */
+    ngx_atomic_uint_t                 number;    /* of its connection */
+    ngx_msec_t                        sent;
+    ngx_uint_t                        status;
+    ngx_event_t                       end;
+};
+
+
+/* hold.c */
+
+ngx_int_t ngx_http_idempotency_add_prober(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
+enum idem_probe_step ngx_http_idempotency_hold(ngx_http_idempotency_ctx_t *ctx,
+    ngx_http_idempotency_unhold_pt unhold);
+void ngx_http_idempotency_leave_hold(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_tell_prober(ngx_http_idempotency_exec_t *ex);
+
+/* send.c */
+
+void ngx_http_idempotency_init_sender(ngx_http_idempotency_prober_t *prober,
+    ngx_http_core_srv_conf_t *cscf);
+void ngx_http_idempotency_send_probe(ngx_http_idempotency_prober_t *prober);
+ngx_uint_t ngx_http_idempotency_is_probe(ngx_http_request_t *r);
+ngx_int_t ngx_http_idempotency_mark_probe(ngx_http_request_t *r);
+void ngx_http_idempotency_probe_answered(ngx_http_request_t *r);
+
+
+#endif /* _NGX_HTTP_IDEMPOTENCY_PROBE_H_INCLUDED_ */

@@ -1,0 +1,203 @@
+/* The rules for probes and held requests. */
+#include "probe.h"
+
+enum {
+	FRESH_MS = 25,  /* for so long, an answer vouches for the backend */
+	HOLD_MS = 5000, /* then a request is refused, or becomes a trial */
+	PAUSE_MS = 100, /* after a probe that has failed */
+	IGNORED_PAUSE_MS = 1000,
+	MIXED_MS = 1000,
+	TRIAL_GAP_MAX_MS = 30000,
+	STREAK = 3, /* a balancer takes turns between its members, and one of them may be dead */
+	STREAK_IF_IGNORED = 10,
+	UNSEEN_MAX = 20,
+};
+
+static uint64_t
+later(uint64_t one, uint64_t other)
+{
+	return one > other ? one : other;
+}
+
+static bool
+is_failure(const struct idem_probe *probe, unsigned status)
+{
+	return status == 0 || (status >= 502 && status <= 504) ||
+	       (status == 404 && probe->shared->has_succeeded);
+}
+
+/* Takes the failed probes of all workers into account.  False: there is no new one. */
+static bool
+take_failures(struct idem_probe *probe, uint64_t now_ms)
+{
+	unsigned long failures = probe->shared->failures;
+
+	if (failures == probe->failures)
+		return false;
+	if (probe->is_down && probe->owed < STREAK)
+		probe->mixed_ms = now_ms;
+	probe->failures = failures;
+	probe->owed = probe->shared->is_ignored ? STREAK_IF_IGNORED : STREAK;
+	probe->is_down = true;
+	return true;
+}
+
+static void
+reset_trials(struct idem_probe_shared *shared)
+{
+	shared->trial_due_ms = 0;
+	shared->trial_gap_ms = 0;
+}
+
+/* The new failure makes every worker count its streak again. */
+static void
+ignore(struct idem_probe_shared *shared)
+{
+	shared->is_ignored = true;
+	shared->failures++;
+}
+
+/* Only one worker gets a trial, and then none for 10, 20, and at most 30 seconds. */
+static bool
+begin_trial(struct idem_probe_shared *shared, uint64_t now_ms)
+{
+	uint64_t due_ms = shared->trial_due_ms, gap_ms = shared->trial_gap_ms + 2 * (uint64_t)HOLD_MS;
+
+	if (gap_ms > TRIAL_GAP_MAX_MS)
+		gap_ms = TRIAL_GAP_MAX_MS;
+	if (now_ms < due_ms ||
+	    !atomic_compare_exchange_strong(&shared->trial_due_ms, &due_ms, now_ms + gap_ms))
+		return false;
+	shared->trial_gap_ms = gap_ms;
+	shared->trial_ends_ms = now_ms + HOLD_MS;
+	return true;
+}
+
+/* The others wait for a trial's answer. */
+static enum idem_probe_step
+end_hold(struct idem_probe_shared *shared, uint64_t came_ms, uint64_t now_ms)
+{
+	if (begin_trial(shared, now_ms))
+		return IDEM_PROBE_TRY;
+	if (now_ms < shared->trial_ends_ms && now_ms - came_ms < 2 * (uint64_t)HOLD_MS)
+		return IDEM_PROBE_HOLD;
+	return IDEM_PROBE_REFUSE;
+}
+
+/* Held requests leave at twice their pace of arrival.  All at once, they would overload the backend. */
+static uint64_t
+find_turn(struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms)
+{
+	if (probe->is_down) {
+		probe->is_down = false;
+		probe->oldest_ms = came_ms;
+		probe->resumed_ms = now_ms;
+	}
+	return later(came_ms, probe->resumed_ms + (came_ms - probe->oldest_ms) / 2);
+}
+
+enum idem_probe_step
+idem_probe_decide(struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms, uint64_t *ret_wake_ms)
+{
+	struct idem_probe_shared *shared = probe->shared;
+	bool is_overdue = now_ms - came_ms >= HOLD_MS;
+	uint64_t turn_ms;
+
+	(void)take_failures(probe, now_ms);
+	*ret_wake_ms = probe->due_ms > now_ms && probe->due_ms - now_ms < PAUSE_MS ? probe->due_ms
+	                                                                           : now_ms + PAUSE_MS;
+
+	/* Good and bad probes still alternate, so waiting will not help. */
+	if (is_overdue && probe->owed > 0 && !shared->is_ignored && now_ms - probe->mixed_ms < MIXED_MS)
+		ignore(shared);
+	probe->is_wanted = probe->owed > 0;
+	if (probe->owed > 0 && !shared->is_ignored)
+		return is_overdue ? end_hold(shared, came_ms, now_ms) : IDEM_PROBE_HOLD;
+
+	turn_ms = find_turn(probe, came_ms, now_ms);
+	if (now_ms < turn_ms) {
+		*ret_wake_ms = turn_ms;
+		return IDEM_PROBE_HOLD;
+	}
+	if (shared->is_ignored || probe->proven_ms + FRESH_MS >= turn_ms)
+		return IDEM_PROBE_SEND;
+	probe->is_wanted = true;
+	return IDEM_PROBE_HOLD;
+}
+
+bool
+idem_probe_begin(struct idem_probe *probe, uint64_t now_ms)
+{
+	if (!probe->is_wanted || now_ms < probe->due_ms)
+		return false;
+	probe->is_wanted = false;
+	probe->began_ignored = probe->shared->is_ignored;
+	return true;
+}
+
+/* If the backend comes back just before a trial, the probe is ignored but not wrong, and fails no more. */
+bool
+idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsigned status)
+{
+	struct idem_probe_shared *shared = probe->shared;
+	bool has_failed = is_failure(probe, status);
+
+	if (status / 100 == 2 && !shared->has_succeeded)
+		shared->has_succeeded = true;
+	if (has_failed) {
+		shared->failures++;
+		shared->unseen = 0;
+	}
+	if (!take_failures(probe, now_ms)) {
+		probe->proven_ms = later(probe->proven_ms, sent_ms);
+		if (probe->owed > 0 && --probe->owed == 0) {
+			shared->is_ignored = false;
+			reset_trials(shared);
+		}
+	}
+	probe->due_ms = now_ms;
+	/* An ignored probe goes in pairs, so that a balancer cannot give all of them to its live member. */
+	if (shared->is_ignored && probe->owed % 2 == 1)
+		probe->is_wanted = true;
+	else if (shared->is_ignored)
+		probe->due_ms += IGNORED_PAUSE_MS;
+	else if (has_failed)
+		probe->due_ms += PAUSE_MS;
+	return has_failed && probe->began_ignored;
+}
+
+/* Another error may come from a proxy, and proves nothing.  But it cost no doubt, so a trial may follow. */
+static void
+end_trial(struct idem_probe *probe, unsigned status)
+{
+	if (!is_failure(probe, status)) {
+		if (status < 400)
+			ignore(probe->shared);
+		else
+			reset_trials(probe->shared);
+	}
+	probe->shared->trial_ends_ms = 0;
+}
+
+/* A failure only demands probes.  Otherwise one route's 503 would hold the requests of all others. */
+bool
+idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_ms, unsigned status)
+{
+	struct idem_probe_shared *shared = probe->shared;
+
+	if (is_trial) {
+		end_trial(probe, status);
+		return false;
+	}
+	if (!is_failure(probe, status)) {
+		/* A server that drains still answers older requests, so the time of sending counts. */
+		probe->proven_ms = later(probe->proven_ms, sent_ms);
+		if (shared->unseen > 0)
+			shared->unseen = 0;
+		return false;
+	}
+	if (probe->owed > 0)
+		return false;
+	probe->owed = STREAK;
+	return status != 404 && ++shared->unseen == UNSEEN_MAX;
+}

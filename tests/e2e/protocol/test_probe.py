@@ -1,0 +1,193 @@
+"""idempotency_probe: a claimed request is held while the backend is down. tests/unit/test_probe.c has the rules' times."""
+import concurrent.futures
+import contextlib
+import uuid
+
+import pytest
+
+from harness.client import Http1, Http2, request
+from harness.outcomes import describe
+from harness.ports import free_port
+from harness.tally import Tally
+from harness.wait import wait_until
+
+PROBE = "idempotency_probe /health;"
+
+
+class Proxy(Tally):
+    """It answers everything with the status `down`, if that is set, and then executes nothing. `health` is the status of /health."""
+    down, health = None, 200
+
+    def __init__(self):
+        super().__init__()
+        self.turned_away = []
+
+    def _answer(self, connection, sent, number):
+        status = self.down or (self.health if sent.path == "/health" else None)
+        if self.down:
+            with self.lock:
+                self.requests.remove(sent)
+                self.turned_away.append(sent.path)
+        if status:
+            sent.query.update(status=[str(status)], len=["0"])
+        return super()._answer(connection, sent, number)
+
+    def await_failed_probes(self, count=2):
+        before = self.turned_away.count("/health")
+        wait_until(lambda: self.turned_away.count("/health") >= before + count, what="probes")
+
+
+@pytest.fixture
+def tally():
+    with contextlib.closing(Proxy()) as proxy:
+        yield proxy
+
+
+def post(gateway, target, key=None, **more):
+    return request(gateway, target, key or str(uuid.uuid4()), **more)
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("status", [502, 503, 504])
+def test_a_request_waits_for_a_restart_and_leaves_no_doubt(guarded, tally, key, status):
+    gateway = guarded(PROBE)
+    tally.down = status
+    with Http1(gateway.port) as client:
+        client.send("/a?status=201", key)
+        tally.await_failed_probes()
+        tally.down = None
+        assert client.read().status == 201
+    assert post(gateway, "/a?status=201", key).replayed
+    assert (tally.count("/a"), set(tally.turned_away)) == (1, {"/health"})
+    assert tally.count("/health") >= 3, "after a failure, one good probe is not enough"
+
+
+def test_a_probe_has_nothing_of_the_client_and_is_not_logged(guarded, tally, key):
+    gateway = guarded("idempotency_probe /health?deep=0 host=api.example; proxy_set_header Host $http_host;")
+    post(gateway, "/a", key, headers=[("Authorization", "secret"), ("Cookie", "a=1")])
+    probe, = tally.seen("/health")
+    assert (probe.method, probe.query["deep"], probe.header("Host"), probe.body) == ("HEAD", ["0"], ["api.example"], b"")
+    assert [probe.header(name) for name in ("Authorization", "Cookie", "Idempotency-Key", "Idempotency-Attempt")] == [[]] * 4
+    post(gateway, "/a", key, headers=[("Authorization", "secret")])
+    assert [" executed " in line or " replayed " in line for line in gateway.results(2)] == [True, True]
+
+
+def test_a_replay_never_waits(guarded, tally, key):
+    gateway = guarded(PROBE, workers=1)
+    post(gateway, "/a", key)
+    tally.down = 502
+    post(gateway, "/unguarded", method="GET", body=None)
+    assert post(gateway, "/a", key).replayed and tally.turned_away == ["/unguarded"]
+
+
+def test_a_dry_run_holds_nothing(nginx, tally, key):
+    gateway = nginx(f"location / {{ idempotency keys observe; {PROBE} proxy_pass http://127.0.0.1:{tally.port}; }}")
+    tally.down = 502
+    assert (post(gateway, "/a", key).status, tally.turned_away) == (502, ["/a"])
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("version", [1, 2])
+def test_the_key_of_a_client_that_leaves_is_released(guarded, tally, key, version):
+    gateway = guarded(PROBE)
+    tally.down = 502
+    with Http1(gateway.port) if version == 1 else Http2(gateway.port2) as client:
+        client.send("/a", key)
+        tally.await_failed_probes()
+    assert " released " in gateway.results(1)[0]
+    tally.down = None
+    assert (describe(post(gateway, "/a", key)), tally.count("/a")) == ("200", 1)
+
+
+def test_after_five_seconds_one_request_is_tried_and_the_others_are_released(guarded, tally):
+    gateway, keys = guarded(PROBE), [str(uuid.uuid4()) for _ in range(6)]
+    tally.down = 502
+    with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+        answers = list(pool.map(lambda key: post(gateway, "/a", key), keys))
+    assert sorted((answer.status, answer.get("Retry-After")) for answer in answers) == [(502, None)] + [(503, "1")] * 5
+    assert tally.turned_away.count("/a") == 1
+    tally.down = None
+    assert sorted(describe(post(gateway, "/a", key)) for key in keys) == ["200"] * 5 + ["409 outcome-unknown"]
+    assert "probe-wrong" not in gateway.log()
+
+
+def test_a_later_attempt_that_is_not_sent_returns_to_doubt(guarded, tally):
+    gateway, keys = guarded(PROBE + "idempotency_in_doubt retry;"), [str(uuid.uuid4()) for _ in range(2)]
+    for key in keys:
+        post(gateway, "/a?status=504", key)
+    tally.down = 502
+    with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+        assert [answer.status for answer in pool.map(lambda key: post(gateway, "/a?status=504", key), keys)] == [502, 502]
+    assert tally.turned_away.count("/a") == 1
+    tally.down = None
+    for key in keys:
+        post(gateway, "/a?status=504", key)
+    assert [sent.header("Idempotency-Attempt") for sent in tally.seen("/a")] == [["1"], ["1"], ["3"], ["3"]]
+
+
+@pytest.mark.parametrize("probe, location", [
+    ("/health", ""), ("/health?gate=never", ""), ("/own", "location = /own { return 200; }")], ids=["fails", "hangs", "is not the backend's"])
+def test_a_wrong_probe_costs_one_pause_and_refuses_nothing(guarded, tally, probe, location):
+    gateway = guarded(f"idempotency_probe {probe};", location)
+    tally.health = 503
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        assert list(pool.map(lambda _: post(gateway, "/a").status, range(6))) == [200] * 6
+    wait_until(lambda: post(gateway, "/a").status == 200 and "[probe-wrong]" in gateway.log(), what="the warning")
+    assert "is not sent" not in gateway.log()
+
+
+def test_a_404_is_a_failure_once_the_probe_has_had_a_success(guarded, tally, key):
+    gateway = guarded(PROBE, workers=1)
+    tally.health = 404
+    assert post(gateway, "/a").status == 200
+    tally.health = 200
+    assert [post(gateway, "/a?status=502").status, post(gateway, "/a?status=502").status] == [502, 502]
+    tally.down = 404
+    with Http1(gateway.port) as client:
+        client.send("/b", key)
+        tally.await_failed_probes()
+        tally.down = None
+        assert client.read().status == 200
+
+
+def test_one_routes_errors_hold_no_other_route_but_are_reported(guarded, tally):
+    gateway = guarded(PROBE, workers=1)
+    for _ in range(30):
+        assert [post(gateway, target).status for target in ("/a?status=503", "/b")] == [503, 200]
+    assert "probe-wrong" not in gateway.log()
+    for _ in range(21):
+        post(gateway, "/a?status=502")
+    assert "perhaps a proxy answers it" in gateway.log()
+
+
+def test_a_route_may_have_its_own_probe_or_none(nginx, tally, key):
+    down = f"proxy_pass http://127.0.0.1:{free_port()};"
+    gateway = nginx(f"""idempotency_probe /down; proxy_connect_timeout 1s;
+        location = /down {{ internal; {down} }}
+        location /own {{ idempotency keys; {PROBE} proxy_pass http://127.0.0.1:{tally.port}; }}
+        location /none {{ idempotency keys; idempotency_probe off; proxy_pass http://127.0.0.1:{tally.port}; }}
+        location / {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}""", workers=1)
+    with Http1(gateway.port) as held:
+        held.send("/held", key)
+        wait_until(lambda: 'HEAD /down' in gateway.log(), what="a failed probe")
+        assert [post(gateway, path).status for path in ("/own", "/none")] == [200, 200]
+        assert [sent.path for sent in tally.requests] == ["/health", "/own", "/none"]
+
+
+def test_a_reload_does_not_lose_a_held_request(guarded, tally, key):
+    gateway = guarded(PROBE)
+    tally.down = 502
+    with Http1(gateway.port) as client:
+        client.send("/a", key)
+        tally.await_failed_probes()
+        assert gateway.reload() == "reloaded"
+        tally.await_failed_probes()
+        tally.down = None
+        assert client.read().status == 200
+
+
+@pytest.mark.parametrize("words, cure", [
+    ("health", 'must begin with "/"'), ("/$uri", "no variables"), ("/a api.example", "host=api.example.com"), ("/a host=$host", "fixed name")])
+def test_a_wrong_directive_is_refused(guarded, words, cure):
+    code, said = guarded(f"idempotency_probe {words};", run=False).test()
+    assert code == 1 and cure in said

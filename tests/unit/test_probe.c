@@ -1,0 +1,213 @@
+/* The rules for probes, with requests that arrive at a steady pace in virtual time. */
+#include "test.h"
+
+#include "../../src/http/probe.h"
+
+enum { START_MS = 1000000, REQUESTS_MAX = 4000, WORKERS = 2 };
+
+struct worker {
+	struct idem_probe probe;
+	uint64_t came_ms[REQUESTS_MAX];
+	size_t first, count;
+	uint64_t probe_sent_ms; /* 0: none is under way */
+};
+
+/* Probes take a millisecond, and requests are answered at once. */
+struct scene {
+	struct idem_probe_shared shared;
+	struct worker workers[WORKERS];
+	uint64_t now_ms;
+	unsigned (*answer)(struct scene *scene, bool is_probe);
+	unsigned turns, arrivals, probes, sent, failed, refused, trials, warnings;
+	uint64_t longest_wait_ms, last_trial_ms, trial_gaps_ms[8];
+};
+
+static void
+note_trial(struct scene *scene)
+{
+	if (scene->trials > 0 && scene->trials <= 8)
+		scene->trial_gaps_ms[scene->trials - 1] = scene->now_ms - scene->last_trial_ms;
+	scene->last_trial_ms = scene->now_ms;
+	scene->trials++;
+}
+
+static void
+let_go(struct scene *scene, struct worker *worker, enum idem_probe_step step)
+{
+	uint64_t waited_ms = scene->now_ms - worker->came_ms[worker->first++ % REQUESTS_MAX];
+	unsigned status;
+
+	if (waited_ms > scene->longest_wait_ms)
+		scene->longest_wait_ms = waited_ms;
+	if (step == IDEM_PROBE_REFUSE) {
+		scene->refused++;
+		return;
+	}
+	if (step == IDEM_PROBE_TRY)
+		note_trial(scene);
+	status = scene->answer(scene, false);
+	scene->sent++;
+	scene->failed += status == 502;
+	scene->warnings +=
+		idem_probe_note_request(&worker->probe, step == IDEM_PROBE_TRY, scene->now_ms, status);
+}
+
+static void
+probe_if_due(struct scene *scene, struct worker *worker)
+{
+	if (worker->probe_sent_ms == 0 && idem_probe_begin(&worker->probe, scene->now_ms)) {
+		worker->probe_sent_ms = scene->now_ms;
+		scene->probes++;
+	}
+}
+
+static void
+work(struct scene *scene, struct worker *worker)
+{
+	uint64_t wake_ms;
+
+	worker->probe.shared = &scene->shared;
+	if (worker->probe_sent_ms != 0)
+		scene->warnings += idem_probe_end(&worker->probe, worker->probe_sent_ms, scene->now_ms,
+		                                  scene->answer(scene, true));
+	worker->probe_sent_ms = 0;
+	while (worker->first < worker->count) {
+		enum idem_probe_step step =
+			idem_probe_decide(&worker->probe, worker->came_ms[worker->first % REQUESTS_MAX],
+		                          scene->now_ms, &wake_ms);
+
+		probe_if_due(scene, worker);
+		if (step == IDEM_PROBE_HOLD) {
+			assert_true(wake_ms > scene->now_ms);
+			return;
+		}
+		let_go(scene, worker, step);
+	}
+	probe_if_due(scene, worker);
+}
+
+/* A request comes every pause_ms, to each worker in turn. */
+static void
+play(struct scene *scene, unsigned (*answer)(struct scene *, bool), uint64_t for_ms, unsigned pause_ms)
+{
+	scene->answer = answer;
+	if (scene->now_ms == 0)
+		scene->now_ms = START_MS;
+	for (uint64_t end_ms = scene->now_ms + for_ms; scene->now_ms < end_ms; scene->now_ms++) {
+		if (scene->now_ms % pause_ms == 0) {
+			struct worker *worker = &scene->workers[scene->arrivals++ % WORKERS];
+
+			worker->came_ms[worker->count++ % REQUESTS_MAX] = scene->now_ms;
+		}
+		for (size_t i = 0; i < WORKERS; i++)
+			work(scene, &scene->workers[i]);
+	}
+}
+
+static unsigned
+is_up(struct scene *scene, bool is_probe)
+{
+	(void)scene;
+	return is_probe ? 200 : 201;
+}
+
+static unsigned
+is_down(struct scene *scene, bool is_probe)
+{
+	(void)scene;
+	(void)is_probe;
+	return 502;
+}
+
+static unsigned
+fails_its_probe(struct scene *scene, bool is_probe)
+{
+	(void)scene;
+	return is_probe ? 503 : 201;
+}
+
+static unsigned
+has_a_dead_member(struct scene *scene, bool is_probe)
+{
+	return scene->turns++ % 2 == 0 ? 502 : is_up(scene, is_probe);
+}
+
+TEST(a_busy_gateway_sends_almost_no_probes)
+{
+	static struct scene scene;
+
+	play(&scene, is_up, 10000, 1);
+	assert_int_equal(scene.sent, 10000);
+	assert_int_equal(scene.probes, WORKERS);
+}
+
+TEST(a_quiet_gateway_looks_before_each_request)
+{
+	static struct scene scene;
+
+	play(&scene, is_up, 1000, 100);
+	assert_int_equal(scene.probes, 10);
+	play(&scene, is_down, 3000, 100);
+	assert_int_equal(scene.failed + scene.refused, 0);
+}
+
+TEST(held_requests_leave_at_twice_their_pace)
+{
+	static struct scene scene;
+	unsigned before;
+
+	play(&scene, is_up, 1000, 10);
+	play(&scene, is_down, 4000, 10);
+	assert_true(scene.failed <= WORKERS);
+	before = scene.sent;
+	play(&scene, is_up, 1100, 10);
+	assert_in_range(scene.sent - before, 195, 222);
+	play(&scene, is_up, 3100, 10);
+	assert_int_equal(scene.sent, scene.arrivals);
+	assert_true(scene.longest_wait_ms < 5000);
+}
+
+TEST(a_long_outage_gets_few_trials)
+{
+	static struct scene scene;
+
+	play(&scene, is_down, 100000, 50);
+	assert_int_equal(scene.trials, 5);
+	assert_int_equal(scene.failed, 5);
+	assert_int_equal(scene.trial_gaps_ms[0], 10000);
+	assert_int_equal(scene.trial_gaps_ms[1], 20000);
+	assert_int_equal(scene.trial_gaps_ms[2], 30000);
+	assert_int_equal(scene.trial_gaps_ms[3], 30000);
+	assert_int_equal(scene.longest_wait_ms, 5000);
+	assert_int_equal(scene.warnings, 0);
+}
+
+TEST(a_wrong_probe_is_ignored_until_it_passes_ten_times)
+{
+	static struct scene scene;
+
+	play(&scene, fails_its_probe, 20000, 50);
+	assert_int_equal(scene.refused, 0);
+	assert_int_equal(scene.trials, 1);
+	assert_true(scene.warnings > 0);
+	assert_int_equal(scene.sent, scene.arrivals);
+	play(&scene, is_up, 3000, 50);
+	assert_true(scene.shared.is_ignored);
+	play(&scene, is_up, 4000, 50);
+	assert_false(scene.shared.is_ignored);
+}
+
+TEST(a_dead_member_of_a_balancer_refuses_nothing)
+{
+	static struct scene scene;
+
+	play(&scene, has_a_dead_member, 4000, 50);
+	assert_int_equal(scene.sent, 0);
+	play(&scene, has_a_dead_member, 20000, 50);
+	assert_int_equal(scene.refused, 0);
+	assert_int_equal(scene.sent, scene.arrivals);
+	for (int minutes = 0; minutes < 5; minutes++) {
+		play(&scene, has_a_dead_member, 60000, 2000);
+		assert_true(scene.shared.is_ignored);
+	}
+}
