@@ -45,7 +45,7 @@ class Clients:
         deadline, pause, response = time.monotonic() + PATIENCE, 0, None
         while not self.aborted.wait(pause * random.uniform(0.5, 1.5)) and time.monotonic() < deadline:
             response = charge(self.scene.gateway, key, query)
-            if response and (problem(response) == "outcome-unknown" or (response.status, response.body) == (201, key.encode())):
+            if response and ((response.status, problem(response)) == (409, "outcome-unknown") or (response.status, response.body) == (201, key.encode())):
                 return response.status != 201
             pause = min(2 * pause + 0.1, 2)
         raise TimeoutError(f"{key} got no final answer; the last was {response and (response.status, response.body)}")
@@ -54,7 +54,6 @@ class Clients:
         """Retries every key once more, which executes any that was wrongly released, and compares the answers with the ledger."""
         served = {key for key, _, in_doubt in self.orders if not in_doubt.result()}
         doubts = {key for key, query, _ in self.orders if self._insist(key, query)}
-        runs = collections.Counter(key for key, _ in self.scene.starts() if key != "probe")
-        assert served <= set(runs), f"the ledger lacks keys that got 201: {served - set(runs)}"
-        return collections.Counter(keys=len(self.orders), doubts=len(doubts), unreached=len(doubts - set(runs)),
-                                   twice=sum(count > 1 for count in runs.values()))
+        ran = {key for key, _ in self.scene.starts()}
+        assert served <= ran, f"the ledger lacks keys that got 201: {served - ran}"
+        return collections.Counter(keys=len(self.orders), doubts=len(doubts), unreached=len(doubts - ran), twice=len(self.scene.list_repeats()))

@@ -5,11 +5,13 @@ import time
 from clients import Clients
 from harness.wait import wait_until
 from scene import PATIENCE
+from service import Service
 
 PAUSE = 1.5  # between two restarts, and the time that a stopped backend stays away
 # Shorter than the defaults, in the events that must wait for them.
 TIMEOUT, LEASE = "--upstream-timeout=3s", "--set=lease=5s"
 SLOW = "ms=4000"
+PRE_STOP = 3
 
 
 def repeat(scene, times, action, *options, pause=PAUSE):
@@ -33,6 +35,17 @@ def restarts(scene, times, name, proxy=None, abrupt=False):
         backend.start()
 
     return repeat(scene, times, restart)
+
+
+def rollouts(scene, times):
+    """A pod leaves its Service, waits in its preStop, and then ends at once, as Node does without a handler for TERM."""
+    def replace(_):
+        old, service.pod = service.pod, scene.backend("node")
+        time.sleep(PRE_STOP)
+        old.kill()
+
+    scene.front = service = Service(scene, scene.backend("node"))
+    return repeat(scene, times, replace, pause=0.5)
 
 
 def bursts(scene, times):
@@ -95,6 +108,8 @@ def store_outage(scene, seconds):
 # Go stands behind the proxies, because it stops equally fast in all setups.
 ROWS = {
     "proxies": ("6 graceful restarts behind nginx or HAProxy", [(restarts, 3, "go", proxy) for proxy in ("nginx", "haproxy")]),
+    "traefik": ("3 graceful restarts behind Traefik", [(restarts, 3, "go", "traefik")]),
+    "service": ("6 rollouts behind a Service with `preStop`", [(rollouts, 6)]),
     "term": ("8 restarts of gunicorn by `TERM`", [(restarts, 8, "gunicorn")]),
     "bursts": ("4 bursts above uvicorn's limit", [(bursts, 4)]),
     "reloads": ("4 reloads and 3 `--max-requests` restarts of gunicorn", [(reloads, 4), (max_requests, 3)]),
@@ -107,3 +122,4 @@ ROWS = {
     "others": ("idle timeouts, 3 rolling restarts of the gateway, 2 s without Redis", [(idle_timeouts, 5), (gateway_restarts, 3), (store_outage, 2)]),
 }
 GRACEFUL = ("proxies", "term", "bursts", "reloads", "restarts")
+DEPLOYMENTS = ("proxies", "traefik", "service", "term", "reloads", "restarts")

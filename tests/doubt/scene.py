@@ -2,6 +2,7 @@
 
 A request's body is its key. Each backend notes "start KEY PID" in the ledger, works for 40 ms (or ?ms=N), notes "commit KEY PID", and
 answers 201 with the key 20 ms later. For test_recipes.py, ?hold=1 waits for the file "go", and ?status=N changes the status.
+HEAD gets 200 at once, and /by-key is the lookup of docs/doubts.md.
 """
 import contextlib
 import os
@@ -13,7 +14,8 @@ import sys
 import tempfile
 
 from harness.client import Http1
-from harness.gateway import NGINX, ROOT, temp_paths
+from harness.gateway import BUILD, NGINX, ROOT, temp_paths
+from harness.idem import IDEM
 from harness.ports import free_port, listener
 from harness.redis import Redis
 from harness.served import Served
@@ -30,6 +32,9 @@ RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)\n```", pathlib.Path(ROOT
 PLAIN = {"gateway": "idem serve --upstream http://127.0.0.1:9000", "nginx": "", "haproxy": "", "uvicorn": "",
          "gunicorn": "gunicorn --bind 127.0.0.1:9000 --threads 8 shop:application",
          "node": "server.listen(9000, '127.0.0.1'); process.once('SIGTERM', () => server.close());"}
+# The file of "idem setup", without any recipe and with only that for "ask=".
+SET_UP = {**PLAIN, "gateway": "idem setup http://127.0.0.1:9000 --yes --observe off"}
+ASKING = {**SET_UP, "gateway": SET_UP["gateway"] + " --ask /by-key --ask-proof strict"}
 
 NGINX_CONF = """
 daemon off; master_process off; pid nginx.pid; error_log stderr;
@@ -76,6 +81,22 @@ def kill(process):
     if process.poll() is None:
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
+
+
+def fetch(name):
+    directory = pathlib.Path(BUILD, "servers", name)
+    subprocess.run([f"{ROOT}/scripts/server", name, directory], check=True)
+    return directory / "bin" / name
+
+
+def prepare_traefik(directory, port, backend, setting):
+    (directory / "routes.yaml").write_text(f"""
+http:
+  routers: {{shop: {{rule: "PathPrefix(`/`)", service: shop}}}}
+  services: {{shop: {{loadBalancer: {{serversTransport: shop, servers: [url: "http://127.0.0.1:{backend}"]}}}}}}
+  serversTransports: {{shop: {{serverName: shop, {setting}}}}}
+""")
+    return f"{fetch('traefik')} --global.checkNewVersion=false --entryPoints.web.address=127.0.0.1:{port} --providers.file.filename=routes.yaml"
 
 
 class Server:
@@ -132,6 +153,9 @@ class Scene(contextlib.ExitStack):
 
     def proxy(self, name, more="", upstream="", check="check inter 200ms"):
         port = free_port()
+        if name == "traefik":
+            self.front = Server(self, prepare_traefik(self.dir, port, self.front.port, ""), port)
+            return
         frame, command = {"nginx": (NGINX_CONF, f"{NGINX} -e stderr -p {self.dir} -c"), "haproxy": (HAPROXY_CONF, "haproxy -db -f")}[name]
         (self.dir / "proxy.conf").write_text(frame.format(recipe=self.texts[name], port=port, backend=self.front.port, more=more,
                                                           upstream=upstream, check=check, temp=temp_paths(self.dir)))
@@ -142,12 +166,25 @@ class Scene(contextlib.ExitStack):
         if not self.redis:
             self.redis = Redis("--appendonly", "yes", run=["setsid"])
             self.callback(self.redis.stop)
-        words = self.texts["gateway"].replace("9000", str(self.front.port)).split()[2:]
-        gateway = Served(tempfile.mkdtemp(dir=self.dir), *words, "--store", f"redis://127.0.0.1:{self.redis.port}", *options, scope=None, run=TIED)
+        directory, store = tempfile.mkdtemp(dir=self.dir), f"--store=redis://127.0.0.1:{self.redis.port}"
+        _, command, *words = self.texts["gateway"].replace("9000", str(self.front.port)).split()
+        if command == "setup":
+            words = self.set_up(directory, *words, store)
+        gateway = Served(directory, *words, store, *options, scope=None, run=TIED, own_store=False)
         self.callback(self.kill_gateway, gateway)
         wait_until(lambda: gateway.masters() or gateway.process.poll() is not None, PATIENCE, "a gateway")
         assert gateway.process.poll() is None, gateway.said()
         self.gateway = gateway
+
+    @staticmethod
+    def set_up(directory, *words):
+        """Returns the options of a gateway that runs the new file."""
+        file = pathlib.Path(directory, "idem.conf")
+        words += (f"--listen=127.0.0.1:{free_port()}", f"--status=127.0.0.1:{free_port()}", *["--user=root"] * (os.geteuid() == 0))
+        done = subprocess.run([IDEM, "setup", *words], cwd=directory, capture_output=True, text=True, check=False)
+        assert done.returncode == 0 and "\nprobe /" in file.read_text(), done.stdout + done.stderr
+        file.write_text(re.sub(r"\nlisten .*", "", file.read_text()))  # Served chooses the port.
+        return ["--config", str(file), "--defaults", "0.5"]
 
     @staticmethod
     def kill_gateway(gateway):
@@ -158,6 +195,16 @@ class Scene(contextlib.ExitStack):
     def starts(self):
         """The key and the process of each execution."""
         return re.findall(r"^start (\S+) (\d+)\n", (self.dir / "ledger").read_text(), re.M)
+
+    def list_repeats(self):
+        """The keys that ran twice. With a lookup, an attempt that has not committed may be repeated."""
+        counts_after, ran, repeats = "commit" if self.texts is ASKING else "start", set(), set()
+        for step, key in re.findall(r"^(\w+) (order-\d+) ", (self.dir / "ledger").read_text(), re.M):
+            if step == "start" and key in ran:
+                repeats.add(key)
+            if step == counts_after:
+                ran.add(key)
+        return repeats
 
     def list_warnings(self):
         """The codes in the log of the last gateway. One setup has no level on purpose."""

@@ -2,10 +2,11 @@
 import collections
 import concurrent.futures
 
-from events import GRACEFUL, ROWS
-from scene import PLAIN, RECIPES, Scene
+from events import DEPLOYMENTS, GRACEFUL, ROWS
+from scene import ASKING, PLAIN, RECIPES, SET_UP, Scene
 
-SETUPS = {"no level": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES}
+SETUPS = {"no level": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES,
+          "`idem setup`": SET_UP, "`idem setup` and `ask=`": ASKING}
 
 
 def play(texts, event, *arguments):
@@ -52,6 +53,11 @@ def targets(rows):
     if "late" in rows:
         before, *after = (counts["doubts"] for counts in rows["late"])
         yield before > 0 and not any(after), f"No late response is lost under 0.5: {sum(after)}, against {before}."
+    if deployments := [rows[name] for name in DEPLOYMENTS if name in rows]:
+        _, before, _, after, _ = (counts["doubts"] for counts in total(deployments))
+        yield before > 0 and after * 100 <= 3 * before, f"The file of idem setup leaves at most 3% of 0.5's doubts in deployments: {after} of {before}."
+    blocked = total(rows.values())[-1]["doubts"]
+    yield not blocked, f"With ask=, no customer stays blocked: {blocked}."
     if graceful := [rows[name] for name in GRACEFUL if name in rows]:
-        before, _, after = (counts["doubts"] for counts in total(graceful))
+        before, _, after, *_ = (counts["doubts"] for counts in total(graceful))
         yield before > 0 and after * 100 <= before, f"With the recipes, graceful restarts and overload leave at most 1% of the doubts: {after} of {before}."

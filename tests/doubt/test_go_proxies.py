@@ -7,12 +7,12 @@ import subprocess
 import pytest
 
 from harness.client import request
-from harness.gateway import BUILD, MODULE, NGINX, ROOT, temp_paths
+from harness.gateway import MODULE, NGINX, ROOT, temp_paths
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.served import Served
 from harness.tally import Tally
-from scene import APPS, PLAIN, RECIPES, Scene, Server
+from scene import APPS, PLAIN, RECIPES, Scene, Server, fetch, prepare_traefik
 
 pytestmark = pytest.mark.sweep
 
@@ -52,22 +52,6 @@ def prepare_go(directory, port, backend, setting):
     (directory / "proxy.go").write_text((APPS / "proxy.go").read_text().replace("Transport{}", f"Transport{{{setting}}}"))
     subprocess.run(["go", "build", "proxy.go"], cwd=directory, check=True)
     return f"./proxy 127.0.0.1:{port} 127.0.0.1:{backend}"
-
-
-def fetch(name):
-    directory = pathlib.Path(BUILD, "servers", name)
-    subprocess.run([f"{ROOT}/scripts/server", name, directory], check=True)
-    return directory / "bin" / name
-
-
-def prepare_traefik(directory, port, backend, setting):
-    (directory / "routes.yaml").write_text(f"""
-http:
-  routers: {{shop: {{rule: "PathPrefix(`/`)", service: shop}}}}
-  services: {{shop: {{loadBalancer: {{serversTransport: shop, servers: [url: "http://127.0.0.1:{backend}"]}}}}}}
-  serversTransports: {{shop: {{serverName: shop, {setting}}}}}
-""")
-    return f"{fetch('traefik')} --global.checkNewVersion=false --entryPoints.web.address=127.0.0.1:{port} --providers.file.filename=routes.yaml"
 
 
 def prepare_caddy(directory, port, backend, setting):

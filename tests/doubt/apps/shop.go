@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -23,7 +24,24 @@ func must[T any](value T, err error) T {
 
 var ledger = must(os.OpenFile("ledger", os.O_WRONLY|os.O_APPEND, 0))
 
+func lookUp(response http.ResponseWriter, key string) {
+	status, outcome := http.StatusNotFound, "not-executed"
+	if bytes.Contains(must(os.ReadFile("ledger")), []byte("commit "+key+" ")) {
+		status, outcome = http.StatusCreated, "executed"
+	}
+	response.Header().Set("Idempotency-Outcome", outcome)
+	response.WriteHeader(status)
+	must(io.WriteString(response, key))
+}
+
 func charge(response http.ResponseWriter, request *http.Request) {
+	if request.Method == http.MethodHead {
+		return
+	}
+	if request.URL.Path == "/by-key" {
+		lookUp(response, request.Header.Get("Idempotency-Key"))
+		return
+	}
 	key := must(io.ReadAll(request.Body))
 	ms, err := strconv.Atoi(request.URL.Query().Get("ms"))
 	if err != nil {

@@ -3,7 +3,14 @@ const fs = require('node:fs');
 const {text} = require('node:stream/consumers');
 const {setTimeout: sleep} = require('node:timers/promises');
 
+function lookUp(response, key) {
+  const found = fs.readFileSync('ledger', 'ascii').includes(`commit ${key} `);
+  response.writeHead(found ? 201 : 404, {'Idempotency-Outcome': found ? 'executed' : 'not-executed'}).end(key);
+}
+
 const server = require('node:http').createServer(async (request, response) => {
+  if (request.method === 'HEAD') return response.end();
+  if (request.url === '/by-key') return lookUp(response, request.headers['idempotency-key']);
   const key = await text(request).catch(() => null);
   if (key === null) return;
   const query = new URL(request.url, 'http://shop').searchParams;
