@@ -28,7 +28,8 @@ type answer struct {
 // first, and then the route's rules. docs/transactions.md describes the header with those rules.
 func findRollback(r *http.Request, held *heldResponse) string {
 	outcome := strings.ToLower(strings.TrimSpace(held.header.Get(outcomeHeader)))
-	if outcome != "executed" && !isRolledBack(outcome) {
+	isCommitted := outcome == "executed" || (outcome == "unknown" && held.status < http.StatusMultipleChoices)
+	if !isCommitted && !isRolledBack(outcome) {
 		outcome = (&answer{heldResponse: held, request: r}).judge()
 	}
 	if !isRolledBack(outcome) {

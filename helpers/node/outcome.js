@@ -88,9 +88,10 @@ function applyRules(answer, claim) {
  */
 function rollsBack(req, res, { status, body }, claim) {
   const stated = String(res.getHeader(OUTCOME) ?? "").trim().toLowerCase();
-  if (stated === "executed" || ROLLED_BACK.includes(stated)) return stated !== "executed";
+  const decides = (/** @type {string} */ word) => word === "executed" || ROLLED_BACK.includes(word) || (word === "unknown" && status < 300);
+  if (decides(stated)) return ROLLED_BACK.includes(stated);
   let outcome = Reflect.get(req.headers, Symbol.for("idem.judge"))?.(status, body);
-  if (!outcome || outcome === "unknown") outcome = applyRules({ req, res, status, body }, claim);
+  if (!decides(outcome)) outcome = applyRules({ req, res, status, body }, claim);
   if (!ROLLED_BACK.includes(outcome)) return false;
   if (!stated) res.setHeader(OUTCOME, outcome);
   return true;

@@ -180,6 +180,7 @@ ngx_http_idempotency_send_rollback(ngx_http_request_t *r,
     rollback.host = ngx_http_idempotency_bytes(&ctx->host);
     rollback.is_keyless = ngx_http_idempotency_is_keyless_submit(ctx);
     rollback.is_call = (ctx->call_id.len != 0);
+    rollback.has_expression = (ex->conf->outcome != NULL);
 
     if (!idem_http_write_rollback(&rollback, buf, &text)) {
         return NGX_ERROR;

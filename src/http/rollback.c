@@ -89,10 +89,18 @@ add_condition(struct writer *out, const struct idem_body_test *condition)
 		add_argument(out, condition->member->tokens[i]);
 }
 
-/* A commit ends a doubt, so a rule for the outcome "unknown" rolls nothing back. */
-static void
-add_body_rule(struct writer *out, const struct idem_content_rule *rule)
+/* Up to this status a client may believe in the work, so only a certain outcome may roll it back. */
+static unsigned
+find_last_success(const struct idem_http_rollback *rollback)
 {
+	return rollback->rules->is_for_events ? IDEM_HTTP_EVENT_FAILS_FROM - 1 : 399;
+}
+
+/* A commit ends a doubt, so a success with the outcome "unknown" is committed. */
+static void
+add_body_rule(struct writer *out, const struct idem_content_rule *rule, unsigned last_success)
+{
+	enum idem_judgement outcome = rule->outcome;
 	unsigned first = rule->status, last = rule->status;
 
 	if (rule->status == 0) {
@@ -102,12 +110,16 @@ add_body_rule(struct writer *out, const struct idem_content_rule *rule)
 		first = 100 * (rule->status - IDEM_STATUS_CLASS);
 		last = first + 99;
 	}
-	if (rule->outcome == IDEM_JUDGED_UNKNOWN || first > LAST_STATUS)
+	if (outcome == IDEM_JUDGED_UNKNOWN) {
+		outcome = IDEM_JUDGED_EXECUTED;
+		last = last < last_success ? last : last_success;
+	}
+	if (first > last || first > LAST_STATUS)
 		return;
-	begin_rule(out, rule->outcome, first, last);
+	begin_rule(out, outcome, first, last);
 	for (size_t i = 0; i < rule->condition_count; i++)
 		add_condition(out, &rule->conditions[i]);
-	end_rule(out, rule->outcome);
+	end_rule(out, outcome);
 }
 
 /*
@@ -190,8 +202,10 @@ idem_http_write_rollback(const struct idem_http_rollback *rollback, char buf[IDE
 	/* A round of MCP that returns a state may have done work, whatever the rules say. */
 	if (rollback->is_call)
 		add_text(&out, ", executed status:200:200 string:result:requestState");
+	if (rollback->has_expression)
+		begin_rule(&out, IDEM_JUDGED_EXECUTED, 200, find_last_success(rollback));
 	for (size_t i = 0; i < rollback->body_rule_count; i++)
-		add_body_rule(&out, &rollback->body_rules[i]);
+		add_body_rule(&out, &rollback->body_rules[i], find_last_success(rollback));
 	if (rollback->is_keyless || rollback->rules->is_for_events)
 		add_statuses(&out, rollback);
 	for (struct idem_bytes rest = rollback->rules->login_pages; rest.len > 0;)

@@ -25,6 +25,7 @@ struct idem_http_rollback {
 	struct idem_bytes host;  /* in lower case, without a port */
 	bool is_keyless;         /* see submit.h */
 	bool is_call;            /* of JSON-RPC */
+	bool has_expression;     /* it overrides the rules, and only the host can evaluate it */
 };
 
 /*

@@ -27,6 +27,10 @@ ROUTES = {
                 idempotency_outcome not-executed body=/id=null;
                 idempotency_outcome not-executed status=202 absent=/job;
                 idempotency_outcome not-executed status=429;""",
+    "unsure": """idempotency_outcome unknown      body=/pending;
+                 idempotency_outcome not-executed absent=/id;""",
+    "expression": "idempotency_outcome $upstream_http_x_outcome; idempotency_outcome not-executed absent=/id; idempotency_login_page /login;",
+    "accepts": "idempotency_outcome not-executed status=202;",
     "corrects": "idempotency_outcome refused status=200 body=/invalid;",
     "mcp": "idempotency_contract jsonrpc;",
 }
@@ -79,6 +83,12 @@ ANSWERS = [
     ("rules", 202, "7", KEPT),
     ("rules", 202, "", KEPT),
     ("rules", 429, "", RUNS),
+    ("rules", 429, {"Idempotency-Outcome": "unknown"}, RUNS),
+    ("unsure", 200, "{}", RUNS),
+    ("unsure", 200, '{"pending":1}', KEPT),
+    ("expression", 302, {"Location": "/login", "X-Outcome": "executed"}, KEPT),
+    ("accepts", 202, "", RUNS),
+    ("accepts", 202, {"Idempotency-Outcome": "unknown"}, KEPT),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","inputRequests":{"a":{}}}}', RUNS),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","requestState":"half"}}', KEPT),
 ]

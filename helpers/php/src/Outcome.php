@@ -22,7 +22,8 @@ final class Outcome
     public static function ofRollback(Record $record): ?string
     {
         $outcome = strtolower(trim($record->header(self::HEADER)));
-        if ($outcome !== 'executed' && !in_array($outcome, self::ROLLED_BACK, true)) {
+        $isCommitted = $outcome === 'executed' || ($outcome === 'unknown' && $record->status < 300);
+        if (!$isCommitted && !in_array($outcome, self::ROLLED_BACK, true)) {
             $outcome = (new self($record))->judge();
         }
         return in_array($outcome, self::ROLLED_BACK, true) ? $outcome : null;

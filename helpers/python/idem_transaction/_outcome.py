@@ -23,7 +23,7 @@ def rolls_back(request_headers: Any, status: int, headers: Any, body: bytes) -> 
     if status >= 500:
         return False
     stated = headers.get(OUTCOME_HEADER, "").strip().lower()
-    if stated == "executed" or stated in ROLLED_BACK:
+    if stated == "executed" or stated in ROLLED_BACK or (stated == "unknown" and status < 300):
         return stated in ROLLED_BACK
     outcome = _Answer(request_headers, status, headers, body).judge()
     if outcome in ROLLED_BACK:

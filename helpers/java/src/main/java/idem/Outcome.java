@@ -59,7 +59,8 @@ final class Outcome {
     /** If the work must be rolled back, returns a response that says so. The handler's own header counts before the route's rules. */
     Optional<Response> findRollback() throws SQLException {
         String stated = header(HEADER).strip().toLowerCase(Locale.ROOT);
-        String outcome = stated.equals("executed") || ROLLED_BACK.contains(stated) ? stated : judge();
+        boolean isCommitted = stated.equals("executed") || (stated.equals("unknown") && response.status() < 300);
+        String outcome = isCommitted || ROLLED_BACK.contains(stated) ? stated : judge();
         if (!ROLLED_BACK.contains(outcome)) {
             return Optional.empty();
         }
