@@ -143,6 +143,18 @@ answer(struct MHD_Connection *connection, struct idem_mhd_reply *reply, const ch
 	                     : idem_mhd_queue(reply, status, data, len);
 }
 
+static bool
+take_claim(const struct idem_mhd_reply *reply, bool prints)
+{
+	char text[IDEM_CLAIM_TEXT_LEN + 1];
+	struct idem_claim claim;
+
+	if (idem_mhd_claimed(reply, &claim) != IDEM_OK)
+		return false;
+	idem_claim_encode(&claim, text);
+	return !prints || fprintf(stderr, "claim %s\n", text) > 0;
+}
+
 static enum MHD_Result
 execute(struct MHD_Connection *connection, const struct upload *upload, struct idem_mhd_reply *reply)
 {
@@ -152,7 +164,7 @@ execute(struct MHD_Connection *connection, const struct upload *upload, struct i
 	int head;
 	enum MHD_Result result;
 
-	if (said(connection, "claim") != NULL && idem_mhd_claimed(reply, &(struct idem_claim){0}) != IDEM_OK)
+	if (said(connection, "claim") != NULL && !take_claim(reply, said(connection, "print") != NULL))
 		return MHD_NO;
 	if (said(connection, "gate") != NULL)
 		pass_gate();

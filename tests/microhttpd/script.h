@@ -14,7 +14,7 @@
  *          &gate=1        waits until there was a GET /open
  *          &field=VALUE   X-Field
  *          &word=WORD     Idempotency-Outcome
- *          &claim=1       takes the claim, and does not finish it
+ *          &claim=1       takes the claim, and does not finish it; with &print=1, it is logged
  * GET /count              how many executions there were, as text; GET /questions: how many questions
  * GET /open               lets them through
  *

@@ -1,6 +1,6 @@
 """For each warning of Node and the adapter: a program that raises it, and that program after the cure."""
-from program_run import (Case, as_cure, damage_record, freeze_during_retry, in_other_process, lose_store_during_request, resolve, set_in_redis,
-                         through_gateway, write_encrypted_record)
+from program_run import (Case, as_cure, commit_rejection, damage_record, freeze_during_retry, in_other_process, lose_store_during_request,
+                         resolve, set_in_redis, through_gateway, write_encrypted_record)
 from warning_cases import GROWTH, LOGIN, UUID, call
 
 DISK = "lmdb:DIR/keys?size=8m&sync=process"
@@ -63,6 +63,9 @@ OF_RESPONSES = [
     Case("NO_RECORD", "remove the option transaction | do not call idem_mhd_claimed()", [call("<<claim=1>>>>", "NEW")], "<<transaction: true>>>>", store="POSTGRES"),
     Case("REDIRECT_COMMITTED", "Answer 303", [call("claim=1&status=<<307>>303>>&h=Location:/b", "NEW")], "transaction: true", store="POSTGRES",
          also="no-record", ends="303"),
+    Case("RELEASE_COMMITTED", "Roll back", [commit_rejection("a", "word=not-executed")], "transaction: true", store="POSTGRES", ends="400"),
+    Case("REJECTION_COMMITTED", "Roll back", [commit_rejection("hook", "", b'{"id":"NEW"}')], WEBHOOKS + "transaction: true",
+         store="POSTGRES", ends="400"),
     Case("SESSION_REPLAYED", '"session_cookies", "hide"', [call("h=Set-Cookie:sid=1")], adapter="session_cookies=<<replay>>hide>>"),
     Case("PROXY_RELEASED", "Idempotency-Outcome: unknown", [call("status=503&h=Retry-After:5&h=Via:varnish<<>>&word=unknown>>")] * 2,
          also="in-doubt retry-in-doubt", ends="409 outcome-unknown"),
@@ -115,6 +118,8 @@ OF_DOUBTS = [
          node="ask: () => ({ status: <<503>>200>>, headers: { " + EXECUTED + ", <<>>'Idempotency-Status': 503>> } })"),
     Case("ASK_UNUSABLE", "leave out its Idempotency-Outcome", [DOUBT, call(X_Status="503", X_Word="<<unknown>>>>")], adapter="ask=ledger",
          only="adapter", also=ASKED["also"], ends="503 replayed"),
+    Case("ASK_UNPROVEN", "Idempotency-Outcome: executed", **ASKED, ends="200 replayed",
+         node="askProof: 'strict', ask: () => ({ body: 1, <<>>headers: { " + EXECUTED + " }>> })"),
     Case("ASK_CONFLICT", 'askRule to "gateway"', [DOUBT, call()], "askRule: '<<handler>>gateway>>', ask: () => ({ status: 409 })",
          also="in-doubt <<>>ask-failed retry-in-doubt>>", ends="409 outcome-unknown"),
     Case("ASK_CONFLICT", "Idempotency-Status: 409", **ASKED, ends="409 replayed",

@@ -9,6 +9,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import uuid
 from collections.abc import Callable, Iterator, Sequence
 from unittest import mock
 
@@ -123,6 +124,20 @@ def as_cure(*steps: Step) -> Step:
 
 def in_other_process(step: Step, node: str = "", adapter: str = "") -> Step:
     return lambda run: run.take(step, run.start(node, adapter, run.uri))
+
+
+def commit_rejection(path: str, query: str, body: bytes = b"{}") -> Step:
+    """Commits a 400 with the handler's claim, unless it is cured. The handler then sends that status."""
+    def take(run: Run) -> None:
+        with Http1(run.program.port) as client:
+            client.send(f"/{path}?claim=1&print=1&gate=1&status=400&{query}", str(uuid.uuid4()), headers=call()["headers"],
+                        body=body.replace(b"NEW", uuid.uuid4().hex.encode()))
+            claim = wait_until(lambda: re.search(r"^claim (\w+)\n", run.program.said(), re.M))[1]
+            if not run.is_cured:
+                postgres().sql(f"SELECT idem.finish('{claim}', 400, '[]', 'no'::bytea)")
+            run.program.open()
+            run.last_answer = describe(client.read())
+    return take
 
 
 def set_in_redis(name: str, value: str) -> Step:

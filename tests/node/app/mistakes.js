@@ -22,6 +22,7 @@ const once = (work, job) => idem.once({ scope: "jobs", key: 1, ...job }, work);
 /** @param {http.IncomingMessage} req Its query and its headers have the words of tests/microhttpd/script.h. */
 async function work(req) {
   const words = new URLSearchParams([...new URL(req.url, "http://service").searchParams, ...Object.entries(req.headers)]);
+  if (words.has("print")) console.error("claim", req.headers["idempotency-claim"]);
   fs.appendFileSync("ledger", "1\n");
   while (words.has("gate") && !fs.existsSync("gate")) await sleep(5);
   const headers = words.getAll("h").map((line) => line.split(/:(.*)/, 2));
