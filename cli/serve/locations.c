@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "formats/route.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/plan.h"
@@ -411,16 +412,35 @@ keeps_its_path(const struct block *route)
 	return false;
 }
 
-/* False, said why: gRPC has no HEAD. */
+/* A route with a parameter or "*" may also cover a harmless path, so only a fixed one counts. */
+static bool
+names_a_route(const struct serve *serve, const char *probe)
+{
+	for (const struct route *route = serve->sorted_routes;
+	     route < serve->sorted_routes + serve->routes.count; route++)
+		if (!route->off && strpbrk(route->pattern, "{:*") == NULL &&
+		    idem_route_matches(route->pattern, (struct idem_bytes){probe, strcspn(probe, "? ")},
+		                       true))
+			return true;
+	return false;
+}
+
+/* Logs the cause and returns false if a probe cannot work, or could do harm. */
 static bool
 can_probe(const struct plan *plan)
 {
-	for (const struct directive *each = plan->all; each < plan->all + plan->count; each++)
-		if (plan->upstream.grpc && strcmp(each->name, "idempotency_probe") == 0 &&
-		    strcmp(each->value, "off") != 0) {
+	for (const struct directive *each = plan->all; each < plan->all + plan->count; each++) {
+		if (strcmp(each->name, "idempotency_probe") != 0 || strcmp(each->value, "off") == 0)
+			continue;
+		if (plan->upstream.grpc)
 			say("\"probe\" sends HEAD, which a gRPC upstream does not answer: remove it");
-			return serve_blame(plan->serve, "set", each->text);
-		}
+		else if (names_a_route(plan->serve, each->value))
+			say("\"probe\" names a guarded route, whose handler may ignore the method and run: "
+			    "name a path such as /health");
+		else
+			continue;
+		return serve_blame(plan->serve, "set", each->text);
+	}
 	return true;
 }
 

@@ -1,6 +1,9 @@
 /* Finds a path of the API for the setting "probe". */
 #include <string.h>
 
+#include "base/bytes.h"
+#include "formats/route.h"
+#include "serve/grammar.h"
 #include "setup/setup.h"
 
 /* The gateway may wait for a probe before each request. */
@@ -59,6 +62,22 @@ is_usable(struct setup *setup, const char *path)
 	return false;
 }
 
+/* A guarded handler may ignore the method.  Without routes, a root such as "/api/" is likely to be one. */
+static bool
+may_be_guarded(const struct serve *serve, const char *path, bool is_root)
+{
+	bool found = is_root && (serve->routes.count == 0 || serve->guards.count > 0);
+
+	for (size_t i = 0; !found && i < serve->routes.count; i++) {
+		struct route route;
+
+		found = !route_read(serve->routes.all[i], &route) ||
+		        (!route.off && idem_route_matches(route.pattern, idem_bytes_of(path), true));
+		route_free(&route);
+	}
+	return found;
+}
+
 static const char *
 find_path(struct setup *setup)
 {
@@ -66,7 +85,8 @@ find_path(struct setup *setup)
 		for (size_t i = 0; i < sizeof usual_paths / sizeof *usual_paths; i++) {
 			const char *path = pool_printf("%s%s", mount, usual_paths[i]);
 
-			if (is_usable(setup, path))
+			if (!may_be_guarded(&setup->serve, path, usual_paths[i][1] == '\0') &&
+			    is_usable(setup, path))
 				return path;
 		}
 		if (mount[0] == '\0')

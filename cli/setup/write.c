@@ -164,14 +164,28 @@ choose_port(const struct serve *serve, unsigned port)
 }
 
 static bool
+sets_for_upstream(const struct serve *serve, const char *name)
+{
+	for (size_t i = 0; i < serve->sets.count; i++) {
+		struct directive directive = serve_parse_directive(serve->sets.all[i]);
+
+		if (directive.level == LEVEL_UPSTREAM && strcmp(directive.name, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
 set_defaults(struct serve *serve)
 {
 	return (serve->defaults != NULL || set_text(&serve->defaults, IDEM_NEWEST_LEVEL)) &&
 	       (serve->listens.count > 0 || words_add(&serve->listens, "%u", choose_port(serve, 8080))) &&
 	       (serve->unguarded_shutdown_timeout != NULL ||
 	        set_text(&serve->unguarded_shutdown_timeout, "15s")) &&
-	       (serve->upstream_idle != NULL || set_text(&serve->upstream_idle, "50ms")) &&
-	       (serve->upstream_age != NULL || set_text(&serve->upstream_age, "2s")) &&
+	       (serve->upstream_idle != NULL || sets_for_upstream(serve, "keepalive_timeout") ||
+	        set_text(&serve->upstream_idle, "50ms")) &&
+	       (serve->upstream_age != NULL || sets_for_upstream(serve, "keepalive_time") ||
+	        set_text(&serve->upstream_age, "2s")) &&
 	       (serve->status != NULL || set_text(&serve->status, "127.0.0.1:%u", choose_port(serve, 8081)));
 }
 

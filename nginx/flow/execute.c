@@ -20,6 +20,7 @@ ngx_int_t
 ngx_http_idempotency_execute(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    ngx_int_t             rc;
     enum idem_probe_step  step;
 
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
@@ -46,7 +47,11 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
 
     /* if the client leaves now, its key is released */
 
-    return ngx_http_idempotency_park(r);
+    rc = ngx_http_idempotency_park(r);
+
+    r->connection->log->action = "waiting for idempotency probe";
+
+    return rc;
 }
 
 
@@ -126,8 +131,8 @@ ngx_http_idempotency_refuse_held(ngx_http_request_t *r,
     ngx_str_t  seconds;
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                  "idempotency: the request is not sent, because the backend "
-                  "still fails its probe \"%V\"",
+                  "idempotency: the request is not sent, because it has "
+                  "waited too long for the probe \"%V\" to pass",
                   &ctx->conf->probe->target.path);
 
     r->read_event_handler = ngx_http_block_reading;

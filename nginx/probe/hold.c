@@ -24,6 +24,8 @@ ngx_http_idempotency_add_prober(ngx_conf_t *cf,
     ngx_http_idempotency_prober_t     *prober;
     ngx_http_idempotency_main_conf_t  *mcf;
 
+    static ngx_str_t  scheme = ngx_string("scheme");
+
     if (conf->probe == NULL || conf->observe) {
         return NGX_OK;
     }
@@ -49,7 +51,9 @@ ngx_http_idempotency_add_prober(ngx_conf_t *cf,
 
     prober->state.shared = ngx_http_idempotency_alloc_shared(cf,
                                               sizeof(struct idem_probe_shared));
-    if (prober->state.shared == NULL) {
+    prober->scheme = ngx_http_get_variable_index(cf, &scheme);
+
+    if (prober->state.shared == NULL || prober->scheme == NGX_ERROR) {
         return NGX_ERROR;
     }
 

@@ -34,6 +34,7 @@ struct ngx_http_idempotency_prober_s {
     ngx_listening_t                   listening;
     ngx_http_port_t                   port;
     ngx_http_in_addr_t                address;
+    ngx_int_t                         scheme;    /* index of that variable */
 
     /* send.c: the probe that is under way */
     ngx_socket_t                      socket;    /* -1: there is none */

@@ -11,10 +11,16 @@
 #include "probe.h"
 
 
+/* The modules limit_req and limit_conn keep their names for it private. */
+#define NGX_HTTP_IDEMPOTENCY_LIMIT_PASSED  1
+
+
 static ngx_int_t ngx_http_idempotency_connect_probe(
     ngx_http_idempotency_prober_t *prober);
 static ngx_int_t ngx_http_idempotency_accept_probe(
     ngx_http_idempotency_prober_t *prober, ngx_socket_t s);
+static ngx_http_idempotency_prober_t *ngx_http_idempotency_get_prober(
+    ngx_http_request_t *r);
 static void ngx_http_idempotency_end_probe(ngx_event_t *ev);
 
 
@@ -167,17 +173,34 @@ ngx_http_idempotency_is_probe(ngx_http_request_t *r)
 }
 
 
-/* A handler of the first phase.  A probe may use an "internal" location. */
+/*
+ * A handler of the first phase.  A probe may use an "internal" location, and
+ * no limit counts it.  It claims HTTPS, so that nobody redirects it there.
+ */
 
 ngx_int_t
 ngx_http_idempotency_mark_probe(ngx_http_request_t *r)
 {
+    static ngx_http_variable_value_t  https = ngx_http_variable("https");
+
     if (ngx_http_idempotency_is_probe(r)) {
         r->internal = 1;
         r->logged = 1;
+        r->limit_req_status = NGX_HTTP_IDEMPOTENCY_LIMIT_PASSED;
+        r->limit_conn_status = NGX_HTTP_IDEMPOTENCY_LIMIT_PASSED;
+        r->variables[ngx_http_idempotency_get_prober(r)->scheme] = https;
     }
 
     return NGX_DECLINED;
+}
+
+
+static ngx_http_idempotency_prober_t *
+ngx_http_idempotency_get_prober(ngx_http_request_t *r)
+{
+    return (ngx_http_idempotency_prober_t *)
+               ((u_char *) r->connection->listening
+                - offsetof(ngx_http_idempotency_prober_t, listening));
 }
 
 
@@ -188,9 +211,7 @@ ngx_http_idempotency_probe_answered(ngx_http_request_t *r)
 {
     ngx_http_idempotency_prober_t  *prober;
 
-    prober = (ngx_http_idempotency_prober_t *)
-                 ((u_char *) r->connection->listening
-                  - offsetof(ngx_http_idempotency_prober_t, listening));
+    prober = ngx_http_idempotency_get_prober(r);
 
     if (prober->socket == (ngx_socket_t) -1
         || prober->number != r->connection->number)
@@ -217,9 +238,8 @@ ngx_http_idempotency_end_probe(ngx_event_t *ev)
 {
     ngx_http_idempotency_prober_t  *prober = ev->data;
 
-    ngx_http_idempotency_warning_t  warning = {
-        .kind = IDEM_WARN_PROBE_WRONG, .log = ev->log
-    };
+    enum idem_probe_fault           fault;
+    ngx_http_idempotency_warning_t  warning = { .log = ev->log };
 
     if (ev->timer_set) {
         ngx_del_timer(ev);
@@ -234,9 +254,13 @@ ngx_http_idempotency_end_probe(ngx_event_t *ev)
         prober->socket = (ngx_socket_t) -1;
     }
 
-    if (idem_probe_end(&prober->state, prober->sent, ngx_current_msec,
-                       prober->status))
-    {
+    fault = idem_probe_end(&prober->state, prober->sent, ngx_current_msec,
+                           prober->status);
+
+    if (fault != IDEM_PROBE_NO_FAULT) {
+        warning.kind = (fault == IDEM_PROBE_FAILS_WRONGLY)
+                       ? IDEM_WARN_PROBE_WRONG : IDEM_WARN_PROBE_BLIND;
+
         ngx_http_idempotency_raise(prober->watch->warnings, &warning);
     }
 

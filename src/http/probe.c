@@ -7,10 +7,12 @@ enum {
 	PAUSE_MS = 100, /* after a probe that has failed */
 	IGNORED_PAUSE_MS = 1000,
 	MIXED_MS = 1000,
+	PROMPT_MS = 1000, /* a proxy that lacks its backend says so in less */
 	TRIAL_GAP_MAX_MS = 30000,
 	STREAK = 3, /* a balancer takes turns between its members, and one of them may be dead */
 	STREAK_IF_IGNORED = 10,
 	UNSEEN_MAX = 20,
+	ERRORS_MAX = 10,
 };
 
 static uint64_t
@@ -42,13 +44,6 @@ take_failures(struct idem_probe *probe, uint64_t now_ms)
 	return true;
 }
 
-static void
-reset_trials(struct idem_probe_shared *shared)
-{
-	shared->trial_due_ms = 0;
-	shared->trial_gap_ms = 0;
-}
-
 /* The new failure makes every worker count its streak again. */
 static void
 ignore(struct idem_probe_shared *shared)
@@ -71,6 +66,20 @@ begin_trial(struct idem_probe_shared *shared, uint64_t now_ms)
 	shared->trial_gap_ms = gap_ms;
 	shared->trial_ends_ms = now_ms + HOLD_MS;
 	return true;
+}
+
+/* Tells whether waiting cannot help, because the backend seems to work although probes fail. */
+static bool
+is_misleading(const struct idem_probe *probe, uint64_t now_ms)
+{
+	uint64_t trial_ends_ms = probe->shared->trial_ends_ms;
+
+	/* Good and bad probes still alternate. */
+	if (now_ms - probe->mixed_ms < MIXED_MS)
+		return true;
+	/* Probes are turned away at once but the trial is not, so a slow handler has it. */
+	return probe->fails_promptly && now_ms < trial_ends_ms &&
+	       trial_ends_ms - now_ms <= HOLD_MS - PROMPT_MS;
 }
 
 /* The others wait for a trial's answer. */
@@ -107,8 +116,7 @@ idem_probe_decide(struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms, u
 	*ret_wake_ms = probe->due_ms > now_ms && probe->due_ms - now_ms < PAUSE_MS ? probe->due_ms
 	                                                                           : now_ms + PAUSE_MS;
 
-	/* Good and bad probes still alternate, so waiting will not help. */
-	if (is_overdue && probe->owed > 0 && !shared->is_ignored && now_ms - probe->mixed_ms < MIXED_MS)
+	if (is_overdue && probe->owed > 0 && !shared->is_ignored && is_misleading(probe, now_ms))
 		ignore(shared);
 	probe->is_wanted = probe->owed > 0;
 	if (probe->owed > 0 && !shared->is_ignored)
@@ -136,7 +144,7 @@ idem_probe_begin(struct idem_probe *probe, uint64_t now_ms)
 }
 
 /* If the backend comes back just before a trial, the probe is ignored but not wrong, and fails no more. */
-bool
+enum idem_probe_fault
 idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsigned status)
 {
 	struct idem_probe_shared *shared = probe->shared;
@@ -144,6 +152,7 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 
 	if (status / 100 == 2 && !shared->has_succeeded)
 		shared->has_succeeded = true;
+	probe->fails_promptly = has_failed && now_ms - sent_ms < PROMPT_MS / 2;
 	if (has_failed) {
 		shared->failures++;
 		shared->unseen = 0;
@@ -152,7 +161,8 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 		probe->proven_ms = later(probe->proven_ms, sent_ms);
 		if (probe->owed > 0 && --probe->owed == 0) {
 			shared->is_ignored = false;
-			reset_trials(shared);
+			shared->trial_due_ms = 0;
+			shared->trial_gap_ms = 0;
 		}
 	}
 	probe->due_ms = now_ms;
@@ -163,20 +173,10 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 		probe->due_ms += IGNORED_PAUSE_MS;
 	else if (has_failed)
 		probe->due_ms += PAUSE_MS;
-	return has_failed && probe->began_ignored;
-}
-
-/* Another error may come from a proxy, and proves nothing.  But it cost no doubt, so a trial may follow. */
-static void
-end_trial(struct idem_probe *probe, unsigned status)
-{
-	if (!is_failure(probe, status)) {
-		if (status < 400)
-			ignore(probe->shared);
-		else
-			reset_trials(probe->shared);
-	}
-	probe->shared->trial_ends_ms = 0;
+	if (has_failed)
+		return probe->began_ignored ? IDEM_PROBE_FAILS_WRONGLY : IDEM_PROBE_NO_FAULT;
+	return !shared->has_succeeded && ++shared->errors == ERRORS_MAX ? IDEM_PROBE_NEVER_SUCCEEDS
+	                                                                : IDEM_PROBE_NO_FAULT;
 }
 
 /* A failure only demands probes.  Otherwise one route's 503 would hold the requests of all others. */
@@ -186,7 +186,9 @@ idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_m
 	struct idem_probe_shared *shared = probe->shared;
 
 	if (is_trial) {
-		end_trial(probe, status);
+		if (!is_failure(probe, status))
+			ignore(shared);
+		shared->trial_ends_ms = 0;
 		return false;
 	}
 	if (!is_failure(probe, status)) {

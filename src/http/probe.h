@@ -23,6 +23,7 @@
 struct idem_probe_shared {
 	atomic_ulong failures; /* of probes */
 	atomic_uint unseen;    /* requests that have failed in a row, although probes passed before each */
+	atomic_uint errors;    /* probes that have passed before the first 2xx */
 	atomic_bool has_succeeded; /* with a 2xx, so a 404 comes from a proxy that has dropped the route */
 	atomic_bool is_ignored;    /* requests are not held, because the probe seems to be wrong */
 	_Atomic uint64_t trial_due_ms, trial_gap_ms, trial_ends_ms;
@@ -35,6 +36,7 @@ struct idem_probe {
 	unsigned owed;          /* good probes in a row that are still needed */
 	bool is_down;           /* a probe has failed since a request was last let go */
 	bool began_ignored;     /* of the probe that is under way */
+	bool fails_promptly;    /* the last probe did */
 	bool is_wanted;         /* a probe is needed */
 	uint64_t proven_ms;     /* when the latest request or probe that got a good answer was sent */
 	uint64_t due_ms;        /* of the next probe */
@@ -57,8 +59,16 @@ enum idem_probe_step idem_probe_decide(struct idem_probe *probe, uint64_t came_m
 /* Call it after deciding and after a probe's end, unless a probe is under way.  True: send one now. */
 bool idem_probe_begin(struct idem_probe *probe, uint64_t now_ms);
 
-/* Notes the end of a probe.  True: it fails although the backend works, so tell the operator. */
-bool idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsigned status);
+/* What the operator must be told. */
+enum idem_probe_fault {
+	IDEM_PROBE_NO_FAULT,
+	IDEM_PROBE_FAILS_WRONGLY,  /* the backend works */
+	IDEM_PROBE_NEVER_SUCCEEDS, /* its 301 or 404 may come from a proxy */
+};
+
+/* Notes the end of a probe. */
+enum idem_probe_fault idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms,
+                                     unsigned status);
 
 /* Notes the start of a response.  True: probes pass although requests fail, so tell the operator. */
 bool idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_ms, unsigned status);

@@ -5,6 +5,9 @@
 
 enum { START_MS = 1000000, REQUESTS_MAX = 4000, WORKERS = 2 };
 
+/* In place of a status: the answer comes after the test has ended. */
+enum { PENDING = 1 };
+
 struct worker {
 	struct idem_probe probe;
 	uint64_t came_ms[REQUESTS_MAX];
@@ -48,6 +51,8 @@ let_go(struct scene *scene, struct worker *worker, enum idem_probe_step step)
 	status = scene->answer(scene, false);
 	scene->sent++;
 	scene->failed += status == 502;
+	if (status == PENDING)
+		return;
 	scene->warnings +=
 		idem_probe_note_request(&worker->probe, step == IDEM_PROBE_TRY, scene->now_ms, status);
 }
@@ -69,7 +74,7 @@ work(struct scene *scene, struct worker *worker)
 	worker->probe.shared = &scene->shared;
 	if (worker->probe_sent_ms != 0)
 		scene->warnings += idem_probe_end(&worker->probe, worker->probe_sent_ms, scene->now_ms,
-		                                  scene->answer(scene, true));
+		                                  scene->answer(scene, true)) != IDEM_PROBE_NO_FAULT;
 	worker->probe_sent_ms = 0;
 	while (worker->first < worker->count) {
 		enum idem_probe_step step =
@@ -124,6 +129,20 @@ fails_its_probe(struct scene *scene, bool is_probe)
 {
 	(void)scene;
 	return is_probe ? 503 : 201;
+}
+
+static unsigned
+fails_its_probe_and_is_slow(struct scene *scene, bool is_probe)
+{
+	(void)scene;
+	return is_probe ? 503 : PENDING;
+}
+
+static unsigned
+fails_its_probe_and_declines(struct scene *scene, bool is_probe)
+{
+	(void)scene;
+	return is_probe ? 503 : 402;
 }
 
 static unsigned
@@ -195,6 +214,18 @@ TEST(a_wrong_probe_is_ignored_until_it_passes_ten_times)
 	assert_true(scene.shared.is_ignored);
 	play(&scene, is_up, 4000, 50);
 	assert_false(scene.shared.is_ignored);
+}
+
+TEST(a_wrong_probe_refuses_nothing_if_the_api_is_slow_or_declines)
+{
+	static struct scene slow, declining;
+
+	play(&slow, fails_its_probe_and_is_slow, 20000, 50);
+	assert_int_equal(slow.refused, 0);
+	assert_int_equal(slow.longest_wait_ms, 5950);
+	play(&declining, fails_its_probe_and_declines, 20000, 50);
+	assert_int_equal(declining.refused, 0);
+	assert_int_equal(declining.trials, 1);
 }
 
 TEST(a_dead_member_of_a_balancer_refuses_nothing)

@@ -138,6 +138,10 @@ def test_an_api_that_refuses_the_host_is_not_called_ok(site):
     (["/health", "/api/up"], ["--route", "POST /api/v1/charges"], "probe /api/up"),
     (["/health"], ["--host", "shop.example"], "probe /health host=shop.example"),
     (["/health"], ["--probe", "/mine"], "probe /mine"),
+    (["/"], ["--route", "POST /charges"], "probe /"),
+    (["/"], [], None),
+    (["/api/", "/ping"], ["--route", "POST /api/", "--route", "PUT /ping"], None),
+    (["/api/health"], ["--route", "POST /api/{action}"], None),
     (["/orders/health"], ["--route", "POST /orders/*"], None)])
 def test_a_probe_is_found_or_its_lack_is_said(site, tmp_path, pages, options, line):
     site.pages = pages
@@ -156,6 +160,18 @@ def test_the_gateway_of_that_file_sends_the_probe_and_a_route_may_have_its_own(s
         for path in ("/charges", "/bills", "/notes"):
             request(gateway, path, f"{path}-{key}", headers=[("Authorization", "ann")])
     assert [path for _, path, _ in site.seen] == ["/health", "/charges", "/anybody", "/bills", "/notes"]
+
+
+def test_a_probe_may_not_name_a_guarded_route(site):
+    idem("serve", "-u", site.url, "--route", "POST /charges", "--probe", "/Charges/?x", "--print-config", code=2)
+    assert "names a guarded route" in idem.said
+    assert "idempotency_probe /health;" in idem("serve", "-u", site.url, "--route", "POST /{slug}", "--probe", "/health", "--print-config")
+
+
+def test_nginx_s_own_directives_for_connections_replace_the_new_lines(site, tmp_path):
+    idem("setup", site.url, "--yes", "--store", "lmdb:keys", *listeners(),
+         "--set", "upstream keepalive_time=5s", "--set", "upstream keepalive_timeout=1s")
+    assert "upstream-" not in (tmp_path / "idem.conf").read_text()
 
 
 def test_a_grpc_upstream_gets_no_probe(site, tmp_path):

@@ -8,6 +8,7 @@ import pytest
 from harness.client import Http1, Http2, request
 from harness.outcomes import describe
 from harness.ports import free_port
+from harness.stores import store_line
 from harness.tally import Tally
 from harness.wait import wait_until
 
@@ -134,6 +135,21 @@ def test_a_wrong_probe_costs_one_pause_and_refuses_nothing(guarded, tally, probe
         assert list(pool.map(lambda _: post(gateway, "/a").status, range(6))) == [200] * 6
     wait_until(lambda: post(gateway, "/a").status == 200 and "[probe-wrong]" in gateway.log(), what="the warning")
     assert "is not sent" not in gateway.log()
+
+
+def test_a_probe_that_never_gets_a_success_is_reported(guarded, tally):
+    gateway = guarded(PROBE, workers=1)
+    tally.health = 301
+    for _ in range(5):
+        assert post(gateway, "/a?status=502").status == 502
+    assert "the probe never gets a 2xx" in gateway.log()
+
+
+def test_no_limit_counts_a_probe_and_nothing_redirects_it_to_https(guarded, tally):
+    gateway = guarded(PROBE + "proxy_set_header X-Forwarded-Proto $scheme; limit_req zone=each;", workers=1,
+                      http=store_line() + "limit_req_zone $request_uri zone=each:1m rate=1r/m;")
+    assert [post(gateway, target).status for target in ("/a?status=502", "/b")] == [502, 200]
+    assert [sent.header("X-Forwarded-Proto") for sent in tally.seen("/health")] == [["https"]] * 4
 
 
 def test_a_404_is_a_failure_once_the_probe_has_had_a_success(guarded, tally, key):
