@@ -71,7 +71,8 @@ class Engine {
   #findFault(needsSharedStore) {
     if (!this.#uri) {
       return new TypeError(
-        'idem: the option store is empty. Set it to a URI such as "redis://localhost", or to "memory:" in development.',
+        "idem: the option store is empty, as it is when IDEM_STORE_URI is not set. " +
+          'Set it to a URI such as "redis://localhost", or to "memory:" in development.',
       );
     }
     if (needsSharedStore && this.kind === "memory" && mayHaveReplicas()) {

@@ -15,14 +15,18 @@ from harness.client import Http1, request
 from harness.node import EXAMPLES
 from harness.outcomes import describe
 from harness.wait import wait_until
-from projects import make_project, start_next
+from projects import STANDALONE, build_next, find_next_server, generate_project, make_project, start_next, write_files
+from recipes import check_guests, check_start_without_store, replace
 
 pytestmark = pytest.mark.sweep
 
-NEXT_FILES = {
+BARE_NEXT = {
     "package.json": "{}",
-    "next.config.mjs": EXAMPLES["next.config.mjs"].replace("{", '{ output: "standalone",'),
+    "next.config.mjs": STANDALONE,
     "tsconfig.json": json.dumps({"compilerOptions": {"strict": True, "types": ["node"]}, "exclude": ["node_modules", "main.mts"]}),
+}
+NEXT_FILES = {
+    "instrumentation.ts": EXAMPLES["instrumentation.ts"],
     "idem.ts": EXAMPLES["idem.ts"],
     "login.ts": """
         import { headers } from "next/headers";
@@ -50,10 +54,17 @@ NEXT_FILES = {
           if (form.get("item") === "slow") await outliveClient("action");
           return crypto.randomUUID();
         }""",
-    "app/layout.js": "export default function Layout({ children }) { return <html><body>{children}</body></html>; }",
+    # It replaces the generator's layout, which would download fonts.
+    "app/layout.tsx": 'export default function Layout({ children }: LayoutProps<"/">) { return <html><body>{children}</body></html>; }',
     "app/order/page.tsx": EXAMPLES["page.tsx"],
     "app/order/actions.ts": EXAMPLES["actions.ts"],
     "app/charges/route.ts": EXAMPLES["route.ts"],
+    "app/cart/route.ts": """
+        import { idem } from "../../idem";
+        import { findUser } from "../../login";
+
+        const order = idem.fetch(async (_request, _user?: { id: string }) => Response.json(Math.random(), { status: 201 }), { contract: "double-submit" });
+        export const POST = async (request: Request) => order(request, await findUser());""",
     "app/hooks/stripe/route.ts": EXAMPLES["stripe.ts"],
     "payments.ts": 'import fs from "node:fs"; export async function fulfil({ id }: { id: string }) { fs.appendFileSync("fulfilled", id); }',
     "app/ways/[way]/route.js": """
@@ -115,23 +126,37 @@ for (const [path, authorization] of JSON.parse(process.argv[3])) {
   console.log(JSON.stringify(await response.json()));
 }
 await app.close();
-""" % EXAMPLES["nest"]
+""" % EXAMPLES["nest"].partition("// In main.ts:")[0]
 
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
-    return make_project(tmp_path_factory.mktemp("project"), {"main.mts": NEST, **NEXT_FILES})
+    return make_project(tmp_path_factory.mktemp("project"), {"main.mts": NEST, **BARE_NEXT, **NEXT_FILES})
 
 
-@pytest.fixture(scope="module")
-def site(project, tmp_path_factory):
-    home = tmp_path_factory.mktemp("site") / "standalone"
-    subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=project, check=True, timeout=900,
-                   env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1"})
-    shutil.move(project / ".next/standalone", home)
+@pytest.fixture(scope="module", name="site", params=["generated", "standalone"])
+def start_site(request, tmp_path_factory):
+    """The generated project has cacheComponents, and the standalone one does not."""
+    if request.param == "generated":
+        home = generate_project(tmp_path_factory.mktemp("site"), "next", "stripe")
+        config = (home / "next.config.ts").read_text()
+        assert "cacheComponents: true" in config
+        build_next(write_files(home, {**NEXT_FILES, "next.config.ts": replace(config, "/* config options here */", EXAMPLES["next.config.ts"])}))
+    else:
+        project = request.getfixturevalue("project")
+        build_next(project)
+        home = shutil.move(project / ".next/standalone", tmp_path_factory.mktemp("site") / "standalone")
     (home / "ledger").touch()
     with start_next(home) as server:
         yield server
+
+
+def test_next_does_not_start_without_a_store(site):
+    check_start_without_store(site.home, find_next_server(site.home))
+
+
+def test_guests_can_order_in_next(site):
+    check_guests(site, "/cart")
 
 
 def test_next_stops_only_after_a_handler_whose_client_has_left(site, key):

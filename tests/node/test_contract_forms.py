@@ -5,12 +5,10 @@ Their rules are tested beside the gateway's, in tests/e2e/contracts.
 import base64
 import hmac
 import json
-import os
-import subprocess
 import time
 
 import pytest
-from projects import make_project, start_next
+from projects import STANDALONE, build_next, make_project, start_next
 
 from harness.client import request
 from harness.hooks import RECIPES
@@ -122,10 +120,8 @@ def test_next_gives_the_senders_libraries_the_exact_bytes(tmp_path):
           await fulfil(Stripe.webhooks.constructEvent(await request.text(), request.headers.get("Stripe-Signature"), secret));
           return new Response("ok");
         }, { contract: "stripe-webhooks" });"""
-    make_project(tmp_path, {"package.json": "{}", "idem.ts": EXAMPLES["idem.ts"],
-                            "next.config.mjs": EXAMPLES["next.config.mjs"].replace("{", '{ output: "standalone",'),
+    make_project(tmp_path, {"package.json": "{}", "idem.ts": EXAMPLES["idem.ts"], "next.config.mjs": STANDALONE,
                             "app/hooks/svix/route.js": imports + RECIPES["next-webhook"], "app/hooks/stripe/route.js": imports + stripe})
-    subprocess.run(["node", "node_modules/next/dist/bin/next", "build"], cwd=tmp_path, check=True, timeout=900,
-                   env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1"})
+    build_next(tmp_path)
     with start_next(tmp_path / ".next/standalone") as site:
         check_signed_events(site, site.home)

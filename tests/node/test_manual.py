@@ -12,7 +12,7 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
     port = str(free_port())
     (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
     (tmp_path / "app.mjs").write_text(EXAMPLES["app.mjs"].replace("3000", port) + "const refund = Math.random;" + EXAMPLES["route"])
-    with subprocess.Popen(["node", "app.mjs"], cwd=tmp_path) as app:
+    with subprocess.Popen(["node", "app.mjs"], cwd=tmp_path, env={**find_modules(), "IDEM_STORE_URI": "memory:"}) as app:
         try:
             for name in ("charges", "refunds"):
                 command = EXAMPLES["request"].replace("3000/charges", f"{port}/{name}").replace("order", name)
@@ -31,12 +31,13 @@ def test_the_readmes_example_replays(tmp_path, engine):
         let runs = 0;
         const app = express(), charge = (req, res) => res.json(++runs), login = (req, res, next) => { req.user = { id: 7 }; next(); };
         %(readme)s
-        const server = app.listen(0, "127.0.0.1", async () => {
+        server.on("listening", async () => {
           const send = () => fetch(`http://127.0.0.1:${server.address().port}/charges`, { method: "POST", headers: { "Idempotency-Key": "k" } });
           for (const _ of [1, 2]) console.log(await (await send()).text());
           process.exit();
-        });""" % EXAMPLES)
-    assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, env={**find_modules(), **engine}, text=True, timeout=60).split() == ["1", "1"]
+        });""" % {"readme": EXAMPLES["readme"].replace("3000", '0, "127.0.0.1"')})
+    environment = {**find_modules(), **engine, "IDEM_STORE_URI": "memory:"}
+    assert subprocess.check_output(["node", "app.mjs"], cwd=tmp_path, env=environment, text=True, timeout=60).split() == ["1", "1"]
 
 
 def test_ask_settles_what_the_data_knows():
@@ -64,7 +65,7 @@ def is_part_of(example, file):
 
 def test_the_other_examples():
     assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics", "nest-refusals",
-                             "hono", "koa", "nest", "next.config.mjs", "idem.ts", "route.ts", "init", "find", "resolve",
+                             "hono", "koa", "nest", "next.config.ts", "instrumentation.ts", "idem.ts", "route.ts", "init", "find", "resolve",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add",
                              "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts"}
     assert is_part_of("transaction", "shop.js") and is_part_of("answers", "create.test.js")

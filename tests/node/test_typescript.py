@@ -72,7 +72,7 @@ PROGRAMS = {
         }
         server.close();""",
 }
-IN_APPLICATIONS = {"next.config.mjs", "idem.ts", "route.ts", "page.tsx", "actions.ts", "stripe.ts", "nest"}
+IN_APPLICATIONS = {"next.config.ts", "instrumentation.ts", "idem.ts", "route.ts", "page.tsx", "actions.ts", "stripe.ts", "nest"}
 FOR_THE_SHELL = {"request", "init", "find", "resolve"}
 
 

@@ -170,12 +170,13 @@ test("Idem's own answers can have another status and body", async (t) => {
   process.env.IDEM_STORE_URI = "memory:";
   const idem = createIdem({
     store: process.env.IDEM_STORE_URI,
-    scope: (req) => ({ verified: req.user.id }),
+    scope: (req) => ({ verified: req.user?.id }),
     answers: {
       default: { body: ({ code, detail }) => ({ error: code, text: detail }) },
       "key-reused": { status: 409 },
     },
   });
+  await idem.ready();
   t.after(() => idem.close());
   const send = async (answers, ...what) => {
     const response = await idem.fetch(() => Response.json({ status: "paid" }), { answers })(makeRequest(...what));
