@@ -19,6 +19,7 @@ const {
   toResponse,
 } = require("./result");
 const { joinState } = require("./transaction");
+const { releaseIfUnsent } = require("./unsent");
 const { JOB, REPLY } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -29,7 +30,8 @@ const { JOB, REPLY } = require("./wire");
 const SHARED = ["ttl", "lease", "wait", "maxBody", "maxResponse", "silence", "notExecuted", "firstResult"];
 // Of the store's options, jobs inherit none that could run them twice.
 const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus", "requestIds", "doubtCaller"];
-const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", "step", "retryOn", "codec"];
+const ONLY_FOR_JOBS = ["step", "retryOn", "retryUnsent", "codec"];
+const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", ...ONLY_FOR_JOBS];
 const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 
 const NO_SCHEMA = "3F000"; // an SQLSTATE
@@ -46,13 +48,15 @@ function checkContract(own, inherited) {
 }
 
 /** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
-function configure(engine, { scope, key, step, label, input, retryOn, transaction, codec, contract, ...own }) {
+function configure(engine, job) {
+  const { scope, key, step, label, input, retryOn, retryUnsent = false, transaction, codec, contract, ...own } = job;
   checkContract(contract, engine.settings.options.contract);
   if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
     throw new TypeError("idem: the option codec needs the functions encode and decode");
   if (isAsyncFunction(codec?.encode)) throw new TypeError("idem: a codec's function encode must not be async");
   if (retryOn !== undefined && typeof retryOn !== "function")
     throw new TypeError("idem: the option retryOn must be a function of the error");
+  if (typeof retryUnsent !== "boolean") throw new TypeError("idem: the option retryUnsent must be true or false");
   if (transaction !== undefined) {
     if (Object(transaction) !== transaction)
       throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
@@ -222,6 +226,7 @@ async function runJob(engine, job, work) {
   compareWork(engine, settings, verdict, work);
   if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label, job.codec);
   if (job.transaction) work = addTransaction(job, engine.schema, settings, verdict.body.toString(), work);
+  if (job.retryUnsent) work = releaseIfUnsent(work);
   // Programs that use Idem.open() may rely on retryOn to release the key of a redirect.
   if (engine.isLazy) job = hideNavigation(job);
   if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});

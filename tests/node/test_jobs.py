@@ -4,7 +4,8 @@ import json
 import pytest
 
 from harness.idem import idem
-from harness.node import WASM
+from harness.node import EXAMPLES, WASM, run_node
+from harness.ports import free_ports
 from harness.redis import Redis
 from jobs import FAIL, WARNINGS, consume
 
@@ -144,6 +145,11 @@ def test_only_the_errors_of_retry_on_release_the_key():
       const deliver = async (retryOn, key) => [await job(key, fail("EBUSY"), { retryOn }), await job(key, () => "done")];
       return [...await Promise.all(rules.map(deliver)), warnings.includes("retry-on-failed")];""", WARNINGS + FAIL) == [
           ["EBUSY", "done"], *[["EBUSY", "outcome-unknown"]] * 3, True]
+
+
+@pytest.mark.parametrize("clients, for_sweep", [("fetch http axios stripe", False), pytest.param("undici got node-fetch", True, marks=pytest.mark.sweep)])
+def test_the_manuals_job_runs_again_only_if_no_request_was_sent(clients, for_sweep):
+    run_node("unsent.test.js", for_sweep=for_sweep, CLIENTS=clients, RECIPE=EXAMPLES["job"], PORTS=json.dumps(free_ports(2)))
 
 
 @pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])

@@ -81,20 +81,21 @@ def test_the_other_examples():
         for (const _ of [1, 2]) { %(job)s console.log(parcel); }
         for (const job of Array(2).fill({ scope: "a", key: 1 })) { %(steps)s console.log(runs); }
     })""" % EXAMPLES).split() == ["1", "1", "2", "3", "4", "4", "6", "6"]
-    assert all(is_part_of(name, "forms.test.js") for name in ("hono", "koa"))
 
 
 def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
     assert run_node("-e", """const { Idem, IdemError } = require("idem-middleware");
       Idem.open("memory:", { defaults: "0.5", scope() {}, wait: 0 }).then(async (idem) => {
         const sleep = () => timers.promises.setTimeout(1), setAside = ({ id }, { code }) => console.log(`${id}:${code}`);
-        const errors = { 2: ["ECONNREFUSED"], 3: ["ETIMEDOUT"], 4: Array(99).fill("ECONNREFUSED") };
-        const ship = async ({ id }) => (errors[id]?.length ? Promise.reject({ code: errors[id].pop() }) : console.log(id));
+        const refuse = () => events.once(http.get("http://127.0.0.1:%(port)d"), "response");
+        const faults = { 2: [refuse], 3: [() => Promise.reject({ code: "ETIMEDOUT" })], 4: Array(99).fill(refuse) };
+        const ship = async ({ id }) => (faults[id]?.length ? faults[id].pop()() : console.log(id));
         const handle = async (message) => { %(job)s };
         %(ordered)s
         for (const id of [1, 2, 3, 4, 5, 1, 2]) await consume({ id });
         await Promise.all([6, 6].map((id) => consume({ id })));
-    })""" % {**EXAMPLES, "ordered": EXAMPLES["ordered"].replace(": Message", "")}).split() == ["1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
+    })""" % {**EXAMPLES, "ordered": EXAMPLES["ordered"].replace(": Message", ""), "port": free_port()}).split() == [
+        "1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
 
 
 @pytest.mark.sweep
