@@ -1,4 +1,5 @@
 """The manual's recipes for Next.js and NestJS, in applications that their own tools have built."""
+import contextlib
 import hmac
 import json
 import os
@@ -10,6 +11,7 @@ import urllib.request
 
 import pytest
 
+from harness.browser import Browser
 from harness.check import Report
 from harness.client import Http1, request
 from harness.node import EXAMPLES
@@ -58,6 +60,7 @@ NEXT_FILES = {
     "app/layout.tsx": 'export default function Layout({ children }: LayoutProps<"/">) { return <html><body>{children}</body></html>; }',
     "app/order/page.tsx": EXAMPLES["page.tsx"],
     "app/order/actions.ts": EXAMPLES["actions.ts"],
+    "app/orders/[id]/page.tsx": "export default function Page() { return <h1>Thank you</h1>; }",
     "app/charges/route.ts": EXAMPLES["route.ts"],
     "app/cart/route.ts": """
         import { idem } from "../../idem";
@@ -146,6 +149,7 @@ def start_site(request, tmp_path_factory):
         project = request.getfixturevalue("project")
         build_next(project)
         home = shutil.move(project / ".next/standalone", tmp_path_factory.mktemp("site") / "standalone")
+        shutil.move(project / ".next/static", home / ".next")
     (home / "ledger").touch()
     with start_next(home) as server:
         yield server
@@ -206,6 +210,23 @@ def test_a_server_action_runs_once_after_the_login(site, item):
     assert [submit(site, form) for form in (fill_in(item), fill_in("jam"), fill_in(item, ""))] == [first, "/order?error=used", "/login"]
     orders = {first, submit(site, fill_in(item, "bob")), submit(site, load_form(site)(item))}
     assert [order.startswith("/orders/") for order in orders] == [True] * 3
+
+
+def test_the_form_has_a_new_key_after_back(site):
+    """With cacheComponents, the browser keeps the page that it has left."""
+    orders = set()
+    with contextlib.closing(Browser()) as browser:
+        browser.ask("Network.setExtraHTTPHeaders", headers={"Authorization": "alice"})
+        browser.open(f"http://127.0.0.1:{site.port}/order")
+        for _ in range(3):
+            # React marks the elements that it has taken over.
+            browser.wait("document.querySelector('form')?.checkVisibility() && Object.keys(document.forms[0]).join().includes('react')", 60)
+            browser.fill("[name=item]", "tea")
+            browser.click("button")
+            browser.wait("document.querySelector('h1')?.checkVisibility()", 60)
+            orders.add(browser.value("location.pathname"))
+            browser.value("history.back()")
+    assert len(orders) == 3
 
 
 def test_next_stops_only_after_an_action_whose_client_has_left(site):

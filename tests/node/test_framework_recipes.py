@@ -3,11 +3,13 @@
 test_applications.py and test_generated_projects.py do the same for the frameworks that need a build or a generator.
 """
 import re
+import subprocess
 
 import pytest
 from recipes import STAND_INS, check_guests, check_start_without_store, check_stop, replace, serve
 
 from harness.node import APP, EXAMPLES, find_modules
+from harness.redis import Redis
 
 ROOT = APP.parents[2]
 PAGES = {str(path.relative_to(ROOT)): path.read_text("utf-8") for path in [ROOT / "README.md", ROOT / "node/README.md", *ROOT.glob("docs/*.md")]}
@@ -76,3 +78,22 @@ def test_guests_can_order_and_are_not_one_caller(tmp_path, name):
 @pytest.mark.parametrize("client_leaves", [False, True], ids=["client_waits", "client_leaves"])
 def test_sigterm_during_a_request_ends_in_a_replay(tmp_path, name, client_leaves):
     check_stop(install(tmp_path, PROGRAMS[name]), COMMAND, client_leaves)
+
+
+@pytest.mark.sweep
+def test_sigterm_during_a_job_of_bullmq_ends_in_a_replay(tmp_path):
+    """The first process gets SIGTERM while its job runs. The job has no transaction, so it could be left in doubt."""
+    environment = {**find_modules(for_sweep=True), "IDEM_STORE_URI": "lmdb:keys?size=32m&timeout=10s"}
+    (tmp_path / "node_modules").symlink_to(environment["NODE_PATH"])
+    queue = Redis()
+    (tmp_path / "app.mjs").write_text(replace("""%(bullmq-open)s
+        const stop = () => new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 100, "done")).kill(process.pid));
+        const handle = (key, work = stop) => idem.once({ scope: "orders", key }, work);
+        if (process.argv[2] === "retry") process.exit(console.log(await handle("order-1", () => "again")));
+        %(bullmq)s
+        await new Queue("orders", { connection }).add("charge", "order-1");""" % EXAMPLES, 'host: "127.0.0.1", port: 6379', f'path: "{queue.socket}"'))
+    try:
+        printed = [subprocess.check_output([*COMMAND, role], cwd=tmp_path, env=environment, text=True, timeout=120) for role in ("first", "retry")]
+    finally:
+        queue.stop()
+    assert printed == ["", "done\n"]
