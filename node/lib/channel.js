@@ -9,6 +9,7 @@ const { EMPTY, REPLY, Reader, Writer } = require("./wire");
 const OUTBOX_BYTES = 64 * 1024;
 // So many commands go at once, so that the store works on them while JavaScript reads more requests.
 const BATCH = 32;
+/** @type {Omit<import("./wire").Reply, "number">} */
 const FAILURE = {
   type: REPLY.FAIL,
   attempt: 0,
@@ -25,6 +26,7 @@ const FAILURE = {
   body: EMPTY,
 };
 // What a driver answers while its store is down. A store that cannot be opened has no driver.
+/** @type {Omit<import("./wire").Reply, "number">} */
 const UNAVAILABLE = {
   ...FAILURE,
   type: REPLY.REPLACE,

@@ -26,7 +26,7 @@ class IdemError extends Error {
   thrown;
 
   /**
-   * @param {string} code
+   * @param {import("..").ErrorCode} code
    * @param {string} message
    * @param {number} status Express and Fastify answer with it, and with the headers. An error that a handler can throw
    *   must keep 500, or its response would say that the request has had no effect.
@@ -76,9 +76,9 @@ function publishWarning(event, isRepeat) {
 }
 
 /**
- * Gives a warning that does not come from the driver. Its code must be in src/warnings/warnings.def.
+ * Gives a warning that does not come from the driver. Its code needs a row in src/warnings/warnings.def.
  * @param {import("./options").Settings} settings
- * @param {string} code
+ * @param {import("..").WarningCode} code
  * @param {string} message
  * @param {{ id?: string, error?: unknown }} [about]
  */

@@ -131,7 +131,7 @@ function nameError(error) {
  * @param {Codec} [codec]
  */
 function readResult({ type, id, code, status, kind, reason, body }, label, codec) {
-  /** @type {(name: string, text: string) => IdemError} */
+  /** @type {(name: import("..").ErrorCode, text: string) => IdemError} */
   const explain = (name, text) =>
     Object.assign(new IdemError(name, id ? `${text} The key's id is ${id}.` : text), { id: id || undefined });
   if (type === REPLY.FAIL)

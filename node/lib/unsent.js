@@ -33,7 +33,7 @@ function noteRequest(message) {
   noteError(message);
 }
 
-/** @param {typeof subscribe} change */
+/** @param {(name: string, listener: (message: unknown) => void) => unknown} change */
 function changeSubscriptions(change) {
   for (const name of CHANNELS) change(name, noteRequest);
   change("undici:request:error", noteError);

@@ -38,7 +38,7 @@ const EMPTY = Buffer.alloc(0);
  * @property {number} kind Of a job's result.
  * @property {number} result Of the last reply, for counters.js; otherwise 0.
  * @property {string} id
- * @property {string} code
+ * @property {import("..").ProblemCode | ""} code
  * @property {string} reason
  * @property {Fields} fields
  * @property {string} coding Of a body that must be decoded for its client, or "".
@@ -196,7 +196,7 @@ class Reader {
       kind: this.number(),
       result: this.number(),
       id: this.text(),
-      code: this.text(),
+      code: /** @type {Reply["code"]} */ (this.text()),
       reason: this.text(),
       fields: this.fields(),
       coding: this.text(),

@@ -1,9 +1,12 @@
 """The blocks that declare each setting: in Node's types and checks, in the adapter's header, and in configure.md."""
 import json
+import re
 import textwrap
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
-from tables import Setting, find_levels
+from page_admin import ERROR_CODE, list_errors
+from source_text import find, read
+from tables import Row, Setting, find_levels
 
 TYPESCRIPT = {"flag": "boolean", "time": "Time", "size": "Size", "number": "number", "text": "string", "list": "string[]"}
 
@@ -23,12 +26,17 @@ def spell_in_node(setting: Setting, value: str) -> str:
     return value if value.isdigit() else json.dumps(value)
 
 
+def find_node_defaults(setting: Setting) -> list[str]:
+    return setting.defaults["node" if "node" in setting.defaults else "job"]
+
+
 def declare_option(setting: Setting, levels: list[str]) -> str:
-    values = setting.defaults["node" if "node" in setting.defaults else "job"]
-    texts = [setting.text, setting.node_text, describe_default(values, levels, lambda value: spell_in_node(setting, value))]
+    texts = [setting.text, setting.node_text, describe_default(find_node_defaults(setting), levels, lambda value: spell_in_node(setting, value))]
     lines = textwrap.wrap(" ".join(filter(None, texts)), 150, break_on_hyphens=False)
     comment = f"/** {lines[0]} */" if len(lines) == 1 else "\n   * ".join(["/**", *lines]) + "\n   */"
     kind = TYPESCRIPT.get(setting.type) or " | ".join(spell_in_node(setting, word) for word in setting.words)
+    if setting.name == "contract":
+        kind = "OrString<Contract>"
     return f"  {comment}\n  {setting.option}?: {kind};"
 
 
@@ -38,6 +46,27 @@ def select_for_node(settings: list[Setting]) -> list[Setting]:
 
 def node_types(settings: list[Setting]) -> dict[str, str]:
     return {"settings": "\n".join(declare_option(setting, find_levels(settings)) for setting in select_for_node(settings))}
+
+
+def only_selects_older_level(setting: Setting) -> bool:
+    """Tells whether each of its values is some level's default. createIdem() sets ask_rule together with its level."""
+    defaults = set(find_node_defaults(setting))
+    return setting.name == "ask_rule" or (len(defaults) > 1 and defaults == set(setting.words or ["on", "off"]))
+
+
+def node_unions(settings: list[Setting], tables: dict[str, list[Row]]) -> dict[str, str]:
+    def unite(names: Iterable[str]) -> str:
+        members = " ".join(f'|"{name}"' for name in dict.fromkeys(names))
+        return textwrap.fill(members, 140, initial_indent="  ", subsequent_indent="  ", break_on_hyphens=False).replace("|", "| ")
+
+    of_package = re.findall(r"^\| `([a-z-]+)` \|", find(r"^## Errors that Node throws.*", read("docs/errors.md"))[0], re.M)
+    of_admin = [name for _, text in list_errors() for name in ERROR_CODE.findall(text)]
+    return {
+        "errors": unite(sorted(of_package + of_admin)),
+        "warnings": unite(sorted(row.get("node_code", row["code"]) for row in tables["warnings"] if "node" in row or "embedded" in row)),
+        "contracts": unite(["off", *(row["name"] for row in tables["node_contracts"])]),
+        "older": unite(setting.option for setting in select_for_node(settings) if only_selects_older_level(setting)),
+    }
 
 
 def node_checks(settings: list[Setting]) -> dict[str, str]:

@@ -31,7 +31,7 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     """Yields each file with its blocks. The pages on Node are made from its types, so those come first."""
     tables = read_tables(build)
     settings = [Setting(**row) for row in tables["settings"]]
-    yield "node/index.d.ts", declarations.node_types(settings)
+    yield "node/index.d.ts", declarations.node_types(settings) | declarations.node_unions(settings, tables)
     yield "node/lib/options.js", declarations.node_checks(settings)
     yield "node/lib/counters.js", {"results": "\n".join(f'  "{row["name"]}",' for row in tables["results"])}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)

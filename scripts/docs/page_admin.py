@@ -8,6 +8,7 @@ from markup import code, codes, from_plain, paragraphs, sentence, table
 from source_text import read
 
 Json = dict[str, Any]
+ERROR_CODE = re.compile(r"\b[a-z-]+(?=:)|\b[a-z]+(?:-[a-z]+)+\b")
 
 
 def resolve(api: Json, item: Json) -> Json:
@@ -64,17 +65,25 @@ def describe_object(schema: Json) -> str:
                   for name, member in schema["properties"].items()))
 
 
-def blocks() -> dict[str, str]:
+def read_api() -> tuple[Json, list[tuple[str, str, Json]]]:
+    """Returns the OpenAPI document, and the path, the method and the description of each route."""
     api = json.loads(read("packaging/admin-openapi.json"))
-    routes, errors = [], set()
-    for path, methods in api["paths"].items():
-        for method, route in methods.items():
-            if method != "parameters":
-                routes += [f"### {method.upper()} {code(path)}", *describe_route(api, route, methods.get("parameters", []))]
-                errors |= {(status, resolve(api, each)["description"]) for status, each in route["responses"].items() if status >= "400"}
-    error_code = re.compile(r"\b[a-z-]+(?=:)|\b[a-z]+(?:-[a-z]+)+\b")
+    return api, [(path, method, route) for path, methods in api["paths"].items() for method, route in methods.items() if method != "parameters"]
+
+
+def list_errors() -> list[tuple[str, str]]:
+    """Returns each status with a text that names its codes."""
+    api, routes = read_api()
+    return sorted({(status, resolve(api, each)["description"]) for *_, route in routes for status, each in route["responses"].items() if status >= "400"})
+
+
+def blocks() -> dict[str, str]:
+    api, routes = read_api()
+    entries = []
+    for path, method, route in routes:
+        entries += [f"### {method.upper()} {code(path)}", *describe_route(api, route, api["paths"][path].get("parameters", []))]
     return {
-        "routes": paragraphs(*routes),
-        "errors": table(["status", "code and meaning"], ([status, from_plain(error_code.sub(r"`\g<0>`", text))] for status, text in sorted(errors))),
+        "routes": paragraphs(*entries),
+        "errors": table(["status", "code and meaning"], ([status, from_plain(ERROR_CODE.sub(r"`\g<0>`", text))] for status, text in list_errors())),
         "objects": paragraphs(*(f"### {name}\n\n{describe_object(schema)}" for name, schema in api["components"]["schemas"].items())),
     }

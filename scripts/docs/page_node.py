@@ -81,7 +81,7 @@ def blocks(settings: list[Setting]) -> dict[str, str]:
         "Job": paragraphs(list_members("Job"), f"A job can also set {shared}.", read_comment("Job")),
         "createIdem": read_comment("createIdem"),
         "Idem": bullets(describe_method(method) for method in read_members("Idem") if method.text),
-        "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller")),
+        "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller", "ProblemCode", "ErrorCode", "WarningCode", "Contract")),
         **{name: list_members(name) for name in
            ("Response", "OwnAnswer", "Codec", "Attempt", "Run", "RequestEvent", "WarningEvent", "InitOptions", "Filter", "Key", "Stats", "IdemError")},
     }

@@ -7,7 +7,10 @@
 
 #include <idem/problem.h>
 
+#include "contracts/contracts.h"
 #include "src/admin/causes.h"
+#include "src/base/bytes.h"
+#include "src/host/terms.h"
 #include "src/http/result.h"
 #include "src/http/settings.h"
 
@@ -105,6 +108,26 @@ print_warnings(void)
 }
 
 static void
+print_node_contracts(void)
+{
+	for (const struct contract *contract = idem_contracts; contract->name != NULL; contract++) {
+		struct idem_settings settings;
+		struct idem_option_fault fault;
+		struct idem_terms *terms;
+		int rc;
+
+		idem_settings_init(&settings, IDEM_HOST_NODE);
+		settings.contract = idem_bytes_of(contract->name);
+		rc = idem_terms_read(&settings, &fault, &terms);
+		require(rc != IDEM_E_NOMEM);
+		if (rc != IDEM_OK)
+			continue;
+		idem_terms_free(terms);
+		print_row("node_contracts", json_pack("{ss}", "name", contract->name));
+	}
+}
+
+static void
 print_metrics(void)
 {
 #define METRIC(name, type, unit, of, labels, help, ...)                                                      \
@@ -121,6 +144,7 @@ main(void)
 	for (const char *const *name = idem_result_names; *name != NULL; name++)
 		print_row("results", json_pack("{ss}", "name", *name));
 	print_warnings();
+	print_node_contracts();
 	print_metrics();
 	for (unsigned code = 0; code < IDEM_PROBLEM_COUNT; code++)
 		print_row("problems",

@@ -9,7 +9,7 @@ import tarfile
 import pytest
 
 from harness.idem import idem
-from harness.node import APP, find_modules
+from harness.node import APP, find_modules, run_node
 from harness.redis import redis
 from packed import IMPORTS, INSTALL, ONCE, TARBALL, arguments, secure_stores
 
@@ -191,3 +191,8 @@ def test_the_types_fit_what_users_write(project):
     for name in ("@types", "fastify"):
         (project / "node_modules" / name).symlink_to(f"{modules}/{name}")
     run(project, f"{modules}/.bin/tsc", "--strict", "--noEmit", "--skipLibCheck", "--module", "nodenext", shutil.copy(APP / "types.mts", project))
+
+
+@pytest.mark.sweep
+def test_an_editor_suggests_codes_and_contracts_but_no_older_option():
+    run_node("editor.test.js")
