@@ -1,0 +1,70 @@
+// Which options of createIdem() reach a job, and which reach a route with a contract. A new option needs a decision here.
+"use strict";
+const assert = require("node:assert/strict");
+const { readFileSync } = require("node:fs");
+const { mock, test } = require("node:test");
+
+// The other modules must find these spies when they are loaded.
+const options = require("idem-middleware/lib/options");
+const spies = { job: mock.method(options, "configureJob"), route: mock.method(options, "configureRoute") };
+const { createIdem } = require("idem-middleware");
+
+const words = (text) => text.trim().split(/\s+/);
+const callback = () => undefined;
+const WEBHOOK = { contract: "stripe-webhooks" };
+/** A value for each option. Some of them need another option. */
+const VALUES = {
+  ...Object.fromEntries(words("scope formerScope key fingerprint label outcome ask").map((name) => [name, callback])),
+  ...Object.fromEntries(words("ttl lease wait timeout late linger retryAfter window").map((name) => [name, "7s"])),
+  defaults: "0.4", silence: ["wasm"], answers: {}, loginPage: "/login", methods: ["PUT"], required: false, fingerprintBody: "off",
+  contract: "off", eventId: "body=/id", ignore: ["/at"], trust: "any", sentScope: "verified", newCredential: "execute",
+  randomKeys: "all", otherHost: "replay", requestIds: "off", doubtCaller: true, maxBody: "7k", maxResponse: "7k",
+  redirects: "release", foreignErrors: "release", inDoubt: "retry", askProof: "status", askRule: "handler", transaction: true,
+  storeError: "pass", localStore: "allow", storeChecks: false, conflictStatus: 429, stream: "on", hideHeaders: ["A"],
+  replayCoding: "recorded", docsUrl: "https://shop.example/keys", notExecuted: "always", firstResult: "original",
+};
+const NEEDS = { window: { contract: "double-submit" }, eventId: WEBHOOK, ignore: WEBHOOK };
+
+const OF_JOBS = words("defaults silence ttl lease wait trust conflictStatus requestIds doubtCaller notExecuted firstResult maxBody maxResponse");
+const NOT_OF_ANY_CONTRACT = "contract eventId ignore key methods";
+const NOT_OF_WEBHOOKS = "answers ask fingerprint fingerprintBody formerScope inDoubt label outcome required scope trust ttl wait window";
+const NOT_OF_CONTRACTS = {
+  "cloudevents": NOT_OF_WEBHOOKS,
+  "double-submit": "newCredential required wait",
+  "draft": "answers conflictStatus window",
+  "github-webhooks": `${NOT_OF_WEBHOOKS} storeError`,
+  "shopify-webhooks": NOT_OF_WEBHOOKS,
+  "standard-webhooks": NOT_OF_WEBHOOKS,
+  "stripe-webhooks": NOT_OF_WEBHOOKS,
+};
+
+async function listInherited(kind, use) {
+  const inherited = [];
+  for (const [name, value] of Object.entries(VALUES)) {
+    const idem = createIdem({ store: "memory:", silence: ["memory-store"], scope: () => "", ...NEEDS[name], [name]: value });
+    await use(idem);
+    if (spies[kind].mock.calls.at(-1).arguments[1][name] === value) inherited.push(name);
+    await idem.close();
+  }
+  return inherited;
+}
+
+test("every option and every contract is listed here", () => {
+  const names = (wrong, pattern, listed) => assert.throws(() => createIdem({ store: "memory:", ...wrong }), ({ message }) =>
+    !assert.deepEqual(message.match(pattern).sort(), listed.sort()));
+  names({ unknown: 1 }, /(?<=are |, )\w+/g, Object.keys(VALUES));
+  names({ contract: "unknown" }, /(?<=or ")[a-z-]+/g, Object.keys(NOT_OF_CONTRACTS));
+});
+
+test("a job inherits what its type says, and nothing that could run it twice", async () => {
+  const inherited = await listInherited("job", (idem) => idem.once({ scope: "orders", key: 1, contract: "off" }, callback));
+  const said = /A job inherits (.*) from/.exec(readFileSync(require.resolve("idem-middleware/index.d.ts"), "utf8"))[1];
+  assert.deepEqual([inherited.sort(), said.split(/, | (?:\(.*\) )?and /).sort()], [OF_JOBS.sort(), OF_JOBS]);
+});
+
+for (const [contract, left] of Object.entries(NOT_OF_CONTRACTS)) {
+  test(`${contract} inherits all other options`, async () => {
+    const inherited = await listInherited("route", (idem) => idem.guard({ contract }));
+    assert.deepEqual(Object.keys(VALUES).filter((name) => !inherited.includes(name)).sort(), words(`${NOT_OF_ANY_CONTRACT} ${left}`).sort());
+  });
+}
