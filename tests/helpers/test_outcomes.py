@@ -28,16 +28,15 @@ ROUTES = {
                 idempotency_outcome not-executed status=202 absent=/job;
                 idempotency_outcome not-executed status=429;""",
     "unsure": """idempotency_outcome unknown      body=/pending;
-                 idempotency_outcome not-executed absent=/id;""",
-    "expression": "idempotency_outcome $upstream_http_x_outcome; idempotency_outcome not-executed absent=/id; idempotency_login_page /login;",
-    "accepts": "idempotency_outcome not-executed status=202;",
+                 idempotency_outcome not-executed status=200 absent=/id;""",
+    "expression": "idempotency_outcome $upstream_http_x_outcome; idempotency_login_page /login;",
     "corrects": "idempotency_outcome refused status=200 body=/invalid;",
     "mcp": "idempotency_contract jsonrpc;",
 }
 IN_NODE = ("keys", "stripe", "dapr", "form", "text")
 
 RUNS, KEPT = "the next request runs", "committed and replayed"
-# The route, the answer's status, its body or its headers, and what follows.
+# The route, the answer's status, its body or its headers or both, and what follows.
 ANSWERS = [
     *(("stripe", status, "no", RUNS) for status in (300, 400, 401, 404, 408, 409, 499)),
     ("stripe", 302, {"Location": "/elsewhere"}, RUNS),
@@ -87,8 +86,7 @@ ANSWERS = [
     ("unsure", 200, "{}", RUNS),
     ("unsure", 200, '{"pending":1}', KEPT),
     ("expression", 302, {"Location": "/login", "X-Outcome": "executed"}, KEPT),
-    ("accepts", 202, "", RUNS),
-    ("accepts", 202, {"Idempotency-Outcome": "unknown"}, KEPT),
+    ("unsure", 200, ({"Idempotency-Outcome": "unknown"}, "{}"), KEPT),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","inputRequests":{"a":{}}}}', RUNS),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","requestState":"half"}}', KEPT),
 ]
@@ -120,7 +118,7 @@ def front(shop, tmp_path):
 
 def send(port, route, name, status, answer="", headers=(), amount=10, **query):
     """name tells the event, the form or the key apart."""
-    fields, body = (answer, "") if isinstance(answer, dict) else ({}, answer)
+    fields, body = (answer, "") if isinstance(answer, dict) else ({}, answer) if isinstance(answer, str) else answer
     script = urllib.parse.urlencode({"do": "bytes", "status": status, "headers": json.dumps(fields), **query})
     request = {"id": name, "source": "shop", "amount": amount}
     if route == "mcp":
