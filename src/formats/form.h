@@ -10,6 +10,9 @@ struct idem_form {
 	bool cut; /* body is only the beginning */
 };
 
+/* Tells whether a Content-Type is that of a form. */
+bool idem_is_form(struct idem_bytes type);
+
 enum idem_form_result {
 	IDEM_FORM_FOUND,
 	IDEM_FORM_ABSENT,

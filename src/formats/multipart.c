@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../base/ascii.h"
+#include "../base/bytes.h"
 #include "../base/sha256.h"
 
 #define BOUNDARY_MAX 200 /* the RFC allows 70; servers take more */
@@ -276,23 +277,26 @@ idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t le
 }
 
 bool
-idem_multipart_next_field(struct idem_multipart *multipart, struct idem_bytes *rest, const char **ret_name,
-                          struct idem_bytes *ret_value)
+idem_multipart_next_part(struct idem_multipart *multipart, struct idem_bytes *rest,
+                         struct idem_part *ret_part)
 {
-	while (rest->len > 0 && multipart->status == IDEM_OK) {
-		bool in_field = multipart->in == CONTENT && multipart->name != NULL;
-		/* The piece begins with the line break that ended the header. */
-		size_t len = multipart->piece_len > 2 ? (size_t)multipart->piece_len - 2 : 0;
-		size_t taken = add_some(multipart, rest->data, rest->len);
-		const char *end = (const char *)rest->data + taken;
+	const struct idem_bytes all = *rest;
 
-		*rest = (struct idem_bytes){end, rest->len - taken};
-		if (in_field && multipart->in == HEAD) {
-			*ret_name = multipart->name;
-			*ret_value = (struct idem_bytes){len > 0 ? end - multipart->delimiter_len - len : end,
-			                                 len};
-			return true;
-		}
+	while (rest->len > 0 && multipart->status == IDEM_OK) {
+		bool in_content = multipart->in == CONTENT;
+		/* The piece begins with the line break that ended the header. */
+		size_t len = multipart->piece_len > 2 ? (size_t)multipart->piece_len - 2 : 0, taken;
+
+		(void)idem_bytes_take(rest, add_some(multipart, rest->data, rest->len));
+		if (!in_content || multipart->in != HEAD)
+			continue;
+		/* The first delimiter may lack its line break. */
+		taken = all.len - rest->len;
+		taken = taken > multipart->delimiter_len ? taken - multipart->delimiter_len : 0;
+		*ret_part = (struct idem_part){.name = multipart->name, .whole = {all.data, taken}};
+		if (multipart->name != NULL)
+			ret_part->value = (struct idem_bytes){(const char *)all.data + taken - len, len};
+		return true;
 	}
 	return false;
 }

@@ -11,12 +11,18 @@ int idem_multipart_new(struct idem_bytes content_type, struct idem_multipart **r
 
 void idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t len);
 
+struct idem_part {
+	const char *name;        /* NULL for a file, and for what precedes the first boundary */
+	struct idem_bytes value; /* if it has a name */
+	struct idem_bytes whole; /* with its header, and without a boundary */
+};
+
 /*
- * Instead of idem_multipart_add(), for a body in one piece: takes *rest up to the end of the next form field
- * that is no file.  *ret_name lasts until the next call.  False: there is no further one.
+ * Instead of idem_multipart_add(), for a body in one piece: takes *rest up to the end of the next part.  Its
+ * name lasts until the next call.  False: there is no further one.
  */
-bool idem_multipart_next_field(struct idem_multipart *multipart, struct idem_bytes *rest,
-                               const char **ret_name, struct idem_bytes *ret_value);
+bool idem_multipart_next_part(struct idem_multipart *multipart, struct idem_bytes *rest,
+                              struct idem_part *ret_part);
 
 /* IDEM_OK; IDEM_E_INVALID: the body is malformed, or servers could read it in two ways; IDEM_E_NOMEM. */
 int idem_multipart_end(struct idem_multipart *multipart, uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;

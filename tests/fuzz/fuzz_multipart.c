@@ -26,16 +26,18 @@ add_in_pieces(struct idem_multipart *multipart, struct idem_bytes body, size_t s
 static void
 add_by_fields(struct idem_multipart *multipart, struct idem_bytes body)
 {
-	const char *name, *earliest = body.data;
-	struct idem_bytes value;
+	struct idem_part part;
 
-	while (idem_multipart_next_field(multipart, &body, &name, &value)) {
-		const char *begin = value.data, *end = begin + value.len;
+	for (const char *earliest = body.data; idem_multipart_next_part(multipart, &body, &part);
+	     earliest = body.data) {
+		const char *begin = part.value.data, *end = earliest + part.whole.len;
 
-		require(strlen(name) < (size_t)(begin - earliest) && end <= (const char *)body.data);
-		require(value.len == 0 ||
+		require(part.whole.data == earliest && end <= (const char *)body.data);
+		if (part.name == NULL)
+			continue;
+		require(strlen(part.name) < (size_t)(begin - earliest) && begin + part.value.len == end);
+		require(part.value.len == 0 ||
 		        (memcmp(begin - 4, "\r\n\r\n", 4) == 0 && memcmp(end, "\r\n--", 4) == 0));
-		earliest = end;
 	}
 }
 
