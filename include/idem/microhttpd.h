@@ -147,7 +147,8 @@ struct idem_mhd_settings {
 	bool scope_required;
 
 	/* How the body counts in the fingerprint, beside the method and the target as it was sent.  Default:
-	 * every byte.  What the rules point to must outlive the adapter. */
+	 * every byte.  "ignore" and "only" also name the fields of a form, as in the gateway.  What the
+	 * rules point to must outlive the adapter. */
 	struct idem_body_rules body_rules;
 
 	uint64_t wait_ms;         /* how long a duplicate is held; default: 1 s */

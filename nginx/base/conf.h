@@ -304,6 +304,7 @@ struct ngx_http_idempotency_loc_conf_s {
     struct idem_body_rules          *body_rules;  /* as configured */
     struct idem_body_rules           body;
     ngx_uint_t                       unpacks;  /* for the fingerprint */
+    ngx_uint_t                       reads_fields;  /* of a form, likewise */
     ngx_uint_t                       compares_rounds;  /* it has requestState */
 
     ngx_http_idempotency_first_sent_t  *first_sent;  /* or NULL */

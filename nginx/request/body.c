@@ -38,6 +38,7 @@ ngx_int_t
 ngx_http_idempotency_body_start(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx)
 {
+    int                rc;
     struct idem_bytes  type;
 
     ngx_http_idempotency_body_free(ctx);
@@ -52,8 +53,11 @@ ngx_http_idempotency_body_start(ngx_http_request_t *r,
 
     type = ngx_http_idempotency_bytes(&r->headers_in.content_type->value);
 
-    return (idem_body_set_type(ctx->body, type) == IDEM_OK) ? NGX_OK
-                                                            : NGX_ERROR;
+    rc = ctx->conf->reads_fields
+         ? idem_body_set_type_with_fields(ctx->body, type)
+         : idem_body_set_type(ctx->body, type);
+
+    return (rc == IDEM_OK) ? NGX_OK : NGX_ERROR;
 }
 
 
@@ -131,8 +135,8 @@ ngx_http_idempotency_body_finish(ngx_http_request_t *r,
 
 
 /*
- * Also finds the fingerprints that version 0.1 would have made, and those from
- * before a switch to "json" or to "unpack".
+ * Also finds the fingerprints that older versions would have made, and those
+ * from before a switch to "json" or to "unpack".
  */
 
 ngx_int_t
@@ -160,7 +164,10 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
     }
 
     if (ctx->conf->unpacks && ctx->unpacked) {
-        former->count = 0;  /* version 0.1 unpacked nothing */
+
+        /* version 0.1 unpacked nothing, so only that of a whole form stays */
+
+        former->count = (idem_body_fields_digest(ctx->body) != NULL);
 
         if (idem_fingerprint_add_former(bytes, IDEM_BODY_FORM_NOT_JSON,
                                         ctx->body_sha256, former)

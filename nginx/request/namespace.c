@@ -5,13 +5,19 @@
 
 
 #include "request.h"
+#include "../../src/engine/body.h"
 
 
-/* Changes the key.  NGX_AGAIN: that needs the body, which is not read yet. */
+/*
+ * Changes the key.  NGX_AGAIN: that needs the body, which is not read yet.
+ *
+ * If the key now depends on only some fields of a form, *whole is set to the
+ * key that depends on all of the form.  Otherwise it is left as it was.
+ */
 
 ngx_int_t
 ngx_http_idempotency_namespace(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_key *key)
+    struct idem_key *key, struct idem_key *whole)
 {
     ngx_str_t                         space;
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -33,10 +39,24 @@ ngx_http_idempotency_namespace(ngx_http_idempotency_ctx_t *ctx,
         }
     }
 
-    if (ngx_http_idempotency_expand(ctx, conf->key_space, &space) != NGX_OK
-        || idem_key_add_namespace(key, ngx_http_idempotency_bytes(&space),
-                                  conf->key_space_body ? ctx->body : NULL)
-           != IDEM_OK)
+    if (ngx_http_idempotency_expand(ctx, conf->key_space, &space) != NGX_OK) {
+        return NGX_ERROR;
+    }
+
+    if (conf->key_space_body && idem_body_fields_digest(ctx->body)) {
+        *whole = *key;
+
+        if (idem_key_add_whole_namespace(whole,
+                                 ngx_http_idempotency_bytes(&space), ctx->body)
+            != IDEM_OK)
+        {
+            return NGX_ERROR;
+        }
+    }
+
+    if (idem_key_add_namespace(key, ngx_http_idempotency_bytes(&space),
+                               conf->key_space_body ? ctx->body : NULL)
+        != IDEM_OK)
     {
         return NGX_ERROR;
     }

@@ -135,7 +135,7 @@ void ngx_http_idempotency_disable_slices(ngx_http_request_t *r);
 /* namespace.c */
 
 ngx_int_t ngx_http_idempotency_namespace(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_key *key);
+    struct idem_key *key, struct idem_key *whole);
 
 /* nested.c */
 

@@ -113,15 +113,21 @@ ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
     ngx_http_idempotency_loc_conf_t *conf)
 {
     ngx_int_t                   rc;
+    ngx_uint_t                  reads_fields;
     const char                 *text;
     struct contract_directive   directive;
 
     rc = NGX_OK;
     text = file->text;
+    reads_fields = conf->reads_fields;
 
     while (rc == NGX_OK && idem_contract_next(&text, &directive)) {
         rc = ngx_http_idempotency_apply_directive(cf, &directive, conf);
     }
+
+    /* what a contract ignores by itself is only about JSON */
+
+    conf->reads_fields = reads_fields;
 
     if (rc != NGX_OK || *text != '\0') {
         ngx_log_error(NGX_LOG_EMERG, cf->log, 0,

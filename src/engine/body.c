@@ -1,10 +1,11 @@
-/* The body of a request: hashed as it arrives, and kept only if it must be read as JSON. */
+/* The body of a request: hashed as it arrives, and kept only if it must be read as JSON or as a form. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "../base/grow.h"
 #include "../base/sha256.h"
 #include "../formats/canonical.h"
+#include "../formats/form.h"
 #include "../formats/multipart.h"
 #include "../formats/pointer.h"
 #include "body.h"
@@ -24,6 +25,11 @@ struct idem_body {
 	bool selects_nothing;
 
 	struct idem_multipart *multipart; /* NULL: it has another type */
+
+	char *form_type; /* NULL: it is no form whose fields are read */
+	size_t form_type_len;
+	bool has_fields;
+	uint8_t fields[IDEM_SHA256_LEN];
 };
 
 static bool
@@ -60,6 +66,7 @@ idem_body_free(struct idem_body *body)
 	if (body == NULL)
 		return;
 	free(body->multipart);
+	free(body->form_type);
 	free(body->json.values);
 	free(body->text);
 	free(body);
@@ -107,6 +114,22 @@ idem_body_set_type(struct idem_body *body, struct idem_bytes content_type)
 }
 
 int
+idem_body_set_type_with_fields(struct idem_body *body, struct idem_bytes content_type)
+{
+	const struct idem_body_rules *rules = body->rules;
+
+	if (rules->mode == IDEM_BODY_JSON && rules->ignore_count + rules->only_count > 0 &&
+	    idem_is_form(content_type)) {
+		body->form_type = malloc(content_type.len);
+		if (body->form_type == NULL)
+			return IDEM_E_NOMEM;
+		memcpy(body->form_type, content_type.data, content_type.len);
+		body->form_type_len = content_type.len;
+	}
+	return idem_body_set_type(body, content_type);
+}
+
+int
 idem_body_add(struct idem_body *body, const void *data, size_t len)
 {
 	int rc;
@@ -129,6 +152,18 @@ idem_body_plain_form(const struct idem_body *body)
 	return body->rules->mode == IDEM_BODY_OFF ? IDEM_BODY_FORM_OFF : IDEM_BODY_FORM_RAW;
 }
 
+/* It comes first, because reading JSON changes the text. */
+static int
+hash_fields(struct idem_body *body)
+{
+	const struct idem_form form = {.type = {body->form_type, body->form_type_len},
+	                               .body = {body->text, body->len}};
+	int rc = idem_form_hash(&form, body->rules, body->fields);
+
+	body->has_fields = rc == IDEM_OK;
+	return rc == IDEM_E_INVALID ? IDEM_OK : rc;
+}
+
 /* IDEM_E_INVALID: it has no canonical form. */
 static int
 canonicalize(struct idem_body *body)
@@ -139,6 +174,7 @@ canonicalize(struct idem_body *body)
 		return rc;
 	if (rc == IDEM_OK && body->rules->mode == IDEM_BODY_JSON) {
 		body->form = IDEM_BODY_FORM_JSON;
+		body->has_fields = false; /* curl -d calls JSON a form */
 		body->selects_nothing = idem_canonical_selects_nothing(&body->json, body->rules);
 		return idem_canonical_hash(&body->json, body->rules, body->canonical);
 	}
@@ -152,6 +188,8 @@ idem_body_finish(struct idem_body *body)
 {
 	int rc = idem_sha256_end(&body->sha, body->raw);
 
+	if (rc == IDEM_OK && body->form_type != NULL && body->len > 0)
+		rc = hash_fields(body);
 	if (rc == IDEM_OK)
 		rc = canonicalize(body);
 	if (!body->rules->keep_json)
@@ -197,6 +235,12 @@ const uint8_t *
 idem_body_digest(const struct idem_body *body)
 {
 	return body->form != idem_body_plain_form(body) ? body->canonical : body->raw;
+}
+
+const uint8_t *
+idem_body_fields_digest(const struct idem_body *body)
+{
+	return body->has_fields ? body->fields : NULL;
 }
 
 size_t

@@ -3,6 +3,7 @@
 #define IDEM_BODY_H
 
 #include <idem/fingerprint.h>
+#include <idem/key.h>
 
 /* How the digest came about; part of the hash, so that no two ways meet. */
 enum idem_body_form {
@@ -10,11 +11,28 @@ enum idem_body_form {
 	IDEM_BODY_FORM_JSON = 'j',
 	IDEM_BODY_FORM_NOT_JSON = 'n', /* JSON was wanted, and raw bytes came */
 	IDEM_BODY_FORM_MULTIPART = 'm',
+	IDEM_BODY_FORM_FIELDS = 'f', /* of a form, without those that do not count */
 	IDEM_BODY_FORM_OFF = 'o',
 };
 
+/* These two describe a form as a whole. */
 enum idem_body_form idem_body_form(const struct idem_body *body);
 const uint8_t *idem_body_digest(const struct idem_body *body);
+
+/*
+ * Works as idem_body_set_type(), and lets "ignore" and "only" apply to a form's fields.  Versions before 0.7
+ * compare every form whole, so the caller must also look for that fingerprint, and for that id of an event.
+ */
+int idem_body_set_type_with_fields(struct idem_body *body, struct idem_bytes content_type) IDEM_MUST_CHECK;
+
+/* Returns the digest of the fields that count, or NULL unless the body is a form with a named field. */
+const uint8_t *idem_body_fields_digest(const struct idem_body *body);
+
+/* These work as idem_fingerprint_make() and idem_key_add_namespace(), but take a form whole. */
+int idem_fingerprint_make_whole(struct idem_bytes request, const struct idem_body *body,
+                                struct idem_fingerprint *ret_fingerprint) IDEM_MUST_CHECK;
+int idem_key_add_whole_namespace(struct idem_key *key, struct idem_bytes space,
+                                 const struct idem_body *body) IDEM_MUST_CHECK;
 
 /* All that a fingerprint needs of a body that is too long to be read as JSON.  It has no padding. */
 struct idem_body_summary {

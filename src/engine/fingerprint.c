@@ -35,14 +35,23 @@ hash(struct idem_bytes request, enum idem_body_form form, const uint8_t *digest,
 }
 
 int
+idem_fingerprint_make_whole(struct idem_bytes request, const struct idem_body *body,
+                            struct idem_fingerprint *ret_fingerprint)
+{
+	return hash(request, idem_body_form(body), idem_body_digest(body), ret_fingerprint);
+}
+
+int
 idem_fingerprint_make(struct idem_bytes request, const struct idem_body *body,
                       struct idem_fingerprint *ret_fingerprint)
 {
 	uint8_t nothing[IDEM_SHA256_LEN];
 	int rc;
 
+	if (body != NULL && idem_body_fields_digest(body) != NULL)
+		return hash(request, IDEM_BODY_FORM_FIELDS, idem_body_fields_digest(body), ret_fingerprint);
 	if (body != NULL)
-		return hash(request, idem_body_form(body), idem_body_digest(body), ret_fingerprint);
+		return idem_fingerprint_make_whole(request, body, ret_fingerprint);
 	rc = digest_of_dashes(0, nothing);
 	return rc == IDEM_OK ? hash(request, IDEM_BODY_FORM_RAW, nothing, ret_fingerprint) : rc;
 }
@@ -55,7 +64,9 @@ idem_fingerprint_former(struct idem_bytes request, const struct idem_body *body,
 	uint8_t absent[IDEM_SHA256_LEN];
 	int rc = IDEM_OK;
 
-	if (idem_body_absent_members(body) > 0) {
+	if (idem_body_fields_digest(body) != NULL) {
+		rc = idem_fingerprint_make_whole(request, body, &former.each[former.count++]);
+	} else if (idem_body_absent_members(body) > 0) {
 		rc = digest_of_dashes(idem_body_absent_members(body), absent);
 		if (rc == IDEM_OK)
 			rc = hash(request, IDEM_BODY_FORM_JSON, absent, &former.each[former.count++]);

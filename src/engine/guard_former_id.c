@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "guard_internal.h"
+#include "guard_setup.h"
 
 void
 idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id)
@@ -14,6 +15,17 @@ idem_guard_set_former_id(struct idem_guard *guard, const struct idem_id *id)
 	guard->former_id.is_own = memcmp(id->b, guard->op.id.b, IDEM_ID_LEN) == 0;
 	guard->former_id.set = !guard->former_id.is_own;
 	guard->former_id.id = *id;
+}
+
+void
+idem_guard_take_other_former_id(struct idem_guard *guard)
+{
+	const struct idem_former_place *place = guard->former_id.others++;
+
+	guard->former_id.other_count--;
+	guard->former_id.trust = place->trust;
+	guard->former_id.origin = place->origin;
+	idem_guard_set_former_id(guard, &place->id);
 }
 
 const struct idem_id *
@@ -135,6 +147,11 @@ idem_guard_former_id_step(struct idem_guard *guard)
 	switch (former->stage) {
 	case IDEM_FORMER_LOOK:
 		former->cell = io->seen;
+		if (io->seen.state == IDEM_ABSENT && former->other_count > 0) {
+			idem_guard_take_other_former_id(guard);
+			if (former->set)
+				return prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
+		}
 		return io->seen.state == IDEM_ABSENT ? prepare(guard, IDEM_FORMER_SWAP, &guard->op.id)
 		                                     : prepare_read(guard, IDEM_FORMER_OWN, &guard->op.id);
 	case IDEM_FORMER_OWN:

@@ -8,6 +8,7 @@
 #include "../base/hex.h"
 #include "../base/sha256.h"
 #include "../base/utf8.h"
+#include "body.h"
 
 /* RFC 5234's VCHAR. */
 static bool
@@ -356,19 +357,13 @@ idem_key_from_parts(const struct idem_key_rules *rules, const struct idem_bytes 
 }
 
 /* Stored ids depend on this format.  The scope's half of an id stays, so a caller's keys stay together. */
-int
-idem_key_add_namespace(struct idem_key *key, struct idem_bytes space, const struct idem_body *body)
+static int
+add_namespace(struct idem_key *key, struct idem_fingerprint digest)
 {
 	static const char mark[] = "\nnamespace\n"; /* no client's key has a line feed */
 	uint8_t both[IDEM_FINGERPRINT_LEN + IDEM_KEY_MAX];
-	struct idem_fingerprint digest;
 	int rc;
 
-	if (space.len == 0 && body == NULL)
-		return IDEM_OK;
-	rc = idem_fingerprint_make(space, body, &digest);
-	if (rc != IDEM_OK)
-		return rc;
 	memcpy(both, digest.b, sizeof digest.b);
 	memcpy(both + sizeof digest.b, key->text, key->len);
 	rc = idem_fingerprint_make((struct idem_bytes){both, sizeof digest.b + key->len}, NULL, &digest);
@@ -378,6 +373,27 @@ idem_key_add_namespace(struct idem_key *key, struct idem_bytes space, const stru
 	memcpy(key->text + sizeof mark - 1, digest.b, sizeof digest.b);
 	key->len = sizeof mark - 1 + sizeof digest.b;
 	return IDEM_OK;
+}
+
+int
+idem_key_add_namespace(struct idem_key *key, struct idem_bytes space, const struct idem_body *body)
+{
+	struct idem_fingerprint digest;
+	int rc;
+
+	if (space.len == 0 && body == NULL)
+		return IDEM_OK;
+	rc = idem_fingerprint_make(space, body, &digest);
+	return rc == IDEM_OK ? add_namespace(key, digest) : rc;
+}
+
+int
+idem_key_add_whole_namespace(struct idem_key *key, struct idem_bytes space, const struct idem_body *body)
+{
+	struct idem_fingerprint digest;
+	int rc = idem_fingerprint_make_whole(space, body, &digest);
+
+	return rc == IDEM_OK ? add_namespace(key, digest) : rc;
 }
 
 /* ---- ids ---- */

@@ -6,8 +6,11 @@
 
 #include "../base/ascii.h"
 #include "../base/bytes.h"
+#include "../base/grow.h"
+#include "../base/sha256.h"
 #include "multipart.h"
 #include "percent.h"
+#include "pointer.h"
 
 /* Its texts last only while it is visited. */
 struct field {
@@ -132,4 +135,135 @@ idem_form_field(const struct idem_form *form, struct idem_bytes name, char **ret
 	*ret_value = search.value;
 	*ret_len = search.len;
 	return IDEM_FORM_FOUND;
+}
+
+/* ---- the fields that count: stored ids depend on their digest ---- */
+
+/* The text is a field's name, and then its whole.  The name begins with that of its member. */
+struct entry {
+	const char *text;
+	uint32_t member_len, name_len, whole_len;
+};
+
+struct selection {
+	const struct idem_body_rules *rules;
+	char *end; /* of the entries' texts */
+	struct entry *entries;
+	size_t count, capacity;
+	bool has_named, lacks_memory;
+};
+
+static bool
+is_named(struct idem_bytes name, struct idem_pointer *const *pointers, size_t count)
+{
+	for (size_t i = 0; i < count && name.data != NULL; i++) {
+		struct idem_bytes rest = name, token = pointers[i]->tokens[0];
+
+		if (pointers[i]->count == 1 && idem_bytes_equal(idem_bytes_take(&rest, token.len), token) &&
+		    (rest.len == 0 || *(const char *)rest.data == '['))
+			return true;
+	}
+	return false;
+}
+
+static void
+keep(struct selection *selection, struct idem_bytes text)
+{
+	if (text.len > 0)
+		memcpy(selection->end, text.data, text.len);
+	selection->end += text.len;
+}
+
+static void
+select_field(const struct field *field, void *data)
+{
+	struct selection *selection = data;
+	const struct idem_body_rules *rules = selection->rules;
+	bool is_ignored = is_named(field->name, rules->ignore, rules->ignore_count);
+	bool is_chosen = is_named(field->name, rules->only, rules->only_count);
+	struct idem_bytes rest = field->name;
+	struct entry *entries;
+
+	selection->has_named |= is_ignored || is_chosen;
+	if (is_ignored || (rules->only_count > 0 && !is_chosen && field->name.data != NULL))
+		return;
+	entries = idem_grow(selection->entries, &selection->capacity, selection->count + 1, sizeof *entries);
+	if (entries == NULL) {
+		selection->lacks_memory = true;
+		return;
+	}
+	selection->entries = entries;
+	entries[selection->count++] =
+		(struct entry){selection->end, (uint32_t)idem_bytes_split(&rest, '[').len,
+	                       (uint32_t)field->name.len, (uint32_t)field->whole.len};
+	keep(selection, field->name);
+	keep(selection, field->whole);
+	selection->end++; /* so that the addresses of empty fields show their order too */
+}
+
+/* Fields of one member keep their order, because frameworks build arrays from it. */
+static int
+compare_entries(const void *left, const void *right)
+{
+	const struct entry *a = left, *b = right;
+	int order = memcmp(a->text, b->text, a->member_len < b->member_len ? a->member_len : b->member_len);
+
+	if (order != 0)
+		return order;
+	if (a->member_len != b->member_len)
+		return a->member_len < b->member_len ? -1 : 1;
+	return (a->text > b->text) - (a->text < b->text);
+}
+
+static int
+hash_entries(struct entry *entries, size_t count, char kind, uint8_t digest[IDEM_SHA256_LEN])
+{
+	struct idem_sha256 sha;
+	int rc = idem_sha256_init(&sha);
+
+	if (count > 1)
+		qsort(entries, count, sizeof *entries, compare_entries);
+	for (size_t i = 0; i < count && rc == IDEM_OK; i++) {
+		uint8_t head[9] = {(uint8_t)kind};
+
+		for (size_t j = 0; j < 4; j++) {
+			head[1 + j] = (uint8_t)(entries[i].name_len >> 8 * j);
+			head[5 + j] = (uint8_t)(entries[i].whole_len >> 8 * j);
+		}
+		rc = idem_sha256_add(&sha, head, sizeof head);
+		if (rc == IDEM_OK)
+			rc = idem_sha256_add(&sha, entries[i].text,
+			                     entries[i].name_len + entries[i].whole_len);
+	}
+	return rc == IDEM_OK ? idem_sha256_end(&sha, digest) : rc;
+}
+
+int
+idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules,
+               uint8_t digest[IDEM_SHA256_LEN])
+{
+	struct selection selection = {.rules = rules};
+	char *texts;
+	int rc;
+
+	for (size_t i = 0; i < rules->only_count; i++)
+		if (rules->only[i]->count != 1)
+			return IDEM_E_INVALID;
+	if (form->body.len > INT32_MAX)
+		return IDEM_E_INVALID;
+	/* A part's name is kept twice, and each entry has taken a separator of the body, except the last. */
+	texts = selection.end = malloc(2 * form->body.len + 1);
+	if (texts == NULL)
+		return IDEM_E_NOMEM;
+	rc = visit_fields(form, select_field, &selection);
+	if (rc == IDEM_OK && selection.lacks_memory)
+		rc = IDEM_E_NOMEM;
+	if (rc == IDEM_OK && !selection.has_named)
+		rc = IDEM_E_INVALID;
+	if (rc == IDEM_OK)
+		rc = hash_entries(selection.entries, selection.count, is_urlencoded(form->type) ? 'u' : 'm',
+		                  digest);
+	free(selection.entries);
+	free(texts);
+	return rc;
 }

@@ -1,8 +1,8 @@
-/* A field of a form: application/x-www-form-urlencoded, or multipart/form-data. */
+/* The fields of a form: application/x-www-form-urlencoded, or multipart/form-data. */
 #ifndef IDEM_FORM_H
 #define IDEM_FORM_H
 
-#include <idem/types.h>
+#include <idem/fingerprint.h>
 
 struct idem_form {
 	struct idem_bytes type; /* the request's Content-Type */
@@ -25,5 +25,15 @@ enum idem_form_result {
 /* With IDEM_FORM_FOUND, the caller frees *ret_value, which is decoded and has *ret_len bytes. */
 enum idem_form_result idem_form_field(const struct idem_form *form, struct idem_bytes name, char **ret_value,
                                       size_t *ret_len) IDEM_MUST_CHECK;
+
+/*
+ * Makes the digest of the fields that count by the rules' "ignore" or "only".  The form is a flat object,
+ * whose member "a" has the fields "a" and "a[...]" in their order.  Files always count.
+ *
+ * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID if the form must be compared whole: it has no field that
+ * the rules name, it is malformed, or one of "only" is nested, and so could select nothing.
+ */
+int idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules,
+                   uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;
 
 #endif

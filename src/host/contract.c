@@ -214,12 +214,20 @@ admit_without_key(const struct search *search, enum finding finding)
 	return false;
 }
 
+/* Sets *ret_whole only for a form with a named field.  False: out of memory. */
 static bool
-add_namespace(const struct idem_exchange *exchange, struct idem_key *key)
+add_namespace(const struct idem_exchange *exchange, struct idem_key *key, struct idem_key *ret_whole)
 {
-	return !exchange->route->rules.is_for_events || key->len == 0 ||
-	       idem_key_add_namespace(key, idem_expansion_text(&exchange->contract->event_space),
-	                              exchange->body) == IDEM_OK;
+	struct idem_bytes space = idem_expansion_text(&exchange->contract->event_space);
+
+	if (!exchange->route->rules.is_for_events || key->len == 0)
+		return true;
+	if (idem_body_fields_digest(exchange->body) != NULL) {
+		*ret_whole = *key;
+		if (idem_key_add_whole_namespace(ret_whole, space, exchange->body) != IDEM_OK)
+			return false;
+	}
+	return idem_key_add_namespace(key, space, exchange->body) == IDEM_OK;
 }
 
 /* False: out of memory. */
@@ -238,7 +246,8 @@ complete_keys(struct search *search)
 	if (state->former_key.len == exchange->key.len &&
 	    memcmp(state->former_key.text, exchange->key.text, exchange->key.len) == 0)
 		state->former_key.len = 0;
-	return add_namespace(exchange, &exchange->key) && add_namespace(exchange, &state->former_key);
+	return add_namespace(exchange, &exchange->key, &state->whole_key) &&
+	       add_namespace(exchange, &state->former_key, &state->whole_former_key);
 }
 
 /* False: out of memory. */

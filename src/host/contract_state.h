@@ -10,6 +10,12 @@
 struct idem_contract_state {
 	struct idem_key client_key; /* without its namespace; empty if it has none */
 	struct idem_key former_key; /* with its namespace; likewise */
+
+	/* Of an event that is a form with a named field: both keys with the whole form in their namespace. */
+	struct idem_key whole_key, whole_former_key;
+	struct idem_former_place former_places[3];
+	size_t former_place_count;
+
 	struct idem_expansion event_space, operation;
 	char peer[64];
 	bool has_default_scope;

@@ -42,6 +42,20 @@ static uint16_t unknown;
 static const struct idem_judge_rules own_rules = {.unknown = {&unknown, 1}}, *rules;
 
 static bool
+name_member(struct idem_body_rules *body_rules, bool is_only, const char *text)
+{
+	static struct idem_pointer *member;
+
+	*body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON,
+	                                       .ignore = &member,
+	                                       .ignore_count = !is_only,
+	                                       .only = &member,
+	                                       .only_count = is_only,
+	                                       .json_max = 1 << 20};
+	return idem_pointer_parse((struct idem_bytes){text, strlen(text)}, &member) == IDEM_OK;
+}
+
+static bool
 set(struct idem_options *options, struct idem_mhd_settings *settings, const char *name, const char *value)
 {
 	static size_t named;
@@ -93,6 +107,8 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 		methods[0] = value, settings->methods = methods;
 	else if (strcmp(name, "json") == 0)
 		settings->body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON, .json_max = 1 << 20};
+	else if (strcmp(name, "ignore") == 0 || strcmp(name, "only") == 0)
+		return name_member(&settings->body_rules, name[0] == 'o', value);
 	else if (strcmp(name, "stall") == 0)
 		settings->report = report_and_stall;
 	else if (strcmp(name, "mute") == 0)

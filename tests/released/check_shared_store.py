@@ -79,6 +79,18 @@ def test_a_release_replays_a_record_that_only_today_writes(tally, tmp_path_facto
     assert bool(again.get("Idempotency-Outcome")) == (RELEASE == "0.1.0" and "/later" in script)
 
 
+@pytest.mark.parametrize("name", STORES)
+def test_a_form_with_an_ignored_field_is_found_after_an_upgrade(tally, tmp_path_factory, key, name):
+    directory = tmp_path_factory.mktemp(name)
+    of_events = "idempotency_namespace $uri body;" * (RELEASE >= "0.3")
+    for number, directives in enumerate(("", of_events)):
+        settings = (directory, STORES[name](directory), tally, "idempotency_fingerprint_body json ignore=/sign;" + directives)
+        with gateway("old", *settings) as old, gateway("new", *settings) as new:
+            for body, order in (b"a=1&sign=2", (old, new)), (b"a=1", (old, new)), (b"a=2", (new, old)):
+                answers = [request(each, f"/{key}", f"{key}{number}{body.hex()}", body=body, headers=[("Content-Type", BODIES["form"][0])]) for each in order]
+                assert [answer.replayed for answer in answers] == [False, True], (directives, body)
+
+
 def test_another_request_with_the_key_is_refused(pair, tally, key):
     assert request(pair[0], f"/{key}", key).status == 200
     assert code(request(pair[1], f"/{key}", key, body=b"other")) == "key-reused" and tally.count(f"/{key}") == 1

@@ -2,6 +2,7 @@
  */
 #include <jansson.h>
 
+#include "../../src/engine/body.h"
 #include "allocations.h"
 #include "sim.h"
 
@@ -35,6 +36,31 @@ fingerprint_json(void)
 		right = fingerprint;
 	if (rc == IDEM_OK)
 		assert_memory_equal(&fingerprint, &right, sizeof right);
+	return rc;
+}
+
+static int
+fingerprint_form(void)
+{
+	static const char text[] = "a=1&sign=2";
+	struct idem_pointer *ignore = NULL;
+	const struct idem_body_rules rules = {
+		.mode = IDEM_BODY_JSON, .ignore = &ignore, .ignore_count = 1, .json_max = 1000};
+	struct idem_body *body = NULL;
+	int rc = idem_pointer_parse(bytes_of("/sign"), &ignore);
+
+	if (rc == IDEM_OK)
+		rc = idem_body_new(&rules, &body);
+	if (rc == IDEM_OK)
+		rc = idem_body_set_type_with_fields(body, bytes_of("application/x-www-form-urlencoded"));
+	if (rc == IDEM_OK)
+		rc = idem_body_add(body, text, sizeof text - 1);
+	if (rc == IDEM_OK)
+		rc = idem_body_finish(body);
+	if (rc == IDEM_OK)
+		assert_non_null(idem_body_fields_digest(body));
+	idem_body_free(body);
+	idem_pointer_free(ignore);
 	return rc;
 }
 
@@ -105,6 +131,7 @@ TEST(fingerprints_say_so)
 {
 	assert_ok(fingerprint_json());
 	fail_each(fingerprint_json);
+	fail_each(fingerprint_form);
 }
 
 TEST(problems_say_so)

@@ -1,4 +1,5 @@
 /* Fingerprints: which bodies are the same request, and which never are. */
+#include "../../src/engine/body.h"
 #include "test.h"
 
 static const struct idem_body_rules raw = {.mode = IDEM_BODY_RAW};
@@ -301,4 +302,91 @@ TEST(random_values_have_one_fingerprint_in_every_spelling)
 		if (!same(&json, a, b))
 			fail_msg("seed %u: %s and %s", begin, a, b);
 	}
+}
+
+/* ---- forms ---- */
+
+/* The rules are a pointer to ignore, or up to two that alone count. */
+struct form_rules {
+	const char *ignore, *only, *also_only;
+};
+
+static struct idem_fingerprint
+print_of_form(struct form_rules named, const char *text, bool reads_fields)
+{
+	const char *texts[] = {named.ignore != NULL ? named.ignore : named.only, named.also_only};
+	struct idem_bytes type = bytes_of("Application/x-www-form-urlencoded; charset=UTF-8");
+	struct idem_pointer *pointers[2] = {0};
+	struct idem_body_rules rules = {
+		.mode = IDEM_BODY_JSON, .ignore = pointers, .only = pointers, .json_max = 40};
+	struct idem_fingerprint fingerprint;
+	struct idem_body *body;
+
+	for (size_t i = 0; i < 2 && texts[i] != NULL; i++) {
+		assert_ok(idem_pointer_parse(bytes_of(texts[i]), &pointers[i]));
+		*(named.ignore != NULL ? &rules.ignore_count : &rules.only_count) = i + 1;
+	}
+	assert_ok(idem_body_new(&rules, &body));
+	assert_ok(reads_fields ? idem_body_set_type_with_fields(body, type) : idem_body_set_type(body, type));
+	assert_ok(idem_body_add(body, text, strlen(text)));
+	assert_ok(idem_body_finish(body));
+	assert_ok(idem_fingerprint_make(bytes_of("POST /a"), body, &fingerprint));
+	idem_body_free(body);
+	idem_pointer_free(pointers[0]);
+	idem_pointer_free(pointers[1]);
+	return fingerprint;
+}
+
+TEST(a_form_is_a_flat_object)
+{
+	static const struct {
+		struct form_rules rules;
+		const char *one, *other;
+		bool is_same;
+	} cases[] = {
+		{{.ignore = "/s"}, "a=1&s=1", "s=2&s=3&&a=%31", true},
+		{{.ignore = "/s"}, "a=1&ab=2&s[x]=1", "ab=2&a=1&s%5By%5D=2", true},
+		{{.ignore = "/a~1 b"}, "a/+b=1", "a%2F%20b=2", true},
+		{{.ignore = "/s"}, "s&sum=1", "s&sum=2", false},
+		{{.ignore = "/s"}, "s&S=1", "s&S=2", false},
+		{{.ignore = "/s"}, "s&a=1&a=2", "s&a=2&a=1", false},
+		{{.ignore = "/s"}, "s&a=1", "s&a=1&a=1", false},
+		{{.ignore = "/s"}, "s&a[][x]=1&a[][y]=2&a[][x]=3", "s&a[][x]=1&a[][x]=3&a[][y]=2", false},
+		{{.ignore = "/s"}, "s&a=1&b=2", "s&a=1%26b%3D2", false},
+		{{.ignore = "/s"}, "s&a=bc", "s&ab=c", false},
+		{{.ignore = "/s"}, "s&a=%2B", "s&a=+", false},
+		{{.ignore = "/s"}, "s&a=%00x", "s&a=%00y", false},
+		{{.ignore = "/s"}, "a=x%26s%3D1", "a=x%26s%3D2", false},
+		{{.only = "/a"}, "a=1&b=1", "c=2&a=1", true},
+		{{.only = "/a"}, "a=1", "a=1&a=2", false},
+		{{.only = "/a"}, "b=1", "b=2", false},
+		{{.only = "/a", .also_only = "/b"}, "a=1", "b=1", false},
+		{{.only = "/a", .also_only = "/card"}, "a=1&card[n]=1", "a=1&card[n]=2", false},
+		{{.only = "/a", .also_only = "/card/n"}, "a=1&card[n]=1", "a=1&card[n]=2", false},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		struct idem_fingerprint one = print_of_form(cases[i].rules, cases[i].one, true);
+		struct idem_fingerprint other = print_of_form(cases[i].rules, cases[i].other, true);
+
+		if ((memcmp(&one, &other, sizeof one) == 0) != cases[i].is_same)
+			fail_msg("%s and %s", cases[i].one, cases[i].other);
+	}
+}
+
+TEST(only_a_form_with_a_named_field_has_a_new_fingerprint_and_only_in_a_host)
+{
+	static const char *const unchanged[] = {"", "a=1", "\"&s=1&\"", "[\"\\n&s=1&\"]",
+	                                        "s=1&a=the+form+is+longer+than+the+limit+of+the+rules"};
+	const struct form_rules rules = {.ignore = "/s"};
+	struct idem_fingerprint now, before;
+
+	for (size_t i = 0; i < sizeof unchanged / sizeof *unchanged; i++) {
+		now = print_of_form(rules, unchanged[i], true);
+		before = print_of_form(rules, unchanged[i], false);
+		assert_memory_equal(&now, &before, sizeof now);
+	}
+	now = print_of_form(rules, "a=1&s=1", false);
+	before = print_of(&json, "a=1&s=1");
+	assert_memory_equal(&now, &before, sizeof now);
 }

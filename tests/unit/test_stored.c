@@ -7,7 +7,9 @@
 #include <fnmatch.h>
 
 #include "../../src/engine/guard_replace.h"
+#include "../../src/host/contract.h"
 #include "../../src/host/driver.h"
+#include "../../src/host/terms.h"
 #include "../../src/stores/kinds.h"
 #include "sim.h"
 
@@ -247,6 +249,43 @@ TEST_F(a_key_of_text_keeps_its_id_at_any_length)
 	prepare("POST /pay", memset(long_key, 0xe9, sizeof long_key - 1));
 	execute(201);
 	assert_cell((struct vector){.id = ALICE "2ed40950ee2b4af779c23bf3d3c688ae"});
+}
+
+static void
+deliver(const char *type, const char *body)
+{
+	const struct idem_contract_request request = {.body = bytes_of(body)};
+
+	idem_exchange_clear(&world.exchange);
+	prepare("POST /hook", "unused");
+	add_field("Host", "shop.example");
+	add_field("Content-Type", type);
+	assert_true(idem_exchange_prepare_by_contract(&world.exchange, &request));
+	idem_exchange_begin(&world.exchange);
+	respond(200);
+}
+
+TEST_F(a_form_without_its_ignored_field_keeps_its_id_and_fingerprint)
+{
+	struct idem_option_fault fault;
+
+	world.settings.contract = bytes_of("standard-webhooks");
+	world.settings.event_id = bytes_of("form=id");
+	world.settings.ignored_members = bytes_of("/sign");
+	assert_ok(idem_terms_read(&world.settings, &fault, &world.route.terms));
+	idem_route_configure(&world.route, &world.settings);
+	idem_terms_apply(&world.route);
+	deliver("application/x-www-form-urlencoded", "to[1]=a+b&sign=1&id=7&to[0]=c");
+	assert_cell((struct vector){
+		.id = ALICE "39ccbba41c46389d06303b0f4ad58c6f",
+		.fingerprint = "00aea3d830cfdb2bdff09236e5b69ac098471a214733a8de850202fec116b48f"});
+	deliver("multipart/form-data; boundary=b",
+	        "--b\r\nContent-Disposition: form-data; name=\"id\"\r\n\r\n7\r\n"
+	        "--b\r\nContent-Disposition: form-data; name=\"sign\"\r\n\r\n1\r\n--b--\r\n");
+	assert_cell((struct vector){
+		.id = ALICE "95be1ed608b90669749a336274c5e1f4",
+		.fingerprint = "2f1c0805700b659f0050c56b9c1a872c64b80614943816ce18da5ea47f41c76e"});
+	idem_terms_free(world.route.terms);
 }
 
 TEST_F(a_redirect_keeps_its_mark_and_its_next_id)

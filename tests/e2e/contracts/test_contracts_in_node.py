@@ -97,6 +97,39 @@ def test_a_gateway_and_node_find_each_others_keys_of_the_draft(node, gateway):
         assert [send(order[0], key=key, Authorization="a") for key in ("bare", None)] == ["400 key-invalid", "400 key-missing"]
 
 
+FORMS = "idempotency_contract standard-webhooks; idempotency_key form=id;"
+FORMS_IN_NODE = {"contract": "standard-webhooks", "eventId": "form=id", "ignore": ["/sign"]}
+WITHOUT_SIGN = "idempotency_fingerprint_body json ignore=/sign;"
+
+
+def test_both_ignore_a_field_of_a_form(node, gateway):
+    hosts = [node(FORMS_IN_NODE), gateway(FORMS + WITHOUT_SIGN)]
+    for event, order in enumerate((hosts, hosts[::-1])):
+        assert [send(host, body=b"id=%d&sign=%d" % (event, attempt)) for attempt, host in enumerate(order)] == [RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("has_former_scope", [False, True])
+def test_both_find_a_form_that_was_recorded_whole(node, gateway, has_former_scope):
+    """Without ignore=, the record is the one that 0.6 makes with it."""
+    hosts = [node({**FORMS_IN_NODE, "scope": "() => 'new'", **({"formerScope": "() => 'old'"} if has_former_scope else {})}),
+             gateway(FORMS + WITHOUT_SIGN + "idempotency_scope new;" + "idempotency_former_scope old;" * has_former_scope)]
+    earlier = ["idempotency_scope new;", *["idempotency_scope old;", "idempotency_scope old;" + WITHOUT_SIGN] * has_former_scope]
+    for event, directives in enumerate(earlier):
+        assert [send(host, body=b"id=%d&sign=1" % event) for host in (gateway(FORMS + directives), *hosts)] == [RAN, REPLAYED, REPLAYED], directives
+    assert [send(host, body=b"id=9&sign=%d" % attempt) for attempt, host in enumerate([*hosts, *hosts])] == [RAN] + [REPLAYED] * 3
+
+
+def test_what_a_contract_ignores_by_itself_changes_no_form(node, gateway):
+    for event, host in enumerate([node({"contract": "cloudevents"}), gateway("idempotency_contract cloudevents;")]):
+        assert [send(host, body=b"time=%d" % time, Ce_Source="a", Ce_Id=f"e{event}") for time in (1, 1, 2)] == [RAN, REPLAYED, RAN]
+
+
+def test_two_clicks_may_differ_in_an_ignored_field(node, gateway):
+    hosts = [node({"contract": "double-submit", "fingerprintBody": "json", "ignore": ["/sign"]}), gateway("idempotency_contract double-submit;" + WITHOUT_SIGN)]
+    for number, order in enumerate((hosts, hosts[::-1])):
+        assert [send(host, body=b"n=%d&sign=%d" % (number, click)) for click, host in enumerate(order)] == [RAN, REPLAYED]
+
+
 def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
     ignored = ["/events/~*/try", "/events/~0*/n", "/more/~*"]
     hosts = [node({"contract": "standard-webhooks", "ignore": ignored}),

@@ -32,4 +32,12 @@ def deliver(host, tally, body, answer=b"success"):
 @also_in_node
 def test_deliveries_run_until_the_body_says_success(receiver, tally):
     answers = b"fail", b"fail\r\n", b"success", b"fail"
-    assert [deliver(receiver, tally, "notify_id=7", answer) for answer in answers] == [RAN, RAN, RAN, REPLAYED]
+    assert [deliver(receiver, tally, f"notify_id=7&sign={number}", answer) for number, answer in enumerate(answers)] == [RAN, RAN, RAN, REPLAYED]
+
+
+@also_in_node
+def test_each_event_runs_once_although_its_time_and_signature_change(receiver, tally):
+    for attempt, answer in enumerate((RAN, REPLAYED)):
+        assert {deliver(receiver, tally, f"notify_id={event}&notify_time=10%3A0{attempt}&sign={event}{attempt}") for event in range(30)} == {answer}
+    assert tally.count("/notify") == 30
+    assert deliver(receiver, tally, "notify_id=7&notify_time=1&sign=1&amount=2") == RAN

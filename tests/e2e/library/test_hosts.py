@@ -35,6 +35,7 @@ PROFILES = {
     "level 0.5": ("idempotency_defaults 0.5;", {"defaults": "0.5", "rules": None}),
     "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
     "ask strictly": ("idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;", {"ask": "ledger"}),  # the adapter lacks it
+    "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
     "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
 }
 NODE_PROFILES = {
@@ -45,6 +46,7 @@ NODE_PROFILES = {
     "level 0.4": {"defaults": "0.4"},
     "level 0.5": {"defaults": "0.5"},
     "ask": {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })"},
+    "ignore": {"contract": "draft", "fingerprintBody": "json", "ignore": ["/sign"]},
     "late": {"timeout": "100ms"},
 }
 NODE_PROFILES["ask strictly"] = {**NODE_PROFILES["ask"], "askProof": "strict"}
@@ -110,6 +112,17 @@ def resumes(last, content):
     return Step("200 replayed", headers=(ALICE, ("Last-Event-ID", last)), content=content)
 
 
+def posts(answer, body, kind="application/x-www-form-urlencoded"):
+    return Step(answer, key='"KEY"', body=body, headers=(ALICE, ("Content-Type", kind)))
+
+
+def uploads(answer, boundary, sign, file):
+    parts = f'name="sign"\r\n\r\n{sign}', f'name="sign"; filename="a"\r\n\r\n{file}'
+    body = "".join(f"--{boundary}\r\nContent-Disposition: form-data; {part}\r\n" for part in parts) + f"--{boundary}--\r\n"
+    return posts(answer, body.encode(), f"multipart/form-data; boundary={boundary}")
+
+
+REUSED = "422 key-reused"
 DOUBT = "409 outcome-unknown"
 EVENTS = b"id:1\ndata:a\n\n", b"id:2\ndata:b\n\n"
 STREAM = "status=200&h=Content-Type:text/event-stream&text=" + urllib.parse.quote(b"".join(EVENTS))
@@ -172,6 +185,16 @@ SCENARIOS = [
              [Step("504"), *(dataclasses.replace(asks(f"{ours} outcome-unknown", theirs, "unknown"), fields={"Retry-After": "1"})
                              for theirs, ours in ((500, 502), (503, 502), (429, 502), (504, 504), (409, 409)))], 1, "ask strictly", "module node"),
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
+
+    Scenario("a form's field can be ignored", "status=201",
+             [posts("201", b"id=7&to=a+b&sign=1"), posts("201 replayed", b"%73ign=2&to=a%20b&id=7"), posts(REUSED, b"id=8&to=a+b&sign=1")], 1, "ignore"),
+    Scenario("so can that of an upload, but not its file", "status=201",
+             [uploads("201", "a", 1, "x"), uploads("201 replayed", "bb", 2, "x"), uploads(REUSED, "a", 1, "y")], 1, "ignore"),
+    Scenario("a form without that field is compared by its bytes", "status=201",
+             [posts("201", b"a=1&b=2"), posts("201 replayed", b"a=1&b=2"), posts(REUSED, b"b=2&a=1")], 1, "ignore"),
+    Scenario("JSON that is called a form stays JSON", "status=201",
+             [posts("201", b'{"sign":1,"a":"&sign=1&"}'), posts("201 replayed", b'{"a":"&sign=1&"}'), posts(REUSED, b'{"sign":1,"a":"&sign=2&"}')], 1, "ignore"),
+    Scenario("another type is no form", "status=201", [posts("201", b"sign=1", "text/plain"), posts(REUSED, b"sign=2", "text/plain")], 1, "ignore"),
 
     # What level 0.5 changes.
     Scenario("a new credential is executed", "status=201", [Step("201"), Step("201", headers=(BOB,))], 2, ("no level", "level 0.4")),
@@ -291,6 +314,31 @@ def test_both_hosts_follow_the_same_rules(hosts, profile, form):
                if scenario.fits(profile, form) and all(kinds[host] in scenario.only for host in pair)}
     wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
     assert results and not wrong, "\n".join(wrong)
+
+
+@pytest.mark.each_store
+def test_only_some_fields_of_a_form_can_count(hosts):
+    """Node has no such option."""
+    both = hosts("idempotency_fingerprint_body json only=/id;", only="/id")
+    for steps in ([posts("201", b"id=7&sign=1"), posts("201 replayed", b"id=7&time=2"), posts(REUSED, b"id=8&sign=1")],
+                  [posts("201", b"a=1"), posts("201 replayed", b"a=1"), posts(REUSED, b"a=2")]):
+        for pair in PAIRS:
+            seen, wanted = play(Scenario("", "status=201", steps, 1), both, pair)
+            assert seen == wanted, pair
+
+
+@SHARED
+@pytest.mark.parametrize("mode", ["raw", "json"])
+@with_node("express5")
+def test_a_form_that_was_recorded_whole_is_replayed(hosts, guarded, form, mode):
+    """With "json", the record is the one that 0.6 makes in spite of ignore=."""
+    both = start_profile(hosts, "ignore", form)
+    both.earlier = guarded(f"idempotency_fingerprint_body {mode};", http=f"idempotency_store keys {uri(both.module)};")
+    for host, steps in itertools.product(("module", "adapter"), (
+            [posts("201", b"id=7&sign=1"), posts("201 replayed", b"id=7&sign=1"), posts(REUSED, b"id=8&sign=1")],
+            [uploads("201", "a", 1, "x"), uploads("201 replayed", "bb", 1, "x"), uploads(REUSED, "a", 1, "y")])):
+        seen, wanted = play(Scenario("", "status=201", steps, 1), both, ("earlier", host))
+        assert seen == wanted, host
 
 
 @pytest.mark.each_store

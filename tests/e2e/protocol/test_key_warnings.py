@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from harness.client import Http1
+from harness.client import Http1, request
 from harness.idem import run_doctors
 from harness.status import LOCATION, status
 
@@ -97,6 +97,18 @@ def test_one_key_hides_nothing_but_several_withdraw_the_warning(guarded):
 
 def deliver(gateway, attempt, target="/a"):
     return send(gateway, 20, body=lambda number: {"source": "/shop", "id": number, "deliveryAttempt": attempt}, target=target)
+
+
+def test_the_cure_of_body_varies_also_works_for_forms(guarded):
+    def deliver_forms(gateway):
+        return [request(gateway, "/a", body=b"id=%d&sign=%d" % (event, attempt), headers=[("Content-Type", "application/x-www-form-urlencoded")]).replayed
+                for attempt in (1, 2) for event in range(20)].count(True)
+
+    forms = "idempotency_contract standard-webhooks; idempotency_key form=id;"
+    gateway = guarded(forms, LOCATION)
+    assert deliver_forms(gateway) == 0 and "a form's field is written /NAME" in told(gateway, "body-varies")["cure"]
+    cured = guarded(forms + "idempotency_fingerprint_body json ignore=/sign;", LOCATION)
+    assert [deliver_forms(cured), warnings(cured)] == [20, []]
 
 
 def test_events_that_return_with_other_bodies_are_reported_and_ignore_cures_it(guarded):
