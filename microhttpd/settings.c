@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "../src/warnings/idle.h"
+
 #define USUAL_METHODS_MAX 8
 
 /* The defaults without a level. */
@@ -115,6 +117,11 @@ idem_mhd_configure(struct idem_mhd *mhd)
 	rules->hidden = mhd->hidden;
 	for (const char *const *name = mhd->settings.hide_fields; name != NULL && *name != NULL; name++)
 		mhd->hidden[rules->hidden_count++] = idem_bytes_of(*name);
+	mhd->route.idle_settings =
+		idem_find_idle_settings(&(struct idem_setting_use){.given = &all,
+	                                                           .final = &mhd->route.settings,
+	                                                           .asks = all.asks,
+	                                                           .body = &mhd->route.body_rules});
 }
 
 bool

@@ -137,6 +137,7 @@ module_sources = files(
   'setup/directives.c',
   'setup/expressions.c',
   'setup/foreign.c',
+  'setup/idle.c',
   'setup/ids.c',
   'setup/module.c',
   'setup/namespace.c',

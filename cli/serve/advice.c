@@ -252,6 +252,73 @@ note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct b
 }
 
 static bool
+uses(const struct block *route, const struct directive *directive)
+{
+	const struct directive *each = route->first;
+
+	while (each != NULL && each != directive)
+		each = each->next;
+	return each != NULL && plan_applies(directive, route) && !plan_contract_overrides(route, directive) &&
+	       !plan_is_overridden(route, directive);
+}
+
+static bool
+is_used(const struct plan *plan, const struct directive *directive)
+{
+	for (size_t i = 0; i < plan->route_count; i++)
+		if (uses(&plan->routes[i].block, directive))
+			return true;
+	for (size_t i = 0; i < plan->paths.count; i++) {
+		struct block route = plan_get_route(plan, plan->paths.all[i], false);
+
+		if (uses(&route, directive))
+			return true;
+	}
+	return false;
+}
+
+/* Notes the general settings that the contract of a line "route" changes, if no other route uses them. */
+static bool
+note_unused(struct serve *serve, const struct plan *plan, const struct block *route, bool *is_judged)
+{
+	bool good = true;
+
+	if (route->contract == NULL || !route->contract->of_route)
+		return true;
+	for (const struct directive *each = route->first; good && each != NULL; each = each->next) {
+		char *value = NULL;
+
+		if (each->of_route || each->is_default || is_judged[each->number] ||
+		    !plan_applies(each, route) || !plan_contract_overrides(route, each) ||
+		    plan_is_overridden(route, each))
+			continue;
+		good = serve_get_contract_value(route->contract, each->name, &value);
+		is_judged[each->number] = value == NULL || strcmp(value, each->value) != 0;
+		if (good && is_judged[each->number] && !is_used(plan, each))
+			good = words_add(&serve->notes,
+			                 "the setting %s has no effect, because the contract of %s sets it: "
+			                 "write %s=\"...\" on that route's line",
+			                 each->name + OWN_PREFIX_LEN, route->line->name,
+			                 each->name + OWN_PREFIX_LEN);
+		free(value);
+	}
+	return good;
+}
+
+static bool
+note_unused_settings(struct serve *serve, const struct plan *plan)
+{
+	bool *is_judged = calloc(plan->count, sizeof *is_judged), good = true;
+
+	if (is_judged == NULL)
+		return out_of_memory();
+	for (size_t i = 0; good && i < plan->route_count; i++)
+		good = note_unused(serve, plan, &plan->routes[i].block, is_judged);
+	free(is_judged);
+	return good;
+}
+
+static bool
 note_route(struct serve *serve, const struct plan *plan, const struct route_location *location)
 {
 	return note_route_callers(serve, plan, &location->block) &&
@@ -272,6 +339,7 @@ serve_note_routes(struct serve *serve)
 	}
 	for (size_t i = 0; good && i < plan.route_count; i++)
 		good = plan.routes[i].is_partial || note_route(serve, &plan, &plan.routes[i]);
+	good = good && note_unused_settings(serve, &plan);
 	good = good && (serve_can_verify(serve) ||
 	                serve_warn(serve, IDEM_WARN_UPSTREAM_UNNAMED, "\n%s", serve->upstreams.all[0]));
 	good = good && note_escaped(serve, &plan, "idempotency_token") &&

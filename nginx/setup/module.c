@@ -103,6 +103,7 @@ ngx_http_idempotency_postconfiguration(ngx_conf_t *cf)
     }
 
     ngx_http_idempotency_check_order(cf);
+    ngx_http_idempotency_check_idle(cf, mcf);
     ngx_http_idempotency_finish_origins(cf);
 
     if (ngx_http_idempotency_check_resends(cf) != NGX_OK

@@ -56,6 +56,12 @@ char *ngx_http_idempotency_check(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 void ngx_http_idempotency_check_order(ngx_conf_t *cf);
 
+
+/* idle.c */
+
+void ngx_http_idempotency_check_idle(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf);
+
 /* conf.c */
 
 void *ngx_http_idempotency_create_main_conf(ngx_conf_t *cf);

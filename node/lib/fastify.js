@@ -68,7 +68,7 @@ function noteDroppedStream(request, reply, payload, done) {
 
 /**
  * @param {import("./engine").Engine} engine
- * @param {(options?: import("..").Options, outer?: Settings) => Settings} configure
+ * @param {(options?: import("..").Options, outer?: Settings, isShared?: boolean) => Settings} configure
  */
 function makePlugin(engine, configure) {
   const SETTINGS = Symbol("idem.settings"); // Inner contexts inherit it.
@@ -76,7 +76,7 @@ function makePlugin(engine, configure) {
   async function plugin(app, options, ...more) {
     if (findFramework([app, options])) return refuseCall(engine.settings, "idem.fastify", [app, options, ...more]);
     if (!app?.addHook) throw new TypeError("idem: register the plugin as await app.register(idem.fastify, options)");
-    const settings = (app[SETTINGS] = configure(options, app[SETTINGS]));
+    const settings = (app[SETTINGS] = configure(options, app[SETTINGS], true));
     app.addHook("onRoute", /** @this {any} */ function (/** @type {any} */ route) {
       const own = route.config?.idempotency;
       if (own === false || this[SETTINGS] !== settings) return;

@@ -15,6 +15,7 @@ const { Reader, Writer } = require("./wire");
  * @property {number} route Requests with the same number share their warnings.
  * @property {Buffer} encoded
  * @property {import("./contract").Contract | undefined} contract With one, the driver finds the key.
+ * @property {[string, string][]} idle The options that have no effect here, each with its warning.
  * @property {string[]} methods
  * @property {string[]} optionalMethods Those of them whose requests need no key.
  * @property {boolean} required
@@ -211,6 +212,10 @@ function resolve(binding, isJob, fields) {
     route: routes++ >>> 0,
     encoded,
     contract: prepareContract(values),
+    idle: [...NAMES].flatMap(([option, name]) => {
+      const message = values[`idle ${name}`];
+      return message ? [[option, message.replace("%s", option)]] : [];
+    }),
     methods: methods.filter((word) => word !== "optional"),
     optionalMethods: methods.includes("optional") ? methods.slice(methods.indexOf("optional") + 1) : [],
     required: values.required === "on",

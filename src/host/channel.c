@@ -1,9 +1,13 @@
 /* Turns messages into the driver's commands, and its replies into messages. */
 #include "channel.h"
 
+#include <stdio.h>
+
 #include "../base/bytes.h"
 #include "../base/container.h"
 #include "../base/grow.h"
+#include "../http/events.h"
+#include "../warnings/idle.h"
 #include "contract.h"
 #include "terms.h"
 
@@ -137,20 +141,45 @@ write_setting(struct idem_writer *out, const char *name, struct idem_bytes value
 	idem_wire_write_bytes(out, value);
 }
 
+/* Gives each idle setting a text by the name "idle NAME", in which "%s" stands for the option's name. */
+static void
+write_idle_settings(struct idem_writer *out, const struct idem_settings *given, struct idem_settings final,
+                    bool is_for_events)
+{
+	const struct idem_setting_use use = {.given = given, .final = &final, .asks = final.asks};
+
+	if (is_for_events)
+		idem_http_adapt_to_events(&final);
+	for (const struct idem_idle_rule *rule = idem_idle_rules; rule->name != NULL; rule++) {
+		struct idem_wording words;
+		char name[64], text[sizeof words];
+
+		if (!rule->is_idle(&use))
+			continue;
+		idem_warning_word(IDEM_WARN_SETTING_IDLE, final.host, idem_bytes_of("%s"),
+		                  idem_bytes_of(rule->detail), &words);
+		(void)snprintf(name, sizeof name, "idle %s", rule->name);
+		(void)snprintf(text, sizeof text, "The option %s. %s", words.cause, words.cure);
+		write_setting(out, name, idem_bytes_of(text));
+	}
+}
+
 void
 idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 {
-	struct idem_settings settings;
+	struct idem_settings given, settings;
 	struct idem_terms *terms;
 	char buf[IDEM_EXPECTED_SIZE];
 
-	if (!read_options(options, &settings, out, &terms))
+	if (!read_options(options, &given, out, &terms))
 		return;
+	settings = given;
 	idem_settings_complete(&settings);
 	idem_wire_write_bytes(out, idem_bytes_of(""));
 	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
 		if ((row->hosts & IDEM_HOSTS_NODE) != 0)
 			write_setting(out, row->name, idem_setting_show(row, &settings, buf));
+	write_idle_settings(out, &given, settings, terms != NULL && terms->event_space.len > 0);
 	if (terms == NULL)
 		return;
 	idem_terms_list_directives(terms, buf);

@@ -106,7 +106,7 @@ set(struct idem_options *options, struct idem_mhd_settings *settings, const char
 	else if (strcmp(name, "method") == 0)
 		methods[0] = value, settings->methods = methods;
 	else if (strcmp(name, "json") == 0)
-		settings->body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON, .json_max = 1 << 20};
+		settings->body_rules = (struct idem_body_rules){.mode = IDEM_BODY_JSON, .json_max = n << 20};
 	else if (strcmp(name, "ignore") == 0 || strcmp(name, "only") == 0)
 		return name_member(&settings->body_rules, name[0] == 'o', value);
 	else if (strcmp(name, "stall") == 0)

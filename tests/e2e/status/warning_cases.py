@@ -107,6 +107,7 @@ AT_START = [
     Case("policy-empty", "guarded path", "| location /free { PASS } location = /policy { idempotency_policy <</free>>/>>; }"),
     Case("admin-token-short", "idem key", "| location /admin/ { idempotency_admin keys token_file=DIR/<<short>>token>>; }"),
     Case("option-repeated", "remove", "| | idempotency_store more lmdb:DIR/more?size=8m<<&size=8m>>>>;"),
+    Case("option-ignored", "add what it needs", "idempotency_window 3s; <<>>idempotency_double_submit on;>>"),
     Case("signing-key-skipped", "remove it", "idempotency_token DIR/<<weak>>jwks>>.json;"),
     Case("level-missing", "idempotency_defaults 0.5", "<<#>>>>idempotency_defaults 0.5;\n"),
 ]

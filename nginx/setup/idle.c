@@ -1,0 +1,101 @@
+
+/*
+ * Warns of a directive that no guarded location uses.  "idem serve" repeats a
+ * general setting in each location, so equal values count as one directive.
+ */
+
+
+#include "setup.h"
+#include "../../src/base/bytes.h"
+#include "../../src/warnings/idle.h"
+
+
+static struct idem_setting_use ngx_http_idempotency_describe_use(
+    ngx_http_idempotency_main_conf_t *mcf, ngx_http_idempotency_watch_t *watch);
+static ngx_uint_t ngx_http_idempotency_is_unused(
+    ngx_http_idempotency_main_conf_t *mcf, const struct idem_idle_rule *rule,
+    size_t offset);
+
+
+#define ngx_http_idempotency_given_value(use, offset)                         \
+    (*(const uint64_t *) ((const char *) (use).given + (offset)))
+
+
+void
+ngx_http_idempotency_check_idle(ngx_conf_t *cf,
+    ngx_http_idempotency_main_conf_t *mcf)
+{
+    const struct idem_setting    *row;
+    const struct idem_idle_rule  *rule;
+
+    for (rule = idem_idle_rules; rule->name; rule++) {
+        row = idem_setting_find(IDEM_HOST_MODULE, idem_bytes_of(rule->name));
+
+        if (row && ngx_http_idempotency_is_unused(mcf, rule, row->offset)) {
+            ngx_http_idempotency_warn_of_block(cf, NULL, IDEM_WARN_SETTING_IDLE,
+                                               "idempotency_%s\n%s",
+                                               rule->name, rule->detail);
+        }
+    }
+}
+
+
+/* Is there a value that is idle in every location that has it? */
+
+static ngx_uint_t
+ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
+    const struct idem_idle_rule *rule, size_t offset)
+{
+    uint64_t                       value, used;
+    struct idem_setting_use        use;
+    ngx_http_idempotency_watch_t  *watch, *other;
+
+    used = IDEM_UNSET;
+
+    for (watch = mcf->watches; watch; watch = watch->next) {
+        use = ngx_http_idempotency_describe_use(mcf, watch);
+        value = ngx_http_idempotency_given_value(use, offset);
+
+        if (value == used || !rule->is_idle(&use)) {
+            continue;
+        }
+
+        for (other = mcf->watches; other; other = other->next) {
+            use = ngx_http_idempotency_describe_use(mcf, other);
+
+            if (ngx_http_idempotency_given_value(use, offset) == value
+                && !rule->is_idle(&use))
+            {
+                break;
+            }
+        }
+
+        if (other == NULL) {
+            return 1;
+        }
+
+        used = value;
+    }
+
+    return 0;
+}
+
+
+/* Any location can read a token's variables, also one without a guard. */
+
+static struct idem_setting_use
+ngx_http_idempotency_describe_use(ngx_http_idempotency_main_conf_t *mcf,
+    ngx_http_idempotency_watch_t *watch)
+{
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = watch->conf;
+
+    return (struct idem_setting_use) {
+        .given = &(conf->contract ? conf->plain : conf)->given->settings,
+        .final = conf->rules.settings,
+        .asks = (conf->in_doubt == IDEM_HTTP_DOUBT_ASK),
+        .has_token = (mcf->verifiers.nelts != 0),
+        .has_json_key = conf->key->json
+    };
+}

@@ -1,0 +1,69 @@
+/* The settings that need another to have an effect.  One that only asks for what happens anyway is not idle.
+ */
+#include "idle.h"
+
+static bool
+is_on(uint64_t given)
+{
+	return given != IDEM_UNSET && given != 0;
+}
+
+/* RULE(name, member, when the route uses it, what it needs).  A host that lacks a setting is never given it.
+ */
+#define RULES                                                                                                \
+	RULE(window, window_ms, use->final->stops_double_submits, "the contract \"double-submit\"")          \
+	RULE(waiters, waiters, use->final->wait_ms > 0, "a \"wait\" above 0")                                \
+	RULE(empty_key, empty_is_absent, use->has_json_key, "a key in a JSON body")                          \
+	RULE(token_type, only_access_tokens, use->has_token, "tokens that Idem verifies")                    \
+	RULE(ask_proof, ask_proof, use->asks, "\"ask\"")                                                     \
+	RULE(ask_rule, asks_like_gateway, use->asks, "\"ask\"")                                              \
+	RULE(random_keys, keys_are_random, use->final->pins_callers || use->final->pins_hosts,               \
+	     "a route that refuses a new credential or another host")                                        \
+	RULE(anonymous, refuses_anonymous, use->final->refuses_anonymous, NO_EVENTS)                         \
+	RULE(new_credential, pins_callers, use->final->pins_callers, NO_EVENTS)                              \
+	RULE(other_host, pins_hosts, use->final->pins_hosts, NO_EVENTS)                                      \
+	RULE(redirects, keeps_redirects, use->final->keeps_redirects, NO_EVENTS " or JSON-RPC")              \
+	RULE(foreign_errors, keeps_foreign_errors, use->final->keeps_foreign_errors, NO_EVENTS)              \
+	RULE(not_executed, keeps_results, use->final->host == IDEM_HOST_JOB, "a job")                        \
+	RULE(first_result, returns_record, use->final->host == IDEM_HOST_JOB, "a job")
+
+#define NO_EVENTS "a route that is not for webhooks"
+
+#define RULE(name, member, is_used, needs)                                                                   \
+	static bool is_##name##_idle(const struct idem_setting_use *use)                                     \
+	{                                                                                                    \
+		return is_on(use->given->member) && !(is_used);                                              \
+	}
+RULES
+#undef RULE
+
+static bool
+are_body_rules_idle(const struct idem_setting_use *use)
+{
+	const struct idem_body_rules *body = use->body;
+
+	if (body == NULL)
+		return false;
+	if (body->mode == IDEM_BODY_JSON)
+		return body->json_max == 0;
+	return body->ignore_count + body->only_count > 0;
+}
+
+#define RULE(name, member, is_used, needs) {#name, is_##name##_idle, needs},
+
+const struct idem_idle_rule idem_idle_rules[] = {
+	{"settings.body_rules", are_body_rules_idle, "the mode IDEM_BODY_JSON, and a json_max above 0"},
+	RULES{0},
+};
+
+_Static_assert(sizeof idem_idle_rules / sizeof *idem_idle_rules <= 33, "each rule needs a bit");
+
+uint32_t
+idem_find_idle_settings(const struct idem_setting_use *use)
+{
+	uint32_t idle = 0;
+
+	for (size_t i = 0; idem_idle_rules[i].name != NULL; i++)
+		idle |= (uint32_t)idem_idle_rules[i].is_idle(use) << i;
+	return idle;
+}

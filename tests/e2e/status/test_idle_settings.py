@@ -1,0 +1,110 @@
+"""A setting that has no effect is named at the start, unless some route uses it."""
+import re
+import subprocess
+
+import pytest
+
+from harness.client import request
+from harness.embedded import Service
+from harness.gateway import MODULE
+from harness.idem import IDEM
+from harness.node import run_node
+from harness.tokens import Signer, publish
+from harness.wait import wait_until
+
+pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.level("off", reason="the harness would add settings")]
+
+HOOKS = "idempotency_contract github-webhooks;"
+# A setting, a route where it is idle, and one that uses it.
+IN_GATEWAY = [
+    ("window 3s", "", "idempotency_contract double-submit;"),
+    ("waiters 3", "idempotency_wait 0;", ""),
+    ("empty_key absent", "", "idempotency_key body=/id;"),
+    ("token_type access", "", "idempotency_token JWKS;"),
+    ("ask_proof explicit", "", "idempotency_in_doubt ask=/ask;"),
+    ("random_keys all", "", "idempotency_defaults 0.5;"),
+    *((setting, HOOKS, "") for setting in ("anonymous refuse", "new_credential refuse", "other_host refuse", "redirects record")),
+    ("redirects record", "idempotency_contract jsonrpc;", ""),
+]
+
+
+def find_idle(said):
+    return re.findall(r'"([\w.]+)" has no effect where it is set', said)
+
+
+@pytest.fixture
+def check(nginx, tmp_path):
+    jwks = str(publish(tmp_path / "jwks.json", Signer("HS256").jwk))
+
+    def run(general, *routes):
+        server = "".join(f"location /{number} {{ idempotency keys; {own} proxy_pass http://127.0.0.1:1; }}" for number, own in enumerate(routes))
+        code, said = nginx(general + server.replace("JWKS", jwks), run=False).test()
+        assert code == 0, said
+        return find_idle(said)
+
+    return run
+
+
+@pytest.mark.parametrize("setting, idle, using", IN_GATEWAY)
+def test_the_module_names_a_setting_that_no_location_uses(check, setting, idle, using):
+    directive, names = f"idempotency_{setting};", [f"idempotency_{setting.split()[0]}"]
+    assert check(directive, idle, idle) == check("", directive + idle) == names
+    assert check(directive, idle, using, idle) == []
+
+
+def test_a_locations_own_value_is_idle_although_another_is_used(check):
+    assert check("idempotency_window 3s;", "idempotency_window 4s;", "idempotency_double_submit on;") == ["idempotency_window"]
+
+
+def test_levels_contracts_and_what_happens_anyway_are_not_idle(check):
+    assert check("idempotency_defaults 0.5;", HOOKS) == check("", HOOKS + "idempotency_new_credential execute;") == []
+    assert check("idempotency_contract double-submit;", "idempotency_namespace $uri body;") == []
+
+
+def check_file(tmp_path, *lines):
+    (tmp_path / "idem.conf").write_text("\n".join(["defaults 0.5", "upstream http://127.0.0.1:1", "store memory:", "caller shared", *lines]))
+    done = subprocess.run([IDEM, "serve", "--module", MODULE, "--config", tmp_path / "idem.conf", "--check"], capture_output=True, text=True, check=True)
+    return [line for line in done.stderr.splitlines() if "[option-ignored]" in line]
+
+
+def test_idem_conf_may_have_a_setting_for_only_some_routes(tmp_path):
+    line, = check_file(tmp_path, "window 3s", "route POST /a", "route POST /b")
+    assert find_idle(line) == ["idempotency_window"]
+    assert check_file(tmp_path, "window 3s", "route POST /a", "route POST /b contract=double-submit") == []
+
+
+@pytest.mark.parametrize("name, value", [("ttl", "30d"), ("fingerprint_body", "json ignore=/sign")])
+def test_a_line_that_every_routes_contract_overrides_is_named_with_its_cure(tmp_path, name, value):
+    general, hooks = f"{name.replace('_', '-')} {value}", "route POST /a contract=standard-webhooks"
+    line, = check_file(tmp_path, general, "required off", hooks, "route POST /b contract=github-webhooks")
+    assert f'write {name}="..." on that route' in line
+    assert check_file(tmp_path, f'{hooks} {name}="{value}"') == []
+    for other in "route POST /c", "guard /c":
+        assert check_file(tmp_path, general, hooks, other) == []
+
+
+@pytest.mark.parametrize("settings, names", [({"json": 1}, []), ({"json": 0}, ["settings.body_rules"])])
+def test_the_adapter_names_json_without_a_limit_once(tmp_path, settings, names):
+    service = Service(tmp_path, "threads", "memory:", **settings).start()
+    try:
+        for key in "ab":
+            request(service, "/a", key, headers=[("Authorization", "ann")])
+        wait_until(lambda: "level" in service.said())
+        assert find_idle(service.said()) == names
+    finally:
+        service.stop()
+
+
+@pytest.mark.extra
+def test_node_names_only_a_routes_own_options():
+    said = run_node("-e", """
+        require("node:diagnostics_channel").subscribe("idem:warning", ({ message }) => console.log(message));
+        const shared = { askProof: "explicit", firstResult: "recorded", otherHost: "refuse" };
+        const idem = require("idem-middleware").createIdem({ store: "memory:", scope: (req) => req.user.id, ...shared });
+        idem.guard({ askRule: "gateway", ask() {} });
+        idem.guard({ contract: "github-webhooks" });
+        idem.guard({ askRule: "gateway", notExecuted: "if-thrown" });
+        idem.fetch(() => {}, { contract: "github-webhooks", foreignErrors: "record", newCredential: "refuse" });
+        const app = require("fastify")();
+        app.register(idem.fastify, { askRule: "gateway" }).ready().then(() => idem.close());""")
+    assert find_idle(said) == ["askRule", "notExecuted", "newCredential", "foreignErrors"]
