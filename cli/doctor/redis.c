@@ -338,32 +338,55 @@ check_batches(struct findings *findings, const struct redis_uri *uri, struct red
 		found_ok(findings, "keys are sent one by one: %s", obstacle);
 }
 
+/* Returns the server's answer to the first command that the user "default" may not run, or else to the last.
+ */
+static redisReply *
+ask_for_default_user(struct redis_server *server, const char *const (*commands)[4], size_t count)
+{
+	for (;; commands++) {
+		const char *const *each = *commands;
+		const char *const words[] = {"ACL",   "DRYRUN", "default", each[0],
+		                             each[1], each[2],  each[3],   NULL};
+		redisReply *reply = redis_server_ask(server, words);
+
+		if (--count == 0 || reply == NULL || reply->type != REDIS_REPLY_STATUS)
+			return reply;
+		freeReplyObject(reply);
+	}
+}
+
 /* See idem_redis_loads_all_transactions().  Only an administrator may ask for another user's permissions. */
 static void
 check_default_user(struct findings *findings, const struct redis_uri *uri, struct redis_server *server,
                    const char *info)
 {
+	static const char cure[] = "grant it " REDIS_LOADING_RIGHTS " and the store's keys; it can stay off";
 	char name[NAME_MAX_LEN + 1];
-	const char *const may_set[] = {"ACL", "DRYRUN", "default", "SET", name, "", NULL};
-	const char *const may_select[] = {"ACL", "DRYRUN", "default", "SELECT", "1", NULL};
+	const char *const of_keys[][4] = {{"SET", name, ""}, {"SELECT", "1"}};
+	const char *const of_index[][4] = {{"ZADD", name, "0", ""},
+	                                   {"ZREM", name, ""},
+	                                   {"ZREMRANGEBYSCORE", name, "0", "0"},
+	                                   {"PEXPIREAT", name, "0"}};
+	const char *lost = uri->batch == BATCH_ON ? "all of them" : "some responses", *what = "keys";
 	redisReply *reply;
 
 	if (!idem_redis_info_is(info, "aof_enabled", "1") || idem_redis_loads_all_transactions(info))
 		return;
 	idem_redis_sample_name(uri->prefix, 0, name);
-	reply = redis_server_ask(server, may_set);
-	if (reply != NULL && reply->type == REDIS_REPLY_STATUS && uri->database != 0) {
+	reply = ask_for_default_user(server, of_keys, uri->database != 0 ? 2 : 1);
+	if (reply != NULL && reply->type == REDIS_REPLY_STATUS) {
 		freeReplyObject(reply);
-		reply = redis_server_ask(server, may_select);
+		reply = ask_for_default_user(server, of_index, sizeof of_index / sizeof *of_index);
+		what = "index of doubts";
+		lost = "it";
 	}
 	if (reply == NULL && uri->batch == BATCH_ON)
 		found_warning(
 			findings, "run idem doctor as an administrator of the server",
 			"batch=on needs a default user that may write the keys, which cannot be checked");
 	else if (reply != NULL && reply->type != REDIS_REPLY_STATUS)
-		found_warning(findings, "grant it +set +del +select and the store's keys; it can stay off",
-		              "the default user may not write the keys, so a restart can lose %s",
-		              uri->batch == BATCH_ON ? "all of them" : "some responses");
+		found_warning(findings, cure,
+		              "the default user may not write the %s, so a restart can lose %s", what, lost);
 	else if (reply != NULL)
 		found_ok(findings, "the default user may write the keys, as batch=on needs");
 	freeReplyObject(reply);

@@ -34,6 +34,10 @@
 	"+subscribe +unsubscribe +ping +wait +info +select +asking +scan "                                   \
 	"+cluster|slots +cluster|nodes +cluster|info +zadd +zrem +zscore +zrangebyscore +zremrangebyscore"
 
+/* What the scripts leave in an append-only file, which some servers load with the rights of the user
+ * "default". */
+#define REDIS_LOADING_RIGHTS "+set +del +unlink +pexpireat +select +zadd +zrem +zremrangebyscore"
+
 /* The index of doubts: its key after the prefix, its rights, and the same for redis.acl_check_cmd(). */
 #define INDEX_KEY "doubts"
 #define REDIS_INDEX_RIGHTS "+zadd +zrem +zscore +zrangebyscore +zremrangebyscore +pexpire +scan"

@@ -1,5 +1,6 @@
 """Several keys share a script only where that is safe, and the doctor says whether they do."""
 import contextlib
+import pathlib
 import re
 import socket
 import statistics
@@ -9,7 +10,7 @@ import uuid
 import pytest
 
 from harness.client import Http2, request
-from harness.gateway import BUILD
+from harness.gateway import BUILD, ROOT
 from harness.managed import Sharding
 from harness.ports import free_port
 from harness.redis import Redis
@@ -213,6 +214,32 @@ def test_keys_survive_a_crash_of_a_server_with_a_restricted_default_user(own, se
     assert send(gateway, keys) == len(keys)
     is_at_risk = "+set" not in default_rights and "add batch=on" in doctor(uri_of(server, "", "admin"))
     assert ("a restart can lose all of them" in doctor(uri_of(server, "&batch=on", "admin"))) == is_at_risk
+
+
+@pytest.mark.parametrize("is_documented", [True, False])
+def test_the_documented_default_user_restores_all_that_the_store_has_written(own, served, key, is_documented):
+    line, = re.findall(r"^user default off (.*)", pathlib.Path(ROOT, "docs/redis.md").read_text("utf-8"), re.M)
+    rights = line.split() if is_documented else ["~idem:*", "+set", "+del", "+select"]
+    server = own(Redis("--appendonly", "yes", "--appendfsync", "always", *ADMIN, "--user", "default", "on", "nopass", "+ping", *rights))
+    gateway = served(uri_of(server, "&batch=on", "admin"))
+    execute(gateway)
+    request(gateway, "/a?drop=1", key, headers=CALLER)
+
+    def ask(*words):
+        return server.cli("--user", "admin", "--pass", "secret", "--no-auth-warning", *words)
+
+    def describe_keys():
+        return {name: (ask("PEXPIRETIME", name), ask("ZRANGE", name, "0", "-1", "WITHSCORES") if name == "idem:doubts" else None) for name in ask("KEYS", "*").split()}
+
+    wait_until(lambda: ask("ZCOUNT", "idem:doubts", "-inf", "(0") == "1", 60)
+    gateway.stop()
+    before = describe_keys()
+    server.kill()
+    server.start()
+    is_at_risk = not is_documented and "add batch=on" in doctor(uri_of(server, "", "admin"))
+    assert (describe_keys() != before) == is_at_risk
+    findings = doctor(uri_of(server, "&batch=on", "admin"))
+    assert ("may not write the index of doubts" in findings) == (line.removeprefix("~idem:* ") in findings) == is_at_risk
 
 
 def test_without_the_option_keys_survive_a_later_restriction_of_the_default_user(own, served, tmp_path, key):
