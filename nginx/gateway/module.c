@@ -16,6 +16,7 @@
 
 static ngx_int_t ngx_http_idem_serve_add_variables(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_init(ngx_conf_t *cf);
+static ngx_int_t ngx_http_idem_serve_quiet_body_file(ngx_http_request_t *r);
 static void *ngx_http_idem_serve_create_conf(ngx_conf_t *cf);
 static ngx_int_t ngx_http_idem_serve_handler(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idem_serve_init_process(ngx_cycle_t *cycle);
@@ -208,7 +209,30 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
 
     *h = ngx_http_idem_serve_handler;
 
+    h = ngx_array_push(&cmcf->phases[NGX_HTTP_PREACCESS_PHASE].handlers);
+    if (h == NULL) {
+        return NGX_ERROR;
+    }
+
+    *h = ngx_http_idem_serve_quiet_body_file;
+
     return NGX_OK;
+}
+
+
+/*
+ * Logs a body's temporary file as "info".  That file keeps memory bounded, so
+ * it deserves no warning.  nginx sets the level whenever it chooses a location.
+ */
+
+static ngx_int_t
+ngx_http_idem_serve_quiet_body_file(ngx_http_request_t *r)
+{
+    if (r->request_body_file_log_level == NGX_LOG_WARN) {
+        r->request_body_file_log_level = NGX_LOG_INFO;
+    }
+
+    return NGX_DECLINED;
 }
 
 

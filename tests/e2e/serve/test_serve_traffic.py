@@ -241,3 +241,14 @@ def test_a_grpc_stream_is_longer_than_a_body_may_be(serve, grpc_api):
     served = serve("--guard", "/pay.Api/Charge", upstream=grpc_api.urls["grpc"]).ready()
     with grpc.insecure_channel(f"127.0.0.1:{served.port}") as channel:
         assert channel.stream_unary("/pay.Api/Count")(iter([b"x" * 1000000] * 70), 60) == b"70000000"
+
+
+@pytest.mark.parametrize("level, files", [("notice", 0), ("info", 12)])
+def test_large_bodies_go_through_files_without_a_warning(serve, tally, key, level, files):
+    with serve("--guard", "/guarded", "--route", "POST /route", "--set", f"main error_log=stderr {level}") as served:
+        for path in "/guarded", "/route", "/other":
+            for size, is_chunked in (30000, False), (30000, True), (3000000, False), (3000000, True):
+                with Http1(served.port) as client:
+                    client.send(f"{path}?len=8000000", f"{key}{path}{size}{is_chunked}", body=b"a" * size, chunked=is_chunked)
+                    assert len(client.read().body) == 8000000
+    assert [line.split()[2] for line in served.said().splitlines() if "temporary file" in line] == ["[info]"] * files
