@@ -83,13 +83,26 @@ preview(const char *name, struct idem_bytes record)
 	say("%s: status %u, %zu bytes: %.*s", name, response.status, response.body.len, (int)len, line);
 }
 
+/* A file can be a little longer than its record, which leaves some headers out. */
+static char *
+read_response(const struct store_kind *kind, size_t *ret_len)
+{
+	const size_t mb = 1 << 20, max = kind->payload_max + mb;
+	char too_long[80];
+
+	(void)snprintf(too_long, sizeof too_long,
+	               "the response is too large: this store keeps up to %zu MB for a key",
+	               (kind->payload_max + mb - 1) / mb);
+	return read_file(options.done, max < IDEM_PAYLOAD_MAX ? max : IDEM_PAYLOAD_MAX, too_long, ret_len);
+}
+
 static int
 resolve_done(struct context *context, const struct idem_cell *cell)
 {
 	struct idem_cell write = *cell;
 	struct idem_bytes text;
 	size_t len;
-	char *bytes = read_file(options.done, IDEM_PAYLOAD_MAX, "the response is too large", &text.len);
+	char *bytes = read_response(context->client.uri->kind, &text.len);
 	bool final;
 	void *record;
 	int code = EXIT_NO;
@@ -295,7 +308,8 @@ const struct command command_resolve = {
 		"  idem resolve -s lmdb:/var/lib/idem --retry --cause reset --dry-run",
 	.options = {{"done", 0, "FILE",
                      "The request was executed: replay the response in FILE, in the format of curl -i "
-                     "(\"-\" for standard input)",
+                     "(\"-\" for standard input). It may have 255 MB in PostgreSQL, 512 MB in Redis and 1 GB "
+                     "in LMDB",
                      .text = &options.done},
                     {"retry", 0, NULL,
                      "The request was not executed: delete the key, so that its next request is executed, "

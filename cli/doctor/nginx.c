@@ -14,6 +14,7 @@
 
 #include "doctor/doctor.h"
 #include "io/secrets.h"
+#include "io/text.h"
 #include "stores/address.h"
 
 /* ---- nginx -T ---- */
@@ -103,7 +104,7 @@ remember_secrets_of_file(const char *message)
 	file = fopen(path, "r");
 	if (file == NULL)
 		return true; /* the message is not about a line of a file */
-	for (ssize_t len; good && (len = getline(&line, &cap, file)) != -1;)
+	for (ssize_t len; good && (len = read_line_piece(&line, &cap, file)) != -1;)
 		for (char *rest = line; good && rest < line + len;) {
 			const char *word = next_word(&rest);
 

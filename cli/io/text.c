@@ -7,38 +7,80 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/grow.h"
 #include "io/message.h"
 
+/* Tells without reading whether so many bytes are left.  A pipe does not show that. */
+static bool
+is_known_to_have(FILE *file, size_t len)
+{
+	off_t at = ftello(file);
+	struct stat st;
+
+	return at != -1 && fstat(fileno(file), &st) == 0 && S_ISREG(st.st_mode) &&
+	       st.st_size - at >= (off_t)len;
+}
+
+/* Returns NULL with errno set, to EFBIG if there are max bytes. */
+static char *
+read_all(FILE *file, size_t max, size_t *ret_len)
+{
+	size_t len = is_known_to_have(file, max) ? max : 0, capacity = 0;
+	char *bytes = NULL;
+
+	while (len < max) {
+		char *more = idem_grow(bytes, &capacity, len + 1, 1);
+		size_t room = (capacity < max ? capacity : max) - len, got;
+
+		if (more == NULL)
+			break;
+		bytes = more;
+		got = fread(bytes + len, 1, room, file);
+		len += got;
+		if (ferror(file))
+			break;
+		if (got < room) {
+			*ret_len = len;
+			return bytes;
+		}
+	}
+	if (len == max)
+		errno = EFBIG;
+	free(bytes);
+	return NULL;
+}
+
 char *
 read_file(const char *name, size_t max, const char *too_long, size_t *ret_len)
 {
 	FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
-	size_t len = 0, cap = 65536;
-	char *bytes = malloc(cap), *more;
+	char *bytes = file != NULL ? read_all(file, max, ret_len) : NULL;
 
-	if (file == NULL || bytes == NULL) {
-		say("%s: %s", name, strerror(errno));
-		free(bytes);
-		return NULL;
-	}
-	while ((len += fread(bytes + len, 1, cap - len, file)) == cap && cap < max) {
-		more = idem_grow(bytes, &cap, len + 1, 1);
-		if (more == NULL)
-			break;
-		bytes = more;
-	}
-	if (ferror(file) || len == cap) {
-		say("%s: %s", name, ferror(file) ? strerror(errno) : too_long);
-		free(bytes);
-		bytes = NULL;
-	}
-	if (file != stdin)
+	if (bytes == NULL)
+		say("%s: %s", name, errno == EFBIG ? too_long : strerror(errno));
+	if (file != NULL && file != stdin)
 		(void)fclose(file);
-	*ret_len = len;
 	return bytes;
+}
+
+ssize_t
+read_line_piece(char **line, size_t *capacity, FILE *file)
+{
+	ssize_t len = 0;
+
+	for (int c = 0; c != '\n' && len < LINE_PIECE_MAX && (c = getc(file)) != EOF;) {
+		char *more = idem_grow(*line, capacity, (size_t)len + 2, 1);
+
+		if (more == NULL)
+			return -1;
+		*line = more;
+		more[len++] = (char)c;
+		more[len] = '\0';
+	}
+	return len > 0 ? len : -1;
 }
 
 size_t

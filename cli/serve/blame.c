@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "io/message.h"
+#include "io/text.h"
 #include "serve/serve.h"
 
 #define ERROR_MARK "[emerg] "
@@ -34,7 +35,7 @@ read_line(const char *path, unsigned long number)
 
 	if (file == NULL)
 		return NULL;
-	while (number > 0 && getline(&line, &capacity, file) != -1)
+	while (number > 0 && read_line_piece(&line, &capacity, file) != -1)
 		number--;
 	(void)fclose(file);
 	if (number > 0 || line == NULL) {

@@ -141,12 +141,15 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 	ssize_t len;
 	bool good = true;
 
-	for (unsigned number = 1; good && (len = getline(&line, &cap, file)) != -1; number++) {
+	for (unsigned number = 1; good && (len = read_line_piece(&line, &cap, file)) != -1; number++) {
 		size_t skipped = number == 1 ? byte_order_mark_len(line, (size_t)len) : 0;
 
 		good = strlen(line) == (size_t)len;
 		if (!good)
 			say("the file contains a NUL byte: save it as UTF-8");
+		else if (len == LINE_PIECE_MAX)
+			say("a line must be shorter than 4 MB");
+		good = good && len < LINE_PIECE_MAX;
 		good = good && set_text(&place, "%s, line %u", name, number);
 		serve->place = place;
 		if (good && has_lines_in_comment(line))
@@ -158,7 +161,7 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 		if (!good)
 			say("the error is in %s, line %u", name, number);
 	}
-	if (good && ferror(file)) {
+	if (good && (ferror(file) || !feof(file))) {
 		cannot_read(name);
 		good = false;
 	}
@@ -262,7 +265,7 @@ serve_is_config(const char *name)
 
 	if (file == NULL)
 		return false;
-	while (getline(&line, &cap, file) != -1) {
+	while (read_line_piece(&line, &cap, file) != -1) {
 		char *text;
 
 		(void)cut_comment(line);

@@ -47,6 +47,7 @@ struct store_kind {
 	bool scans_key_by_key;  /* a page of a scan costs an operation for each key */
 	bool has_transactions;  /* a backend can record a response in its own transaction */
 	const char *limit_name; /* the setting that limits its size; NULL: a client sees no limit */
+	size_t payload_max;     /* of one cell */
 	size_t reserve_pages;   /* the most pages of its disk that it keeps for running requests */
 
 	/*
