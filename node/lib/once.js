@@ -37,6 +37,8 @@ const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
 
+let hasNamedIdleRetry = false;
+
 /** @type {(own: string | undefined, inherited: string | undefined) => void} */
 function checkContract(own, inherited) {
   const named = own ?? inherited ?? "off";
@@ -66,6 +68,16 @@ function configure(engine, job) {
   inherited.fingerprintBody = isUint8Array(input) ? "raw" : "json";
   const options = /** @type {any} */ ({ ...own, transaction: transaction && true });
   return configureJob(engine.binding, inherit(inherited, options, OPTIONS));
+}
+
+/** @type {(job: Job, settings: Settings) => void} Jobs have no start, so the first such job warns. */
+function nameIdleRetry({ transaction, retryOn, retryUnsent }, settings) {
+  if (!transaction || !(retryOn || retryUnsent) || hasNamedIdleRetry) return;
+  hasNamedIdleRetry = true;
+  const message =
+    `The option "${retryOn ? "retryOn" : "retryUnsent"}" has no effect, because a job with a transaction ` +
+    "runs again after every error. Remove it.";
+  warn(settings, "option-ignored", message);
 }
 
 /** @type {(job: Job, settings: Settings) => import("./exchange").Identity} */
@@ -215,6 +227,7 @@ async function runJob(engine, job, work) {
   if (typeof job !== "object" || job === null || typeof work !== "function")
     throw new TypeError("idem: call once({ scope, key, input }, work)");
   const settings = configure(engine, job);
+  nameIdleRetry(job, settings);
   const identity = identify(isForm(job.input) ? { ...job, input: await listForm(job.input) } : job, settings);
   const label = identity.label ?? [identity.key, identity.operation].join(" ").trimEnd();
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");

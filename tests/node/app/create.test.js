@@ -109,6 +109,14 @@ test("a window needs double-submit, and is inherited only with that", async (t) 
   assert.equal(Math.round((await idem.list().next()).value.expires_in_ms / 3_600_000), 1);
 });
 
+test("retryOn beside a transaction is named once", async (t) => {
+  const idem = create(t, { store: "", silence: ["store"] }); // Its jobs end after the check of their options.
+  const deliver = (options) => assert.rejects(idem.once({ ...job, ...options }, never), { code: "store-unavailable" }).then(takeCodes);
+  const both = { transaction: {}, retryOn: never };
+  assert.deepEqual([await deliver({ transaction: {} }), await deliver({ retryOn: never }), await deliver(both), await deliver(both)],
+    [[], [], ["option-ignored"], []]);
+});
+
 test("a former scope cannot displace a contract's former key", (t) => {
   const idem = create(t, { scope, formerScope: scope });
   assert.throws(() => idem.guard({ contract: "shopify-webhooks", formerScope: scope }), /formerScope cannot be used with this contract/);
