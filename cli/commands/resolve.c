@@ -83,17 +83,20 @@ preview(const char *name, struct idem_bytes record)
 	say("%s: status %u, %zu bytes: %.*s", name, response.status, response.body.len, (int)len, line);
 }
 
-/* A file can be a little longer than its record, which leaves some headers out. */
+/*
+ * A file can be a little longer than its record, which leaves some headers out.  The command needs three
+ * times its size in memory, so it takes less than LMDB could keep.
+ */
 static char *
 read_response(const struct store_kind *kind, size_t *ret_len)
 {
-	const size_t mb = 1 << 20, max = kind->payload_max + mb;
+	const size_t mb = 1 << 20, max = kind->payload_max < 512 * mb ? kind->payload_max : 512 * mb;
 	char too_long[80];
 
 	(void)snprintf(too_long, sizeof too_long,
-	               "the response is too large: this store keeps up to %zu MB for a key",
-	               (kind->payload_max + mb - 1) / mb);
-	return read_file(options.done, max < IDEM_PAYLOAD_MAX ? max : IDEM_PAYLOAD_MAX, too_long, ret_len);
+	               "the response is too large: it may have up to %zu MB in this store",
+	               (max + mb - 1) / mb);
+	return read_file(options.done, max + mb, too_long, ret_len);
 }
 
 static int
@@ -308,8 +311,7 @@ const struct command command_resolve = {
 		"  idem resolve -s lmdb:/var/lib/idem --retry --cause reset --dry-run",
 	.options = {{"done", 0, "FILE",
                      "The request was executed: replay the response in FILE, in the format of curl -i "
-                     "(\"-\" for standard input). It may have 255 MB in PostgreSQL, 512 MB in Redis and 1 GB "
-                     "in LMDB",
+                     "(\"-\" for standard input). It may have 512 MB, and in PostgreSQL 255 MB",
                      .text = &options.done},
                     {"retry", 0, NULL,
                      "The request was not executed: delete the key, so that its next request is executed, "

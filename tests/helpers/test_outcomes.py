@@ -82,16 +82,16 @@ ANSWERS = [
     ("rules", 202, "7", KEPT),
     ("rules", 202, "", KEPT),
     ("rules", 429, "", RUNS),
-    ("rules", 429, {"Idempotency-Outcome": "unknown"}, RUNS),
     ("unsure", 200, "{}", RUNS),
-    ("unsure", 200, '{"pending":1}', KEPT),
     ("expression", 302, {"Location": "/login", "X-Outcome": "executed"}, KEPT),
-    ("unsure", 200, ({"Idempotency-Outcome": "unknown"}, "{}"), KEPT),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","inputRequests":{"a":{}}}}', RUNS),
     ("mcp", 200, '{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required","requestState":"half"}}', KEPT),
 ]
 # Without a transaction, a route with keys would release these, or let them be corrected.
 AS_RELEASED = [("keys", status, "no", KEPT) for status in (400, 401, 422, 429)]
+# Without a transaction, these would be in doubt.
+UNKNOWN = [("unsure", 200, '{"pending":1}', KEPT), ("unsure", 200, ({"Idempotency-Outcome": "unknown"}, "{}"), KEPT),
+           ("rules", 429, {"Idempotency-Outcome": "unknown"}, RUNS)]
 # Node's package rolls a rejected event back whatever its handler says, as released.
 BY_THE_HANDLERS_WORD = [("stripe", 400, {"Idempotency-Outcome": "executed"}, KEPT), ("stripe", 400, {"Idempotency-Outcome": "unknown"}, RUNS)]
 
@@ -149,7 +149,7 @@ def find_surprises(port, database, answers):
 @services()
 def test_behind_a_gateway_the_route_decides_what_is_committed(shop, front):
     gateway = front()
-    assert find_surprises(gateway.port, shop.database, ANSWERS + AS_RELEASED + BY_THE_HANDLERS_WORD) == []
+    assert find_surprises(gateway.port, shop.database, ANSWERS + AS_RELEASED + UNKNOWN + BY_THE_HANDLERS_WORD) == []
     assert "rejection-committed" not in gateway.log()
 
 

@@ -31,10 +31,10 @@ def large(tmp_path):
 
 @pytest.mark.durable_only
 @pytest.mark.each_store
-def test_resolve_reads_no_response_that_the_store_cannot_keep(guarded, key, large):
-    gateway, limit = guarded(), {"lmdb": 1024, "redis": 512, "postgres": 255}[STORE]
+def test_resolve_reads_no_response_above_its_limit(guarded, key, large):
+    gateway, limit = guarded(), {"lmdb": 512, "redis": 512, "postgres": 255}[STORE]
     request(gateway, "/a?drop=1", key)
-    os.truncate(large, (limit + 1) * MB)
+    os.truncate(large, (limit + 2) * MB)
     for name in large, "-":
         with large.open("rb") as file:
             code, said, memory = run("resolve", "-s", uri(gateway), "--yes", "--done", name, key, stdin=file)
