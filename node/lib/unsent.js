@@ -1,10 +1,12 @@
 // The option retryUnsent: proves that none of a job's HTTP requests has reached a server.
 //
 // The thrown error cannot prove that. It is the same if the job's first request was answered, and only a redirect, a
-// client's own retry or a later call was refused. So this file watches every request that the job makes.
+// client's own retry or a later call was refused. So this file watches the requests. It counts those of the whole
+// process, because a pool or a queue makes a job's request in another job's context.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { subscribe, unsubscribe } = require("node:diagnostics_channel");
+const { setTimeout: sleep } = require("node:timers/promises");
 
 // fetch() uses undici, and other clients use node:http. Node 20 lacks "created", and "start" needs a whole body.
 const CHANNELS = [
@@ -15,21 +17,38 @@ const CHANNELS = [
   "http.client.response.finish",
 ];
 const CAUSES_MAX = 8;
+// Another job's request that is still connecting gets about a second to fail too.
+const PAUSE_MS = 5;
+const PAUSES_MAX = 200;
 
-/** @type {AsyncLocalStorage<Set<object>>} The requests of the current job. */
-const jobs = new AsyncLocalStorage();
-/** @type {WeakMap<object, any>} By their requests. */
-const errors = new WeakMap();
-let running = 0;
+/**
+ * A job's view of the requests that the process has made while it ran. They are numbered from first to below end.
+ * @typedef {{ first: number, end: number, unrefused: number, codes: Set<unknown> }} Watch
+ */
+
+/** @type {AsyncLocalStorage<Watch>} */
+const current = new AsyncLocalStorage();
+/** @type {Set<Watch>} */
+const watches = new Set();
+/** @type {WeakMap<object, { number: number, owner: Watch | undefined, isRefused: boolean }>} */
+const requests = new WeakMap();
+let count = 0;
 
 /** @type {(message: any) => void} undici shares its connections, so this can run in another job's context. */
 function noteError({ request, error }) {
-  if (error) errors.set(request, error);
+  const known = requests.get(request);
+  if (!known || known.isRefused || !isFromConnecting(error)) return;
+  known.isRefused = true;
+  known.owner?.codes.add(error.code);
+  for (const watch of watches) if (watch.first <= known.number && known.number < watch.end) watch.unrefused--;
 }
 
 /** @type {(message: any) => void} */
 function noteRequest(message) {
-  jobs.getStore()?.add(message.request);
+  if (!requests.has(message.request)) {
+    requests.set(message.request, { number: count++, owner: current.getStore(), isRefused: false });
+    for (const watch of watches) if (watch.end === Infinity) watch.unrefused++;
+  }
   noteError(message);
 }
 
@@ -45,32 +64,37 @@ function isFromConnecting(error) {
   return ["connect", "getaddrinfo"].includes(error?.syscall) || error?.code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
-/** @type {(thrown: any, requests: Set<object>) => boolean} */
-function isUnsent(thrown, requests) {
-  const failures = Array.from(requests, (request) => errors.get(request));
-  if (failures.length === 0 || !failures.every(isFromConnecting)) return false;
-  // The job must also have failed for that reason. Clients copy the error's code, or keep it as a cause or a detail.
-  // got can report its failed write instead.
-  const codes = [...failures.map(({ code }) => code), "ERR_SOCKET_CLOSED_BEFORE_CONNECTION"];
-  for (let depth = 0; thrown && depth < CAUSES_MAX; depth++, thrown = thrown.cause ?? thrown.detail)
-    if (codes.includes(thrown.code)) return true;
+/** @type {(thrown: any, watch: Watch) => boolean} */
+function comesFromRefusal(thrown, { codes }) {
+  // Clients copy the error's code, or keep it as a cause or a detail. got can report its failed write instead.
+  for (let depth = 0; codes.size > 0 && thrown && depth < CAUSES_MAX; depth++, thrown = thrown.cause ?? thrown.detail)
+    if (codes.has(thrown.code) || thrown.code === "ERR_SOCKET_CLOSED_BEFORE_CONNECTION") return true;
   return false;
+}
+
+/** @type {(watch: Watch) => Promise<boolean>} */
+async function areAllRefused(watch) {
+  watch.end = count;
+  for (let pauses = 0; watch.unrefused > 0 && pauses < PAUSES_MAX; pauses++) await sleep(PAUSE_MS);
+  return watch.unrefused === 0;
 }
 
 /** @type {(work: import("./once").Work) => import("./once").Work} */
 function releaseIfUnsent(work) {
   return async (run) => {
-    const requests = new Set();
-    if (running++ === 0) changeSubscriptions(subscribe);
+    const watch = { first: count, end: Infinity, unrefused: 0, codes: new Set() };
+    if (watches.size === 0) changeSubscriptions(subscribe);
+    watches.add(watch);
     try {
-      return await jobs.run(requests, work, run);
+      return await current.run(watch, work, run);
     } catch (error) {
-      if (isUnsent(error, requests)) run.notExecuted();
+      if (comesFromRefusal(error, watch) && (await areAllRefused(watch))) run.notExecuted();
       throw error;
     } finally {
-      if (--running === 0) {
+      watches.delete(watch);
+      if (watches.size === 0) {
         changeSubscriptions(unsubscribe);
-        jobs.disable();
+        current.disable();
       }
     }
   };

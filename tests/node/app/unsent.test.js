@@ -1,6 +1,7 @@
 // The manual's RECIPE for a job, whose ship() uses each of the CLIENTS. Nothing listens on the two PORTS.
 "use strict";
 const assert = require("node:assert/strict");
+const { AsyncResource } = require("node:async_hooks");
 const { hasSubscribers } = require("node:diagnostics_channel");
 const dns = require("node:dns");
 const { once } = require("node:events");
@@ -77,10 +78,10 @@ for (const name of CLIENTS.split(" ")) {
     assert.equal(await redeliver(() => send(API)), "outcome-unknown");
   });
 
-  test(`${name}: a refused second call proves nothing, and concerns no other job`, async () => {
+  test(`${name}: a refused second call proves nothing, and concerns no later job`, async () => {
     await serveOnce((res) => res.end("{}"));
-    const ships = [() => send(API).then(() => send(CLOSED)), () => send(CLOSED)];
-    assert.deepEqual(await Promise.all(ships.map(redeliver)), ["outcome-unknown", "runs"]);
+    assert.equal(await redeliver(() => send(API).then(() => send(CLOSED))), "outcome-unknown");
+    assert.equal(await redeliver(() => send(CLOSED)), "runs");
   });
 
   test(`${name}: a request that still runs may have an effect`, async () => {
@@ -94,6 +95,15 @@ for (const name of CLIENTS.split(" ")) {
     assert.equal(result, "outcome-unknown");
   });
 }
+
+test("a request counts although a queue or an inner job has made it", async () => {
+  const queue = AsyncResource.bind(SEND.fetch);
+  const inner = (url) => idem.once({ scope: "orders", key: crypto.randomUUID(), retryUnsent: true }, () => SEND.fetch(url));
+  for (const send of [queue, inner]) {
+    await serveOnce((res) => res.end("{}"));
+    assert.equal(await redeliver(() => send(API).then(() => SEND.fetch(CLOSED))), "outcome-unknown");
+  }
+});
 
 test("only the error of an HTTP request counts, also as a cause", async () => {
   const ships = [
