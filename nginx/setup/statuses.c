@@ -151,7 +151,8 @@ ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
         return ngx_http_idempotency_invalid(cf, &value[1],
                    "a rule must begin with \"executed\", \"refused\", "
                    "\"not-executed\" or \"unknown\", and have \"body=\" or "
-                   "\"absent=\", or else a single status from 300 to 499");
+                   "\"absent=\", or else a single status from 300 to 499, or "
+                   "\"text=\"");
     }
 
     return (ngx_http_idempotency_add_outcome_rules(cf, conf, rule, 1) == NGX_OK)

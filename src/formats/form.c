@@ -150,17 +150,35 @@ struct selection {
 	char *end; /* of the entries' texts */
 	struct entry *entries;
 	size_t count, capacity;
-	bool has_named, lacks_memory;
+	bool has_named, is_no_form, lacks_memory;
 };
 
+/* What begins a nested field's next name: "a[b]" in Rails and PHP, and "a.b" in Spring and ASP.NET. */
+#define NESTING "[."
+
+/* The text of XML or JSON that is only labelled as a form has these where a name would be. */
+#define NOT_IN_NAMES "<{\"\n"
+
+/* Returns the length of the text before the first of the characters. */
+static size_t
+measure_until(struct idem_bytes text, const char *characters)
+{
+	const char *at = text.data;
+	size_t len = 0;
+
+	while (len < text.len && (at[len] == '\0' || strchr(characters, at[len]) == NULL))
+		len++;
+	return len;
+}
+
 static bool
-is_named(struct idem_bytes name, struct idem_pointer *const *pointers, size_t count)
+is_named(struct idem_bytes name, struct idem_pointer *const *pointers, size_t count, const char *nesting)
 {
 	for (size_t i = 0; i < count && name.data != NULL; i++) {
 		struct idem_bytes rest = name, token = pointers[i]->tokens[0];
 
 		if (pointers[i]->count == 1 && idem_bytes_equal(idem_bytes_take(&rest, token.len), token) &&
-		    (rest.len == 0 || *(const char *)rest.data == '['))
+		    measure_until(rest, nesting) == 0)
 			return true;
 	}
 	return false;
@@ -179,11 +197,12 @@ select_field(const struct field *field, void *data)
 {
 	struct selection *selection = data;
 	const struct idem_body_rules *rules = selection->rules;
-	bool is_ignored = is_named(field->name, rules->ignore, rules->ignore_count);
-	bool is_chosen = is_named(field->name, rules->only, rules->only_count);
-	struct idem_bytes rest = field->name;
+	/* A field such as "a.b" may be no part of "a".  In doubt, it is compared. */
+	bool is_ignored = is_named(field->name, rules->ignore, rules->ignore_count, "[");
+	bool is_chosen = is_named(field->name, rules->only, rules->only_count, NESTING);
 	struct entry *entries;
 
+	selection->is_no_form |= measure_until(field->name, NOT_IN_NAMES) < field->name.len;
 	selection->has_named |= is_ignored || is_chosen;
 	if (is_ignored || (rules->only_count > 0 && !is_chosen && field->name.data != NULL))
 		return;
@@ -194,7 +213,7 @@ select_field(const struct field *field, void *data)
 	}
 	selection->entries = entries;
 	entries[selection->count++] =
-		(struct entry){selection->end, (uint32_t)idem_bytes_split(&rest, '[').len,
+		(struct entry){selection->end, (uint32_t)measure_until(field->name, NESTING),
 	                       (uint32_t)field->name.len, (uint32_t)field->whole.len};
 	keep(selection, field->name);
 	keep(selection, field->whole);
@@ -258,7 +277,7 @@ idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules
 	rc = visit_fields(form, select_field, &selection);
 	if (rc == IDEM_OK && selection.lacks_memory)
 		rc = IDEM_E_NOMEM;
-	if (rc == IDEM_OK && !selection.has_named)
+	if (rc == IDEM_OK && (!selection.has_named || selection.is_no_form))
 		rc = IDEM_E_INVALID;
 	if (rc == IDEM_OK)
 		rc = hash_entries(selection.entries, selection.count, is_urlencoded(form->type) ? 'u' : 'm',

@@ -17,8 +17,6 @@ is_on(uint64_t given)
 	RULE(token_type, only_access_tokens, use->has_token, "tokens that Idem verifies")                    \
 	RULE(ask_proof, ask_proof, use->asks, "\"ask\"")                                                     \
 	RULE(ask_rule, asks_like_gateway, use->asks, "\"ask\"")                                              \
-	RULE(random_keys, keys_are_random, use->final->pins_callers || use->final->pins_hosts,               \
-	     "a route that refuses a new credential or another host")                                        \
 	RULE(anonymous, refuses_anonymous, use->final->refuses_anonymous, NO_EVENTS)                         \
 	RULE(new_credential, pins_callers, use->final->pins_callers, NO_EVENTS)                              \
 	RULE(other_host, pins_hosts, use->final->pins_hosts, NO_EVENTS)                                      \

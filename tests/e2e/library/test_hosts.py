@@ -194,6 +194,9 @@ SCENARIOS = [
              [posts("201", b"a=1&b=2"), posts("201 replayed", b"a=1&b=2"), posts(REUSED, b"b=2&a=1")], 1, "ignore"),
     Scenario("JSON that is called a form stays JSON", "status=201",
              [posts("201", b'{"sign":1,"a":"&sign=1&"}'), posts("201 replayed", b'{"a":"&sign=1&"}'), posts(REUSED, b'{"sign":1,"a":"&sign=2&"}')], 1, "ignore"),
+    Scenario("XML that is called a form is compared whole", "status=201",
+             [posts("201", b'<a href="?x&sign=2">1</a>'), posts(REUSED, b'<a href="?x&sign=2">9</a>')], 1, "ignore"),
+    Scenario("a field with a dot is not ignored", "status=201", [posts("201", b"sign=1&sign.to=a"), posts(REUSED, b"sign=1&sign.to=b")], 1, "ignore"),
     Scenario("another type is no form", "status=201", [posts("201", b"sign=1", "text/plain"), posts(REUSED, b"sign=2", "text/plain")], 1, "ignore"),
 
     # What level 0.5 changes.
@@ -321,6 +324,7 @@ def test_only_some_fields_of_a_form_can_count(hosts):
     """Node has no such option."""
     both = hosts("idempotency_fingerprint_body json only=/id;", only="/id")
     for steps in ([posts("201", b"id=7&sign=1"), posts("201 replayed", b"id=7&time=2"), posts(REUSED, b"id=8&sign=1")],
+                  [posts("201", b"id=7&id.to=a"), posts(REUSED, b"id=7&id.to=b")],
                   [posts("201", b"a=1"), posts("201 replayed", b"a=1"), posts(REUSED, b"a=2")]):
         for pair in PAIRS:
             seen, wanted = play(Scenario("", "status=201", steps, 1), both, pair)

@@ -22,7 +22,6 @@ IN_GATEWAY = [
     ("empty_key absent", "", "idempotency_key body=/id;"),
     ("token_type access", "", "idempotency_token JWKS;"),
     ("ask_proof explicit", "", "idempotency_in_doubt ask=/ask;"),
-    ("random_keys all", "", "idempotency_defaults 0.5;"),
     *((setting, HOOKS, "") for setting in ("anonymous refuse", "new_credential refuse", "other_host refuse", "redirects record")),
     ("redirects record", "idempotency_contract jsonrpc;", ""),
 ]
