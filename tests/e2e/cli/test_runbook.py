@@ -16,6 +16,7 @@ from harness.load import code
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
+from harness.workers import recovers
 
 
 def section(title, name="operate.md"):
@@ -45,7 +46,7 @@ def test_the_store_is_down(guarded, tally, key):
         gateway.parts["server"] = guard
         assert gateway.reload() == "reloaded"
         server.start()
-        wait_until(lambda: request(gateway, "/a", key).same_as(first), what="the store to be used again")
+        assert recovers(gateway, key, target="/a").same_as(first)
         assert request(gateway, "/a", key + "-passed").status == 200 and tally.count("/a") == before + 3
     finally:
         server.stop()

@@ -7,6 +7,7 @@ from harness.outcomes import outcome
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
+from harness.workers import recovers
 from harness.wire import Wire
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
@@ -138,7 +139,7 @@ def test_an_inner_guard_whose_store_is_silent_refuses_and_a_retry_is_executed(ch
         refused = request(gateway, "/a", key)
         assert refused.status == 503 and code(refused) == "store-unavailable" and tally.count() == 0
         wire.delay = 0
-        wait_until(lambda: request(gateway, "/a", key).status == 200, what="the store to be heard again")
+        recovers(gateway, key, target="/a")
         assert request(gateway, "/a", key).replayed and tally.count() == 1
     finally:
         wire.close()

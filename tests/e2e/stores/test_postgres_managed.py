@@ -11,6 +11,7 @@ from harness.on_server import refuses, works
 from harness.postgres import Pooler, Postgres, Standby
 from harness.status import LOCATION
 from harness.wait import wait_until
+from harness.workers import recovers
 
 pytestmark = pytest.mark.postgres_only
 LOST, CHANGED = "the store has lost data", "it is another server than before"
@@ -47,10 +48,6 @@ def pooled():
 
 def uri_of(*servers, who="gateway", more=""):
     return f"postgres://{who}@{','.join(f'{server.host}:{server.port}' for server in servers)}/postgres{more}"
-
-
-def recovers(gateway, key, seconds=20):
-    wait_until(lambda: request(gateway, "/new", key).status == 200, seconds)
 
 
 # Behind a pooler

@@ -10,6 +10,7 @@ from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
 from harness.status import LOCATION
 from harness.wait import wait_until
+from harness.workers import recovers
 
 pytestmark = pytest.mark.postgres_only
 
@@ -34,10 +35,6 @@ def uri_of(*servers, who="gateway", more=""):
     return f"postgres://{who}@{','.join(f'{server.host}:{server.port}' for server in servers)}/postgres{more}"
 
 
-def recovers(gateway, key):
-    wait_until(lambda: request(gateway, "/new", key).status == 200, 10)
-
-
 # What may be wrong with it
 
 
@@ -50,7 +47,7 @@ def test_a_schema_that_is_not_there_is_told_and_used_when_it_is(served, tally, k
     gateway = served(uri_of(server, more="?schema=other"), workers=1)
     refuses(gateway, tally, key, 'the schema "other" is missing')
     server.need("other")
-    recovers(gateway, key)
+    recovers(gateway, key, 10)
 
 
 def test_a_role_without_rights_is_told_what_it_needs(served, tally, key, server):
@@ -188,7 +185,7 @@ def test_a_standby_alone_is_not_used_until_it_is_promoted(served, tally, key, pa
     wait_until(lambda: request(gateway, "/b", key + "-down").status == 503, 5)
     assert request(gateway, "/b", key + "-down").status == 503
     standby.promote()
-    recovers(gateway, key + "-up")
+    recovers(gateway, key + "-up", 10)
 
 
 def test_what_was_executed_during_the_failover_is_recorded_after_it(served, tally, key, pair):
@@ -209,7 +206,7 @@ def test_what_was_executed_during_the_failover_is_recorded_after_it(served, tall
 def test_a_primary_that_hangs_is_left_when_a_standby_is_promoted(served, tally, key, pair):
     primary, standby = pair
     gateway = served(uri_of(primary, standby), workers=1)
-    recovers(gateway, key)
+    recovers(gateway, key, 10)
     primary.freeze()
     assert request(gateway, "/a", key + "-lost").status == 503
     standby.promote()
@@ -225,7 +222,7 @@ def test_an_old_primary_that_comes_back_is_not_used_after_a_reload(served, tally
     gateway = served(uri_of(primary, standby), workers=2)
     primary.kill()
     standby.promote()
-    recovers(gateway, key)
+    recovers(gateway, key, 10)
     first = [request(gateway, "/a", f"{key}-{n}") for n in range(10)]
     primary.start()
     gateway.reload()
