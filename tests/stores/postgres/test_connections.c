@@ -1,13 +1,9 @@
-/* How many connections a PostgreSQL store makes, and when; and that the first request of one is as fast as
- * any. */
-#include <time.h>
-
+/* How many connections a PostgreSQL store makes, and when; and what its greeting prepares. */
 #include <libpq-fe.h>
 
 #include "../tools/postgres_connections.h"
 
 #define OF_THE_STORE "SELECT count(*) FROM pg_stat_activity WHERE usename = 'gateway'"
-#define ROUNDS 5
 
 TEST(one_connection_is_enough_while_nothing_waits_for_another)
 {
@@ -37,26 +33,27 @@ TEST(what_waits_has_another_connection_made_up_to_the_limit)
 
 /* ---- the first request ---- */
 
-static double
+static void
 run(PGconn *conn, const char *statement)
 {
-	struct timespec began, ended;
-	PGresult *result;
+	PGresult *result = PQexec(conn, statement);
 
-	assert_int_equal(clock_gettime(CLOCK_MONOTONIC, &began), 0);
-	result = PQexec(conn, statement);
-	assert_int_equal(clock_gettime(CLOCK_MONOTONIC, &ended), 0);
 	assert_int_equal(PQresultStatus(result), PGRES_TUPLES_OK);
 	PQclear(result);
-	return (double)(ended.tv_sec - began.tv_sec) * 1e3 + (double)(ended.tv_nsec - began.tv_nsec) / 1e6;
 }
 
-/* How long a claim takes, in ms, as the first statement of a session or behind another one. */
-static double
-time_of_first_claim(const struct server_scene *scene, const char *before, unsigned number)
+static void
+count_parse_tree(void *count, const char *message)
+{
+	*(unsigned *)count += strstr(message, "parse tree:") != NULL;
+}
+
+/* Returns how many statements and expressions the server compiles for the first claim of a session. */
+static unsigned
+count_compiled(const struct server_scene *scene, bool greets, unsigned number)
 {
 	char claim[1024], conninfo[256];
-	double ms;
+	unsigned count = 0;
 	PGconn *conn;
 
 	(void)snprintf(conninfo, sizeof conninfo, "host=%s port=%u user=gateway dbname=postgres",
@@ -70,28 +67,25 @@ time_of_first_claim(const struct server_scene *scene, const char *before, unsign
 		number);
 	conn = PQconnectdb(conninfo);
 	assert_int_equal(PQstatus(conn), CONNECTION_OK);
-	if (before != NULL)
-		(void)run(conn, before);
-	ms = run(conn, claim);
+	if (greets)
+		run(conn, "SELECT * FROM idem.greet()");
+	(void)PQsetNoticeProcessor(conn, count_parse_tree, &count);
+	run(conn, "SELECT set_config('client_min_messages', 'log', false), set_config('debug_print_parse', "
+	          "'on', false)");
+	run(conn, claim);
 	PQfinish(conn);
-	return ms;
+	return count;
 }
 
-TEST(who_was_greeted_need_not_wait_for_plans)
+TEST(a_greeting_compiles_most_of_what_the_first_claim_needs)
 {
 	struct server_scene scene;
-	double cold = 1e9, warm = 1e9;
+	unsigned cold, warm;
 
 	scene_make_postgres(&scene, NULL);
-	for (unsigned i = 0; i < ROUNDS; i++) {
-		double ms = time_of_first_claim(&scene, NULL, 2 * i + 1);
-
-		cold = ms < cold ? ms : cold;
-		ms = time_of_first_claim(&scene, "SELECT * FROM idem.greet()", 2 * i + 2);
-		warm = ms < warm ? ms : warm;
-	}
-	if (warm > cold / 2)
-		fail_msg("%.2f ms after the greeting, and %.2f ms without", warm, cold);
+	cold = count_compiled(&scene, false, 1);
+	warm = count_compiled(&scene, true, 2);
+	assert_in_range(warm, 1, cold / 2); /* the claim's own statement is always one */
 	scene_free(&scene);
 }
 
