@@ -3,7 +3,6 @@ import contextlib
 import pathlib
 import re
 import socket
-import statistics
 import subprocess
 import uuid
 
@@ -129,9 +128,11 @@ def test_a_pinned_request_takes_two_scripts_with_the_released_rights(own, served
         execute(gateway, requests)
         return int(re.search(r"cmdstat_evalsha:calls=(\d+)", server.cli("INFO", "commandstats"))[1])
 
-    # The gateway's periodic work can add a script to any one count.
-    assert statistics.median(count_scripts(1) for _ in range(5)) == 2
-    assert statistics.median(count_scripts(10) for _ in range(5)) <= 11  # The backend's responses need not come at once.
+    # The refused caller got its 409 before its lock was released, which is one more script.
+    wait_until(lambda: not any(b" locked " in cell for _, cell, _ in server.records("idem:")), what="the release")
+    # Stay below 100 claims: then the gateway searches the store for doubts, which also runs a script.
+    assert count_scripts(1) == 2
+    assert count_scripts(10) <= 11  # The backend's responses need not come at once.
     assert server.cli("ACL", "LOG") == ""
     assert "keys are sent in batches" in doctor(uri)
 
