@@ -21,7 +21,7 @@ from harness.clock import Clock  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
 from harness.http3 import speaks_http3  # noqa: E402
 from harness.served import Served  # noqa: E402
-from harness.stores import NAMES, ON_SERVER, STORE, drop_schemas, line_to, own_server  # noqa: E402
+from harness.stores import NAMES, ON_SERVER, PATIENT, STORE, drop_schemas, line_to, own_server  # noqa: E402
 from harness.tally import Tally  # noqa: E402
 
 
@@ -131,7 +131,7 @@ def own_store():
         yield {}
         return
     server = own_server()
-    yield {"http": line_to(server)}
+    yield {"http": line_to(server, timeout=PATIENT)}
     server.stop()
 
 

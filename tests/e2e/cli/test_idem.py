@@ -585,7 +585,7 @@ def test_no_command_minds_a_million_keys(million, guarded, tmp_path):
 def test_every_command_ends_when_the_server_does_not_answer(guarded, key, how):
     server, other = own_server(), Store(guarded())
     try:
-        gateway = guarded(http=line_to(server))
+        gateway = guarded(http=line_to(server, timeout="5s"))
         store = Store(gateway)
         request(gateway, "/a", key)
         gateway.stop()

@@ -31,7 +31,7 @@ def owners(schema):
 @pytest.mark.postgres_only
 def test_a_gateway_works_with_the_schema_that_is_made(guarded, schema):
     assert idem("init", owners(schema), "--role", "gateway") == f'created the schema "{schema}", version 3\n'
-    gateway = guarded(http=f"idempotency_store keys {postgres().uri(schema)};")
+    gateway = guarded(http=f"idempotency_store keys {postgres().uri(schema)} timeout=5s;")
     first = request(gateway, "/a", "key")
     assert request(gateway, "/a", "key").replayed and first.status == 200
     assert Store(gateway).get("key")["state"] == "done"

@@ -28,7 +28,7 @@ def section(title, name="operate.md"):
 def test_the_store_is_down(guarded, tally, key):
     server = own_server()
     try:
-        gateway = guarded(http=line_to(server))
+        gateway = guarded(http=line_to(server, timeout="5s"))
         first = request(gateway, "/a", key)
         server.kill()
         assert "problem" in idem("doctor", Store(gateway).uri, "--timeout", "500ms", code=3)
@@ -136,7 +136,7 @@ def test_a_clock_of_a_gateway_that_jumps(clock, guarded, tally, key, monkeypatch
 def test_a_clock_of_a_server_that_jumps(guarded, tally, key, clock):
     server = own_server(environment=[f"{name}={value}" for name, value in clock.environment.items()])
     try:
-        gateway = guarded("idempotency_wait 0; idempotency_ttl 5h;", http=line_to(server))
+        gateway = guarded("idempotency_wait 0; idempotency_ttl 5h;", http=line_to(server, timeout="5s"))
         first = request(gateway, "/a", key)
         clock.set(-3)
         assert request(gateway, "/a", key).same_as(first)

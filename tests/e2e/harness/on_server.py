@@ -26,7 +26,8 @@ def works(gateway, tally, key, is_waiting=None):
         tally.open(key)
         done = one.read()
         began = time.monotonic()
-        assert other.read().same_as(done)
+        again = other.read()
+        assert again.same_as(done), (again.status, again.body)
         woken = time.monotonic() - began
     assert tally.count("/a") == 3 and tally.count("/c") == 1
     return woken

@@ -243,7 +243,7 @@ def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
 def test_a_role_that_an_older_idem_has_granted_does_without_it(guarded, server, key):
     server.need("idem")
     server.sql("REVOKE ALL ON FUNCTION idem.swap_fast FROM gateway")
-    gateway = guarded(http=f"idempotency_store keys {server.uri('idem')};")
+    gateway = guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=5s;")
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
     assert "permission denied" not in gateway.log()
 

@@ -9,6 +9,7 @@ from harness.on_server import refuses, works
 from harness.postgres import Pooler, Postgres, Standby
 from harness.ports import free_port
 from harness.status import LOCATION
+from harness.stores import PATIENT
 from harness.wait import wait_until
 from harness.workers import recovers
 
@@ -25,8 +26,8 @@ def server():
 
 @pytest.fixture
 def served(guarded):
-    def start(uri, extra="", **more):
-        return guarded(extra, LOCATION, http=f'idempotency_store keys "{uri}";', **more)
+    def start(uri, extra="", timeout=PATIENT, **more):
+        return guarded(extra, LOCATION, http=f'idempotency_store keys "{uri}" timeout={timeout};', **more)
 
     return start
 
@@ -205,7 +206,7 @@ def test_what_was_executed_during_the_failover_is_recorded_after_it(served, tall
 
 def test_a_primary_that_hangs_is_left_when_a_standby_is_promoted(served, tally, key, pair):
     primary, standby = pair
-    gateway = served(uri_of(primary, standby), workers=1)
+    gateway = served(uri_of(primary, standby), timeout="1s", workers=1)
     recovers(gateway, key, 10)
     primary.freeze()
     assert request(gateway, "/a", key + "-lost").status == 503

@@ -136,7 +136,7 @@ def test_the_printed_rights_are_enough_permit_no_reset_and_are_tried_on_each_mas
     for server in cluster.servers:
         server.cli(*rights)
     assert "no permissions" in cluster.servers[0].cli("ACL", "DRYRUN", "me", "CLUSTER", "RESET")
-    gateway = guarded(http=f"idempotency_store keys {uri};", workers=1)
+    gateway = guarded(http=f"idempotency_store keys {uri} timeout=5s;", workers=1)
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
     assert not re.search("grant|lacks|cannot be checked|RESET", idem("doctor", uri))
     for master in cluster.masters():

@@ -13,6 +13,7 @@ from harness.level import expect
 from harness.load import code
 from harness.on_server import refuses, works
 from harness.redis import QUICK, Redis, linked
+from harness.stores import PATIENT
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.redis_only
@@ -34,8 +35,8 @@ def redis():
 
 @pytest.fixture
 def served(guarded):
-    def start(uri, extra=""):
-        return guarded(extra, http=f'idempotency_store keys "{uri}";', workers=1)
+    def start(uri, extra="", timeout=PATIENT):
+        return guarded(extra, http=f'idempotency_store keys "{uri}" timeout={timeout};', workers=1)
 
     return start
 
@@ -417,7 +418,7 @@ def test_a_replay_needs_no_replica_that_had_it_before(guarded, redis, tally, key
 def test_an_attempt_to_connect_that_timed_out_is_followed_by_the_next_without_a_pause(served, key):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(10)
-        gateway = served(f"redis://127.0.0.1:{silent.getsockname()[1]}?connections=1&timeout=300ms")
+        gateway = served(f"redis://127.0.0.1:{silent.getsockname()[1]}?connections=1", timeout="300ms")
         assert code(request(gateway, "/a", key)) == "store-unavailable"
         attempt, pauses = silent.accept()[0], []
         for _ in range(8):
