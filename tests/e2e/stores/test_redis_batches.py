@@ -21,6 +21,8 @@ RELEASED_RIGHTS = """~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set
     +unsubscribe +ping +wait +info +select +asking +scan +zadd +zrem +zscore +zrangebyscore +zremrangebyscore""".split()
 ADMIN = ("--user", "admin", "on", ">secret", "~*", "&*", "+@all")
 CALLER = [("Authorization", "ann")]
+# With "everysec", Redis answers before it has written its file if an earlier fsync is still running.
+DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
 
 
 def count_keys(words):
@@ -206,7 +208,7 @@ def test_no_request_fails_when_a_proxy_begins_to_refuse_batches(own, served, ref
 @pytest.mark.parametrize("default_rights, options", [(["+ping"], ""), (["+ping", "+set", "+del", "+select", "~idem:*"], "&batch=on")])
 def test_keys_survive_a_crash_of_a_server_with_a_restricted_default_user(own, served, key, default_rights, options):
     """Older servers load a script's several writes from the append-only file with that user's rights."""
-    server = own(Redis("--appendonly", "yes", *ADMIN, "--user", "default", "on", "nopass", *default_rights))
+    server = own(Redis(*DURABLE, *ADMIN, "--user", "default", "on", "nopass", *default_rights))
     gateway = served(uri_of(server, options, "admin"))
     keys = execute(gateway)
     server.kill()
@@ -246,7 +248,7 @@ def test_the_documented_default_user_restores_all_that_the_store_has_written(own
 def test_without_the_option_keys_survive_a_later_restriction_of_the_default_user(own, served, tmp_path, key):
     users = tmp_path / "users.acl"
     users.write_text("user default on nopass ~* &* +@all\n")
-    server = own(Redis("--appendonly", "yes", "--aclfile", str(users)))
+    server = own(Redis(*DURABLE, "--aclfile", str(users)))
     keys = execute(served(uri_of(server, "")))
     users.write_text("user default on nopass +ping\nuser admin on >secret ~* &* +@all\n")
     server.kill()
