@@ -27,4 +27,8 @@ jobs:
           persist-credentials: false
       - name: Own the clone, as git requires
         run: chown root:root .
+      - name: Install Node 20, because Debian 12 has Node 18
+        uses: actions/setup-node@v4
+        with:
+          node-version: 20
       - run: .ci/run

@@ -30,6 +30,8 @@ def find_modules(for_sweep=False):
     # In the build of a release, its own tests install their packages, too.
     home, lock = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep + "-today" * ("IDEM_RELEASE" in os.environ)), (APP / "package-lock.json").read_text()
     assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
+    version = subprocess.check_output(["node", "-p", "process.versions.node"], text=True).strip()
+    assert int(version.split(".")[0]) >= 20, f'these tests need Node 20 or later, not {version}: "scripts/server node-20 DIRECTORY" fetches it'
     home.mkdir(exist_ok=True)
     with open(home / "installed", "a+", encoding="utf-8") as stamp:
         fcntl.flock(stamp, fcntl.LOCK_EX)
