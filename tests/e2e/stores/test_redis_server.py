@@ -345,7 +345,9 @@ def test_slowly_loaded_certificates_do_not_use_up_the_timeout(guarded, secured, 
 
 def test_a_server_that_wants_to_know_us_is_shown_our_certificate(served, secured, tally, key, certificates):
     server, ca = secured("yes"), f"?ca={certificates}/ours.crt"
-    assert code(request(served(uri_of(server, more=ca, scheme="rediss")), "/a", key)) == "store-unavailable"
+    refused = served(uri_of(server, more=ca, scheme="rediss"))
+    assert code(request(refused, "/a", key)) == "store-unavailable"
+    refused.stop()  # On a busy machine, its new handshakes would use up the server's share of the processor.
     ours = f"{ca}&cert={certificates}/ours.crt&key={certificates}/ours.key"
     works(served(uri_of(server, more=ours, scheme="rediss")), tally, key)
 
@@ -358,7 +360,9 @@ def test_a_server_that_we_do_not_trust_is_told_nothing(served, secured, tally, k
 
 def test_a_self_signed_certificate_is_accepted_only_on_request(served, secured, tally, key):
     server = secured()
-    refuses(served(uri_of(server, scheme="rediss")), tally, key, "accept any certificate with verify=none")
+    refused = served(uri_of(server, scheme="rediss"))
+    refuses(refused, tally, key, "accept any certificate with verify=none")
+    refused.stop()  # On a busy machine, its new handshakes would use up the server's share of the processor.
     uri = uri_of(server, more="?verify=none", scheme="rediss")
     works(served(uri), tally, key)
     assert re.search(r"(?m)^warning +the server's certificate is not verified", idem("doctor", uri, code=None))
