@@ -1,5 +1,7 @@
 """A real nginx with the module, in a directory of its own, on free ports."""
+import contextlib
 import os
+import pathlib
 import re
 import resource
 import shutil
@@ -69,8 +71,10 @@ def temp_paths(directory):
 class Gateway:
     """nginx with http{} and server{} as a test gives them."""
 
-    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=512):
+    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=512, stops_timers=False):
+        """stops_timers: prepares it for stopped_timers()."""
         self.dir = str(directory)
+        self.stops_timers = stops_timers
         self.parts = {"server": server, "http": store_line() if http is None else http, "workers": workers, "main": main,
                       "modules": modules, "shutdown": shutdown, "connections": min(connections, OPEN_FILES)}
         self.port, self.port2 = free_ports(2)
@@ -100,10 +104,12 @@ class Gateway:
 
     def start(self):
         """As in production: nginx goes into the background, so that a binary upgrade is allowed."""
+        environment = {"LD_PRELOAD": os.path.join(BUILD, "tests/e2e/tools/libstopped_timers.so"),
+                       "IDEM_TIMERS_STOPPED": self.path("timers-stopped")} if self.stops_timers else {}
         for _ in range(5):
             self.write()
             with open(self.path("stderr"), "wb") as stderr:
-                code = subprocess.call(self.command(), stdout=subprocess.DEVNULL, stderr=stderr)
+                code = subprocess.call(self.command(), stdout=subprocess.DEVNULL, stderr=stderr, env={**os.environ, **environment})
             if code == 0 or "Address already in use" not in self.read("stderr"):
                 break
             # somebody took a port between its finding and its use
@@ -196,6 +202,18 @@ class Gateway:
         if count is not None:
             wait_until(lambda: len(self.read("access.log").splitlines()) >= count, what="the access log")
         return self.read("access.log").splitlines()
+
+
+@contextlib.contextmanager
+def stopped_timers(*gateways):
+    """No timer expires meanwhile. So a waiting duplicate cannot poll, and only a notification can wake it."""
+    assert all(gateway.stops_timers for gateway in gateways)
+    with contextlib.ExitStack() as stack:
+        for gateway in gateways:
+            flag = pathlib.Path(gateway.path("timers-stopped"))
+            flag.touch()
+            stack.callback(flag.unlink)
+        yield
 
 
 def alive(pid):

@@ -1,15 +1,19 @@
 """What the stories of Redis and of PostgreSQL both ask of a gateway."""
-import time
+import contextlib
 
 from .client import Http1, request
+from .gateway import stopped_timers
 from .load import code
 from .status import LOCATION, wait_for_waiters
 from .wait import wait_until
 
 
 def works(gateway, tally, key, is_waiting=None):
-    """All that a gateway asks of a server: to execute, to replay, to release, to wait. Returns how long a duplicate waited
-    for an answer that was there. is_waiting: a condition to await before the backend answers."""
+    """All that a gateway asks of a server: to execute, to replay, to release, to wait.
+
+    If the gateway can stop its timers, the duplicate must be woken by a notification.
+    is_waiting: a condition to await before the backend answers.
+    """
     first = request(gateway, "/a", key)
     assert first.status == 200 and request(gateway, "/a", key).same_as(first)
     assert request(gateway, "/a?status=429", key + "-b").body != request(gateway, "/a?status=429", key + "-b").body
@@ -23,14 +27,11 @@ def works(gateway, tally, key, is_waiting=None):
             wait_for_waiters(gateway, 1)
         else:  # the status page asks the server too, which a story of rights cannot allow
             gateway.wait_until_idle()
-        tally.open(key)
-        done = one.read()
-        began = time.monotonic()
-        again = other.read()
+        with stopped_timers(gateway) if gateway.stops_timers else contextlib.nullcontext():
+            tally.open(key)
+            done, again = one.read(), other.read()
         assert again.same_as(done), (again.status, again.body)
-        woken = time.monotonic() - began
     assert tally.count("/a") == 3 and tally.count("/c") == 1
-    return woken
 
 
 def refuses(gateway, tally, key, why):

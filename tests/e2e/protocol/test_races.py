@@ -6,6 +6,7 @@ import time
 import pytest
 
 from harness.client import Http1, Http2, request
+from harness.gateway import stopped_timers
 from harness.outcomes import insist
 from harness.status import LOCATION, wait_for_waiters
 from harness.wait import wait_until
@@ -66,8 +67,8 @@ def test_the_conflict_may_be_a_429(guarded, tally, key):
 @pytest.mark.parametrize("version", [1, 2])
 def test_a_waiting_duplicate_is_woken_on_every_worker(guarded, tally, key, version):
     """More waiters than workers, so that some of them wait on another worker than the first."""
-    gateway = guarded("idempotency_wait 30s;", LOCATION, workers=4)
-    waiters, stamps = 16, []
+    gateway = guarded("idempotency_wait 30s;", LOCATION, workers=4, stops_timers=True)
+    waiters = 16
     with Http1(gateway.port) as first:
         first.send("/a?gate=g", key)
         wait_until(lambda: tally.count("/a"))
@@ -75,21 +76,18 @@ def test_a_waiting_duplicate_is_woken_on_every_worker(guarded, tally, key, versi
 
         def wait():
             answers.append(request(gateway, "/a?gate=g", key, version))
-            stamps.append(time.monotonic())
 
         threads = [threading.Thread(target=wait, daemon=True) for _ in range(waiters)]
         for thread in threads:
             thread.start()
         wait_for_waiters(gateway, waiters)
         assert not answers
-        opened = time.monotonic()
-        tally.open("g")
-        assert first.read().status == 200
-        for thread in threads:
-            thread.join(60)
+        with stopped_timers(gateway):
+            tally.open("g")
+            assert first.read().status == 200
+            for thread in threads:
+                thread.join(60)
     assert len(answers) == waiters and all(a.replayed for a in answers)
-    # The net poll is 1 s and each waiter's own: were it the poll that woke them, they would spread over a second.
-    assert sorted(stamps)[waiters // 2] - opened < 0.4
     assert tally.count("/a") == 1
 
 

@@ -18,7 +18,7 @@ import pytest
 from harness.client import Http1, request
 from harness.counts import counts
 from harness.embedded import Service
-from harness.gateway import alive, settle
+from harness.gateway import alive, settle, stopped_timers
 from harness.idem import idem, uri
 from harness.load import Load, code, key_of, target_of
 from harness.outcomes import insist
@@ -224,9 +224,9 @@ def final(client, n):
 
 @pytest.fixture
 def pair(guarded, tmp_path):
-    def start(extra=""):
+    def start(extra="", **more):
         line = store_line(size="32m", directory=str(tmp_path))
-        return guarded(extra, LOCATION, http=line), guarded(extra, LOCATION, http=line)
+        return guarded(extra, LOCATION, http=line, **more), guarded(extra, LOCATION, http=line, **more)
 
     return start
 
@@ -257,36 +257,22 @@ def test_what_one_nginx_executes_is_in_progress_at_the_other(pair, tally, key):
 
 
 def test_a_duplicate_that_waits_at_another_gateway_is_told_of_the_end_and_need_not_ask(pair, tally, key):
-    one, other = pair("idempotency_wait 30s;")
-    late = [wake_up(one, other, tally, f"{key}-{n}") for n in range(20)]
-    median = statistics.median(late)
-    print(f"woken after {1000 * median:.1f} ms (median), {1000 * max(late):.1f} ms (worst)")
-    # It would ask by itself once a second: on average it would be half a second late.
-    assert median < 0.1, late
-
-
-def wake_up(one, other, tally, key):
-    """How much later than the first client's the answer to a duplicate at the other gateway is."""
-    answers, gate = {}, key
-    target = f"/a?gate={gate}&keep=1"
-
-    def ask(gateway):
-        with Http1(gateway.port) as client:
-            client.send(target, key)
-            answers[gateway] = (client.read(), time.monotonic())
-
-    before = tally.count("/a")
-    join_first = start_threads([lambda: ask(one)])
-    wait_until(lambda: tally.count("/a") > before, what="the execution to begin")
-    join_other = start_threads([lambda: ask(other)])
-    wait_for_waiters(other, 1)
-    assert not answers
-    tally.open(gate)
-    join_first()
-    join_other()
-    (first, done), (again, told) = answers[one], answers[other]
-    assert again.replayed and again.same_as(first)
-    return told - done
+    """pytest -rP prints the delay, for docs/performance.md."""
+    one, other = pair("idempotency_wait 30s;", stops_timers=True)
+    delays = []
+    for n in range(20):
+        with Http1(one.port) as first, Http1(other.port) as duplicate:
+            first.send(f"/a?gate={n}&keep=1", f"{key}-{n}")
+            wait_until(lambda: tally.count("/a") == n + 1, what="the execution to begin")
+            duplicate.send(f"/a?gate={n}&keep=1", f"{key}-{n}")
+            wait_for_waiters(other, 1)
+            with stopped_timers(other):
+                tally.open(str(n))
+                answer, answered = first.read(), time.monotonic()
+                again = duplicate.read()
+                delays.append(time.monotonic() - answered)
+        assert again.replayed and again.same_as(answer)
+    print(f"woken after {1000 * statistics.median(delays):.1f} ms (median), {1000 * max(delays):.1f} ms (worst)")
 
 
 def test_200_clients_of_two_nginx_with_one_key_are_one_execution(pair, tally, key):

@@ -4,6 +4,7 @@ import time
 import pytest
 
 from harness.client import Http1, request
+from harness.gateway import stopped_timers
 from harness.clock import measure_minutes_ahead
 from harness.load import code
 from harness.outcomes import insist
@@ -19,9 +20,9 @@ HOW_MANY = pytest.mark.parametrize("count", [2, 4])
 
 @pytest.fixture
 def many(guarded, tmp_path):
-    def start(count, extra=""):
+    def start(count, extra="", **more):
         line = store_line(directory=str(tmp_path))
-        return [guarded(extra, LOCATION, http=line) for _ in range(count)]
+        return [guarded(extra, LOCATION, http=line, **more) for _ in range(count)]
 
     return start
 
@@ -67,26 +68,19 @@ def test_keys_that_all_gateways_are_asked_for_at_once_are_executed_once_each(man
 
 
 def test_waiters_at_all_other_gateways_are_woken(many, tally, key):
-    gateways = many(4, "idempotency_wait 30s;")
-    stamps = []
-
-    def wait(gateway):
-        assert request(gateway, "/a?gate=g", key).replayed
-        stamps.append(time.monotonic())
-
+    gateways = many(4, "idempotency_wait 30s;", stops_timers=True)
+    answers = []
     client = executing(gateways[0], tally, key)
-    join = start_threads([lambda g=g: wait(g) for g in gateways * 10])
+    join = start_threads([lambda g=g: answers.append(request(g, "/a?gate=g", key)) for g in gateways * 10])
     for gateway in gateways:
         wait_for_waiters(gateway, 10)
-    assert not stamps
-    opened = time.monotonic()
-    tally.open("g")
-    assert client.read().status == 200
-    client.close()
-    join()
-    assert len(stamps) == 40 and tally.count("/a") == 1
-    # were it their own asking that woke them, they would spread over a second
-    assert sorted(stamps)[20] - opened < 0.4
+    assert not answers
+    with stopped_timers(*gateways):
+        tally.open("g")
+        assert client.read().status == 200
+        client.close()
+        join()
+    assert len(answers) == 40 and all(answer.replayed for answer in answers) and tally.count("/a") == 1
 
 
 @HOW_MANY

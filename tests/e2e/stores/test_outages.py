@@ -6,7 +6,7 @@ import time
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import settle
+from harness.gateway import settle, stopped_timers
 from harness.load import PatientLoad, code
 from harness.status import LOCATION, wait_for_waiters
 from harness.stores import STORE, line_to, own_server
@@ -95,8 +95,8 @@ def server():
 def served(guarded):
     """A gateway over the server. It has one worker, since each notices for itself that the server is back."""
 
-    def start(server, extra="", **more):
-        return guarded(extra, FREE + LOCATION, http=line_to(server, **more), workers=1)
+    def start(server, extra="", stops_timers=False, **more):
+        return guarded(extra, FREE + LOCATION, http=line_to(server, **more), workers=1, stops_timers=stops_timers)
 
     return start
 
@@ -387,7 +387,7 @@ def wire(server):
 
 def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, key, server, wire):
     wire.delay = 0.1
-    one, other = (served(server, "idempotency_wait 30s;", port=wire.port, timeout="2s") for _ in range(2))
+    one, other = (served(server, "idempotency_wait 30s;", stops_timers=True, port=wire.port, timeout="2s") for _ in range(2))
     request(one, "/free")
     request(other, "/b", key + "-other")
     clients = [in_thread(lambda n=n: timed(lambda: request(one, f"/b?len={n}", f"{key}-{n}"))) for n in range(40)]
@@ -400,11 +400,11 @@ def test_over_a_wire_of_200_ms_all_is_as_it_was_but_for_the_time(served, tally, 
     client = executing(one, tally, key)
     join = in_thread(lambda: request(other, "/a?gate=g", key))
     wait_for_waiters(other, 1)
-    tally.open("g")
-    first = client.read()
-    again, seconds = timed(join)
+    with stopped_timers(other):
+        tally.open("g")
+        first, again = client.read(), join()
     client.close()
-    assert again.same_as(first) and seconds < 0.8 and tally.count("/a") == 1 and tally.count("/b") == 41
+    assert again.same_as(first) and tally.count("/a") == 1 and tally.count("/b") == 41
 
 
 def test_over_a_wire_that_is_slower_than_the_timeout_keys_are_refused_and_not_lost(served, tally, key, server, wire):

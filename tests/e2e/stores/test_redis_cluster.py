@@ -1,13 +1,13 @@
 """A Redis cluster: each key is where its slot is, also while slots move and masters change."""
 import contextlib
 import re
-import time
 
 import pytest
 import redis
 
 from harness.client import Http1, request
 from harness.counts import counts
+from harness.gateway import stopped_timers
 from harness.idem import idem
 from harness.load import PatientLoad
 from harness.redis import Cluster, linked
@@ -76,22 +76,19 @@ def noting_scripts(masters, scripts):
 
 
 def test_a_duplicate_that_waits_is_woken_wherever_the_key_is(guarded, tally, key, cluster):
-    """One after the other, so that each has just begun to wait: it would ask by itself only after a second."""
-    one, other = (guarded("idempotency_wait 30s;", LOCATION, http=cluster.line(), workers=1) for _ in range(2))
-    masters, scripts, late = cluster.masters(), [], []
+    one, other = (guarded("idempotency_wait 30s;", LOCATION, http=cluster.line(timeout="5s"), workers=1, stops_timers=True) for _ in range(2))
+    masters, scripts = cluster.masters(), []
     for n in range(20):
         with Http1(one.port) as first, Http1(other.port) as duplicate:
             first.send(f"/a?gate={n}", f"{key}-{n}")
             wait_until(lambda: tally.count("/a") == n + 1)
             duplicate.send(f"/a?gate={n}", f"{key}-{n}")
             wait_for_waiters(other, 1)
-            with noting_scripts(masters, scripts):
+            with stopped_timers(other), noting_scripts(masters, scripts):
                 tally.open(str(n))
-                answer, answered = first.read(), time.monotonic()
-                assert duplicate.read().same_as(answer)
-                late.append(time.monotonic() - answered)
+                assert first.read().same_as(duplicate.read())
     # each master has a third of the keys
-    assert tally.count("/a") == 20 and sorted(late)[-3] < 0.4, late
+    assert tally.count("/a") == 20
     # a completion and an answer for each: nobody had to ask in vain
     assert 2 * 20 <= len(scripts) <= 2 * 20 + 5
 

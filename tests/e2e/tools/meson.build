@@ -1,6 +1,7 @@
 if not get_option('nginx').disabled()
   executable('fcgi_tally', 'fcgi_tally.c', dependencies: fcgi)
   shared_module('shifted_clock', 'shifted_clock.c')
+  shared_module('stopped_timers', 'stopped_timers.c', dependencies: cc.find_library('dl', required: false))
   shared_module('network_disk', 'network_disk.c')
   shared_module('steady_network', 'steady_network.c')
   shared_module('moving_name', 'moving_name.c', dependencies: cc.find_library('dl', required: false))
