@@ -1,4 +1,5 @@
 """A store warns before it is full, and the status costs a server little."""
+import collections
 import itertools
 import re
 import subprocess
@@ -121,7 +122,9 @@ def test_a_server_that_fills_up_is_logged_without_a_scrape(guarded, redis_server
 
 
 def commands(server):
-    return int(server.info("total_commands_processed"))
+    """Leaves out the search for doubts, which the first scrape plans. It reads each key once, by a GETRANGE without a PTTL."""
+    calls = collections.Counter({name: int(count) for name, count in re.findall(r"cmdstat_(\S+):calls=(\d+)", server.cli("INFO", "commandstats"))})
+    return calls.total() - (calls["getrange"] - calls["pttl"])
 
 
 def fill(server, count):
