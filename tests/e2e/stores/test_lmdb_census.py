@@ -1,6 +1,7 @@
 """Counting the keys of a large LMDB store costs a gateway little."""
 import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -18,6 +19,7 @@ KEYS = 150000
 def gateway(guarded, tmp_path):
     uri = f"lmdb:{tmp_path}/keys?size=1g"
     subprocess.run([tool("fill_store"), uri, str(KEYS)], check=True)
+    shutil.copy(tmp_path / "keys/data.mdb", tmp_path / "filled.mdb")
     return guarded("", LOCATION, workers=1, http=f"idempotency_store keys {uri} timeout=10s;")
 
 
@@ -27,11 +29,13 @@ def outdate_list(directory):
 
 
 def damage_finished_keys(directory):
-    """LMDB asserts that the sibling of a leaf is a leaf. This clears the flags of the leaves in the middle of the file."""
+    """LMDB asserts that the sibling of a leaf is a leaf. This clears the flags of the leaves in the middle of the file.
+    It spares those that the gateway has written, because LMDB puts them into any free page."""
+    filled = (directory.parent / "filled.mdb").read_bytes()
     with open(directory / "data.mdb", "r+b") as file:
         data = file.read()
         for page in range(len(data) // 4096 // 3, len(data) // 4096 // 2):
-            if data[4096 * page + 10] == 2:
+            if data[4096 * page + 10] == 2 and data.startswith(filled[4096 * page:4096 * (page + 1)], 4096 * page):
                 file.seek(4096 * page + 10)
                 file.write(b"\0")
 

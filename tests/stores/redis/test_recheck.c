@@ -205,6 +205,10 @@ TEST(a_store_follows_its_proxy_to_other_sentinels)
 	redis_server_start_sentinel(&sentinels[1], &other, 1);
 	proxied_open(&proxied, sentinels[0].port, "redis+sentinel://", "/shop", 3);
 	proxied_assert_quiet_check(&proxied);
+	/* That check ends before the Sentinel answers, and the next would leave a running query alone. */
+	for (int i = 0; i < 2000 && strstr(redis_server_say(&sentinels[0], "CLIENT LIST"), " sub=1 ") == NULL;
+	     i++)
+		scene_run(&proxied.scene, 5);
 	proxy_aim(proxied.proxy, sentinels[1].port);
 	proxied_begin_check(&proxied);
 	for (int i = 0; i < 2000 && strcmp(redis_server_say(&other, "DBSIZE"), "0") == 0; i++) {
