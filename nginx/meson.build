@@ -52,6 +52,7 @@ module_sources = files(
   'flow/claim.c',
   'flow/execute.c',
   'flow/handler.c',
+  'flow/park.c',
   'flow/verdict.c',
   'gateway/headers.c',
   'gateway/json.c',

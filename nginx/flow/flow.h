@@ -46,18 +46,21 @@ ngx_int_t ngx_http_idempotency_after_redirect(ngx_http_request_t *r);
 ngx_int_t ngx_http_idempotency_after_access(ngx_http_request_t *r);
 ngx_int_t ngx_http_idempotency_before_content(ngx_http_request_t *r);
 
+/* park.c */
+
+ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);
+void ngx_http_idempotency_parked(ngx_http_request_t *r);
+void ngx_http_idempotency_resume(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_int_t rc);
+
 /* verdict.c */
 
 void ngx_http_idempotency_follow_verdict(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-void ngx_http_idempotency_resume(ngx_http_request_t *r,
-    ngx_http_idempotency_ctx_t *ctx, ngx_int_t rc);
 ngx_int_t ngx_http_idempotency_store_failed(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, int status);
 ngx_int_t ngx_http_idempotency_found_record(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
-ngx_int_t ngx_http_idempotency_park(ngx_http_request_t *r);
-void ngx_http_idempotency_parked(ngx_http_request_t *r);
 
 
 #endif /* _NGX_HTTP_IDEMPOTENCY_FLOW_H_INCLUDED_ */
