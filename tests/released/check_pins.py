@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import json
+import os
 import subprocess
 import types
 import uuid
@@ -36,7 +37,7 @@ def test_a_purge_removes_the_orphans_of_the_release(both):
     assert send(both.old, kept, "a", "/a?status=201") == "201"
     for key in str(uuid.uuid4()), "order-1":
         assert send(both.old, key, "a", "/a?status=401") == "401"
-    assert idem("purge", "--orphans", both.store) == "2 pins removed\n"
+    assert idem("purge", "--orphans", both.store) == f"{2 if os.environ['IDEM_RELEASE'] == '0.5.0' else 0} pins removed\n", "only 0.5.0 leaves any"
     assert [send(host, kept, "b", "/a") for host in (both.old, both.new)] == [CHANGED] * 2
 
 

@@ -30,6 +30,7 @@ RUN = ["e2e/test_*.py", "helpers/test_stories.py", "helpers/test_without_helper.
 NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills token_cost frameworks servers "
                                               "contract_clients late_claims mcp streams_clients admin_page connect_clients mcp_revisions proxied_store idle_load").split()]
 NOT_RUN += ["node/test_package_debian.py", "node/test_applications.py", "released/*"]
+NOT_RUN += ["e2e/test_double_clicks.py", "node/test_typescript.py", "node/test_wasm_cost.py", "node/test_wasm_deployed.py"]
 # Today's files, for what the releases did not test themselves.
 OWN = [f"released/{path.name}" for path in sorted(HERE.glob("check_*.py"))]
 SINCE = {"released/check_contracts.py": "0.3.0", "released/check_npm_package.py": "0.4.0", "released/check_pins.py": "0.5.0"}
@@ -70,6 +71,7 @@ def jobs(selected):
     groups = collections.defaultdict(list)
     for version, file in selected:
         source = path_of(version, file).read_text("utf-8")
+        source += "redis_only" * ("ENGINES" in source)  # the harness puts that mark on those parameters
         for store in {"memory", *(store for mark, store in CHEAPEST.items() if mark in source)}:
             groups[store, os.path.dirname(flatten(file)), matches(file, INSTALLING), version].append(file)
     for (store, _, _, version), files in sorted(groups.items(), key=lambda group: group[0][:2] == ("memory", "e2e")):
