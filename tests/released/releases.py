@@ -35,6 +35,7 @@ PROGRAMS = ("examples/", "demo/", "tests/e2e/tools/", "tests/calls/guarded", "te
 PRELOADED = "tests/e2e/tools/lib"
 # A release links those statically. Meson's variables are global, so this also holds for tests/, which comes later.
 LINK_DYNAMICALLY = """
+idem_static_dep = idem_dep
 idem_dep = declare_dependency(link_with: libidem, include_directories: public_include, dependencies: core_deps)
 idem_microhttpd_dep = declare_dependency(link_with: libidem_microhttpd, dependencies: [idem_dep, microhttpd])
 """
@@ -70,6 +71,8 @@ def build(version, tree):
     run("tar", "-x", "-C", tree, input=git("archive", RELEASES[version]))
     examples = tree / "examples/meson.build"
     examples.write_text(LINK_DYNAMICALLY + examples.read_text())
+    if (tables := tree / "scripts/docs/meson.build").exists():  # that program prints the release's own rows
+        tables.write_text(tables.read_text().replace("idem_dep", "idem_static_dep"))
     run(MESON, "setup", "--buildtype=plain", "-Dtests=enabled", f"-Dnginx_source={packaged('/usr/share/nginx/src')}", "build", cwd=tree)
     executables = run("ninja", "-C", tree / "build", "-t", "targets", "rule", "c_LINKER").decode().split()
     run("ninja", "-C", tree / "build", MODULE, "cli/idem",

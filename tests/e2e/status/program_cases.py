@@ -162,7 +162,7 @@ OF_JOBS = [
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="f"; filename="f"\r\n\r\ntext\r\n--b--\r\n'
 
 OF_SETUP = [
-    Case("SETTING_IDLE", '"askRule" | "random_keys"', [call()], adapter="random_keys=all new_credential=execute <<other_host=replay>>>>",
+    Case("SETTING_IDLE", '"askRule" | "settings.body_rules"', [call()], adapter="ignore=/a json=<<0>>1>>",
          script="app = idem.route(work, { askRule: 'gateway', <<>>ask: () => 'not-executed'>> })"),
     Case("LEVEL_MISSING", 'defaults: "0.5" | "defaults", "0.5"', [call()], adapter="defaults=<<>>0.5>>",
          script="await Idem.open(uri, { scope: credential, silence, <<>>defaults: '0.5'>> })"),
