@@ -8,6 +8,7 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import idem
+from harness.served import Served
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the report reads no store")
@@ -19,6 +20,9 @@ class Traffic:
 
     def post(self, agent, target, key=None, body="{}", auth=("Authorization", "Bearer ann")):
         self.answers.append(request(self.gateway, target, key, body=body.encode(), headers=[("User-Agent", agent), auth]))
+        if isinstance(self.gateway, Served):
+            # The report depends on the order of the lines, and a worker writes its line after the response.
+            self.gateway.logged(len(self.answers))
 
     def time_out_and_retry(self, agent, path):
         key, before = new_key(), self.tally.count()
