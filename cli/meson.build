@@ -99,7 +99,7 @@ idem_command = executable('idem', [
     'serve/print.c',
     'serve/processors.c',
     'serve/rotation.c',
-  'serve/route.c',
+    'serve/route.c',
     'serve/run.c',
     'serve/signals.c',
     'serve/sources.c',
