@@ -34,7 +34,7 @@ def large(tmp_path):
 def test_resolve_reads_no_response_above_its_limit(guarded, key, large):
     gateway, limit = guarded(), {"lmdb": 512, "redis": 512, "postgres": 255}[STORE]
     request(gateway, "/a?drop=1", key)
-    os.truncate(large, (limit + 2) * MB)
+    os.truncate(large, (limit + 1) * MB)
     for name in large, "-":
         with large.open("rb") as file:
             code, said, memory = run("resolve", "-s", uri(gateway), "--yes", "--done", name, key, stdin=file)
