@@ -130,6 +130,7 @@ typedef struct {
     struct idem_guard_env            env;
     struct idem_guard_meter          meter;
     ngx_http_idempotency_keys_t     *keys;    /* seen by the status page */
+    ngx_uint_t                       disconnected;  /* since its last probe */
     ngx_event_t                      capacity; /* the next check of it */
     int64_t                          unchecked;  /* bytes that may be written
                                                     before it */

@@ -288,6 +288,10 @@ ngx_http_idempotency_store_connected(void *data, int change, bool again)
     ngx_http_idempotency_add(store->row, NGX_HTTP_IDEMPOTENCY_CELL_CONNECTIONS,
                              change);
 
+    if (change < 0) {
+        store->disconnected = 1;
+    }
+
     if (again) {
         ngx_http_idempotency_add(store->row,
                                  NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS, 1);

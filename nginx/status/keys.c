@@ -37,7 +37,7 @@
 /* Who asks waits at most three times this for a slow store: milliseconds. */
 #define NGX_HTTP_IDEMPOTENCY_LOOK_PATIENCE  1000
 
-/* A worker does not probe a server more often, however many ask. */
+/* The pause between a worker's probes, unless it has lost a connection. */
 #define NGX_HTTP_IDEMPOTENCY_PROBE_PAUSE  500
 
 
@@ -196,8 +196,11 @@ ngx_http_idempotency_look_at(ngx_http_idempotency_store_t *store,
     }
 
     if (server
-        && ngx_current_msec - keys->asked >= NGX_HTTP_IDEMPOTENCY_PROBE_PAUSE)
+        && (store->disconnected
+            || ngx_current_msec - keys->asked
+               >= NGX_HTTP_IDEMPOTENCY_PROBE_PAUSE))
     {
+        store->disconnected = 0;
         keys->asked = ngx_current_msec;
 
         /* so that each master of a cluster is asked now and then */

@@ -8,7 +8,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import settle, stopped_timers
 from harness.load import PatientLoad, code
-from harness.status import LOCATION, wait_for_waiters
+from harness.status import LOCATION, store, wait_for_waiters
 from harness.stores import STORE, line_to, own_server
 from harness.wait import wait_until
 from harness.wire import Island, Wire
@@ -187,8 +187,9 @@ def test_before_the_claim_a_request_passes_where_that_is_wanted(served, tally, k
 
 @pytest.mark.each_store(basic=True)
 def test_between_claim_and_completion_the_client_gets_its_answer_and_later_so_does_a_retry(served, tally, key, outage):
-    gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;")
-    client = executing(gateway, tally, key)
+    gateway = served(outage.server, "idempotency_lease 20s; idempotency_wait 0;", stops_timers=True)
+    with stopped_timers(gateway):  # the store's short timeout is only for the outage
+        client = executing(gateway, tally, key)
     outage.begin()
     tally.open("g")
     join = in_thread(client.read)
@@ -202,6 +203,16 @@ def test_between_claim_and_completion_the_client_gets_its_answer_and_later_so_do
     # what could not be written is written now
     again = wait_until(lambda: (r := request(gateway, "/a?gate=g", key)).status == 200 and r, 5)
     assert again.replayed and again.same_as(first) and tally.count("/a") == 1
+
+
+def test_the_status_page_shows_a_lost_server_at_once(served, server):
+    gateway = served(server, stops_timers=True)
+    wait_until(lambda: (found := store(gateway))["up"] and found["keys"]["whole"])
+    with stopped_timers(gateway):  # so the pause between two looks at the store never ends
+        assert store(gateway)["up"]
+        server.kill()
+        wait_until(lambda: store(gateway)["connections"]["open"] == 0)
+        assert not store(gateway)["up"]
 
 
 def test_an_outage_that_is_over_before_the_completion_is_not_noticed(served, tally, key, outage):
