@@ -17,8 +17,8 @@ const struct idem_cause idem_causes[] = {
           "Set or raise idempotency_late, so that Idem records a late response."}},
 	{IDEM_CAUSE_RESET,
          {"The backend closed the connection without a response.", STILL_QUEUED,
-          "Restart the backend without closing its socket. If it closes idle connections, use a new one "
-          "for each request, with \"--upstream-idle 0\"."}},
+          "Restart the backend without closing its socket. Give Idem a probe, and end connections early with "
+          "\"--upstream-idle 50ms\" and \"--upstream-age 2s\"."}},
 	{IDEM_CAUSE_REFUSED_STREAM,
          {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
           STILL_QUEUED,
@@ -33,13 +33,13 @@ const struct idem_cause idem_causes[] = {
           "See the error log. For large headers, raise proxy_buffer_size."}},
 	{"status-502",
          {"A proxy behind Idem answered 502.", STILL_QUEUED,
-          "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md "
-          "in the manual has safe recipes."}},
+          "Give Idem a probe, so that it holds requests during a restart. Or let that proxy send "
+          "\"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md in the manual has "
+          "both."}},
 	{"status-503",
          {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
-          "Let a proxy send \"Idempotency-Outcome: not-executed\" when it has sent nothing. So should a "
-          "server "
-          "that sheds load. backends.md in the manual has safe recipes."}},
+          "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds load send "
+          "\"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
 	{"status-504",
          {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
           "Make that proxy wait longer than Idem's timeout and idempotency_late together."}},
@@ -66,8 +66,8 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_THREW,
          {"The work of a job threw an error.",
           "It may have had an effect before that, or something that it called may still be running.",
-          "Name the errors that have no effect in the job's retryOn. Or resolve its doubts, and then "
-          "give it a transaction."}},
+          "Give the job retryUnsent, or name the errors that have no effect in its retryOn. Or resolve its "
+          "doubts, and then give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
           "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
