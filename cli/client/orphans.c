@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "client/selection.h"
-#include "engine/pin.h"
+#include "engine/cells.h"
 #include "io/message.h"
 
 /* A scan can miss a key that moves in the store at that moment, as when its ttl is shortened. */
@@ -36,7 +36,7 @@ orphans_add_candidate(struct batch_list *candidates, const struct idem_id *id, c
 {
 	const struct candidate candidate = {*id, pin->fingerprint, pin->tag};
 
-	return idem_pin_is_of_route(id) || batch_add(candidates, &candidate, sizeof candidate);
+	return !idem_cell_ties_key(id, pin) || batch_add(candidates, &candidate, sizeof candidate);
 }
 
 static int

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "client/batch.h"
-#include "engine/pin.h"
+#include "engine/cells.h"
 #include "io/message.h"
 #include "io/show.h"
 
@@ -85,17 +85,21 @@ say_id(const struct idem_id *id, const char *what)
 static bool
 should_copy_pin(const struct item *item, const struct idem_cell *there)
 {
+	bool is_later = idem_cell_left_ms(&item->cell) > idem_cell_left_ms(there);
+
 	if (there->state == IDEM_ABSENT)
 		return true;
 	if (is_same(&item->cell.tag, &there->tag))
 		return false;
 	if (memcmp(&item->cell.fingerprint, &there->fingerprint, IDEM_FINGERPRINT_LEN) == 0)
-		return idem_cell_left_ms(&item->cell) > idem_cell_left_ms(there);
-	if (!item->transfer->options->replace && !idem_pin_is_of_route(&item->id)) {
-		say_id(&item->id, "skipped: in TO, this pin ties its key to another caller or host");
-		item->transfer->counts->conflicts++;
-	}
-	return item->transfer->options->replace;
+		return is_later;
+	if (item->transfer->options->replace)
+		return true;
+	if (!idem_cell_ties_key(&item->id, &item->cell))
+		return is_later;
+	say_id(&item->id, "skipped: in TO, this pin ties its key to another caller or host");
+	item->transfer->counts->conflicts++;
+	return false;
 }
 
 /* Of what is there already: is it to be written over, and as what is that counted?  NULL: it stays. */

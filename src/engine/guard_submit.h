@@ -28,6 +28,12 @@
 
 #define IDEM_COOKIES_LABEL "cookies of a form"
 
+/* A turn must outlive its request's execution, so it is kept for this long plus the window. */
+#define IDEM_TURN_MS (UINT64_C(15) * 60 * 1000)
+
+/* The largest value of the setting "window". */
+#define IDEM_WINDOW_MAX_MS (UINT64_C(60) * 60 * 1000)
+
 /* Tells whether a cell expires with its window, so that its doubt needs no operator. */
 static inline bool
 idem_cell_is_keyless(const struct idem_cell *cell)

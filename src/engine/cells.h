@@ -1,0 +1,42 @@
+/*
+ * The kinds of cell in a store.  tag.h has the layout of their tags.
+ *
+ * An id has two halves.  "scope" is the hash of a scope, "pin" is IDEM_PIN_PREFIX, and X(...) is a hash that
+ * begins with the letter X.  The writers are in src/engine/.
+ *
+ *   kind          id                       meaning                           lifetime       writer
+ *   ------------  -----------------------  --------------------------------  -------------  --------------
+ *   key           scope, key               a lock, a record or a doubt       ttl            step
+ *   redirect      scope, R(earlier id)     the key at a redirect's target    ttl            guard_redirect
+ *   keyless       scope, R(turn, request)  like a key, for a double submit   window         guard_submit
+ *   cookies       scope, K(key, request)   the cookies of a form's response  window         guard_submit
+ *   caller's pin  pin, C(key, request)     the id that may run a request     its key's      guard_pin
+ *   inner pin     pin, I(key, request)     the same, behind another Idem     its key's      guard_pin
+ *   host's pin    pin, H(key)              the host name that owns a key     its key's      guard_pin
+ *   route's pin   pin, path                the settings of its last request  a key's        guard_pin
+ *   key's alias   pin, A(key)              a key's id before new cookies     ttl + turn     guard_submit
+ *   alias         pin, A(caller)           a caller's id before new cookies  window + turn  guard_submit
+ *   turn          pin, T(scope, place)     the cell of the latest request    window + turn  guard_submit
+ *   last edit     pin, E(browser)          the latest change of a session    window         guard_submit
+ *
+ * The lifetime "turn" is IDEM_TURN_MS.  Operators also write keys, and transactions write records.
+ */
+#ifndef IDEM_ENGINE_CELLS_H
+#define IDEM_ENGINE_CELLS_H
+
+#include "guard_submit.h"
+#include "pin.h"
+
+/*
+ * Tells whether a cell is a pin that belongs to one key, and means nothing without it.  Only its lifetime
+ * tells such a pin from the last three kinds, which belong to no key.  So the result is false for every
+ * short-lived pin, which can be left to expire.
+ */
+static inline bool
+idem_cell_ties_key(const struct idem_id *id, const struct idem_cell *cell)
+{
+	return idem_id_is_pin(id) && !idem_pin_is_of_route(id) &&
+	       cell->retain_ms > IDEM_TURN_MS + IDEM_WINDOW_MAX_MS;
+}
+
+#endif
