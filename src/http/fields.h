@@ -22,6 +22,15 @@ is_same_name(struct idem_bytes a, struct idem_bytes b)
 
 #define IS_NAMED(name, literal) is_same_name(name, (struct idem_bytes){literal, sizeof(literal) - 1})
 
+/* Tells whether a name contains one of the words, in any letter case.  Their list ends with NULL. */
+static inline bool
+contains_any(struct idem_bytes name, const char *const *words)
+{
+	while (*words != NULL && !idem_ascii_contains(name, *words))
+		words++;
+	return *words != NULL;
+}
+
 /* Returns the value of the first field with this name.  Its data is NULL if there is none. */
 static inline struct idem_bytes
 find_field(struct idem_fields fields, const char *name)

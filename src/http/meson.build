@@ -3,6 +3,7 @@ http_sources = files(
   'answer.c',
   'ask.c',
   'clues.c',
+  'credentials.c',
   'defaults.c',
   'events.c',
   'identify.c',

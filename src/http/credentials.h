@@ -1,0 +1,16 @@
+/* The header fields that tell who sends a request without a key.  Stored ids depend on their lists. */
+#ifndef IDEM_HTTP_CREDENTIALS_H
+#define IDEM_HTTP_CREDENTIALS_H
+
+#include "rules.h"
+
+/* The usual names of credentials.  The list ends with NULL. */
+extern const char *const idem_http_credentials[];
+
+/* Tells whether one of those has a secret. */
+bool idem_http_has_credential(struct idem_fields fields);
+
+/* Tells whether a field can tell users apart, such as X-User-Token beside an application's key. */
+bool idem_http_may_name_user(struct idem_bytes name);
+
+#endif
