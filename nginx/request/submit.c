@@ -9,6 +9,8 @@
 
 static enum idem_http_named ngx_http_idempotency_whom_scope_names(
     ngx_http_idempotency_ctx_t *ctx);
+static struct idem_bytes ngx_http_idempotency_find_proof(
+    ngx_http_idempotency_ctx_t *ctx);
 static ngx_int_t ngx_http_idempotency_describe_submit(
     ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit);
 
@@ -55,6 +57,7 @@ ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
     if (rc == NGX_OK) {
         submit->scope = ngx_http_idempotency_bytes(&ctx->scope);
         submit->named = ngx_http_idempotency_whom_scope_names(ctx);
+        submit->proof = ngx_http_idempotency_find_proof(ctx);
 
     } else {
         submit->is_refused = (found->code != IDEM_PROBLEM_SCOPE_MISSING);
@@ -112,6 +115,31 @@ ngx_http_idempotency_whom_scope_names(ngx_http_idempotency_ctx_t *ctx)
 
     return (ctx->trust == IDEM_TRUST_VERIFIED) ? IDEM_HTTP_NAMES_VERIFIED
                                                : IDEM_HTTP_NAMES_UNVERIFIED;
+}
+
+
+/* nginx does not know which field the backend or an "auth_request" has read. */
+
+static struct idem_bytes
+ngx_http_idempotency_find_proof(ngx_http_idempotency_ctx_t *ctx)
+{
+    ngx_str_t                      *scope;
+    ngx_http_idempotency_bearer_t  *bearer;
+
+    scope = &ctx->conf->scope->text;
+
+    if (ctx->conf->verifier && !ctx->fallback) {
+        bearer = ngx_http_idempotency_bearer(ctx->request, ctx->conf->verifier);
+
+        if (bearer) {
+            return ngx_http_idempotency_bytes(&bearer->token);
+        }
+
+    } else if (ngx_strnstr(scope->data, "ssl_client_", scope->len)) {
+        return (struct idem_bytes) { "", 0 };
+    }
+
+    return (struct idem_bytes) { NULL, 0 };
 }
 
 

@@ -9,8 +9,6 @@
 #include "token.h"
 
 
-static ngx_http_idempotency_bearer_t *ngx_http_idempotency_bearer(
-    ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier);
 static ngx_http_idempotency_loc_conf_t *ngx_http_idempotency_token_conf(
     ngx_http_request_t *r);
 static void ngx_http_idempotency_bearer_mark(void *data);
@@ -204,11 +202,10 @@ ngx_http_idempotency_token_value(ngx_http_request_t *r,
 
 /* Kept among the pool's cleanups, which internal redirects do not clear. */
 
-static ngx_http_idempotency_bearer_t *
+ngx_http_idempotency_bearer_t *
 ngx_http_idempotency_bearer(ngx_http_request_t *r,
     ngx_http_idempotency_verifier_t *verifier)
 {
-    ngx_str_t                       token;
     ngx_pool_cleanup_t             *cln;
     ngx_http_idempotency_bearer_t  *bearer;
 
@@ -231,10 +228,11 @@ ngx_http_idempotency_bearer(ngx_http_request_t *r,
 
     bearer->verifier = verifier;
     bearer->detail = NULL;
-    bearer->result = ngx_http_idempotency_find_token(r, bearer, &token);
+    bearer->result = ngx_http_idempotency_find_token(r, bearer, &bearer->token);
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
-        bearer->result = ngx_http_idempotency_verify_token(r, bearer, &token);
+        bearer->result = ngx_http_idempotency_verify_token(r, bearer,
+                                                           &bearer->token);
     }
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_ERROR) {

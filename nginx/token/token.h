@@ -125,6 +125,7 @@ struct ngx_http_idempotency_verifier_s {
 /* The token of a request, judged by one verifier. */
 typedef struct {
     ngx_http_idempotency_verifier_t *verifier;
+    ngx_str_t                        token;
     ngx_http_idempotency_jwt_e       result;
     const char                      *detail;   /* of a refusal, or NULL */
     ngx_http_idempotency_verified_t  verified;
@@ -169,6 +170,8 @@ void ngx_http_idempotency_cache_trim(ngx_http_idempotency_cache_t *cache,
 
 /* caller.c */
 
+ngx_http_idempotency_bearer_t *ngx_http_idempotency_bearer(
+    ngx_http_request_t *r, ngx_http_idempotency_verifier_t *verifier);
 ngx_int_t ngx_http_idempotency_check_token(ngx_http_request_t *r,
     ngx_http_idempotency_loc_conf_t *conf,
     ngx_http_idempotency_finding_t *found);

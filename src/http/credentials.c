@@ -7,13 +7,20 @@
 const char *const idem_http_credentials[] = {"Authorization", "X-Api-Key",    "Api-Key",
                                              "Apikey",        "X-Auth-Token", NULL};
 
-/* Returns the secret of the first credential, without its scheme.  It is empty if there is none. */
+static struct idem_bytes
+strip_scheme(struct idem_bytes value)
+{
+	struct idem_bytes first = idem_bytes_split(&value, ' ');
+
+	return value.len > 0 ? value : first;
+}
+
+/* Returns the secret of the first credential, which is empty if there is none. */
 static struct idem_bytes
 find_secret(struct idem_fields fields)
 {
 	for (const char *const *name = idem_http_credentials; *name != NULL; name++) {
-		struct idem_bytes rest = find_field(fields, *name), first = idem_bytes_split(&rest, ' ');
-		struct idem_bytes secret = rest.len > 0 ? rest : first;
+		struct idem_bytes secret = strip_scheme(find_field(fields, *name));
 
 		if (secret.len > 0 && !idem_is_placeholder(secret) && !idem_ascii_is(secret, "Bearer"))
 			return secret;
@@ -39,4 +46,29 @@ idem_http_may_name_user(struct idem_bytes name)
 	                                     ":",   "user-agent", "idempot",  NULL};
 
 	return contains_any(name, words) && !contains_any(name, others);
+}
+
+struct idem_bytes
+idem_http_guess_proof(struct idem_fields fields)
+{
+	static const char *const words[] = {"token", "jwt", "session", "key", "authorization", NULL};
+	struct idem_bytes secret = find_secret(fields);
+
+	if (secret.len > 0)
+		return secret;
+	for (size_t i = 0; i < fields.count; i++) {
+		if (!contains_any(fields.all[i].name, words) || !idem_http_may_name_user(fields.all[i].name))
+			continue;
+		if (secret.len > 0)
+			return (struct idem_bytes){0};
+		secret = strip_scheme(fields.all[i].value);
+	}
+	return secret;
+}
+
+bool
+idem_http_is_proof(struct idem_bytes value, struct idem_bytes proof)
+{
+	return proof.len > 0 &&
+	       idem_bytes_equal(idem_bytes_trim(strip_scheme(value)), idem_bytes_trim(proof));
 }

@@ -13,4 +13,13 @@ bool idem_http_has_credential(struct idem_fields fields);
 /* Tells whether a field can tell users apart, such as X-User-Token beside an application's key. */
 bool idem_http_may_name_user(struct idem_bytes name);
 
+/*
+ * Returns the secret by which a login has most likely verified the request: that of the first credential, or
+ * else of the only field that is named like a token.  Otherwise the result is empty.
+ */
+struct idem_bytes idem_http_guess_proof(struct idem_fields fields);
+
+/* Tells whether a field's value is that secret, with or without a scheme such as "Bearer". */
+bool idem_http_is_proof(struct idem_bytes value, struct idem_bytes proof);
+
 #endif

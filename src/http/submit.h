@@ -28,6 +28,8 @@ struct idem_http_submit {
 	struct idem_bytes peer; /* the connection's address, as text; may be empty */
 	struct idem_bytes scope;
 	enum idem_http_named named;
+	struct idem_bytes
+		proof; /* the token that has verified the scope; empty if none has; no data if unknown */
 	bool has_default_scope; /* the route configures none */
 	bool is_refused;        /* it has no scope because its token is invalid, or could not be checked */
 	bool has_outer;         /* its client is another Idem */

@@ -215,6 +215,36 @@ def test_another_session_of_a_known_user_gets_no_cookies_and_guests_are_still_gu
     assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 0), (True, 1), (False, 1), (True, 1)]
 
 
+@pytest.mark.parametrize("name", ["X_User_Id", "X_User_Token", "X_Api_Key", "On_Behalf_Of"])
+def test_a_service_with_a_verified_token_may_act_for_many_users(shop, tmp_path, name):
+    signer = Signer("HS256")
+    publish(tmp_path / "jwks.json", signer.jwk)
+    gateway = shop(f"idempotency_token {tmp_path}/jwks.json;")
+    calls = [{**dict(bearer(signer.token(jti=str(renewal)))), name: user} for renewal, user in enumerate("7878")]
+    assert [send(gateway, RENEWING, cookie=None, **headers) for headers in calls] == [RAN, RAN, REPLAYED, REPLAYED]
+
+
+@pytest.mark.parametrize("credential", ["Authorization", "X_Api_Key", "X_Session_Token"])
+@also_in_node
+def test_a_caller_whom_a_login_has_verified_may_renew_its_credential_but_not_change_its_user(shop, credential):
+    gateway = shop("idempotency_scope $http_x_user verified;")
+    calls = [{credential: f"secret-{renewal}", "X_User": "service", "X_User_Id": user} for renewal, user in enumerate("7878")]
+    assert [send(gateway, cookie=None, **headers) for headers in calls] == [RAN, RAN, REPLAYED, REPLAYED]
+    assert [send(gateway, "/b", cookie=None, X_User="service", X_User_Token=user, **{credential: "one"}) for user in "787"] == [RAN, RAN, REPLAYED]
+
+
+def test_a_token_in_a_header_of_its_own_is_the_only_one_that_may_change(shop, tmp_path):
+    signer = Signer("HS256")
+    publish(tmp_path / "jwks.json", signer.jwk)
+    gateway = shop(f"idempotency_token {tmp_path}/jwks.json header=X-Jwt;")
+    assert [send(gateway, X_Jwt=signer.token(jti=str(renewal)), Authorization=user) for renewal, user in enumerate("787")] == [RAN, RAN, REPLAYED]
+
+
+def test_the_users_behind_one_client_certificate_are_kept_apart(shop):
+    gateway = shop("idempotency_scope $http_x_subject$ssl_client_s_dn verified;")
+    assert [send(gateway, X_Subject="bank", Authorization=f"Bearer {user}") for user in "787"] == [RAN, RAN, REPLAYED]
+
+
 def test_only_a_request_with_a_key_needs_a_valid_token(shop, tmp_path):
     signer = Signer("HS256")
     publish(tmp_path / "jwks.json", signer.jwk)
