@@ -42,7 +42,7 @@ function listReplacedOptions(contract) {
     ...directives.map((name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase())),
     ...directives.flatMap((name) => RIVALS.get(name) ?? []),
     ...(values.for_events === "on" ? ABOUT_USERS : []),
-    ...(values.double_submit === "on" ? [] : ["window"]),
+    ...(values.double_submit === "on" ? [] : ["window", "edits"]),
     ...ABOUT_SENDER,
   ];
 }

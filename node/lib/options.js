@@ -74,6 +74,7 @@ const TYPES = {
   eventId: TEXT,
   ignore: LIST,
   window: TEXT,
+  edits: FLAG,
   trust: TEXT,
   sentScope: TEXT,
   newCredential: TEXT,

@@ -14,7 +14,8 @@
  *  - The response's cookies are kept for the window.  That cell has the session as its fingerprint, so the
  *    store shows them to no other.
  *
- * The first three are pins.
+ * The first three are pins.  A route with "edits off" needs no turn and no last edit: all its requests belong
+ * to one turn that is never stored, whose tag is zero.
  */
 #ifndef IDEM_ENGINE_GUARD_SUBMIT_H
 #define IDEM_ENGINE_GUARD_SUBMIT_H
@@ -43,7 +44,8 @@ idem_cell_is_keyless(const struct idem_cell *cell)
 
 struct idem_submit {
 	bool has_key;
-	bool ends_turn; /* it is an edit, and no duplicate; without a key, its verdict is IDEM_MISMATCH */
+	bool ends_turn;    /* it is an edit, and no duplicate; without a key, its verdict is IDEM_MISMATCH */
+	bool has_no_turns; /* an equal request is a duplicate, whatever has come between */
 	bool may_have_alias; /* cookies can change its id */
 	uint64_t window_ms;
 	struct idem_id keyless_id; /* with a key: the id that it would have without */

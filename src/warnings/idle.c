@@ -36,6 +36,12 @@ RULES
 #undef RULE
 
 static bool
+is_edits_idle(const struct idem_setting_use *use)
+{
+	return use->given->takes_edits == false && !use->final->stops_double_submits;
+}
+
+static bool
 are_body_rules_idle(const struct idem_setting_use *use)
 {
 	const struct idem_body_rules *body = use->body;
@@ -51,6 +57,7 @@ are_body_rules_idle(const struct idem_setting_use *use)
 
 const struct idem_idle_rule idem_idle_rules[] = {
 	{"settings.body_rules", are_body_rules_idle, "the mode IDEM_BODY_JSON, and a json_max above 0"},
+	{"edits", is_edits_idle, "the contract \"double-submit\""},
 	RULES{0},
 };
 

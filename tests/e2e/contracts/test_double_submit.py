@@ -124,6 +124,38 @@ def test_an_edit_waits_for_nothing_and_takes_no_response_from_a_waiting_duplicat
         assert sorted(click.result() for click in clicks) == [RAN, REPLAYED] and again.result() == RAN
 
 
+@pytest.mark.each_store
+@also_in_node
+def test_without_edits_parallel_calls_of_one_client_each_run_once(shop, tally):
+    gateway = shop("idempotency_edits off;")
+    for call in range(4):
+        with Http1(gateway.port) as client:
+            client.send("/a?gate=1", None, body=b"n=%d" % call, headers=[("Authorization", "sdk")])
+            wait_until(lambda: tally.count("/a") > call)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        repeats = [pool.submit(send, gateway, "/a?gate=1", b"n=%d" % (n % 4), None, Content_Type=None, Authorization="sdk") for n in range(8)]
+        tally.open("1")
+        assert [repeat.result() for repeat in repeats] == [REPLAYED] * 8
+    assert tally.count("/a") == 4
+
+
+@also_in_node
+def test_without_edits_no_other_request_makes_a_duplicate_new(shop):
+    gateway = shop("idempotency_edits off;")
+    assert [send(gateway, body=b"n=%d" % number) for number in (1, 2, 1, 2)] == [RAN, RAN, REPLAYED, REPLAYED]
+    assert [send(gateway, method="DELETE"), send(gateway, method="DELETE"), send(gateway, key="k"), send(gateway)] == [RAN] * 3 + [REPLAYED]
+    assert [send(gateway, key="k"), send(gateway, cookie=BOB), send(gateway, X_Forwarded_For="192.0.2.1")] == [REPLAYED, RAN, RAN]
+    assert [send(gateway, RENEWING, body, cookie) for body, cookie in ((b"1", ALICE), (b"2", ALICE), (b"1", ALICE), (b"1", RENEWED))] == [RAN] * 2 + [REPLAYED] * 2
+    assert [send(gateway, "/b?status=422") for _ in range(2)] == ["422"] * 2
+
+
+def test_without_edits_a_duplicate_still_ends_with_its_window(shop, tally):
+    gateway = shop("idempotency_edits off; idempotency_window 2s;")
+    assert send(gateway) == RAN
+    wait_until(lambda: send(gateway) == RAN, what="the end of the window")
+    assert tally.count("/a") == 2
+
+
 @also_in_node
 def test_a_rejected_request_can_be_sent_again_at_once(shop):
     gateway = shop()

@@ -29,6 +29,7 @@ OTHER_SENDER = {"contract": "standard-webhooks", "eventId": "body=/order/id", "i
 # The options for the directives of the gateway's stories.
 OPTIONS = {
     "": {},
+    "idempotency_edits off;": {"edits": False},
     "idempotency_wait 0;": {"wait": 0},
     "idempotency_wait 100ms;": {"wait": "100ms"},
     "idempotency_max_response 1;": {"maxResponse": 1},

@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.leve
 HOOKS = "idempotency_contract github-webhooks;"
 # A setting, a route where it is idle, and one that uses it.
 IN_GATEWAY = [
+    ("edits off", "", "idempotency_contract double-submit;"),
     ("window 3s", "", "idempotency_contract double-submit;"),
     ("waiters 3", "idempotency_wait 0;", ""),
     ("empty_key absent", "", "idempotency_key body=/id;"),
