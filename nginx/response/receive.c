@@ -47,7 +47,7 @@ ngx_http_idempotency_receive_header(ngx_http_idempotency_exec_t *ex)
         ex->length = 0;
     }
 
-    if (ex->length > (off_t) ex->conf->settings.max_response) {
+    if (ex->length > ngx_http_idempotency_max_response(ex)) {
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
     }
 
@@ -146,7 +146,7 @@ ngx_http_idempotency_take(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
 {
     ex->received += ngx_buf_size(b);
 
-    if (ex->received > (off_t) ex->conf->settings.max_response
+    if (ex->received > ngx_http_idempotency_max_response(ex)
         || !ngx_buf_in_memory(b))
     {
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;

@@ -27,6 +27,12 @@ extern ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter
 extern ngx_http_output_body_filter_pt    ngx_http_idempotency_next_body_filter;
 
 
+#define ngx_http_idempotency_max_response(ex)                                 \
+    (off_t) (ngx_http_idempotency_is_keyless_submit((ex)->ctx)                \
+             ? (ex)->conf->rules.max_keyless_response                         \
+             : (ex)->conf->settings.max_response)
+
+
 /* asked.c */
 
 ngx_uint_t ngx_http_idempotency_is_question(ngx_http_request_t *r,

@@ -230,7 +230,7 @@ ngx_http_idempotency_send_held(ngx_http_request_t *r,
 
     out = ex->unsent;
     status = r->headers_out.status;
-    own = (ex->tail && ex->received <= (off_t) ex->conf->settings.max_response);
+    own = (ex->tail && ex->received <= ngx_http_idempotency_max_response(ex));
 
     /* of several ranges the whole is sent, as with "proxy_force_ranges" */
 

@@ -7,6 +7,7 @@
 #include "../base/container.h"
 #include "../base/grow.h"
 #include "../http/events.h"
+#include "../http/submit.h"
 #include "../warnings/idle.h"
 #include "contract.h"
 #include "terms.h"
@@ -175,6 +176,8 @@ idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 		return;
 	settings = given;
 	idem_settings_complete(&settings);
+	if (settings.stops_double_submits)
+		settings.max_response = idem_http_limit_keyless_response(&given);
 	idem_wire_write_bytes(out, idem_bytes_of(""));
 	for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
 		if ((row->hosts & IDEM_HOSTS_NODE) != 0)

@@ -63,7 +63,7 @@ struct idem_channel {
 /*
  * Checks options, on any thread.  It writes why one is wrong and then its name, or an empty text and then the
  * name and value of every setting, each as bytes.  A contract adds contract_sets, which lists its directives,
- * and the flag for_events.
+ * and the flag for_events.  max_response is the most that any request of the route can keep.
  */
 void idem_channel_check_options(struct idem_bytes options, struct idem_writer *out);
 

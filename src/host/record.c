@@ -1,6 +1,7 @@
 /* Reads a response, and makes its records. */
 #include <stdlib.h>
 
+#include "contract_state.h"
 #include "exchange.h"
 #include "terms.h"
 
@@ -37,8 +38,9 @@ static void
 make_records(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
 	struct idem_field *fields = malloc((recording->fields.count + 1) * sizeof *fields);
-	bool keeps_body =
-		recording->body.data != NULL && recording->body.len <= exchange->route->settings.max_response;
+	uint64_t limit = idem_exchange_is_keyless(exchange) ? exchange->route->rules.max_keyless_response
+	                                                    : exchange->route->settings.max_response;
+	bool keeps_body = recording->body.data != NULL && recording->body.len <= limit;
 	struct idem_response response = {.status = recording->status,
 	                                 .reason = recording->reason,
 	                                 .label = exchange->request.label,

@@ -1,6 +1,7 @@
 /* Turns the settings of a route into its rules. */
 #include <idem/outcome.h>
 
+#include "../http/submit.h"
 #include "exchange.h"
 
 static enum idem_http_doubt
@@ -44,6 +45,8 @@ configure_detector(struct idem_route *route)
 void
 idem_route_configure(struct idem_route *route, const struct idem_settings *settings)
 {
+	uint64_t max_keyless_response = idem_http_limit_keyless_response(settings);
+
 	route->lacks_level = settings->level == IDEM_UNSET;
 	route->settings = *settings;
 	idem_settings_complete(&route->settings);
@@ -56,6 +59,7 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 		.login_pages = settings->login_pages,
 		.in_doubt = choose_doubt_rule(settings),
 		.hidden = route->hidden,
+		.max_keyless_response = max_keyless_response,
 	};
 	if (settings->computes_key)
 		route->rules.key.syntax = IDEM_KEY_TEXT;

@@ -43,6 +43,16 @@ struct idem_http_submit {
 	struct idem_submit for_guard;
 };
 
+/*
+ * Returns max_keyless_response for the settings that the user has given.  Such a record lasts only for the
+ * window, and a browser shows its duplicate's response, so the default is larger than for a key.
+ */
+static inline uint64_t
+idem_http_limit_keyless_response(const struct idem_settings *given)
+{
+	return given->max_response != IDEM_UNSET ? given->max_response : UINT64_C(16) * 1024 * 1024;
+}
+
 /* What stands for the key in the label and the log of a request without one. */
 #define IDEM_HTTP_NO_KEY "double-submit"
 

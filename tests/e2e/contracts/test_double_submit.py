@@ -10,6 +10,7 @@ from harness.idem import idem
 from harness.hooks import OPTIONS, also_in_node, start_application
 from harness.outcomes import describe
 from harness.status import samples, store
+from harness.stores import store_line
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
 
@@ -291,6 +292,27 @@ def test_a_duplicate_gets_the_cookies_even_if_the_body_is_not_kept(shop):
     for script, expected in (("len=2000", "409 response-not-kept"), ("eof=1&status=303&h=Location:/b", "303 replayed")):
         first, second = (post(gateway, f"{RENEWING}&{script}") for _ in range(2))
         assert (describe(second), second.all("Set-Cookie")) == (expected, first.all("Set-Cookie"))
+
+
+@pytest.mark.each_store
+@pytest.mark.parametrize("size, expected", [(2 << 20, REPLAYED), (16 << 20, REPLAYED), ((16 << 20) + 1, "409 response-not-kept")])
+@also_in_node
+def test_a_large_export_runs_once(shop, tally, size, expected):
+    gateway = shop(http=store_line(size="64m"))
+    first, second = (post(gateway, f"/a?len={size}") for _ in range(2))
+    assert (len(first.body), describe(second), tally.count("/a")) == (size, expected, 1)
+    assert expected != REPLAYED or second.body == first.body
+
+
+def test_an_export_for_which_the_store_has_no_room_runs_once(shop, tally):
+    gateway = shop(http="idempotency_store keys memory:?size=1m;")
+    assert [send(gateway, f"/a?len={2 << 20}") for _ in range(2)] == [RAN, "409 response-not-kept"] and tally.count("/a") == 1
+
+
+@also_in_node
+def test_a_form_with_a_key_keeps_the_usual_limit_for_its_response(shop):
+    gateway = shop(http=store_line(size="64m"))
+    assert [send(gateway, f"/a?len={2 << 20}", key="k") for _ in range(2)] == [RAN, "409 response-not-kept"]
 
 
 def test_a_doubt_follows_a_renewed_session_and_alarms_no_operator(shop):
