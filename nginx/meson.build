@@ -120,6 +120,7 @@ module_sources = files(
   'response/settle.c',
   'response/stream.c',
   'response/template.c',
+  'response/visitor.c',
   'response/watch.c',
   'response/whole.c',
   'scope/login.c',

@@ -295,6 +295,10 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_flag_t                       token_off;    /* "off" is written here */
     ngx_flag_t                       lacks_token;  /* the scope needs one */
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
+
+    /* of a server: its routes that need the visitor's cookie, or NULL */
+    ngx_array_t                     *form_routes;  /* their loc_conf */
+
     ngx_http_idempotency_watch_t    *watch;
     struct idem_warning_set         *silenced;
 

@@ -64,6 +64,12 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
         ngx_http_idempotency_watch_preflight(r);
     }
 
+    if (r == r->main && (ctx == NULL || !ctx->has_id)
+        && ngx_http_idempotency_set_visitor_cookie(r) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     if (ctx == NULL || r != r->main) {
         return ngx_http_idempotency_next_header_filter(r);
     }

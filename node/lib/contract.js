@@ -12,6 +12,7 @@ const { Reader, Writer } = require("./wire");
  * @typedef {object} Contract
  * @property {boolean} isForForms
  * @property {boolean} needsScope
+ * @property {boolean} needsVisitorCookie
  */
 
 /** Holds the options as they would be if no contract had replaced any. */
@@ -68,7 +69,8 @@ function inheritWithContract(outer, own, addOwn) {
 function prepareContract(values) {
   if (!values.contract_sets) return undefined;
   const isForForms = values.double_submit === "on";
-  return { isForForms, needsScope: !isForForms && values.for_events !== "on" };
+  const needsVisitorCookie = isForForms && values.visitor_cookie === "on";
+  return { isForForms, needsVisitorCookie, needsScope: !isForForms && values.for_events !== "on" };
 }
 
 /**

@@ -9,6 +9,7 @@ const { Channel } = require("./channel");
 const { Counters } = require("./counters");
 const { addUser, removeUser } = require("./lifetime");
 const { IdemError, warn } = require("./report");
+const { expectVisitors } = require("./visitor");
 
 /** @typedef {import("./options").Settings} Settings */
 
@@ -63,6 +64,7 @@ class Engine {
     addUser();
     startTapping(binding);
     expectBodies(settings);
+    expectVisitors(binding, settings);
   }
 
   // ---- what the store must offer ----
@@ -103,7 +105,9 @@ class Engine {
     }
     this.hasTransactions ||= Boolean(settings.options.transaction);
     this.#needsSharedStore ||= settings.refusesLocalStore;
-    if (!this.#closing) expectBodies(settings);
+    if (this.#closing) return;
+    expectBodies(settings);
+    expectVisitors(this.binding, settings);
   }
 
   // ---- opening ----

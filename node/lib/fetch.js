@@ -11,6 +11,7 @@ const { IdemError, warn } = require("./report");
 const { isWebResponse } = require("./response");
 const { ROLLS_BACK_FROM } = require("./state");
 const { leaveGuard, markGuarded, refuseSecondGuard } = require("./twice");
+const { skipWrites } = require("./visitor");
 const { REPLY } = require("./wire");
 const { findFramework, refuseCall } = require("./wiring");
 
@@ -165,6 +166,7 @@ async function guardFetch(engine, settings, request, framework) {
     identity.fields = listRequestFields(settings, req, key);
     const exchange = new Exchange(engine, settings, identity, framework.args[0]);
     markGuarded(framework.args[0], exchange);
+    if (settings.contract?.isForForms) skipWrites();
     const response = follow(engine, exchange, settings, request, framework);
     if (isFromNext(request)) holdRequest(settings, response, request.signal.aborted);
     return response;

@@ -75,6 +75,7 @@ const TYPES = {
   ignore: LIST,
   window: TEXT,
   edits: FLAG,
+  visitorCookie: FLAG,
   trust: TEXT,
   sentScope: TEXT,
   newCredential: TEXT,

@@ -9,7 +9,7 @@ const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless 
 const { IdemError, toError, warn } = require("./report");
 const { applyReply, chooseOutcome, getHeaders } = require("./response");
 const { captureSession, keepFirstSession } = require("./session");
-const { JUDGE, ROLLS_BACK_FROM } = require("./state");
+const { JUDGE, ROLLS_BACK_FROM, getState } = require("./state");
 const { markGuarded, refuseSecondGuard } = require("./twice");
 const { REPLY } = require("./wire");
 
@@ -105,6 +105,7 @@ async function follow(engine, exchange, settings, req, res, framework) {
     (attempt) => ask(settings, args[0], attempt),
     () => !res.headersSent,
   );
+  getState(req).isRecorded = verdict.type !== REPLY.PASS;
   if (verdict.type === REPLY.EXECUTE) {
     const earlier = framework.getHeaders?.() ?? getHeaders(res);
     if (settings.contract?.isForForms) captureSession(settings, res, earlier);

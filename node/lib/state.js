@@ -14,6 +14,8 @@ class State {
   tap;
   /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
   execution;
+  /** Whether the response is that of a guarded execution, or Idem's own. */
+  isRecorded = false;
   /** @type {{ error: unknown } | undefined} What the interceptor for NestJS has thrown. */
   failure;
   /** @type {any} The values behind the accessors of errors.js. */

@@ -32,7 +32,8 @@ const checker = new Instance();
 
 /** @type {import("./binding").Binding} */
 module.exports = {
-  check: (options) => checker.check(options),
+  check: (options) => checker.transform("check", options),
+  makeVisitorCookie: (visit) => checker.transform("make_visitor_cookie", visit),
   async open(uri, receive) {
     if (uri.startsWith("memory:")) {
       const handle = new LocalEngine(receive);

@@ -352,22 +352,37 @@ js_stop(napi_env env, napi_callback_info info)
 	return NULL;
 }
 
+/* Gives the call's one buffer to a function of the channel, and returns what that writes. */
 static napi_value
-js_check(napi_env env, napi_callback_info info)
+transform(napi_env env, napi_callback_info info,
+          void (*function)(struct idem_bytes in, struct idem_writer *out))
 {
 	struct idem_writer out = {0};
-	napi_value options, result;
+	napi_value in, result;
 	void *bytes;
 	size_t len;
 
-	if (!OK(napi_get_cb_info(env, info, &(size_t){1}, &options, NULL, NULL)) ||
-	    !OK(napi_get_buffer_info(env, options, &bytes, &len)))
+	if (!OK(napi_get_cb_info(env, info, &(size_t){1}, &in, NULL, NULL)) ||
+	    !OK(napi_get_buffer_info(env, in, &bytes, &len)))
 		return fail(env);
-	idem_channel_check_options((struct idem_bytes){bytes, len}, &out);
-	if (out.failed || !OK(napi_create_buffer_copy(env, out.len, out.bytes, NULL, &result)))
+	function((struct idem_bytes){bytes, len}, &out);
+	if (out.failed ||
+	    !OK(napi_create_buffer_copy(env, out.len, out.len > 0 ? (void *)out.bytes : "", NULL, &result)))
 		result = fail(env);
 	free(out.bytes);
 	return result;
+}
+
+static napi_value
+js_check(napi_env env, napi_callback_info info)
+{
+	return transform(env, info, idem_channel_check_options);
+}
+
+static napi_value
+js_make_visitor_cookie(napi_env env, napi_callback_info info)
+{
+	return transform(env, info, idem_channel_make_visitor_cookie);
 }
 
 static napi_value
@@ -395,6 +410,7 @@ NAPI_MODULE_INIT()
 		{.utf8name = "close", .method = js_close},
 		{.utf8name = "stop", .method = js_stop},
 		{.utf8name = "check", .method = js_check},
+		{.utf8name = "makeVisitorCookie", .method = js_make_visitor_cookie},
 		{.utf8name = "beginSummary", .method = js_begin_summary},
 		{.utf8name = "extendSummary", .method = js_extend_summary},
 		{.utf8name = "endSummary", .method = js_end_summary},

@@ -8,6 +8,7 @@
 #include "../base/grow.h"
 #include "../http/events.h"
 #include "../http/submit.h"
+#include "../http/visitor.h"
 #include "../warnings/idle.h"
 #include "contract.h"
 #include "terms.h"
@@ -189,6 +190,26 @@ idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 	write_setting(out, "contract_sets", idem_bytes_of(buf));
 	write_setting(out, "for_events", idem_bytes_of(terms->event_space.len > 0 ? "on" : "off"));
 	idem_terms_free(terms);
+}
+
+void
+idem_channel_make_visitor_cookie(struct idem_bytes in, struct idem_writer *out)
+{
+	struct idem_http_visit visit = {0};
+	struct idem_field *request, *response;
+	char cookie[IDEM_VISITOR_COOKIE_SIZE];
+
+	visit.status = idem_wire_read_number(&in);
+	visit.has_tls = idem_wire_read_number(&in) != 0;
+	visit.target = idem_wire_read_bytes(&in);
+	request = idem_wire_read_fields(&in, &visit.request);
+	response = idem_wire_read_fields(&in, &visit.response);
+	if (request == NULL || response == NULL || idem_http_make_visitor_cookie(&visit, cookie) != IDEM_OK)
+		out->failed = true;
+	else
+		idem_wire_write_raw(out, cookie, strlen(cookie));
+	free(request);
+	free(response);
 }
 
 static void

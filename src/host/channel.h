@@ -67,6 +67,12 @@ struct idem_channel {
  */
 void idem_channel_check_options(struct idem_bytes options, struct idem_writer *out);
 
+/*
+ * Asks idem_http_make_visitor_cookie(), on any thread.  in has the status, has_tls, the target, and the
+ * fields of the request and of the response.  It writes the cookie, or nothing.
+ */
+void idem_channel_make_visitor_cookie(struct idem_bytes in, struct idem_writer *out);
+
 /* Acts on whole messages.  It keeps no pointer to them. */
 void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);
 

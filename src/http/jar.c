@@ -223,6 +223,77 @@ idem_jar_best_rank(const struct idem_jar *jar)
 	return best;
 }
 
+/* The logins of well-known platforms, whose names do not give them the rank of a session. */
+static bool
+is_login(struct idem_field cookie)
+{
+	static const char *const starts[] = {"wordpress_logged_in_",
+	                                     "wordpress_sec_",
+	                                     ".aspnetcore.identity.application",
+	                                     ".aspnetcore.cookies",
+	                                     ".aspnet.applicationcookie",
+	                                     ".aspnet.cookies",
+	                                     ".aspxauth",
+	                                     "_oauth2_proxy"};
+
+	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+		if (starts_with(cookie.name, starts[i]))
+			return cookie.value.len >= UNIQUE_MIN;
+	return false;
+}
+
+static bool
+may_be_session(struct idem_field cookie)
+{
+	return idem_cookie_rank(cookie) == IDEM_COOKIE_SESSION || is_login(cookie);
+}
+
+/* Some balancers call their cookie a session, such as Envoy's global-session-cookie. */
+static bool
+may_be_of_balancer(struct idem_bytes name)
+{
+	static const char *const starts[] = {"lb_",    "lb-",     "lbsess", "lbsid",   "srv",
+	                                     "server", "backend", "route",  "balancer"};
+
+	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+		if (starts_with(name, starts[i]))
+			return true;
+	return ends_with(name, "session-cookie");
+}
+
+bool
+idem_jar_has_session(const struct idem_jar *jar)
+{
+	for (size_t i = 0; i < jar->count; i++)
+		if (may_be_session(jar->cookies[i]) && !may_be_of_balancer(jar->cookies[i].name))
+			return true;
+	return false;
+}
+
+bool
+idem_jar_has_visitor(const struct idem_jar *jar)
+{
+	return idem_jar_find(jar, idem_bytes_of(IDEM_VISITOR_NAME)).len == IDEM_VISITOR_LEN;
+}
+
+bool
+idem_jar_names_person(const struct idem_jar *jar)
+{
+	return idem_jar_has_session(jar) ||
+	       (idem_jar_has_visitor(jar) && idem_jar_best_rank(jar) != IDEM_COOKIE_COMMON);
+}
+
+void
+idem_jar_keep_sessions(struct idem_jar *jar)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < jar->count; i++)
+		if (may_be_session(jar->cookies[i]) || idem_bytes_is(jar->cookies[i].name, IDEM_VISITOR_NAME))
+			jar->cookies[kept++] = jar->cookies[i];
+	jar->count = kept;
+}
+
 struct idem_bytes
 idem_jar_find(const struct idem_jar *jar, struct idem_bytes name)
 {

@@ -30,6 +30,25 @@ enum idem_cookie_rank {
 enum idem_cookie_rank idem_cookie_rank(struct idem_field cookie);
 enum idem_cookie_rank idem_jar_best_rank(const struct idem_jar *jar);
 
+/* Idem's own cookie; see visitor.h.  A longer value would have the rank UNIQUE, and enter the ids of keys. */
+#define IDEM_VISITOR_NAME "idem_visitor"
+#define IDEM_VISITOR_LEN 15
+
+/* Tells whether the jar has a cookie that only one person can have, judging by its name. */
+bool idem_jar_has_session(const struct idem_jar *jar);
+
+/* Tells whether the jar has Idem's own cookie, with a value that Idem can have made. */
+bool idem_jar_has_visitor(const struct idem_jar *jar);
+
+/*
+ * Tells whether two equal jars come from one person.  An unknown id can be a balancer's, and a cache can give
+ * Idem's own cookie to many.  So that takes a session, or both of those.
+ */
+bool idem_jar_names_person(const struct idem_jar *jar);
+
+/* Removes all cookies but those of sessions and logins, and Idem's own. */
+void idem_jar_keep_sessions(struct idem_jar *jar);
+
 /* Tells whether a value is one that scripts send for nobody, such as "undefined". */
 bool idem_is_placeholder(struct idem_bytes value);
 

@@ -20,4 +20,5 @@ http_sources = files(
   'settings.c',
   'statuses.c',
   'submit.c',
+  'visitor.c',
 )

@@ -85,7 +85,7 @@ def test_an_event_in_a_transaction_has_its_effect_once_despite_kills(start, uri,
 @pytest.mark.parametrize("store", ["postgres"])
 def test_both_clicks_on_a_form_with_a_transaction_get_its_cookies(start, uri, key):
     service = start(uri, program="hooks.js", secret=SECRET, recipe="", database=postgres().uri("idem", "service"))
-    clicks = [request(service, "/orders", headers=[("Cookie", f"visitor={key}")]) for _ in range(2)]
+    clicks = [request(service, "/orders", headers=[("Cookie", f"sessionid={key}")]) for _ in range(2)]
     assert [(describe(click), len(click.all("Set-Cookie"))) for click in clicks] == [("303", 2), ("303 replayed", 2)]
 
 

@@ -1,5 +1,6 @@
 """The contract double-submit stops duplicates that have no key, and swallows nothing else."""
 import concurrent.futures
+import functools
 
 import pytest
 
@@ -7,7 +8,7 @@ from harness.admin import Admin, admin_location
 from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
 from harness.client import Http1, request
 from harness.idem import idem
-from harness.hooks import OPTIONS, also_in_node, start_application
+from harness.hooks import also_in_node, start_shop
 from harness.outcomes import describe
 from harness.status import samples, store
 from harness.stores import store_line
@@ -24,13 +25,7 @@ def engine():
 
 @pytest.fixture
 def shop(guarded, tally, engine):
-    def start(more="", server="", **parts):
-        if engine:
-            return start_application(engine, tally, {"contract": "double-submit", **OPTIONS[more]})
-        return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
-                       "location /idem/ { idempotency_status; }" + server, **parts)
-
-    return start
+    return functools.partial(start_shop, guarded, tally, engine)
 
 
 @pytest.mark.each_store

@@ -30,6 +30,7 @@ OTHER_SENDER = {"contract": "standard-webhooks", "eventId": "body=/order/id", "i
 OPTIONS = {
     "": {},
     "idempotency_edits off;": {"edits": False},
+    "idempotency_visitor_cookie off;": {"visitorCookie": False},
     "idempotency_wait 0;": {"wait": 0},
     "idempotency_wait 100ms;": {"wait": "100ms"},
     "idempotency_max_response 1;": {"maxResponse": 1},
@@ -72,3 +73,11 @@ def start_application(engine, tally, options, uri="memory:", **more):
 def start_receiver(engine, tally, sender, directives="", uri="memory:"):
     options = {"contract": CONTRACTS[sender]} if CONTRACTS[sender] else OTHER_SENDER
     return start_application(engine, tally, {**options, **OPTIONS[directives]}, uri, shared=OF_THE_API)
+
+
+def start_shop(guarded, tally, engine, more="", server="", **parts):
+    """Guards all paths against double submits, in a gateway or with one of Node's engines."""
+    if engine:
+        return start_application(engine, tally, {"contract": "double-submit", **OPTIONS[more]})
+    return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
+                   "location /idem/ { idempotency_status; }" + server, **parts)

@@ -12,6 +12,7 @@ const { createIdem } = require("idem-middleware");
 const words = (text) => text.trim().split(/\s+/);
 const callback = () => undefined;
 const WEBHOOK = { contract: "stripe-webhooks" };
+const FORM = { contract: "double-submit" };
 /** A value for each option. Some of them need another option. */
 const VALUES = {
   ...Object.fromEntries(words("scope formerScope key fingerprint label outcome ask").map((name) => [name, callback])),
@@ -22,16 +23,17 @@ const VALUES = {
   redirects: "release", foreignErrors: "release", inDoubt: "retry", askProof: "status", askRule: "handler", transaction: true,
   storeError: "pass", localStore: "allow", storeChecks: false, conflictStatus: 429, stream: "on", hideHeaders: ["A"],
   replayCoding: "recorded", docsUrl: "https://shop.example/keys", notExecuted: "always", firstResult: "original",
+  edits: false, visitorCookie: false,
 };
-const NEEDS = { window: { contract: "double-submit" }, eventId: WEBHOOK, ignore: WEBHOOK };
+const NEEDS = { window: FORM, edits: FORM, eventId: WEBHOOK, ignore: WEBHOOK };
 
 const OF_JOBS = words("defaults silence ttl lease wait trust conflictStatus requestIds doubtCaller notExecuted firstResult maxBody maxResponse");
 const NOT_OF_ANY_CONTRACT = "contract eventId ignore key methods";
-const NOT_OF_WEBHOOKS = "answers ask fingerprint fingerprintBody formerScope inDoubt label outcome required scope trust ttl wait window";
+const NOT_OF_WEBHOOKS = "answers ask edits fingerprint fingerprintBody formerScope inDoubt label outcome required scope trust ttl wait window";
 const NOT_OF_CONTRACTS = {
   "cloudevents": NOT_OF_WEBHOOKS,
   "double-submit": "newCredential required wait",
-  "draft": "answers conflictStatus window",
+  "draft": "answers conflictStatus edits window",
   "github-webhooks": `${NOT_OF_WEBHOOKS} storeError`,
   "shopify-webhooks": NOT_OF_WEBHOOKS,
   "standard-webhooks": NOT_OF_WEBHOOKS,

@@ -1,0 +1,94 @@
+/* Decides which responses get Idem's own cookie, and makes it. */
+#include "visitor.h"
+
+#include <stdio.h>
+
+#include <idem/guard.h>
+
+#include "credentials.h"
+#include "fields.h"
+#include "redirect.h"
+
+/* These speak to a CDN, which then ignores Cache-Control. */
+static bool
+overrides_cache_control(struct idem_bytes name)
+{
+	static const char *const words[] = {"-cache-control", "surrogate-control", "edge-control",
+	                                    "x-accel-expires", NULL};
+
+	return contains_any(name, words);
+}
+
+/* A directive with a value, such as no-cache="Set-Cookie", lets a cache share the rest of the response. */
+static bool
+is_private(struct idem_fields response)
+{
+	bool forbids_sharing = false;
+
+	for (size_t i = 0; i < response.count; i++) {
+		if (overrides_cache_control(response.all[i].name))
+			return false;
+		if (!IS_NAMED(response.all[i].name, "Cache-Control"))
+			continue;
+		for (struct idem_bytes list = response.all[i].value; list.len > 0;) {
+			struct idem_bytes directive = idem_bytes_trim(idem_bytes_split(&list, ','));
+
+			if (IS_NAMED(directive, "public") || idem_ascii_contains(directive, "s-maxage"))
+				return false;
+			forbids_sharing |= IS_NAMED(directive, "private") ||
+			                   IS_NAMED(directive, "no-store") || IS_NAMED(directive, "no-cache");
+		}
+	}
+	return forbids_sharing;
+}
+
+static bool
+has_own_cookie(const struct idem_jar *jar)
+{
+	return idem_jar_find(jar, idem_bytes_of(IDEM_VISITOR_NAME)).data != NULL;
+}
+
+static bool
+needs_cookie(const struct idem_http_visit *visit)
+{
+	struct idem_bytes target = visit->target;
+	struct idem_jar jar;
+	bool sent_id;
+
+	/* A cache stores the fields of a 304 with its page, and an outer Idem records a guarded response. */
+	if (visit->status < 200 || visit->status == 304 || idem_http_has_credential(visit->request) ||
+	    find_field(visit->request, "Idempotency-Attempt").data != NULL)
+		return false;
+	idem_jar_read(&jar, visit->request);
+	if (jar.is_overfull || has_own_cookie(&jar))
+		return false;
+	sent_id = idem_jar_best_rank(&jar) != IDEM_COOKIE_COMMON;
+	jar.count = 0;
+	idem_jar_update(&jar, visit->response, idem_bytes_split(&target, '?'));
+	if (has_own_cookie(&jar))
+		return false;
+	return idem_jar_best_rank(&jar) != IDEM_COOKIE_COMMON || (sent_id && is_private(visit->response));
+}
+
+int
+idem_http_make_visitor_cookie(const struct idem_http_visit *visit, char ret_cookie[IDEM_VISITOR_COOKIE_SIZE])
+{
+	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+	char value[IDEM_VISITOR_LEN];
+	bool is_https;
+
+	if (!needs_cookie(visit)) {
+		ret_cookie[0] = '\0';
+		return IDEM_OK;
+	}
+	if (idem_random(NULL, value, sizeof value) != IDEM_OK)
+		return IDEM_E_RANDOM;
+	for (size_t i = 0; i < sizeof value; i++)
+		value[i] = letters[(unsigned char)value[i] % (sizeof letters - 1)];
+	is_https =
+		visit->has_tls || idem_http_forwards_https(find_field(visit->request, "X-Forwarded-Proto"));
+	(void)snprintf(ret_cookie, IDEM_VISITOR_COOKIE_SIZE,
+	               IDEM_VISITOR_NAME "=%.*s" IDEM_VISITOR_ATTRIBUTES "%s", IDEM_VISITOR_LEN, value,
+	               is_https ? "; Secure" : "");
+	return IDEM_OK;
+}
