@@ -66,6 +66,7 @@ module_sources = files(
   'log/failure.c',
   'log/pseudonym.c',
   'log/setup.c',
+  'log/submit.c',
   'log/traits.c',
   'log/variables.c',
   'policy/facts.c',

@@ -62,6 +62,11 @@ list_gaps(struct report *report)
 	        counts[SUBMIT] > 0 ? "without a key. The contract double-submit covers only its own "
 	                             "routes, and only callers that it recognizes."
 	                           : "without a key.");
+	mention(list, counts[UNSTOPPABLE], "probable double submit",
+	        "that the contract double-submit misses, because the visitor had no known session, or a "
+	        "cookie, header or address changed. "
+	        "The contract gives browsers a cookie that cures most of these, so observe with it "
+	        "(docs/double-submit.md).");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
 	        "repeated with a new credential, and so as another caller. Observe again with --token for "

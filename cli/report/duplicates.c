@@ -20,9 +20,12 @@
 struct trace {
 	uint32_t last;
 	union {
-		uint32_t file;      /* of a line */
-		uint32_t submitted; /* of a sender and a path: the digest that a duplicate has, or 0 */
-		uint32_t host;      /* of an id or a caller: its row in the table of hosts */
+		uint32_t file; /* of a line */
+		uint32_t host; /* of an id or a caller: its row in the table of hosts */
+		struct { /* of a sender and a path: what a duplicate has; submitted is 0 if there can be none
+			  */
+			uint32_t submitted, submitter;
+		};
 		struct {
 			uint32_t first, key;
 			bool was_repeated, lost_response;
@@ -345,28 +348,49 @@ compare_digest(struct report *report, struct request *request)
 	return facts | FACT(KEYLESS) | FACT(NEW_KEY);
 }
 
-/* Follows the rules of the contract double-submit, as far as the log shows them. */
+/* Tells whether a request began within the window of double-submit after that second. */
+static bool
+is_in_window(const struct entry *entry, uint32_t second)
+{
+	return entry->second - strtod(entry->seconds, NULL) <= (double)second + SUBMIT_WINDOW_S;
+}
+
+/*
+ * Follows the turns of the contract double-submit.  The trait that nginx/log/submit.c writes says who the
+ * sender is.  In an older log, the credential stands for that.
+ */
 static unsigned
 compare_submit(struct report *report, const struct request *request)
 {
 	const struct entry *entry = request->entry;
+	const char *trait = strstr(entry->traits, "submit=");
 	const char *sender = is(entry->caller, "") ? entry->credential : entry->caller;
 	bool is_submit = is(entry->method, "POST") && is(entry->key, "") && !is(entry->digest, "");
-	uint32_t digest = (uint32_t)hash_text(0, entry->digest) | 1;
+	bool is_duplicate = is_submit && (request->facts & FACT(KEYLESS));
+	uint32_t digest = (uint32_t)hash_text(0, entry->digest) | 1, submitter = 0;
+	uint64_t place = hash_text(hash_text(3, sender), request->path.normal);
 	struct trace *first;
+	bool repeats;
 
-	if (is(entry->credential, "") || (request->facts & FACT(SUBMIT)))
-		return 0;
-	first = recall(&digests, hash_text(hash_text(3, sender), request->path.normal), is_submit,
-	               (int64_t)entry->second - SUBMIT_WINDOW_S, &report->forgot_requests);
+	if (trait == NULL ? is(entry->credential, "") : is(trait, "submit=none"))
+		return is_duplicate && !is(entry->credential, "") && is_in_window(entry, request->earlier)
+		               ? FACT(UNSTOPPABLE)
+		               : 0;
+	if (trait != NULL) {
+		place = idem_bytes_mix(3, (struct idem_bytes){trait, strcspn(trait, ".")});
+		submitter = (uint32_t)hash_text(0, trait);
+	}
+	first = recall(&digests, place, is_submit, (int64_t)entry->second - SUBMIT_WINDOW_S,
+	               &report->forgot_requests);
 	if (first == NULL)
 		return 0;
-	if (is_submit && first->submitted == digest &&
-	    entry->second - strtod(entry->seconds, NULL) <= (double)first->last + SUBMIT_WINDOW_S)
-		return (request->facts & FACT(KEYLESS)) ? FACT(STOPPABLE) : 0;
+	repeats = is_submit && first->submitted == digest && is_in_window(entry, first->last);
+	if (repeats && first->submitter == submitter)
+		return is_duplicate && !(request->facts & FACT(SUBMIT)) ? FACT(STOPPABLE) : 0;
 	first->last = entry->second;
 	first->submitted = is_submit && may_have_run(entry) ? digest : 0;
-	return 0;
+	first->submitter = submitter;
+	return repeats && is_duplicate ? FACT(UNSTOPPABLE) : 0;
 }
 
 /* A try in doubt has often not reached a handler, so its retry does not count as a double execution. */

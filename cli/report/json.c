@@ -62,6 +62,7 @@ counts_json(const uint64_t *counts)
 		{BLOCKED, true, "blocked"},
 		{WOULD_ASK, true, "would_ask"},
 		{RESUBMIT, true, "double_submits"},
+		{UNSTOPPABLE, true, "double_submits_missed"},
 		{RESUMED, true, "resumed"},
 	};
 	json_t *object = json_object(), *duplicates = json_object();

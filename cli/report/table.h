@@ -40,6 +40,7 @@ enum fact {
 	RESUBMIT,   /* SUBMIT, and the gateway took it for a duplicate */
 	RESUBMIT_STOPPED, /* RESUBMIT under a guard, whereas an observed one is KEYLESS */
 	STOPPABLE,        /* KEYLESS, and that contract would have stopped it */
+	UNSTOPPABLE, /* KEYLESS, and within the window, but that contract does not recognize its sender */
 	FACTS
 };
 

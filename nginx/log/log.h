@@ -41,6 +41,10 @@ ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_defaults;
 ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_store;
 ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_warnings;
 
+/* submit.c */
+
+ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_submit;
+
 /* traits.c */
 
 ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_host;
@@ -50,6 +54,24 @@ ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_traits;
 /* variables.c */
 
 ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
+ngx_int_t ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *scope);
+
+
+#define ngx_http_idempotency_has_verified_scope(conf)                         \
+    ((conf)->scope->verified                                                  \
+     || (conf)->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH)
+
+
+/* After an error page, only the request line has the client's method. */
+
+static ngx_inline ngx_uint_t
+ngx_http_idempotency_may_write(ngx_http_request_t *r)
+{
+    return r->unparsed_uri.len && r->request_line.len >= sizeof("GET /")
+           && !(r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
+           && ngx_strncmp(r->request_line.data, "GET ", 4) != 0;
+}
 
 
 static ngx_inline void

@@ -52,11 +52,15 @@ ngx_int_t
 ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
-    ngx_str_t         host;
+    ngx_str_t         host, submit;
     ngx_uint_t        reads, uploads, has_id, is_random;
     ngx_table_elt_t  *h;
 
-    if (ngx_http_idempotency_client_host(r, &host) != NGX_OK) {
+    ngx_str_set(&submit, "");
+
+    if (ngx_http_idempotency_client_host(r, &host) != NGX_OK
+        || ngx_http_idempotency_logged_submit(r, ctx, &submit) != NGX_OK)
+    {
         return NGX_ERROR;
     }
 
@@ -79,21 +83,22 @@ ngx_http_idempotency_logged_traits(ngx_http_request_t *r,
     }
 
     if (ngx_http_idempotency_format(r->pool, value,
-               sizeof("read upload random verified namespace forwarded left "),
-               "%s%s%s%s%s%s%s",
+               sizeof("read upload random verified namespace forwarded left ")
+               + submit.len,
+               "%s%s%s%s%s%s%s%V",
                reads ? "read " : "",
                uploads ? "upload " : "",
                is_random ? "random " : "",
                has_id && ctx->trust == IDEM_TRUST_VERIFIED ? "verified " : "",
                has_id && ctx->conf->key_space ? "namespace " : "",
                host.data != r->headers_in.server.data ? "forwarded " : "",
-               ctx && ctx->client_left ? "left " : "")
+               ctx && ctx->client_left ? "left " : "", &submit)
         != NGX_OK)
     {
         return NGX_ERROR;
     }
 
-    value->len -= (value->len > 0);
+    value->len -= (value->len > 0 && submit.len == 0);
 
     return NGX_OK;
 }

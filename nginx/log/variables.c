@@ -15,8 +15,6 @@ typedef struct {
 
 static ngx_int_t ngx_http_idempotency_log_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
-static ngx_int_t ngx_http_idempotency_logged_scope(
-    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *scope);
 
 static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_mode;
 static ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_code;
@@ -267,7 +265,7 @@ ngx_http_idempotency_logged_key(ngx_http_request_t *r,
 /*
  * A reader of the log could test a guess of a body by sending it.  So the digest
  * includes what a stranger cannot send: a verified scope, else the credential,
- * else the address.
+ * else the address.  Of cookies, only a session's count, if there are any.
  */
 
 static ngx_int_t
@@ -275,21 +273,17 @@ ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
     ngx_table_elt_t          *h;
-    struct idem_fingerprint   body;
+    ngx_uint_t                is_guest;
+    struct idem_fingerprint   body, sessions;
 
-    enum { SCOPE, SENDER, AGENT, REQUEST };
+    enum { SCOPE, SENDER, ADDRESS, AGENT, REQUEST };
 
     ngx_str_t  parts[] = {
         [REQUEST] = r->request_line, r->headers_in.server,
         { sizeof(body.b), body.b }
     };
 
-    /* after an error page, only the request line has the client's method */
-
-    if (r->unparsed_uri.len == 0 || r->request_line.len < sizeof("GET /")
-        || (r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
-        || ngx_strncmp(r->request_line.data, "GET ", 4) == 0
-        || (ctx && ctx->other_message)
+    if (!ngx_http_idempotency_may_write(r) || (ctx && ctx->other_message)
         || ngx_http_idempotency_log_body(r, &body) != NGX_OK)
     {
         return NGX_OK;
@@ -308,15 +302,30 @@ ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
     }
 
     if (parts[SCOPE].len == 0
-        || !(ctx->conf->scope->verified
-             || ctx->conf->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH))
+        || !ngx_http_idempotency_has_verified_scope(ctx->conf))
     {
         h = ngx_http_idempotency_find_credential(r);
 
-        parts[SENDER] = h ? h->value : r->connection->addr_text;
+        is_guest = (h == NULL || ngx_http_idempotency_key_is(h->key, "Cookie"));
 
-        if (h == NULL && r->headers_in.user_agent) {
-            parts[AGENT] = r->headers_in.user_agent->value;
+        if (h) {
+            parts[SENDER] = h->value;
+        }
+
+        if (h && is_guest
+            && idem_http_digest_sessions(
+                   ngx_http_idempotency_list_fields(r->pool,
+                                                    &r->headers_in.headers),
+                   &sessions))
+        {
+            parts[SENDER] = (ngx_str_t) { sizeof(sessions.b), sessions.b };
+
+        } else if (is_guest) {
+            parts[ADDRESS] = r->connection->addr_text;
+
+            if (r->headers_in.user_agent) {
+                parts[AGENT] = r->headers_in.user_agent->value;
+            }
         }
     }
 
@@ -342,7 +351,7 @@ ngx_http_idempotency_logged_secret_id(ngx_http_request_t *r,
 
 /* The flow has no scope for a request without a key, so this evaluates it. */
 
-static ngx_int_t
+ngx_int_t
 ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
     ngx_str_t *scope)
 {

@@ -169,6 +169,8 @@ void ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask);
 
 /* submit.c */
 
+ngx_int_t ngx_http_idempotency_describe_submit(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_http_submit *submit);
 ngx_int_t ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
     ngx_uint_t has_key, struct idem_key *key,
     ngx_http_idempotency_finding_t *found);

@@ -11,8 +11,6 @@ static enum idem_http_named ngx_http_idempotency_whom_scope_names(
     ngx_http_idempotency_ctx_t *ctx);
 static struct idem_bytes ngx_http_idempotency_find_proof(
     ngx_http_idempotency_ctx_t *ctx);
-static ngx_int_t ngx_http_idempotency_describe_submit(
-    ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit);
 
 
 /*
@@ -49,10 +47,14 @@ ngx_http_idempotency_identify_submit(ngx_http_idempotency_ctx_t *ctx,
     submit = ngx_pcalloc(ctx->request->pool, sizeof(struct idem_http_submit));
 
     if (submit == NULL
-        || ngx_http_idempotency_describe_submit(ctx, submit) != NGX_OK)
+        || ngx_http_idempotency_describe_submit(ctx->request, ctx->conf, submit)
+           != NGX_OK)
     {
         return NGX_ERROR;
     }
+
+    submit->method = ngx_http_idempotency_bytes(&ctx->method);
+    submit->has_outer = ctx->relayed;
 
     if (rc == NGX_OK) {
         submit->scope = ngx_http_idempotency_bytes(&ctx->scope);
@@ -143,15 +145,15 @@ ngx_http_idempotency_find_proof(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-static ngx_int_t
-ngx_http_idempotency_describe_submit(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_http_submit *submit)
+/* Sets the facts that an unguarded request has too. */
+
+ngx_int_t
+ngx_http_idempotency_describe_submit(ngx_http_request_t *r,
+    ngx_http_idempotency_loc_conf_t *conf, struct idem_http_submit *submit)
 {
     ngx_str_t                          host;
-    ngx_http_request_t                *r;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    r = ctx->request;
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
     submit->fields = ngx_http_idempotency_list_fields(r->pool,
@@ -163,19 +165,17 @@ ngx_http_idempotency_describe_submit(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    submit->rules = &ctx->conf->rules;
-    submit->method = ngx_http_idempotency_bytes(&ctx->method);
+    submit->rules = &conf->rules;
     submit->target = ngx_http_idempotency_bytes(&r->unparsed_uri);
     submit->host = ngx_http_idempotency_bytes(&host);
     submit->peer = ngx_http_idempotency_bytes(&r->connection->addr_text);
-    submit->has_outer = ctx->relayed;
 
     /* "idem serve" spells the default out */
 
     submit->has_default_scope =
-            ctx->conf->scope == mcf->scope
-            || ngx_http_idempotency_key_is(ctx->conf->scope->text,
-                                           "$http_authorization");
+        conf->scope == mcf->scope
+        || ngx_http_idempotency_key_is(conf->scope->text,
+                                       "$http_authorization");
 
     return NGX_OK;
 }

@@ -62,6 +62,18 @@ idem_http_limit_keyless_response(const struct idem_settings *given)
  */
 enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
 
+/*
+ * For the log of a request without a key, after CLAIM: makes a digest of the header fields that its duplicate
+ * must repeat, besides its scope and its key.  False: memory is short.
+ */
+bool idem_http_digest_submit_fields(const struct idem_http_submit *submit,
+                                    struct idem_fingerprint *ret_digest) IDEM_MUST_CHECK;
+
+/* For the log: makes a digest of the cookies that no script changes.  False: there is no session, or no
+ * memory. */
+bool idem_http_digest_sessions(struct idem_fields fields,
+                               struct idem_fingerprint *ret_digest) IDEM_MUST_CHECK;
+
 /* Changes a setup that is otherwise complete.  False: memory is short. */
 bool idem_http_set_up_submit(struct idem_http_submit *submit, struct idem_guard_setup *setup) IDEM_MUST_CHECK;
 

@@ -1,5 +1,6 @@
 """Two people are never one visitor, and Idem's own cookie only tells them apart."""
 import functools
+import json
 import re
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
 from harness.client import request
 from harness.hooks import also_in_node, start_shop
+from harness.idem import idem
 
 pytestmark = pytest.mark.level("0.5")
 
@@ -190,3 +192,32 @@ def test_idem_conf_can_turn_the_cookie_off(serve, tmp_path):
     (tmp_path / "idem.conf").write_text("defaults 0.5\nvisitor-cookie off\nroute POST /a contract=double-submit edits=off\n")
     gateway = serve("--config", str(tmp_path / "idem.conf")).ready()
     assert visit(gateway, NEW_SESSION) == [] and "[warn]" not in gateway.said()
+
+
+# The report
+
+
+CLICKS = {
+    "a session": ([{"Cookie": ALICE}] * 2, 1, 0),
+    "a balancer's cookie": ([{"Cookie": BALANCER}] * 2, 0, 1),
+    "a script's cookie": ([{"Cookie": f"{ALICE}; AMP_5f={click * 40}"} for click in "ab"], 0, 1),
+    "a script's and Idem's": ([{"Cookie": f"{ALICE}; {ONE}; AMP_5f={click * 40}"} for click in "ab"], 1, 0),
+    "another address": ([{"Cookie": ALICE, "X-Forwarded-For": f"192.0.2.{host}"} for host in "12"], 0, 1),
+    "two guests": ([{"Cookie": f"{BALANCER}; {guest}"} for guest in (ONE, OTHER)], 0, 0),
+}
+
+
+@pytest.mark.parametrize("clicks, stopped, missed", CLICKS.values(), ids=list(CLICKS))
+def test_the_report_counts_the_double_clicks_that_a_guard_stops_and_misses(serve, tally, clicks, stopped, missed):
+    def click(*words):
+        gateway = serve("--log-format", "json", *words).ready()
+        answers = [request(gateway, "/orders", body=b"n=1", headers=list(headers.items())) for headers in clicks]
+        gateway.logged(2)
+        return sum(answer.replayed for answer in answers), json.loads(idem("report", "--json", gateway.out))
+
+    _, without = click("--observe")
+    assert [f"about {stopped} of" in offer["text"] for offer in without["offers"]] == [True] * stopped
+    replays, guarded = click("--route", "POST /orders contract=double-submit")
+    assert replays == guarded["duplicates"]["double_submits"] == stopped
+    for found in without, guarded:
+        assert found["duplicates"]["double_submits_missed"] == missed == sum("misses" in line for line in found["recommendation"]["unguarded"])

@@ -1,0 +1,113 @@
+
+/*
+ * What the contract double-submit makes of a request without a key, or would
+ * make of it.  So "idem report" needs no rules about cookies of its own.
+ */
+
+
+#include "log.h"
+
+
+/* Of each pseudonym, so many digits are shown. */
+#define NGX_HTTP_IDEMPOTENCY_SUBMIT_DIGITS  (size_t) 12
+
+
+static ngx_int_t ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit);
+
+
+/*
+ * Makes the trait "submit=none" if the request would pass, or else
+ * "submit=PLACE.SENDER".  Requests with one PLACE are edits of each other,
+ * and a duplicate also has the same SENDER.
+ */
+
+ngx_int_t
+ngx_http_idempotency_logged_submit(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
+{
+    ngx_int_t                 rc;
+    ngx_str_t                 parts[4], place, sender;
+    struct idem_bytes         scope;
+    struct idem_fingerprint   fields;
+    struct idem_http_submit  *submit, imagined;
+
+    if (!ngx_http_idempotency_may_write(r)
+        || (ctx && ctx->key.len
+            && !ngx_http_idempotency_is_keyless_submit(ctx)))
+    {
+        return NGX_OK;
+    }
+
+    submit = (ctx && ctx->submit) ? ctx->submit : &imagined;
+
+    rc = (submit == &imagined)
+         ? ngx_http_idempotency_imagine_submit(r, ctx, submit) : NGX_OK;
+
+    if (rc == NGX_DECLINED) {
+        ngx_str_set(value, "submit=none");
+        return NGX_OK;
+    }
+
+    if (rc != NGX_OK || !idem_http_digest_submit_fields(submit, &fields)) {
+        return NGX_ERROR;
+    }
+
+    scope = submit->visitor.data ? submit->visitor : submit->scope;
+
+    parts[0] = (ngx_str_t) { scope.len, (u_char *) scope.data };
+    parts[1] = (ngx_str_t) { sizeof(fields.b), submit->for_guard.place.b };
+    parts[2] = (ngx_str_t) { submit->key.len, (u_char *) submit->key.text };
+    parts[3] = (ngx_str_t) { sizeof(fields.b), fields.b };
+
+    if (ngx_http_idempotency_pseudonym(r, 'p', parts, 2, &place) != NGX_OK
+        || ngx_http_idempotency_pseudonym(r, 'p', parts, 4, &sender) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    return ngx_http_idempotency_format(r->pool, value,
+                     sizeof("submit=.") + place.len + sender.len,
+                     "submit=%*s.%*s",
+                     NGX_HTTP_IDEMPOTENCY_SUBMIT_DIGITS, place.data,
+                     NGX_HTTP_IDEMPOTENCY_SUBMIT_DIGITS, sender.data);
+}
+
+
+/* NGX_DECLINED: the contract would let the request pass. */
+
+static ngx_int_t
+ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
+    ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit)
+{
+    ngx_str_t                         scope;
+    enum idem_http_step               step;
+    ngx_http_idempotency_loc_conf_t  *conf;
+
+    conf = ctx ? ctx->conf
+               : ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
+
+    ngx_memzero(submit, sizeof(struct idem_http_submit));
+
+    if (ngx_http_idempotency_describe_submit(r, conf, submit) != NGX_OK
+        || ngx_http_idempotency_logged_scope(ctx, &scope) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    submit->method = ngx_http_idempotency_bytes(&r->method_name);
+    submit->scope = ngx_http_idempotency_bytes(&scope);
+
+    if (scope.len && ngx_http_idempotency_scope_has_caller(r, conf->scope)) {
+        submit->named = ngx_http_idempotency_has_verified_scope(conf)
+                        ? IDEM_HTTP_NAMES_VERIFIED : IDEM_HTTP_NAMES_UNVERIFIED;
+    }
+
+    step = idem_http_identify_submit(submit);
+
+    if (step == IDEM_HTTP_PASS) {
+        return NGX_DECLINED;
+    }
+
+    return (step == IDEM_HTTP_CLAIM) ? NGX_OK : NGX_ERROR;
+}
