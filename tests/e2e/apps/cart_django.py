@@ -1,6 +1,7 @@
-"""A guest's cart in Django, with its session and its notices in cookies. Orders and receipts wait at the tally."""
+"""A guest's cart in Django, with its session and its notices in cookies. Its forms and receipts wait at the tally."""
 import os
 import urllib.request
+import uuid
 
 from django.conf import settings
 from django.contrib import messages
@@ -9,6 +10,7 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.urls import path
+from django.views.decorators.csrf import csrf_exempt
 
 settings.configure(SECRET_KEY="for tests", ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"],
                    SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
@@ -16,8 +18,26 @@ settings.configure(SECRET_KEY="for tests", ROOT_URLCONF=__name__, ALLOWED_HOSTS=
                                "django.middleware.common.CommonMiddleware", "django.contrib.messages.middleware.MessageMiddleware"])
 
 
-def visit_tally(name):
-    urllib.request.urlopen(f"{os.environ['TALLY']}/{name}?gate={name}").close()
+def visit_tally(name, script=""):
+    with urllib.request.urlopen(f"{os.environ['TALLY']}/{name}?gate={name}&{script}") as answer:
+        return answer.read()
+
+
+def item(request):
+    """Sets no cookie, so a guest has no session until it adds the item."""
+    return HttpResponse("<form method=post action=/items><button>Add</button></form>", headers={"Cache-Control": "private"})
+
+
+@csrf_exempt
+def items(request):
+    visit_tally("add")
+    request.session.setdefault("cart", uuid.uuid4().hex)
+    request.session["items"] = request.session.get("items", 0) + 1
+    return HttpResponseRedirect("/added")
+
+
+def added(request):
+    return HttpResponse(f"<h1>{request.session['items']} in the cart</h1><p>{request.session['cart']}</p>")
 
 
 def cart(request):
@@ -38,5 +58,9 @@ def receipt(request):
     return HttpResponse(f"<h1>{' '.join(map(str, messages.get_messages(request)))}: {request.session['items']} in the cart</h1>")
 
 
-urlpatterns = [path("", cart), path("orders", orders), path("receipt", receipt)]
+def exports(request):
+    return HttpResponse(visit_tally("export", "len=2097152"), headers={"Content-Disposition": "attachment; filename=export.bin"})
+
+
+urlpatterns = [path("", cart), *(path(view.__name__, view) for view in (item, items, added, orders, receipt, exports))]
 run("127.0.0.1", int(os.environ["PORT"]), get_wsgi_application(), threading=True)

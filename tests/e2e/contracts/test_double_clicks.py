@@ -15,6 +15,7 @@ from harness.wait import wait_until
 pytestmark = [pytest.mark.extra, pytest.mark.disk_only]
 APPS = pathlib.Path(__file__).parents[1] / "apps"
 COMMANDS = {"django": [sys.executable, f"{APPS}/cart_django.py"], "express": ["node", f"{APPS}/cart_express.js"]}
+BUTTON = 25, 18
 
 
 def start_gateways(nginx, port, tmp_path):
@@ -43,12 +44,6 @@ def shop(request, nginx, tally, tmp_path):
     app.stop()
 
 
-def click(browser, count):
-    """A page answers no question while it navigates, so the button's place is fixed."""
-    for kind in ("mousePressed", "mouseReleased"):
-        browser.ask("Input.dispatchMouseEvent", type=kind, x=25, y=18, button="left", clickCount=count)
-
-
 @pytest.mark.parametrize("query", ["", "idempotency_key=KEY"], ids=["keyless", "with a key"])
 @pytest.mark.parametrize("slow", ["order", "receipt"])
 def test_a_double_click_orders_once_and_shows_the_page_of_a_single_click(shop, browser, tally, key, slow, query):
@@ -56,9 +51,9 @@ def test_a_double_click_orders_once_and_shows_the_page_of_a_single_click(shop, b
     port, has_waiter = shop
     tally.open("receipt" if slow == "order" else "order")
     browser.open(f"http://127.0.0.1:{port}/?{query.replace('KEY', key)}")
-    click(browser, 1)
+    browser.click_at(*BUTTON, 1)
     wait_until(lambda: tally.count(f"/{slow}") == 1, what="the first click")
-    click(browser, 2)
+    browser.click_at(*BUTTON, 2)
     wait_until(lambda: has_waiter() or tally.count(f"/{slow}") == 2, what="the second click")
     tally.open(slow)
     browser.wait("document.querySelector('h1')")

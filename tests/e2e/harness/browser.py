@@ -141,6 +141,10 @@ class Browser:
             const box = found.getBoundingClientRect();
             return [box.x + box.width / 2, box.y + box.height / 2];
         }})()""")
+        self.click_at(x, y, count)
+
+    def click_at(self, x, y, count=1):
+        """Also works while the page navigates, when it answers no question."""
         for kind in ("mousePressed", "mouseReleased"):
             self.ask("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=count)
 
