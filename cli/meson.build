@@ -82,6 +82,7 @@ idem_command = executable('idem', [
     'serve/describe.c',
     'serve/directive.c',
     'serve/directory.c',
+    'serve/effect.c',
     'serve/environment.c',
     'serve/file.c',
     'serve/find.c',

@@ -88,6 +88,14 @@ bool plan_stops_double_submits(const struct block *block);
 /* Writes the block's directives to out. */
 void plan_put(FILE *out, const struct plan *plan, const struct block *block);
 
+/* effect.c */
+
+/* Returns the block that takes a request.  The path must outlive it. */
+struct block plan_match(const struct plan *plan, const char *method, const char *path);
+/* Stores in *value what a --set or the contract gives the directive, or else usual.  False, said why. */
+bool plan_get_value(const struct block *route, const char *name, const char *usual, char **value);
+bool plan_is_observed(const struct plan *plan, const struct block *route);
+
 /* builtin.c */
 
 /* Fills defaults and options.  False, said why. */

@@ -15,40 +15,22 @@ struct summary {
 	bool observes, guards;
 };
 
-/* Stores in *value what a --set or the contract gives the directive, or else the default. */
-static bool
-get_value(const struct block *route, const char *name, const char *usual, char **value)
-{
-	const struct directive *set = plan_find(route, name);
-
-	if (set != NULL && !plan_contract_overrides(route, set))
-		return set_text(value, "%s", set->value);
-	return set_text(value, "%s", usual) && serve_get_contract_value(route->contract, name, value);
-}
-
-static bool
-is_observed(const struct plan *plan, const struct block *route)
-{
-	const struct directive *own = plan_find(route, "idempotency");
-
-	return own != NULL ? strstr(own->value, "observe") != NULL : strcmp(plan->serve->observe, "on") == 0;
-}
-
 static bool
 describe_route(const struct plan *plan, const struct block *route, char **text)
 {
 	static const char usual_key[] = "$http_idempotency_key";
 	char *methods = NULL, *required = NULL, *key = NULL;
-	bool observed = is_observed(plan, route), good;
+	bool observed = plan_is_observed(plan, route), good;
 
 	if (!route->guarded)
 		return set_text(text, "not guarded");
 	if (plan_stops_double_submits(route))
 		return set_text(text, "%s double submits, which need no key",
 		                observed ? "only observing" : "stopping");
-	good = get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
-	       get_value(route, "idempotency_required", plan_find_default(route, "required"), &required) &&
-	       get_value(route, "idempotency_key", usual_key, &key);
+	good = plan_get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
+	       plan_get_value(route, "idempotency_required", plan_find_default(route, "required"),
+	                      &required) &&
+	       plan_get_value(route, "idempotency_key", usual_key, &key);
 	if (good) {
 		bool needs_key = strstr(required, "off") == NULL;
 		char *optional = strstr(methods, " optional ");
@@ -161,7 +143,7 @@ static bool
 say_callers(struct summary *summary, const struct block *route)
 {
 	struct callers callers = plan_get_callers(summary->plan, route);
-	bool observed = is_observed(summary->plan, route);
+	bool observed = plan_is_observed(summary->plan, route);
 	const char *text = describe_callers(route, callers, observed, summary->plan->serve->caller != NULL);
 
 	summary->observes |= observed;
