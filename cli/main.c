@@ -13,16 +13,16 @@
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
 	command_health, command_fetch_jwks, command_contract, command_defaults, command_check, command_report,
-	command_setup;
+	command_setup, command_reload;
 
 /* Each list ends with NULL. */
 static const struct {
 	const char *title;
-	const struct command *commands[10];
+	const struct command *commands[11];
 } groups[] = {
 	{"Gateways and APIs",
-         {&command_setup, &command_serve, &command_check, &command_report, &command_health, &command_contract,
-          &command_defaults, &command_fetch_jwks, &command_key}},
+         {&command_setup, &command_serve, &command_reload, &command_check, &command_report, &command_health,
+          &command_contract, &command_defaults, &command_fetch_jwks, &command_key}},
 	{"Keys",
          {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
 	{"Stores", {&command_init, &command_doctor, &command_verify, &command_copy}},

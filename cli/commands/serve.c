@@ -5,7 +5,7 @@
 #include "http/defaults.h"
 #include "io/message.h"
 #include "runner/command.h"
-#include "serve/serve.h"
+#include "serve/control.h"
 #include "stores/address.h"
 
 static struct {
@@ -72,6 +72,23 @@ load(void *context, struct serve *serve)
 	       serve_note_environment(serve) && serve_complete(serve);
 }
 
+static void
+say_difference(void *data, const char *text, const char *cure)
+{
+	(void)data;
+	say("%s; %s", text, cure);
+}
+
+static int
+check(const struct serve *serve)
+{
+	int code = serve_check(serve);
+
+	if (code == EXIT_DONE && serve->config != NULL)
+		(void)control_tell_differences(serve->config, say_difference, NULL);
+	return code;
+}
+
 static int
 run(struct context *context)
 {
@@ -84,7 +101,7 @@ run(struct context *context)
 	else if (options.print_config)
 		code = serve_print_config(&serve) ? EXIT_DONE : EXIT_USAGE;
 	else
-		code = options.check ? serve_check(&serve) : serve_run(&serve, load, context);
+		code = options.check ? check(&serve) : serve_run(&serve, load, context);
 	serve_free(&serve);
 	return code;
 }
@@ -125,7 +142,8 @@ const struct command command_serve = {
 		"Each option can also come from the environment: --upstream-host is "
 		"IDEM_SERVE_UPSTREAM_HOST, and IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. "
 		"Put several values on separate lines.\n\n"
-		"SIGHUP reloads the files. SIGTERM, SIGINT and SIGQUIT stop the gateway when running "
+		"\"idem reload\" or SIGHUP reloads the files. SIGTERM, SIGINT and SIGQUIT stop the gateway "
+                "when running "
 		"requests have finished, and a second signal stops it at once. Exits with 1 if nginx fails, "
 		"and 2 if the configuration is invalid.\n\n"
 		"Examples:\n"

@@ -7,6 +7,7 @@
 #include "doctor/doctor.h"
 #include "io/exit_code.h"
 #include "io/text.h"
+#include "serve/control.h"
 #include "setup/probe.h"
 
 /* Runs the check of "idem serve --check", with its messages in a file.  Returns its exit code, or -1. */
@@ -176,9 +177,40 @@ reach(const char *listener)
 	return strncmp(listener, "[::]:", 5) == 0 ? pool_printf("[::1]%s", colon) : listener;
 }
 
+struct differences {
+	struct findings *findings;
+	size_t count;
+};
+
+static void
+warn_of_difference(void *data, const char *text, const char *cure)
+{
+	struct differences *differences = data;
+
+	found_warning(differences->findings, cure, "%s", text);
+	differences->count++;
+}
+
+/* All other checks are about the file, so this comes first. */
+static void
+check_loaded(struct findings *findings, const struct serve *serve)
+{
+	struct differences differences = {.findings = findings};
+	size_t gateways = control_tell_differences(serve->config, warn_of_difference, &differences);
+
+	if (differences.count > 0)
+		return;
+	if (gateways > 0)
+		found_ok(findings, "the running gateway has loaded %s", serve->config);
+	else
+		found_ok(findings, "no gateway of this user runs %s here, so only the file is checked",
+		         serve->config);
+}
+
 static void
 check_all(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
 {
+	check_loaded(findings, serve);
 	check_store(findings, serve, timeout_ms);
 	if (probe_api(findings, serve, timeout_ms))
 		check_callers(findings, serve, timeout_ms);

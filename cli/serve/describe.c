@@ -1,4 +1,4 @@
-/* Describes the options that were given, for the JSON log.  cli/report/settings.c reads that. */
+/* Describes the options that were given, for compare.c and for the JSON log, which "idem report" reads. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,28 +36,17 @@ has_public_value(const struct directive *directive)
 	       strcmp(directive->value, "off") == 0;
 }
 
+/* Adds the option to serve->given, and without its secrets to serve->shown. */
 static bool
-put_masked(FILE *out, const char *text, size_t len)
+add_option(struct serve *serve, const char *name, const char *value)
 {
-	char *copy = strndup(text, len);
-
-	if (copy == NULL)
-		return false;
-	copy[secrets_mask_paths(copy, len)] = '\0';
-	for (const char *p = copy; *p != '\0'; p++)
-		(void)fprintf(out, *p < ' ' || *p > '~' || strchr("%&\"\\", *p) != NULL ? "%%%02X" : "%c",
-		              (uint8_t)*p);
-	free(copy);
-	return true;
-}
-
-static bool
-put_option(FILE *out, const char *name, const char *value)
-{
-	bool is_set = strcmp(name, "set") == 0, is_store = strcmp(name, "store") == 0, withheld = false;
+	bool is_set = strcmp(name, "set") == 0, is_store = strcmp(name, "store") == 0, withheld = false, good;
 	const char *file = is_set || is_store ? serve_find_value_file(value) : NULL, *end;
 	struct directive directive = serve_parse_directive(value);
+	char *masked;
 
+	if (!words_add(&serve->given, "%s=%s", name, value))
+		return false;
 	/* A store's options are known, but any other query may have a key. */
 	if (file != NULL)
 		value = file;
@@ -68,28 +57,49 @@ put_option(FILE *out, const char *name, const char *value)
 	if (withheld && is_set && strstr(directive.name, "_header") != NULL && strchr(end, ' ') != NULL)
 		end = strchr(end, ' ') + 1; /* after the header's name */
 
-	(void)fprintf(out, "%s%s%s=", ftell(out) > 0 ? "&" : "", name, file != NULL ? "-file" : "");
-	return put_masked(out, value, (size_t)(end - value)) && fputs(withheld ? WITHHELD : "", out) != EOF;
+	masked = strndup(value, (size_t)(end - value));
+	if (masked == NULL)
+		return out_of_memory();
+	masked[secrets_mask_paths(masked, strlen(masked))] = '\0';
+	good = words_add(&serve->shown, "%s%s=%s%s", name, file != NULL ? "-file" : "", masked,
+	                 withheld ? WITHHELD : "");
+	free(masked);
+	return good;
+}
+
+static bool
+join_options(struct serve *serve)
+{
+	size_t len;
+	FILE *out = open_memstream(&serve->description, &len);
+	bool good;
+
+	if (out == NULL)
+		return out_of_memory();
+	for (size_t i = 0; i < serve->shown.count; i++) {
+		(void)fputs(i > 0 ? "&" : "", out);
+		for (const char *p = serve->shown.all[i]; *p != '\0'; p++)
+			(void)fprintf(out,
+			              *p < ' ' || *p > '~' || strchr("%&\"\\", *p) != NULL ? "%%%02X" : "%c",
+			              (uint8_t)*p);
+	}
+	good = ferror(out) == 0;
+	return (fclose(out) == 0 && good) || out_of_memory();
 }
 
 bool
 serve_describe(struct serve *serve)
 {
 	char config[PATH_MAX];
-	size_t len;
-	FILE *out = open_memstream(&serve->description, &len);
 	bool good = true;
 
-	if (out == NULL)
-		return out_of_memory();
 	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
 		struct words values = serve_get_values(serve, setting);
 
 		for (size_t i = 0; good && i < values.count; i++)
-			good = put_option(out, setting->name, values.all[i]);
+			good = add_option(serve, setting->name, values.all[i]);
 	}
 	if (serve->has_api_words && realpath(serve->config, config) != NULL)
-		good = good && put_option(out, "config", config);
-	good = good && ferror(out) == 0;
-	return (fclose(out) == 0 && good) || out_of_memory();
+		good = good && add_option(serve, "config", config);
+	return good && join_options(serve);
 }

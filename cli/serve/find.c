@@ -71,6 +71,7 @@ serve_has_safe_config(void)
 const char *
 serve_find_config(void)
 {
+	static bool has_said; /* a gateway looks again for each reload */
 	const char *named = getenv("IDEM_SERVE_CONFIG"), *danger;
 	struct stat file;
 
@@ -84,7 +85,9 @@ serve_find_config(void)
 		    danger);
 		return NULL;
 	}
-	say("using ./" CONFIG_FILE);
+	if (!has_said)
+		say("using ./" CONFIG_FILE);
+	has_said = true;
 	return CONFIG_FILE;
 }
 

@@ -24,6 +24,13 @@ bool plain_name_header(const char *header, char **variable);
 /* Splits the text at spaces.  Removes the quotes around a word, or around what follows its "=". */
 bool plain_split(const char *text, struct words *words);
 
+/* spell.c */
+
+/* Sets *line to "NAME VALUE" for a value of --set, or leaves it if only a line "set" can say that. */
+bool plain_spell(const char *set, char **line);
+/* Sets *text to the value, with "header NAME" in the place of each variable for a header. */
+bool plain_spell_headers(const char *value, char **text);
+
 /* caller.c */
 
 enum caller_kind { CALLER_HEADER, CALLER_COOKIE, CALLER_OIDC, CALLER_WHOAMI, CALLER_SHARED };

@@ -64,7 +64,9 @@ struct serve {
 	char *nginx, *module;
 	char *log_format; /* "text", "json", "short" */
 	char *log_file, *log_secret_file;
-	char *description; /* see serve_describe() */
+	char *description;         /* see serve_describe() */
+	struct words given, shown; /* likewise */
+	unsigned generation;       /* counts the reloads; see generation.c */
 
 	char *config;       /* the file that was read */
 	bool has_api_words; /* that file has a line of grammar.h */
@@ -203,8 +205,9 @@ bool serve_complete(struct serve *serve);
 #define WITHHELD IDEM_MASK
 
 /*
- * Sets serve->description to the options, as "NAME=VALUE&..." with percent-encoding and without secrets. Call
- * it before the defaults are set.  Logs the cause and returns false on failure.
+ * Lists each option as "NAME=VALUE" in serve->given, and without its secrets at the same index of
+ * serve->shown.  Joins those as serve->description, with "&" and percent-encoding.  Call it before the
+ * defaults are set.  Logs the cause and returns false on failure.
  */
 bool serve_describe(struct serve *serve);
 
@@ -481,6 +484,29 @@ const char *serve_temporary_place(size_t number);
 /* A new directory for nginx's files.  False, said why. */
 bool serve_make_directory(char ret[PATH_MAX]);
 void serve_remove_directory(const char *dir);
+
+/* running.c */
+
+/* Returns a socket that listens at, or is connected to, this name in a gateway's directory.  -1: errno says
+ * why. */
+int serve_open_socket(const char *dir, const char *name, bool listens);
+
+/*
+ * Lists the directories of the running gateways that have this socket: those that read the file, or with ""
+ * those that read none, or with NULL all.  They are this user's.  With a file, root finds every user's.
+ * False, said why.
+ */
+bool serve_list_running(const char *socket_name, const char *config, struct words *dirs);
+
+/* generation.c */
+
+#define GENERATION_SOCKET "g%u"
+
+/*
+ * Has nginx load its new configuration, and waits until only new workers take connections.  generation is
+ * that of the configuration in use.  False: nginx keeps the old one, and that was logged.
+ */
+bool serve_switch_generation(const char *dir, pid_t nginx, unsigned generation);
 
 /* config.c */
 

@@ -1,0 +1,432 @@
+/*
+ * Finds the changes after which a gateway would execute the retry of an earlier request again.
+ *
+ * It makes a sample request for each route and guarded path of both plans, and compares what they do with it.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "http/defaults.h"
+#include "io/secrets.h"
+#include "io/text.h"
+#include "serve/compare.h"
+#include "serve/plan.h"
+#include "stores/address.h"
+
+#define METHODS "POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK"
+
+/* No pattern has this text in a segment. */
+#define SAMPLE "<>"
+
+enum {
+	METHOD_LIST,
+	SCOPE,
+	FORMER_SCOPE,
+	FALLBACK_SCOPE,
+	KEY,
+	FORMER_KEY,
+	NAMESPACE,
+	BODY_RULES,
+	TTL,
+	VALUES
+};
+
+/* What a plan does with a request. */
+struct handling {
+	const struct serve *serve;
+	struct block block;
+	struct callers callers;
+	bool is_guarded, is_observed;
+	char *values[VALUES];
+};
+
+struct search {
+	struct plan running, next;
+	uint64_t changed_ago_ms;
+	struct comparison *comparison;
+	struct lookup cures; /* that were given */
+	const char *name;    /* of the sample's route */
+};
+
+static bool
+read_handling(const struct plan *plan, const char *method, const char *path, struct handling *handling)
+{
+	struct block block = plan_match(plan, method, path);
+	struct callers callers = plan_get_callers(plan, &block);
+	const char *scope = callers.whoami != NULL  ? "$idempotency_user"
+	                    : callers.token != NULL ? "$idempotency_caller"
+	                                            : "$http_authorization";
+	const struct {
+		const char *name, *usual;
+	} rows[VALUES] = {
+		[METHOD_LIST] = {"idempotency_methods", plan_find_default(&block, "methods")},
+		[SCOPE] = {"idempotency_scope", callers.scope != NULL ? callers.scope : scope},
+		[FORMER_SCOPE] = {"idempotency_former_scope", "off"},
+		[FALLBACK_SCOPE] = {"idempotency_fallback_scope", "off"},
+		[KEY] = {"idempotency_key", "$http_idempotency_key"},
+		[FORMER_KEY] = {"idempotency_former_key", "off"},
+		[NAMESPACE] = {"idempotency_namespace", "off"},
+		[BODY_RULES] = {"idempotency_fingerprint_body", ""},
+		[TTL] = {"idempotency_ttl", plan_find_default(&block, "ttl")},
+	};
+
+	*handling =
+		(struct handling){plan->serve, block, callers, .is_observed = plan_is_observed(plan, &block)};
+	for (size_t i = 0; i < VALUES; i++)
+		if (!plan_get_value(&block, rows[i].name, rows[i].usual, &handling->values[i]))
+			return false;
+	handling->is_guarded =
+		block.guarded && is_listed(handling->values[METHOD_LIST], method, strlen(method));
+	return true;
+}
+
+static void
+free_handling(struct handling *handling)
+{
+	for (size_t i = 0; i < VALUES; i++)
+		free(handling->values[i]);
+}
+
+static bool
+is_same(const char *one, const char *other)
+{
+	return strcmp(one, other) == 0;
+}
+
+/* Of the routes that have the same cure, only the first is named. */
+static bool
+add_risk(struct search *search, const char *what, const char *cure)
+{
+	struct comparison *found = search->comparison;
+
+	if (lookup_get(&search->cures, cure, strlen(cure)) != NULL)
+		return true;
+	if (!lookup_set(&search->cures, cure, strlen(cure), search) ||
+	    !words_add(&found->risks, "%s %s, so retries of earlier requests are executed again",
+	               search->name, what) ||
+	    !words_add(&found->cures, "%s", cure))
+		return false;
+	for (size_t i = 0; i < 2; i++) {
+		char *text = (i == 0 ? found->risks : found->cures).all[found->risks.count - 1];
+
+		text[secrets_mask_paths(text, strlen(text))] = '\0';
+	}
+	return true;
+}
+
+/* A route that has its own value also needs its own former one. */
+static bool
+add_former_line(struct search *search, const char *what, const char *name, const char *value,
+                const struct route *route)
+{
+	char *cure = NULL;
+	bool good =
+		route != NULL
+			? set_text(&cure, "add %s=\"%s\" to the line \"route %s\", and keep it for one ttl",
+	                           name, value, route->name)
+			: set_text(&cure, "add the line \"%s %s\", and keep it for one ttl", name, value);
+
+	good = good && add_risk(search, what, cure);
+	free(cure);
+	return good;
+}
+
+/* ---- callers ---- */
+
+/* Whether a scope is required does not change its value. */
+static bool
+is_same_scope(const char *one_text, const char *other_text)
+{
+	struct serve_scope one = serve_split_scope(one_text), other = serve_split_scope(other_text);
+
+	return one.len - 2 * one.quoted == other.len - 2 * other.quoted &&
+	       memcmp(one.expression + one.quoted, other.expression + other.quoted,
+	              one.len - 2 * one.quoted) == 0 &&
+	       is_same(one.trust, " unverified") == is_same(other.trust, " unverified");
+}
+
+/* Tells whether both texts have the same word that begins like this, or both have none. */
+static bool
+have_same_word(const char *one, const char *other, const char *start)
+{
+	const char *first = strstr(one, start), *second = strstr(other, start);
+
+	if (first == NULL || second == NULL)
+		return first == second;
+	first += strlen(start);
+	second += strlen(start);
+	return strcspn(first, " ") == strcspn(second, " ") && memcmp(first, second, strcspn(first, " ")) == 0;
+}
+
+/* Tells whether the variables of the old scope still get their values from the same issuer or route. */
+static bool
+keeps_lookup(const struct handling *old, const struct handling *new)
+{
+	const struct callers *then = &old->callers, *now = &new->callers;
+
+	if (strstr(old->values[SCOPE], "idempotency_user") != NULL && then->whoami != NULL &&
+	    now->whoami != NULL)
+		return have_same_word(then->whoami, now->whoami, "") &&
+		       have_same_word(then->whoami, now->whoami, " ");
+	if (strstr(old->values[SCOPE], "idempotency_caller") != NULL && then->token != NULL &&
+	    now->token != NULL)
+		return have_same_word(then->token, now->token, " issuer=");
+	return true;
+}
+
+static bool
+knows_scope(const struct handling *handling, const char *scope)
+{
+	return is_same_scope(scope, handling->values[SCOPE]) ||
+	       is_same_scope(scope, handling->values[FORMER_SCOPE]);
+}
+
+/* Returns the value of "caller" that gives the scope, or NULL if a scope in nginx's words does. */
+static const char *
+find_caller(const struct handling *handling)
+{
+	if (handling->block.caller == CALLER_OF_ROUTE)
+		return handling->block.line->caller;
+	if (handling->block.caller == CALLER_INHERITED && handling->serve->caller != NULL &&
+	    plan_find(&handling->block, "idempotency_scope") == NULL)
+		return handling->serve->caller;
+	return is_same_scope(handling->values[SCOPE], "$http_authorization") ? "header Authorization" : NULL;
+}
+
+static bool
+compare_callers(struct search *search, const struct handling *old, const struct handling *new)
+{
+	const char *what = "has another caller", *caller = find_caller(old);
+	bool is_of_route = old->block.caller != CALLER_INHERITED || new->block.caller != CALLER_INHERITED;
+
+	search->comparison->changes_ids |= !is_same_scope(old->values[SCOPE], new->values[SCOPE]);
+	if (!keeps_lookup(old, new))
+		return add_risk(
+			search, what,
+			"keep the old issuer or whoami, unless the new one gives each user the same name");
+	if (!is_same(old->values[FALLBACK_SCOPE], "off") &&
+	    !is_same_scope(old->values[FALLBACK_SCOPE], new->values[FALLBACK_SCOPE]) &&
+	    !knows_scope(new, old->values[FALLBACK_SCOPE]))
+		return add_risk(search, "has another fallback-scope",
+		                "keep the old one until no retry can come");
+	if (knows_scope(new, old->values[SCOPE]))
+		return true;
+	return add_former_line(search, what, caller != NULL ? "former-caller" : "former-scope",
+	                       caller != NULL ? caller : old->values[SCOPE],
+	                       is_of_route ? new->block.line : NULL);
+}
+
+/* ---- keys ---- */
+
+/* Tells whether a key with alternatives, as in "A or B", has all those of the old one. */
+static bool
+has_alternatives(const char *key, const char *old)
+{
+	size_t len = strlen(old);
+
+	for (const char *at = key; at != NULL; at = strstr(at, " or ")) {
+		at += at > key ? strlen(" or ") : 0;
+		if (strncmp(at, old, len) == 0 &&
+		    (at[len] == '\0' || strncmp(at + len, " or ", strlen(" or ")) == 0))
+			return true;
+	}
+	return false;
+}
+
+static bool
+knows_key(const struct handling *handling, const char *key)
+{
+	return has_alternatives(handling->values[KEY], key) || is_same(handling->values[FORMER_KEY], key);
+}
+
+static bool
+has_own_key(const struct handling *handling)
+{
+	const struct directive *key = plan_find(&handling->block, "idempotency_key");
+
+	return handling->block.contract != NULL || (key != NULL && key->of_route);
+}
+
+static bool
+compare_keys(struct search *search, const struct handling *old, const struct handling *new)
+{
+	const char *what = "has another key", *key = old->values[KEY];
+	char *spelled = NULL;
+	bool good;
+
+	search->comparison->changes_ids |= !is_same(key, new->values[KEY]);
+	if (!is_same(old->values[NAMESPACE], new->values[NAMESPACE]))
+		return add_risk(search, "has another contract or namespace",
+		                "keep the old one until no retry can come");
+	if (serve_is_for_webhooks(old->block.contract) &&
+	    !is_same(old->values[BODY_RULES], new->values[BODY_RULES]))
+		return add_risk(search, "reads its events' bodies in another way",
+		                "change fingerprint-body only while no event is pending");
+	if (knows_key(new, key))
+		return true;
+	if (strchr(key, '=') != NULL || strchr(key, ' ') != NULL)
+		return add_risk(search, what, "keep the old key as an alternative, as in \"key NEW or OLD\"");
+	good = plain_spell_headers(key, &spelled) &&
+	       add_former_line(search, what, "former-key", spelled,
+	                       has_own_key(old) || has_own_key(new) ? new->block.line : NULL);
+	free(spelled);
+	return good;
+}
+
+/* Records under a former value can exist until one ttl after the change. */
+static bool
+compare_former_values(struct search *search, const struct handling *old, const struct handling *new)
+{
+	const char *scope = old->values[FORMER_SCOPE], *key = old->values[FORMER_KEY];
+	uint64_t ttl_ms;
+
+	if (!idem_read_time(old->values[TTL], &ttl_ms) || search->changed_ago_ms >= ttl_ms)
+		return true;
+	if (!is_same(scope, "off") && !knows_scope(new, scope))
+		return add_risk(search, "loses its former caller",
+		                "keep former-caller until one ttl has passed since the change");
+	return is_same(key, "off") || knows_key(new, key) ||
+	       add_risk(search, "loses its former key",
+	                "keep former-key until one ttl has passed since the change");
+}
+
+/* ---- the store ---- */
+
+static bool
+have_same_option(const char *one, const char *other, const char *name)
+{
+	const char *uris[] = {one, other}, *values[] = {"", ""};
+
+	for (size_t i = 0; i < 2; i++)
+		for (const char *at = strchr(uris[i], '?'); at != NULL; at = strchr(at + 1, '&'))
+			if (strncmp(at + 1, name, strlen(name)) == 0)
+				values[i] = at + 1;
+	return strcspn(values[0], "&") == strcspn(values[1], "&") &&
+	       memcmp(values[0], values[1], strcspn(values[0], "&")) == 0;
+}
+
+/* A password, a size or a timeout does not change where the keys are. */
+static bool
+is_same_store(const char *one, const char *other)
+{
+	static const char *const places[] = {
+		"prefix=", "schema=", "host=", "port=", "dbname=", "service=", "db="};
+
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
+		if (!have_same_option(one, other, places[i]))
+			return false;
+	return is_same(PUBLIC_ADDRESS(one), PUBLIC_ADDRESS(other));
+}
+
+/* ---- samples ---- */
+
+static bool
+compare_handlings(struct search *search, const struct handling *old, const struct handling *new)
+{
+	if (!old->is_guarded || old->is_observed)
+		return true;
+	if (!new->is_guarded) {
+		char *cure = NULL;
+		bool good = set_text(&cure, "keep %s until its clients no longer retry", search->name) &&
+		            add_risk(search, "is no longer guarded", cure);
+
+		free(cure);
+		return good;
+	}
+	if (new->is_observed)
+		return add_risk(search, "is only observed",
+		                "keep \"observe off\", unless the guard itself does harm");
+	if (plan_stops_double_submits(&old->block) && !plan_stops_double_submits(&new->block))
+		return add_risk(search, "no longer stops double submits",
+		                "keep contract=double-submit until its clients send keys");
+	if (!is_same_store(old->serve->store, new->serve->store) &&
+	    !add_risk(
+		    search, "has another store",
+		    "first copy the keys with \"idem copy\", unless this is a new address of the same store"))
+		return false;
+	return compare_callers(search, old, new) && compare_keys(search, old, new) &&
+	       compare_former_values(search, old, new);
+}
+
+static bool
+compare_request(struct search *search, const char *method, const char *path, const char *pattern)
+{
+	struct handling old = {0}, new = {0};
+	char *name = NULL;
+	bool good = read_handling(&search->running, method, path, &old) &&
+	            read_handling(&search->next, method, path, &new) &&
+	            set_text(&name, "%s %s", method, pattern);
+
+	search->name = name;
+	good = good && compare_handlings(search, &old, &new);
+	free(name);
+	free_handling(&old);
+	free_handling(&new);
+	return good;
+}
+
+/* Makes a path that the pattern matches. */
+static bool
+make_sample(const char *pattern, char **path)
+{
+	bool good = set_text(path, "%s", "");
+
+	for (size_t len; good && *pattern != '\0'; pattern += len) {
+		bool is_parameter =
+			*pattern == '{' || *pattern == '*' || (*pattern == ':' && pattern[-1] == '/');
+
+		len = !is_parameter ? 1 : *pattern == '{' ? strcspn(pattern, "}") + 1 : strcspn(pattern, "/");
+		good = is_parameter ? set_text(path, "%s" SAMPLE, *path)
+		                    : set_text(path, "%s%c", *path, *pattern);
+	}
+	return good;
+}
+
+static bool
+compare_methods(struct search *search, const char *methods, const char *path, const char *pattern)
+{
+	char method[sizeof "PROPPATCH"];
+	bool good = true;
+
+	for (size_t len; good && *methods != '\0'; methods += len + (methods[len] != '\0')) {
+		len = strcspn(methods, " ,");
+		(void)snprintf(method, sizeof method, "%.*s", (int)len, methods);
+		good = compare_request(search, method, path, pattern);
+	}
+	return good;
+}
+
+static bool
+compare_samples(struct search *search, const struct plan *plan)
+{
+	char *path = NULL, *pattern = NULL;
+	bool good = true;
+
+	for (size_t i = 0; good && i < plan->serve->routes.count; i++) {
+		const struct route *route = &plan->serve->sorted_routes[i];
+
+		good = make_sample(route->pattern, &path) &&
+		       compare_methods(search, route->methods, path, route->pattern);
+	}
+	for (size_t i = 0; good && i < plan->paths.count; i++)
+		good = set_text(&path, "%s" SAMPLE, plan->paths.all[i]) &&
+		       set_text(&pattern, "%s*", plan->paths.all[i]) &&
+		       compare_methods(search, METHODS, path, pattern);
+	free(path);
+	free(pattern);
+	return good;
+}
+
+bool
+serve_find_risks(const struct serve *running, const struct serve *next, uint64_t changed_ago_ms,
+                 struct comparison *comparison)
+{
+	struct search search = {.changed_ago_ms = changed_ago_ms, .comparison = comparison};
+	bool good = plan_make(&search.running, running) && plan_make(&search.next, next) &&
+	            compare_samples(&search, &search.running) && compare_samples(&search, &search.next);
+
+	plan_free(&search.running);
+	plan_free(&search.next);
+	lookup_free(&search.cures);
+	return good;
+}

@@ -1,0 +1,249 @@
+"""idem reload, the doctor and --check compare idem.conf with the gateway that runs it."""
+import os
+import signal
+import socket
+import subprocess
+import uuid
+
+import pytest
+
+from harness.client import request
+from harness.idem import IDEM, at_a_terminal, idem
+from harness.outcomes import describe
+from harness.ports import free_port
+from harness.redis import Redis
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.memory_only("the file has its own store")
+
+CALLER, ROUTE = "caller header X-Api-Key", "route POST /users/{id}/orders"
+OTHER = "caller header X-User"
+RISK = "so retries of earlier requests are executed again"
+
+
+class Site:
+    """A directory with an idem.conf, and its gateway."""
+
+    def __init__(self, home, tally):
+        self.home, self.tally, self.port, self.process = home, tally, free_port(), None
+        self.env = {"TMPDIR": str(home)}
+        self.store = f"store lmdb:{home}/keys"
+
+    def write(self, *lines):
+        store = [] if any(line.startswith("store ") for line in lines) else [self.store]
+        user = ["user root"] if os.geteuid() == 0 else []
+        (self.home / "idem.conf").write_text("\n".join(
+            ["defaults 0.5", f"upstream http://127.0.0.1:{self.tally.port}", f"listen 127.0.0.1:{self.port}", "workers 4", *user, *store, *lines, ""]))
+
+    def start(self, *lines, flags=()):
+        self.write(*lines)
+        with open(self.home / "log", "wb") as log:
+            self.process = subprocess.Popen([IDEM, "serve", *flags], cwd=self.home, env=os.environ | self.env, stdout=log, stderr=log)
+        wait_until(lambda: self.run("health") and idem.code == 0, what="the gateway")
+        return self
+
+    def run(self, *words):
+        """Returns all that the command prints."""
+        return idem(*words, code=None, cwd=self.home, env=self.env, stdin=subprocess.DEVNULL) + idem.said
+
+    def reload(self, *lines, words=(), code=0):
+        self.write(*lines)
+        text = self.run("reload", *words)
+        assert idem.code == code, text
+        return text
+
+    def send(self, key, path="/users/7/orders"):
+        return describe(request(self, path, key, headers=[("X-Api-Key", "app"), ("X-User", "ann"), ("X-Order", f"order-{key}")]))
+
+    def log(self):
+        return (self.home / "log").read_text()
+
+
+@pytest.fixture
+def site(tmp_path, tally):
+    started = Site(tmp_path, tally)
+    yield started
+    if started.process:
+        started.process.terminate()
+        assert started.process.wait(30) == 0
+
+
+def test_a_reload_prints_the_changed_lines_which_hold_for_the_very_next_request(site):
+    site.start(CALLER, ROUTE, "observe on", "ttl 2d")
+    text = site.reload(CALLER, ROUTE, "observe off", "ttl 2d", "in-doubt retry", "key header Idempotency-Key or header X-Id")
+    assert [line for line in text.splitlines() if line[0] in "+-"] == [
+        "- observe on", "+ in-doubt retry", "+ key header idempotency-key or header x-id", "+ observe off"]
+    assert "The gateway has reloaded." in text
+    site.reload(CALLER, ROUTE, words=["--yes"])
+    for required in ["off", "on"] * 3:
+        site.reload(CALLER, ROUTE, f"required {required}")
+        assert {site.send(None) for _ in range(8)} == {"200" if required == "off" else "400 key-missing"}
+    assert "No line has changed." in site.reload(CALLER, ROUTE, "required on")
+
+
+def test_the_doctor_says_first_that_the_file_is_not_loaded(site):
+    site.start(CALLER, ROUTE, "observe on", "log-format json")
+    assert site.run("doctor", "idem.conf").startswith("ok       the running gateway has loaded idem.conf")
+    usual = idem.code
+    site.write(CALLER, ROUTE, "observe off", "log-format json")
+    first = site.run("doctor", "idem.conf").splitlines()[0]
+    assert first == ('warning  the running gateway has not loaded idem.conf: it still has "observe on", and lacks "observe off"'
+                     ' — run "idem reload"') and idem.code == usual
+    assert "has not loaded" in site.run("serve", "--check") and idem.code == 0
+    site.run("reload")
+    assert "has not loaded" not in site.run("doctor", "idem.conf")
+
+
+def test_flags_and_variables_of_the_gateway_are_no_difference(site):
+    site.env["IDEM_SERVE_WAIT"] = "3s"
+    site.start(CALLER, ROUTE, "ttl 2d", flags=["--ttl", "3d"])
+    del site.env["IDEM_SERVE_WAIT"]
+    assert "No line has changed." in site.reload(CALLER, ROUTE, "ttl 2d")
+
+
+# What runs, what is written, the line that the refusal names, and the file with that line.
+CURABLE = {
+    "caller": ([CALLER, ROUTE], [OTHER, ROUTE], 'add the line "former-caller header X-Api-Key"', [OTHER, "former-caller header X-Api-Key", ROUTE]),
+    "tenant": ([CALLER, ROUTE], [CALLER + " tenant=host", ROUTE], '"former-caller header X-Api-Key"',
+               [CALLER + " tenant=host", "former-caller header X-Api-Key", ROUTE]),
+    "route's caller": ([CALLER, ROUTE], [CALLER, f'{ROUTE} caller="header X-User"'], f'add former-caller="header X-Api-Key" to the line "{ROUTE}"',
+                       [CALLER, f'{ROUTE} caller="header X-User" former-caller="header X-Api-Key"']),
+    "new route within a prefix": ([CALLER, "guard /users"], [CALLER, "guard /users", f"{ROUTE} caller=shared"], 'former-caller="header X-Api-Key"',
+                                  [CALLER, "guard /users", f'{ROUTE} caller=shared former-caller="header X-Api-Key"']),
+    "key": ([CALLER, ROUTE], [CALLER, ROUTE, "key header X-Order"], 'add the line "former-key header idempotency-key"',
+            [CALLER, ROUTE, "key header X-Order", "former-key header idempotency-key"]),
+    "scope": (["scope $http_x_api_key", ROUTE], [OTHER, ROUTE], 'add the line "former-scope $http_x_api_key"', [OTHER, ROUTE, "former-scope $http_x_api_key"]),
+}
+
+
+@pytest.mark.parametrize("before, mistake, cure, after", CURABLE.values(), ids=list(CURABLE))
+def test_a_change_that_hides_records_is_refused_with_the_line_that_keeps_them(site, key, before, mistake, cure, after):
+    assert site.start(*before).send(key) == "200"
+    text = site.reload(*mistake, code=1)
+    assert RISK in text and cure in text and "--yes" in text
+    assert site.send(key) == "200 replayed"
+    assert cure in site.run("doctor", "idem.conf") and cure in site.run("serve", "--check")
+    site.reload(*after)
+    assert site.send(key) == "200 replayed"
+
+
+HARMFUL = {
+    "observe": ([CALLER, ROUTE, "observe on"], "is only observed"),
+    "route's observe": ([CALLER, ROUTE + " observe=on"], "is only observed"),
+    "route": ([CALLER, "route POST /orders"], "POST /users/{id}/orders is no longer guarded"),
+    "method": ([CALLER, ROUTE.replace("POST", "PUT")], "is no longer guarded"),
+    "exception": ([CALLER, ROUTE, "route POST /users/7/orders off"], "POST /users/7/orders is no longer guarded"),
+    "store": ([CALLER, ROUTE, "store memory:"], "idem copy"),
+    "namespace": ([CALLER, ROUTE, "namespace orders"], "another contract or namespace"),
+    "caller": ([OTHER, ROUTE], "has another caller"),
+}
+
+
+@pytest.mark.parametrize("lines, said", HARMFUL.values(), ids=list(HARMFUL))
+def test_what_is_refused_does_run_a_retry_again_once_it_is_confirmed(site, tally, lines, said):
+    key = "order-1"
+    site.start(CALLER, ROUTE).send(key)
+    assert said in site.reload(*lines, words=["--dry-run"], code=1) and said in site.reload(*lines, code=1)
+    assert site.send(key) == "200 replayed"
+    site.reload(*lines, words=["--yes"])
+    assert site.send(key) == "200" and tally.count("/users/7/orders") == 2 and RISK in site.log()
+
+
+@pytest.mark.parametrize("lines", [
+    [CALLER, ROUTE + " ttl=1h required=off", "route POST /other"], [CALLER, "guard /"], [CALLER, "route POST,PUT /users/:user/*"],
+    ["caller header x-api-key", ROUTE], ["scope $http_x_api_key", ROUTE], [CALLER, ROUTE + " contract=double-submit"],
+    [CALLER, ROUTE, "route POST /new caller=shared", "route POST /hooks contract=stripe-webhooks"], [CALLER, ROUTE, "store-error pass"]])
+def test_a_change_that_keeps_all_records_needs_no_confirmation(site, key, lines):
+    site.start(CALLER, ROUTE).send(key)
+    site.reload(*lines)
+    assert site.send(key) == "200 replayed"
+
+
+def test_a_dry_run_may_change_anything(site):
+    site.start(CALLER, ROUTE, "observe on").reload(OTHER, "route POST /other", "observe on")
+
+
+def test_both_rounds_of_a_change_pass_but_the_former_caller_must_stay_for_one_ttl(site):
+    site.start(CALLER, ROUTE, "former-caller shared").reload(CALLER, ROUTE)
+    site.reload(CALLER, "former-caller header X-User", ROUTE)
+    site.reload(OTHER, "former-caller header X-Api-Key", ROUTE)
+    assert "keep former-caller until one ttl has passed" in site.reload(OTHER, ROUTE, code=1)
+
+
+def test_another_route_for_the_current_user_is_refused(site):
+    site.start("caller whoami /me /id", ROUTE).reload("caller whoami /me /id cache=5s", ROUTE)
+    assert "has another caller" in site.reload("caller whoami /me /account/id", ROUTE, code=1)
+
+
+def test_a_password_may_change_and_is_never_printed(site):
+    server = Redis()
+    store = f"store redis://default:%s@127.0.0.1:{server.port}"
+    try:
+        site.start(CALLER, ROUTE, store % "first-secret")
+        texts = [site.reload(CALLER, ROUTE, store % "second-secret"), site.reload(CALLER, ROUTE, store % "third-secret" + "?prefix=b", code=1)]
+        assert "+ store ***" in texts[0] and "has another store" in texts[1]
+        assert "-secret" not in "".join([*texts, site.run("doctor", "idem.conf"), site.log()])
+    finally:
+        server.stop()
+
+
+def test_an_invalid_file_is_refused_with_its_line(site, key):
+    site.start(CALLER, ROUTE).send(key)
+    for line in "tll 2d", "ttl soon":
+        text = site.reload(CALLER, ROUTE, line, code=2)
+        assert "idem.conf, line" in text and "the old configuration stays in use" in text
+    assert site.send(key) == "200 replayed" and "the reload failed" in site.log()
+
+
+def test_what_only_the_running_nginx_refuses_is_a_failure_too(site):
+    with socket.create_server(("127.0.0.1", free_port())) as taken:
+        lines = [CALLER, ROUTE, "required off", f"status 127.0.0.1:{taken.getsockname()[1]}"]
+        assert "a new port is in use" in site.start(CALLER, ROUTE).reload(*lines, code=2)
+        assert site.send(None) == "400 key-missing"
+    assert "+ required off" in site.reload(*lines) and site.send(None) == "200"
+
+
+@pytest.mark.parametrize("typed, code, retry", [("n\n", 1, "200 replayed"), ("y\n", 0, "200")])
+def test_a_terminal_is_asked(site, typed, code, retry):
+    site.start(CALLER, ROUTE).send("order-1")
+    site.write(OTHER, ROUTE)
+    ended, seen = at_a_terminal("reload", str(site.home / "idem.conf"), typed=typed, env=site.env)
+    assert (ended, seen.count("+ " + OTHER), site.send("order-1")) == (code, 1, retry) and "[y/N]" in seen
+
+
+def test_sighup_applies_any_change_and_logs_its_risk(site):
+    site.start(CALLER, ROUTE).send("order-1")
+    site.write(OTHER, ROUTE)
+    site.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: RISK in site.log())
+    assert site.send("order-1") == "200" and "has loaded" in site.run("doctor", "idem.conf")
+
+
+def test_each_command_takes_only_the_gateway_of_its_directory(site, tally):
+    (site.home / "other").mkdir()
+    other = Site(site.home / "other", tally)
+    other.env = site.start(CALLER, ROUTE).env
+    other.write(CALLER, ROUTE)
+    assert "no gateway is running with idem.conf" in other.run("reload") and idem.code == 3
+    assert "no gateway is listening with ./idem.conf" in other.run("health") and idem.code == 1
+    assert "only the file is checked" in other.run("doctor", "idem.conf")
+
+
+def test_a_gateway_without_a_file_reloads_too(serve, tmp_path):
+    env = {"TMPDIR": serve().ready().directory}
+    assert "has reloaded" in idem("reload", cwd=tmp_path, env=env, code=None) and idem.code == 0
+    serve(directory=tmp_path, own_store=False, *("--store", "memory:")).ready()
+    idem("reload", cwd=tmp_path, env=env, code=2)
+    assert "2 gateways" in idem.said
+
+
+def test_retries_run_once_while_the_gateway_reloads(site, tally):
+    site.start(CALLER, ROUTE)
+    keys = [str(uuid.uuid4()) for _ in range(5)]
+    for days, key in enumerate(keys, 1):
+        site.write(CALLER, ROUTE, f"ttl {days}d")
+        with subprocess.Popen([IDEM, "reload"], cwd=site.home, env=os.environ | site.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as reloading:
+            site.send(key)
+            assert f"+ ttl {days}d" in reloading.communicate(timeout=60)[0].decode() and reloading.returncode == 0
+        assert site.send(key) == "200 replayed"
+    assert tally.count("/users/7/orders") == len(keys)
