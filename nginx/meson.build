@@ -65,6 +65,7 @@ module_sources = files(
   'log/body.c',
   'log/failure.c',
   'log/pseudonym.c',
+  'log/scope.c',
   'log/setup.c',
   'log/submit.c',
   'log/traits.c',

@@ -35,6 +35,11 @@ ngx_int_t ngx_http_idempotency_init_log_secret(ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_pseudonym(ngx_http_request_t *r, u_char purpose,
     ngx_str_t *parts, ngx_uint_t n, ngx_str_t *pseudonym);
 
+/* scope.c */
+
+ngx_int_t ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
+    ngx_str_t *scope);
+
 /* setup.c */
 
 ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_defaults;
@@ -54,8 +59,6 @@ ngx_http_idempotency_logged_t  ngx_http_idempotency_logged_traits;
 /* variables.c */
 
 ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
-ngx_int_t ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,
-    ngx_str_t *scope);
 
 
 #define ngx_http_idempotency_has_verified_scope(conf)                         \
