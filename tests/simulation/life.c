@@ -6,9 +6,11 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "engine/guard_submit.h"
 #include "simulation.h"
 
 #define STEPS 60
+#define PLANNED_CALLS 16 /* in a step; further ones work */
 
 /* So many lives see everything that is counted. */
 #define ENOUGH_LIVES 1000
@@ -61,21 +63,12 @@ require(bool holds, const char *what)
 }
 
 static void
-begin(void)
+make_world(void)
 {
-	static const char *const casts[CASTS] = {"credentials", "hosts", "users", "jobs"};
-	static const char *const ways[WAYS] = {"reject", "retry", "ask"};
-
 	life = (struct life){.dice = seed * 2654435761U, .loop = sim_loop_make()};
-	life.cast = draw(2) ? draw(CASTS) : draw(HOSTS + 1);
-	life.way = draw(WAYS);
 	life.fault_rate = 2 * draw(3);
 	life.work_rate = draw(4);
 	life.is_rough = draw(4) > 0;
-	/* Level 0.4 replays a key to every host, and releases it after a 307. */
-	life.has_old_node = life.cast != HOSTS && draw(5) == 0;
-	if (life.cast != JOBS && draw(4) == 0)
-		life.redirect = life.has_old_node || draw(2) ? 301 : 307;
 	life.store = sim_store_make(&life.loop);
 	life.store.takes_riders = draw(4) > 0;
 	life.env = (struct idem_guard_env){.store = &life.store.base,
@@ -84,29 +77,55 @@ begin(void)
 	                                   .random_data = &life.dice,
 	                                   .store_timeout_ms = 1000};
 	operator_equip_store();
+}
+
+static void
+begin(void)
+{
+	static const char *const casts[CASTS] = {"credentials", "hosts", "users", "jobs"};
+	static const char *const ways[WAYS] = {"reject", "retry", "ask"};
+
+	make_world();
+	life.cast = draw(2) ? draw(CASTS) : draw(HOSTS + 1);
+	life.way = draw(WAYS);
+	/* Level 0.4 replays a key to every host, and releases it after a 307. */
+	life.has_old_node = life.cast != HOSTS && draw(5) == 0;
+	if (life.cast != JOBS && draw(4) == 0)
+		life.redirect = life.has_old_node || draw(2) ? 301 : 307;
 	for (struct node *node = nodes; node < nodes + NODES; node++)
 		node_start(node);
 	tell("%s, in doubt: %s, %u faults in 16 calls, node 0 at level %s", casts[life.cast], ways[life.way],
 	     life.fault_rate, life.has_old_node ? "0.4" : "0.5");
 }
 
+unsigned
+count_failures(void)
+{
+	unsigned count = life.failures;
+
+	for (size_t i = 0; i < life.store.calls && i < PLANNED_CALLS; i++)
+		count += life.store.faults[i] > SIM_LATE;
+	return count;
+}
+
 static void
 plan_faults(void)
 {
+	life.failures = count_failures();
 	life.store.calls = 0;
-	for (size_t i = 0; i < 16; i++)
+	for (size_t i = 0; i < PLANNED_CALLS; i++)
 		life.store.faults[i] = draw(draw(16) < life.fault_rate ? SIM_FAULTS : SIM_LATE + 1);
 }
 
 /* Lets all requests end, and whatever their guards do afterwards. */
 static void
-drain(void)
+drain(void (*act)(struct node *))
 {
 	for (unsigned round = 0; life.env.busy > 0; round++) {
 		require(round < 1000, "a request hangs");
 		for (struct node *node = nodes; node < nodes + NODES; node++)
 			if (node->at == HANDLING || node->at == ASKED)
-				node_act(node);
+				act(node);
 		sim_pass(&life.loop, 500);
 		check_expiry();
 	}
@@ -122,7 +141,7 @@ take_step(void)
 {
 	plan_faults();
 	if (!life.has_new_scope && draw(4 * STEPS) == 0) {
-		drain();
+		drain(node_act);
 		tell("the scope changes");
 		life.has_new_scope = true;
 	} else if (life.is_rough && draw(16) == 0) {
@@ -132,6 +151,8 @@ take_step(void)
 	} else {
 		node_act(&nodes[draw(NODES)]);
 	}
+	if (life.is_rough && draw(2))
+		purge_take_step();
 	if (draw(6) > 0)
 		sim_pass(&life.loop, draw(30));
 	else
@@ -155,9 +176,16 @@ run_at_last(void)
 		operator_resolve(sender, true);
 	}
 	node_send(&nodes[NODES - 1], draw(SENDERS), FIRST);
-	drain();
+	drain(node_act);
 	require(has_any_effect(), "a request that never ran cannot run");
 	sights[LAST_RUNS]++;
+}
+
+static void
+require_empty_store(void)
+{
+	for (size_t i = 0; i < SIM_CELLS; i++)
+		require(!sim_is_live(&life.store, &life.store.cells[i]), "the store does not end empty");
 }
 
 static void
@@ -166,13 +194,30 @@ live(void)
 	begin();
 	for (unsigned step = 0; step < STEPS && !life.has_expired; step++)
 		take_step();
-	drain();
+	drain(node_act);
 	if (!has_any_effect())
 		run_at_last();
 	/* A host's pin is kept for two ttls. */
 	sim_pass(&life.loop, (life.cast == HOSTS || life.cast == USERS ? 2 * TTL_MS : TTL_MS) + TTL_MS / 8);
-	for (size_t i = 0; i < SIM_CELLS; i++)
-		require(!sim_is_live(&life.store, &life.store.cells[i]), "the store does not end empty");
+	require_empty_store();
+}
+
+/* It ends before a turn or an alias can expire. */
+static void
+live_with_forms(void)
+{
+	make_world();
+	forms_start();
+	for (unsigned step = 0; step < FORM_STEPS && life.loop.now_ms < IDEM_TURN_MS / 2; step++) {
+		plan_faults();
+		forms_act(&nodes[draw(NODES)]);
+		purge_take_step();
+		sim_pass(&life.loop, draw(draw(5) > 0 ? 30 : draw(4) > 0 ? 8000 : 90000));
+	}
+	drain(forms_act);
+	forms_stop();
+	sim_pass(&life.loop, IDEM_TURN_MS + IDEM_WINDOW_MAX_MS + QUIET_MS);
+	require_empty_store();
 }
 
 int
@@ -185,7 +230,11 @@ main(int argc, char **argv)
 	                                          "executions after a redirect",
 	                                          "questions",
 	                                          "resolutions by an operator",
-	                                          "keys that ran only in the end"};
+	                                          "keys that ran only in the end",
+	                                          "orphans purged",
+	                                          "second clicks replayed",
+	                                          "more of those with a renewed session",
+	                                          "forms executed again after an edit"};
 	unsigned first = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 0;
 	unsigned last = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : first;
 	bool saw_all = true;
@@ -196,8 +245,10 @@ main(int argc, char **argv)
 	}
 	program = argv[0];
 	tells = first == last;
-	for (seed = first; seed - first <= last - first; seed++)
+	for (seed = first; seed - first <= last - first; seed++) {
 		live();
+		live_with_forms();
+	}
 	for (size_t i = 0; i < SIGHTS; i++) {
 		printf("%8u %s\n", sights[i], names[i]);
 		saw_all &= sights[i] > 0;

@@ -81,10 +81,22 @@ end(struct idem_exchange *exchange)
 }
 
 void
-node_start(struct node *node)
+node_reset(struct node *node, void (*on_reply)(struct idem_exchange *, const struct idem_reply *),
+           void (*on_end)(struct idem_exchange *))
 {
 	static const struct store_kind kind = {.name = "sim"};
 	static const struct store_uri uri = {.kind = &kind};
+
+	memset(node, 0, sizeof *node);
+	node->driver.env = &life.env;
+	node->driver.uri = &uri;
+	node->driver.name = "sim";
+	node->route = (struct idem_route){.driver = &node->driver, .reply = on_reply, .end = on_end};
+}
+
+void
+node_start(struct node *node)
+{
 	struct idem_settings settings;
 
 	idem_settings_init(&settings, life.cast == JOBS ? IDEM_HOST_JOB : IDEM_HOST_NODE);
@@ -95,11 +107,7 @@ node_start(struct node *node)
 	settings.has_labels = draw(2);
 	if (!life.is_rough || draw(4) == 0)
 		settings.timeout_ms = 0;
-	memset(node, 0, sizeof *node);
-	node->driver.env = &life.env;
-	node->driver.uri = &uri;
-	node->driver.name = "sim";
-	node->route = (struct idem_route){.driver = &node->driver, .reply = hear, .end = end};
+	node_reset(node, hear, end);
 	idem_route_configure(&node->route, &settings);
 }
 
@@ -190,8 +198,8 @@ answer_question(struct node *node)
 }
 
 /* Its guard gets no chance to write anything. */
-static void
-kill_node(struct node *node)
+void
+node_kill(struct node *node)
 {
 	struct idem_exchange *exchange = &node->exchange;
 
@@ -205,6 +213,14 @@ kill_node(struct node *node)
 }
 
 void
+node_shut_down(struct node *node)
+{
+	tell("node %td shuts down", node - nodes);
+	idem_exchange_clear(&node->exchange);
+	node->at = IDLE;
+}
+
+void
 node_act(struct node *node)
 {
 	unsigned sender = draw(SENDERS), mishap = life.is_rough ? draw(20) : 2;
@@ -213,11 +229,9 @@ node_act(struct node *node)
 	if (node->at == IDLE) {
 		node_send(node, sender, life.was_redirected[sender] && draw(2) ? SECOND : FIRST);
 	} else if (mishap == 0) {
-		kill_node(node);
+		node_kill(node);
 	} else if (mishap == 1) {
-		tell("node %td shuts down", node - nodes);
-		idem_exchange_clear(&node->exchange);
-		node->at = IDLE;
+		node_shut_down(node);
 	} else if (node->at == HANDLING) {
 		end_handler(node);
 	} else if (node->at == ASKED) {

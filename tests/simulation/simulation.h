@@ -1,12 +1,13 @@
 /*
  * Three real drivers and an operator share a faulty store, in virtual time.
  *
- * A life follows one key from its first request until the store is empty again.  Its seed decides everything.
+ * A life follows one key from its first request until the store is empty again.  A second life follows
+ * some visitors who submit a form without a key.  Their seed decides everything.
  */
 #ifndef IDEM_SIMULATION_H
 #define IDEM_SIMULATION_H
 
-#define SIM_CELLS 32
+#define SIM_CELLS 64
 
 #include "base/bytes.h"
 #include "host/driver.h"
@@ -14,6 +15,7 @@
 
 #define NODES 3
 #define SENDERS 3
+#define FORM_STEPS 32
 #define TTL_MS 14400000U
 
 /* Within this time, every wait and every repeat of a failed call has ended. */
@@ -51,6 +53,12 @@ struct effect {
 	bool in_new_scope;
 };
 
+struct purge {
+	enum { READ_PINS, FIND_KEYS, REMOVE_PINS, PURGE_STEPS } next;
+	struct sim_cell pins[SIM_CELLS]; /* that may be orphans */
+	size_t count;
+};
+
 struct life {
 	enum cast cast;
 	enum way way;
@@ -63,14 +71,17 @@ struct life {
 	struct sim_loop loop;
 	struct sim_store store;
 	struct idem_guard_env env;
+	struct purge purge;
 	unsigned dice;
+	unsigned failures;  /* of calls to the store, before the current plan of faults */
 	bool has_new_scope; /* a deployment has changed it, and keeps the former one */
 
 	struct effect effects[SENDERS][PATHS];
 	bool was_redirected[SENDERS];
-	bool has_cut_move; /* a process has ended during a claim in the new scope */
-	bool met_old_node; /* which knows no pins */
-	bool has_expired;  /* an executed key is about to, which ends the promises */
+	bool has_cut_move;    /* a process has ended during a claim in the new scope */
+	bool may_restore_key; /* an operator has released one that a guard may still write */
+	bool met_old_node;    /* which knows no pins */
+	bool has_expired;     /* an executed key is about to, which ends the promises */
 };
 
 /* What all lives have seen, so that a simulation which tests nothing fails. */
@@ -83,6 +94,10 @@ enum sight {
 	ANSWERS,
 	RESOLUTIONS,
 	LAST_RUNS,
+	ORPHANS,
+	SECOND_CLICKS,
+	ALIASES,
+	EDITS,
 	SIGHTS
 };
 
@@ -94,17 +109,30 @@ extern unsigned sights[SIGHTS];
 unsigned draw(unsigned count);
 void tell(const char *format, ...) __attribute__((format(printf, 1, 2))); /* only if one seed runs */
 void require(bool holds, const char *what);
+unsigned count_failures(void); /* of calls to the store */
 
 /* node.c */
+void node_reset(struct node *node, void (*on_reply)(struct idem_exchange *, const struct idem_reply *),
+                void (*on_end)(struct idem_exchange *));
 void node_start(struct node *node);
 void node_send(struct node *node, unsigned sender, enum path path);
 void node_act(struct node *node);
+void node_kill(struct node *node);
+void node_shut_down(struct node *node);
 struct idem_bytes name_response(unsigned sender, enum path path);
 struct idem_id find_id(unsigned sender, bool in_new_scope); /* of the first path */
 
 /* operator.c */
 void operator_equip_store(void);
 void operator_resolve(unsigned sender, bool in_new_scope);
+
+/* purge.c */
+void purge_take_step(void);
+
+/* forms.c */
+void forms_start(void); /* starts the nodes */
+void forms_act(struct node *node);
+void forms_stop(void);
 
 /* promises.c */
 void check_execution(const struct node *node);
