@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Judges the history of a chaos run by the promises of docs/guarantees.md.
+"""Judges the history of a chaos run by the promises of docs/guarantees.md and docs/double-submit.md.
 
 Usage: checker.py HISTORY [KEY]     with KEY, it prints that key's events and the faults instead
 
@@ -8,20 +8,26 @@ A history has one JSON object per line. All times come from one monotonic clock.
     request    what a client sent and got. "ending" says how the transfer ended, "execution" whose response it was, and "code" which
                of Idem's own answers. "worker" and "result" come from the access log, and are null if the worker died first.
                "late": its location has a short timeout, and listens for late responses.
+               A key named "form-..." was not sent, and stands for a visit. "session": the execution whose cookie the visitor sent, or 0.
+               "cookie": the one that it got.
     execution  what the backend got. It has an effect unless its status is 400 (refused) or 429 (not executed). "sent": the backend wrote
                its whole response. "cut": when a fault broke its connection, or false.
     write      what an operator sent to the admin API, for a key named "case-...". Its "kind" is "truthful", or a mistake: "stale" (an old ETag),
                "blind" (no ETag), "needless" (the key is done) or "premature" (its lease is valid until "lease_end").
+    purge      a run of `idem purge --orphans`, with its exit "status" and the "text" that it printed.
     fault      lasts until the store is repaired and all gateways serve again. It has no "gateway" if it hit the store or the machine.
     trouble    a crash, a gateway that did not recover, or a failure of the test itself.
     run        the store, the seed and the kinds of faults that were to happen.
 """
 import collections
+import itertools
 import json
 import signal
 import sys
 
 LEASE = 3
+FORM_LEASE = 10  # of a request without a key
+WINDOW = 5  # of the contract double-submit
 TICK = 0.001  # stores count whole milliseconds, so a lease can end that much earlier
 TIMEOUT = 1  # of the store
 READ_TIMEOUT = 0.3  # of the backend, for "late" requests
@@ -31,6 +37,7 @@ NEVER = float("inf")
 FEWEST_REQUESTS = 300
 # The statuses of a write. None means that the connection failed.
 ACCEPTED, UNCONFIRMED, REFUSED, FAILED = (200, 204), (504, None), (404, 409, 412, 428), (503, 507)
+PURGED, STORE_UNUSABLE = 0, 3  # exit statuses
 # For each promise, the situation that puts it to the test. A run without one has not proved that promise.
 PROMISES = {
     "1": ("At most one request is executed", "executed keys that were retried"),
@@ -49,6 +56,12 @@ PROMISES = {
     "DELETE": ("An operator's release frees the key", "keys released by operators"),
     "stale": ("A write needs the current ETag", "stale or blind writes refused"),
     "premature": ("A write spares running and finished keys", "premature or needless writes refused"),
+    "click": ("A double submit is executed once", "second clicks replayed"),
+    "alias": ("A renewed session is the same visitor", "clicks replayed to a new session"),
+    "purge": ("A purge leaves double submits guarded", "clicks replayed after a purge"),
+    "edit": ("An edit is never swallowed", "requests executed again after an edit"),
+    "visitor": ("A visitor gets only its own responses", "responses to visitors compared"),
+    "window": ("Records and doubts end with the window", "requests executed again after it"),
     "liveness": ("Every key gets an answer after the faults", "keys asked again"),
 }
 
@@ -90,6 +103,9 @@ class Verdict:
         for event in events:
             of[event["type"]].append(event)
         self.run, self.faults, self.troubles = of["run"][0], of["fault"], [event["text"] for event in of["trouble"]]
+        self.purges = [event for event in of["purge"] if event["status"] == PURGED]
+        self.troubles += [f"a purge ended with {event['status']}: {event['text']}" for event in of["purge"]
+                          if event["status"] not in (PURGED, STORE_UNUSABLE)]
         self.requests = {event["id"]: event for event in of["request"]}
         self.executions = {event["id"]: event for event in of["execution"]}
         self.cases, self.violations = collections.Counter(), collections.defaultdict(list)
@@ -101,8 +117,8 @@ class Verdict:
             if key.startswith("renew"):
                 self._judge_renewal(its["request"], its["execution"])
                 continue
-            (Case if key.startswith("case") else Key)(self, its["request"], its["execution"], its["write"]).judge()
-        callers = collections.Counter(key for (_, key), its in keys.items() if its["execution"])
+            (Case if key.startswith("case") else Form if key.startswith("form") else Key)(self, its["request"], its["execution"], its["write"]).judge()
+        callers = collections.Counter(key for (_, key), its in keys.items() if its["execution"] and not key.startswith("form"))
         self.cases["4"] = sum(count > 1 for count in callers.values())
         self._workers_recover()
         self._refusals_have_causes()
@@ -495,6 +511,100 @@ class Case(Key):
                 if request["code"] in ("outcome-unknown", "in-progress") and request["id"] not in self.execution_of and not any(
                         self.may_hold(other, write["start"]) for other in self.rivals(request)):
                     self.broken("DELETE", request, f"got {answer(request)}, although write {write['id']} had released the key")
+
+
+class Form(Key):
+    """One visit of one caller, whose requests have no key. The route of "form-creates-..." has `edits off`."""
+
+    def judge(self):
+        for check in (self.clicks_count_once, self.edits_are_executed, self.responses_are_own, self.windows_end):
+            check()
+
+    @staticmethod
+    def takes_edits(event):
+        return event["key"].startswith("form-edits")
+
+    def outages_of(self, request):
+        return [fault for fault in self.verdict.faults_during(request["start"] - RECOVERY, self.finished(request))
+                if self.verdict.blocks_store(fault, self.work(request))]
+
+    def last_write(self, request):
+        """By when its writes have reached the store. One that was away can apply a write when it returns."""
+        return max([self.finished(request), *(fault["end"] + RECOVERY for fault in self.outages_of(request))])
+
+    def first_session(self, request):
+        """The earliest session that Idem must know its session by. The alias of a new session is tried once, so an outage can lose it."""
+        renewal = self.verdict.executions.get(request["session"])
+        if renewal not in self.executions:
+            return request["session"]
+        origin = self.origin(renewal)
+        if self.outages_of(origin) or origin["end"] >= renewal["end"] + TIMEOUT:
+            return request["session"]
+        return self.first_session(origin)
+
+    def guarded_until(self, execution):
+        """The window begins when the response ends or is lost. A fault can end the lease before that, and the window then follows the lease."""
+        origin, end = self.origin(execution), min(execution["end"], execution["cut"] or NEVER)
+        if self.outages_of(origin) or self.died(origin):
+            end = min(end, origin["start"] + FORM_LEASE)
+        return end + WINDOW - TICK
+
+    def may_follow_edit(self, earlier, later):
+        """A request that was refused can still have ended the turn."""
+        since = min(self.origin(earlier)["start"], self.origin(later)["start"])
+        return self.takes_edits(later) and any(other["body"] != later["body"] and other["start"] < later["start"] and since < self.last_write(other)
+                                               for other in self.requests)
+
+    def was_purged(self, execution, request):
+        return any(execution["start"] < purge["start"] and purge["end"] < request["start"] for purge in self.verdict.purges)
+
+    def promises_between(self, execution, request):
+        """Those that make the request a duplicate of the execution."""
+        return ["click"] + ["alias"] * (request["session"] != self.origin(execution)["session"]) + ["purge"] * self.was_purged(execution, request)
+
+    def clicks_count_once(self):
+        for request in self.answered():
+            if request["replayed"] and (source := self.source(request)) in self.executions:
+                self.cases.update(self.promises_between(source, request))
+        for earlier, later in itertools.combinations(sorted(self.effects, key=lambda execution: execution["start"]), 2):
+            if earlier["body"] != later["body"] or self.first_session(self.origin(earlier)) != self.first_session(self.origin(later)):
+                continue
+            # A frozen gateway can send its request after that of its successor.
+            if later["start"] >= self.guarded_until(earlier) or earlier["start"] >= self.guarded_until(later):
+                self.cases["window"] += 1
+            elif self.may_follow_edit(earlier, later):
+                self.cases["edit"] += 1
+            else:
+                for promise in self.promises_between(earlier, self.origin(later)):
+                    self.broken(promise, later, f"repeats execution {earlier['id']} within its window")
+
+    def edits_are_executed(self):
+        for request in filter(self.takes_edits, self.answered()):
+            source = self.source(request)
+            for edit in self.effects if source else []:
+                if (edit["body"] != request["body"] and source["start"] < self.origin(edit)["start"] and edit["start"] < request["start"]
+                        and self.first_session(self.origin(edit)) == self.first_session(request)):
+                    self.broken("edit", request, f"got {answer(request)}, although execution {edit['id']} had come between")
+
+    def responses_are_own(self):
+        for request in self.answered():
+            source = self.source(request)
+            self.cases["visitor"] += bool(source)
+            if source and any(source[name] != request[name] for name in ("caller", "key", "body")):
+                self.broken("visitor", request, f"got the response to {source['body']} in {source['key']} of {source['caller']}")
+            if request["cookie"] and not request["cookie"].startswith(f"sessionid={request['key']}.{request['caller']}."):
+                self.broken("visitor", request, f"got the cookie {request['cookie']}")
+
+    def windows_end(self):
+        for request in self.answered():
+            if request["replayed"] and (source := self.source(request)) in self.executions:
+                causes = [self.origin(source)]
+            elif request["code"] == "outcome-unknown" and request["id"] not in self.execution_of:
+                causes = [other for other in self.rivals(request) if other["body"] == request["body"]]
+            else:
+                continue
+            if not any(request["start"] <= self.last_write(other) + (0 if self.settled(other) else FORM_LEASE) + WINDOW + STALL for other in causes):
+                self.broken("window", request, f"got {answer(request)}, although no equal request was within its window")
 
 
 def load(path):

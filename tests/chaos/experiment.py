@@ -22,6 +22,7 @@ from harness.admin import admin_location
 from harness.gateway import BUILD, MODULE, Gateway
 from operators import Operator
 from servers import GATEWAYS, STORES, eventually, mount
+from visitors import start_visitors
 from workload import PATIENCE, Backend, Clients, save
 
 HTTP = """
@@ -45,6 +46,15 @@ SERVER = """
         proxy_read_timeout {read_timeout:.0f}ms;
         location = /late/reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
         location = /late/retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
+    }}
+"""
+# Requests without a key must cut this lease down to checker.FORM_LEASE.
+FORMS = """
+    location /form/ {{
+        idempotency_defaults 0.5;
+        idempotency_lease 1m;
+        location = /form/edits   {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}
+        location = /form/creates {{ idempotency keys; idempotency_contract double-submit; idempotency_edits off; proxy_pass http://127.0.0.1:{port}; }}
     }}
 """
 MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;",
@@ -105,10 +115,13 @@ class World:
 
     def run(self, seconds, plant, beside):
         self.store = STORES[self.name](plant != "async")
+        with_forms = range(1 if beside else 0, GATEWAYS)  # another version may not know their directives
         for number in range(GATEWAYS):
             directory = tempfile.mkdtemp()
             server = SERVER.format(lease=checker.LEASE, mistake=MISTAKES.get(plant, ""), number=number, port=self.backend.port,
                                    read_timeout=1000 * checker.READ_TIMEOUT) + admin_location(pathlib.Path(directory), "access_log off;")
+            if number in with_forms:
+                server += FORMS.format(port=self.backend.port)
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
             make = functools.partial(OtherVersion, beside) if beside and number == 0 else Gateway
             self.gateways.append(make(directory, server.replace("{dir}", directory), http, workers=8 if self.name == "lmdb" else 2))
@@ -116,6 +129,7 @@ class World:
             self.gateways[-1].start()
         self.recover()
         self.clients.start()
+        start_visitors(self.clients, with_forms, self.store.uris[0])
         untried = set(kinds(self.name))
         for number, pair in enumerate(schedule(self.name, self.seed)):
             # A fault can hide the effect of its partner, so it gets two more turns.

@@ -61,6 +61,8 @@ def main():
         parser.error("--plant async needs --store redis or --store postgres")
     if not pathlib.Path(os.environ.get("IDEM_MODULE", options.build / "nginx/ngx_http_idempotency_module.so")).exists():
         parser.error(f"the nginx module is not built in {options.build}: run make chaos")
+    if not (options.build / "cli/idem").exists():
+        parser.error(f"the command idem is not built in {options.build}: run make")
     if not shutil.which(os.environ.get("IDEM_NGINX", "nginx")):
         parser.error("nginx is not in PATH: run make chaos, or start this command with scripts/env")
     trial = subprocess.run(isolated("mount", "-t", "tmpfs", "tmpfs", "/dev/shm"), capture_output=True, text=True, check=False)

@@ -50,6 +50,13 @@ class History:
         execution.update(sent=False, cut=execution["end"])
         return execution
 
+    def order(self, start, **more):
+        """A visitor's request and its execution, which ends a second after `start`."""
+        return self.execute(**{"key": "form-edits", "session": 0, "cookie": None, "start": start, "end": start + 1.1, **more})
+
+    def click_again(self, execution, start, **more):
+        return self.replay(execution, **{"session": 0, "cookie": None, "result": "replayed", "start": start, "end": start + 0.1, **more})
+
     def write(self, method, status, kind="truthful", **more):
         return self.add(type="write", key="case", method=method, status=status, kind=kind, digest="written", **more)
 
@@ -633,6 +640,88 @@ def test_many_refusals_while_another_gateway_is_locked_out(history, planted):
     for _ in range(50):
         history.fault("lock-out", history.request(code="store-unavailable"), 1 if planted else 0)
     history.execute(audit=True)
+
+
+@breaks("click")
+def test_a_second_order_within_the_window(history, planted):
+    history.order(10)
+    history.order(15 if planted else 16)
+
+
+@breaks("click")
+def test_a_second_order_after_a_rejection(history, planted):
+    history.order(10, status=201 if planted else 429)
+    history.order(12)
+
+
+@breaks("click")
+def test_a_second_order_after_an_edit_on_a_route_without_edits(history, planted):
+    for start, body in (10, "1"), (12, "2"), (14, "1"):
+        history.order(start, body=body, key="form-creates" if planted else "form-edits")
+
+
+@breaks("click")
+def test_a_second_order_after_an_edit_that_had_ended_before_the_first(history, planted):
+    history.order(8 if planted else 9.5, body="2")
+    history.order(10)
+    history.order(12)
+
+
+@breaks("click")
+def test_a_second_order_while_the_first_runs_without_its_store(history, planted):
+    request, execution = history.order(10, end=40, result="store_error")
+    execution["end"] = 39
+    history.fault("lock-out", request, 0)
+    history.order(24 if planted else 25)
+
+
+@breaks("click", "alias")
+def test_a_second_order_with_a_renewed_session(history, planted):
+    request, execution = history.order(10)
+    history.fault("lock-out", request, 1 if planted else 0)
+    history.order(14, session=execution["id"])
+
+
+@breaks("click", "purge")
+def test_a_second_order_after_a_purge(history, planted):
+    _, execution = history.order(10)
+    history.add(type="purge", status=0, start=12, end=12.5)
+    history.order(13) if planted else history.click_again(execution, 13)
+
+
+@breaks("edit")
+def test_a_replay_after_an_edit(history, planted):
+    _, execution = history.order(10, body="1")
+    history.order(12 if planted else 10.2, body="2")
+    history.click_again(execution, 14)
+
+
+@breaks("visitor")
+def test_a_replay_to_another_visitor(history, planted):
+    history.click_again(history.order(10)[1], 12, caller="bob" if planted else "ann")
+
+
+@breaks("visitor")
+def test_a_replay_with_the_cookie_of_another_visitor(history, planted):
+    history.click_again(history.order(10)[1], 12, cookie=f"sessionid=form-edits.{'bob' if planted else 'ann'}.2")
+
+
+@breaks("window")
+def test_a_replay_after_the_window(history, planted):
+    history.click_again(history.order(10)[1], 18 if planted else 16)
+
+
+@breaks("window")
+def test_a_doubt_after_the_lease_and_the_window(history, planted):
+    history.fault("kill-worker", history.order(10, ending="broken", result=None)[0], 0, [7])
+    history.request(key="form-edits", session=0, cookie=None, code="outcome-unknown", result="in_doubt", start=30 if planted else 25, end=31)
+
+
+@pytest.mark.parametrize("status, is_trouble", [(0, False), (3, False), (2, True), (-11, True)])
+def test_a_purge_may_fail_only_for_lack_of_its_store(status, is_trouble):
+    history = History()
+    history.add(type="purge", status=status, text="")
+    assert bool(history.verdict().troubles) == is_trouble
 
 
 def test_a_run_that_proves_nothing_fails(tmp_path, capsys):

@@ -18,6 +18,7 @@ RUN = pathlib.Path(__file__).with_name("run.py")
 
 def start(build, *words):
     """build: stands for the build directory, and gets the history."""
+    (build / "cli").symlink_to(pathlib.Path(BUILD, "cli").resolve())
     return subprocess.Popen([RUN, build, "--seed=1", *words], env={**os.environ, "IDEM_MODULE": os.path.join(BUILD, MODULE)}, text=True, stdout=subprocess.PIPE)
 
 
@@ -51,5 +52,5 @@ def test_an_interrupted_run_leaves_nothing_behind(tmp_path, number):
     if number == signal.SIGKILL:
         wait_until(lambda: not any(map(alive, processes)), what="the servers to end")
     assert not any(map(alive, processes)) and run.returncode != 0
-    assert not directories & set(os.listdir("/dev/shm")) and not list(tmp_path.iterdir())
+    assert not directories & set(os.listdir("/dev/shm")) and os.listdir(tmp_path) == ["cli"]
     assert not any(name in pathlib.Path("/proc/mounts").read_text("utf-8") for name in directories)

@@ -32,6 +32,7 @@ class Backend(Tally):
     """Executes all that it gets, and gives each execution a response that no other has.
 
     ?mishaps=busy.lost,lost scripts a key's first executions: "busy" answers 429, and "lost" closes the connection instead of answering.
+    A visitor's cookie is sessionid=KEY.CALLER.SESSION, and ?renew=1 makes the execution's number its session.
     """
 
     def __init__(self, history):
@@ -42,8 +43,13 @@ class Backend(Tally):
         def header(name):
             return (request.header(name) or [None])[0]
 
-        event = {"type": "execution", "id": number, "request": int(header("X-Request")), "caller": header("Authorization"),
-                 "key": header("Idempotency-Key"), "body": request.body.decode(), "attempt": int(header("Idempotency-Attempt") or 0),
+        key, caller = header("Idempotency-Key"), header("Authorization")
+        cookies = [f"caller={caller}", f"execution={number}"]
+        if header("Cookie"):
+            key, caller, _ = header("Cookie").removeprefix("sessionid=").split(".")
+            cookies = [f"sessionid={key}.{caller}.{number}"] if request.arg("renew") else []
+        event = {"type": "execution", "id": number, "request": int(header("X-Request")), "caller": caller,
+                 "key": key, "body": request.body.decode(), "attempt": int(header("Idempotency-Attempt") or 0),
                  "gateway": int(header("X-Gateway")), "worker": int(header("X-Worker")), "start": time.monotonic(), "sent": False, "cut": False}
         with self.lock:
             earlier = self.ledger[event["caller"], event["key"]]
@@ -55,7 +61,7 @@ class Backend(Tally):
         body = random.Random(number).randbytes(int(request.arg("size")))
         pieces = [b"data: %s\n\n" % body[n::4].hex().encode() for n in range(4)] if stream else [body]
         headers = [("Content-Type", "text/event-stream" if stream else "application/octet-stream"), ("X-Execution", str(number)),
-                   ("Set-Cookie", f"caller={event['caller']}"), ("Set-Cookie", f"execution={number}")]
+                   *(("Set-Cookie", cookie) for cookie in cookies)]
         event.update(digest=digest(status, f"Number {number}", headers, b"".join(pieces)))
         framing = ("Transfer-Encoding", "chunked") if stream else ("Content-Length", str(len(body)))
         head = "\r\n".join([f"HTTP/1.1 {status} Number {number}", *map(": ".join, [*headers, framing]), "Connection: close", "\r\n"]).encode()
@@ -101,6 +107,25 @@ class Connection(Http1):
         return self.head
 
 
+def new_request(number, caller, key, body, gateway, **more):
+    return {"type": "request", "id": number, "caller": caller, "key": key, "body": body, "policy": "reject", "gateway": gateway,
+            "late": False, "revoked": False, "audit": False, "start": time.monotonic(), "ending": "no connection",
+            "status": None, "code": None, "execution": None, "replayed": False, "stream": False, "digest": None, **more}
+
+
+def read_response(connection, event):
+    try:
+        response = connection.read()
+        event.update(ending="complete", code=code(response), digest=digest(response.status, response.reason, response.headers, response.body))
+    except TimeoutError:
+        event["ending"] = "timeout"
+    finally:
+        if connection.head:
+            headers = dict(connection.head[2])
+            event.update(status=connection.head[0], execution=int(headers.get("X-Execution", 0)) or None,
+                         replayed="Idempotent-Replayed" in headers, stream=headers.get("Content-Type") == "text/event-stream")
+
+
 class Clients:
     def __init__(self, history, gateways, seed):
         self.history, self.gateways, self.seed = history, gateways, seed
@@ -135,15 +160,13 @@ class Clients:
     def send(self, caller, key, body, gateway, hang_up=None, revoked=False, audit=False):
         """One request. hang_up: after so many seconds."""
         policy, late, query = self.script(key)
-        event = {"type": "request", "id": next(self.ids), "caller": caller, "key": key, "body": body, "policy": policy, "gateway": gateway,
-                 "late": late, "revoked": revoked, "audit": audit, "start": time.monotonic(), "ending": "no connection",
-                 "status": None, "code": None, "execution": None, "replayed": False, "stream": False, "digest": None}
+        event = new_request(next(self.ids), caller, key, body, gateway, policy=policy, late=late, revoked=revoked, audit=audit)
         with contextlib.suppress(OSError), Connection(self.gateways[gateway].port, PATIENCE) as connection:
             event["ending"] = "broken"
             connection.send("/late" * late + f"/{policy}?{query}", key, body.encode(),
                             headers=[("Authorization", caller), ("X-Request", event["id"]), *[("X-Revoked", "1")] * revoked])
             if hang_up is None:
-                self._read(connection, event)
+                read_response(connection, event)
             else:
                 time.sleep(hang_up)
                 event["ending"] = "hung up"
@@ -151,19 +174,6 @@ class Clients:
         event["end"] = time.monotonic()
         self.history.append(event)
         return event
-
-    @staticmethod
-    def _read(connection, event):
-        try:
-            response = connection.read()
-            event.update(ending="complete", code=code(response), digest=digest(response.status, response.reason, response.headers, response.body))
-        except TimeoutError:
-            event["ending"] = "timeout"
-        finally:
-            if connection.head:
-                headers = dict(connection.head[2])
-                event.update(status=connection.head[0], execution=int(headers.get("X-Execution", 0)) or None,
-                             replayed="Idempotent-Replayed" in headers, stream=headers.get("Content-Type") == "text/event-stream")
 
     def _retry(self, dice, caller, key, body, tries):
         for _ in range(tries):
@@ -218,7 +228,8 @@ class Clients:
         bodies = {(event["caller"], event["key"]): "usual" for event in self.history if event["type"] == "request"}
         bodies.update({(event["caller"], event["key"]): event["body"] for event in self.history
                        if event["type"] == "execution" and event["status"] not in (400, 429)})
-        left, stuck = list(bodies.items()), threading.Event()
+        left = [((caller, key), body) for (caller, key), body in bodies.items() if not key.startswith("form")]
+        stuck = threading.Event()
 
         def work():
             with contextlib.suppress(IndexError):
