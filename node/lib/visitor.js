@@ -15,7 +15,8 @@ let skipsWrites = false;
 
 /** @type {(req: import("node:http").IncomingMessage, res: Response, status: number) => void} */
 function addCookie(req, res, status) {
-  if (!binding || !(res.hasHeader("set-cookie") || (req.headers.cookie && res.hasHeader("cache-control")))) return;
+  const lacksCookie = req.headers.cookie?.includes("idem_visitor=") === false;
+  if (!binding || !(res.hasHeader("set-cookie") || (lacksCookie && res.hasHeader("cache-control")))) return;
   const visit = new Writer(1024)
     .number(status)
     .number("encrypted" in req.socket)
@@ -31,7 +32,6 @@ function addCookie(req, res, status) {
  * @param {any} message
  */
 function watchResponse({ request, response }) {
-  if (request.headers.cookie?.includes("idem_visitor=")) return;
   const own = Object.hasOwn(response, "writeHead") ? response.writeHead : undefined;
   /** @type {(status: number, ...rest: unknown[]) => unknown} */
   response.writeHead = (status, ...rest) => {

@@ -49,25 +49,42 @@ has_own_cookie(const struct idem_jar *jar)
 }
 
 static bool
-needs_cookie(const struct idem_http_visit *visit)
+has_id(const struct idem_jar *jar)
 {
-	struct idem_bytes target = visit->target;
+	return idem_jar_best_rank(jar) != IDEM_COOKIE_COMMON;
+}
+
+enum change { NONE, SET, REMOVE };
+
+static enum change
+choose_change(const struct idem_http_visit *visit)
+{
+	struct idem_bytes target = visit->target, path = idem_bytes_split(&target, '?');
 	struct idem_jar jar;
 	bool sent_id;
 
 	/* A cache stores the fields of a 304 with its page, and an outer Idem records a guarded response. */
 	if (visit->status < 200 || visit->status == 304 || idem_http_has_credential(visit->request) ||
 	    find_field(visit->request, "Idempotency-Attempt").data != NULL)
-		return false;
+		return NONE;
 	idem_jar_read(&jar, visit->request);
-	if (jar.is_overfull || has_own_cookie(&jar))
-		return false;
-	sent_id = idem_jar_best_rank(&jar) != IDEM_COOKIE_COMMON;
+	if (jar.is_overfull)
+		return NONE;
+	sent_id = has_id(&jar);
+	/* After a sign-out it guards nobody, and would make Varnish pass every request. */
+	if (has_own_cookie(&jar)) {
+		idem_jar_update(&jar, visit->response, path);
+		return sent_id && !has_id(&jar) && has_own_cookie(&jar) ? REMOVE : NONE;
+	}
 	jar.count = 0;
-	idem_jar_update(&jar, visit->response, idem_bytes_split(&target, '?'));
+	idem_jar_update(&jar, visit->response, path);
 	if (has_own_cookie(&jar))
-		return false;
-	return idem_jar_best_rank(&jar) != IDEM_COOKIE_COMMON || (sent_id && is_private(visit->response));
+		return NONE;
+	if (has_id(&jar))
+		return SET;
+	idem_jar_read(&jar, visit->request);
+	idem_jar_update(&jar, visit->response, path);
+	return has_id(&jar) && is_private(visit->response) ? SET : NONE;
 }
 
 int
@@ -75,10 +92,12 @@ idem_http_make_visitor_cookie(const struct idem_http_visit *visit, char ret_cook
 {
 	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 	char value[IDEM_VISITOR_LEN];
+	enum change change = choose_change(visit);
 	bool is_https;
 
-	if (!needs_cookie(visit)) {
-		ret_cookie[0] = '\0';
+	if (change != SET) {
+		(void)snprintf(ret_cookie, IDEM_VISITOR_COOKIE_SIZE, "%s",
+		               change == REMOVE ? IDEM_VISITOR_NAME "=; Path=/; Max-Age=0" : "");
 		return IDEM_OK;
 	}
 	if (idem_random(NULL, value, sizeof value) != IDEM_OK)

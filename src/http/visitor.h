@@ -25,7 +25,8 @@ struct idem_http_visit {
 
 /*
  * Writes the value of a Set-Cookie that the host must add to the response, or an empty text if it gets none.
- * Returns IDEM_OK or IDEM_E_RANDOM.  Any thread may call it.
+ * It removes the cookie when the response removes the visitor's last id. Returns IDEM_OK or IDEM_E_RANDOM.
+ * Any thread may call it.
  */
 int idem_http_make_visitor_cookie(const struct idem_http_visit *visit,
                                   char ret_cookie[IDEM_VISITOR_COOKIE_SIZE]) IDEM_MUST_CHECK;

@@ -163,6 +163,13 @@ def test_only_a_response_that_no_cache_shares_gets_the_cookie(shop):
 
 
 @also_in_node
+def test_the_cookie_ends_with_the_visitors_last_id(shop):
+    gateway, sign_out = shop(), f"h=Set-Cookie:sessionid=%3BMax-Age=0&{PRIVATE}"
+    assert visit(gateway, sign_out, join(ALICE, ONE, "lang=en")) == ["idem_visitor=; Path=/; Max-Age=0"]
+    assert [visit(gateway, sign_out, cookie) for cookie in (join(ALICE, ONE, BALANCER), ONE, ALICE)] == [[]] * 3
+
+
+@also_in_node
 def test_a_guarded_response_never_has_the_cookie(shop, key):
     gateway = shop()
     assert [list_own_cookies(post(gateway, RENEWING, key=each)) for each in (None, None, key, key)] == [[]] * 4

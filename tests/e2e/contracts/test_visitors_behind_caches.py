@@ -1,12 +1,15 @@
 """Idem's own cookie behind Varnish and nginx's cache. A hit is a request that does not reach the tally."""
 import contextlib
 import http.cookiejar
+import pathlib
+import re
 import urllib.request
 import uuid
 
 import pytest
 
 from harness.fronts import start_varnish
+from harness.gateway import ROOT
 
 pytestmark = [pytest.mark.sweep, pytest.mark.disk_only, pytest.mark.level("0.5")]
 
@@ -19,7 +22,7 @@ GUESTS = 3
 REMOVE_KNOWN = r"""set req.http.Cookie = regsuball(req.http.Cookie, "(^|; *)(_ga|tracker)=[^;]*", "");
                    set req.http.Cookie = regsub(req.http.Cookie, "^; *", "");
                    if (req.http.Cookie == "") { unset req.http.Cookie; }"""
-REMOVE_IDEMS_IF_ALONE = 'if (req.http.Cookie ~ "^idem_visitor=[^;]*$") { unset req.http.Cookie; }'
+REMOVE_IDEMS_IF_ALONE = re.search(r"```text recipe varnish\n(.*?)```", pathlib.Path(ROOT, "docs/double-submit.md").read_text("utf-8"), re.S)[1]
 REMOVE_IDEMS_ALWAYS = REMOVE_KNOWN.replace("tracker", "tracker|idem_visitor")
 
 
@@ -91,17 +94,15 @@ def expect_hits(names):
 
 @pytest.mark.parametrize("varnish, cached", [
     pytest.param(None, HISTORIES, id="nginx"),
-    pytest.param(REMOVE_IDEMS_IF_ALONE, {"reader", "signed out"}, id="varnish"),
+    pytest.param("", {"reader", "signed out"}, id="varnish"),
     pytest.param(REMOVE_KNOWN + REMOVE_IDEMS_IF_ALONE, HISTORIES.keys() - {"shopper"}, id="varnish removes known cookies")])
 def test_the_cookie_changes_no_hit(start_site, tally, varnish, cached):
     assert [count_hits(start_site(cookie, varnish), tally) for cookie in ("off", "on")] == [expect_hits(cached)] * 2
 
 
-@pytest.mark.parametrize("varnish, cached, lost", [
-    pytest.param("", {"reader"}, {"signed out"}, id="built-in"),
-    pytest.param(REMOVE_KNOWN, {"reader", "analytics"}, {"signed out", "tracked"}, id="removes known cookies")])
-def test_a_varnish_that_does_not_know_the_cookie_loses_only_the_hits_of_guests_who_have_no_other_left(start_site, tally, varnish, cached, lost):
-    assert [count_hits(start_site(cookie, varnish), tally) for cookie in ("off", "on")] == [expect_hits(cached | lost), expect_hits(cached)]
+def test_a_varnish_that_removes_an_id_but_not_idems_cookie_loses_the_hits_of_those_guests(start_site, tally):
+    cached = {"reader", "analytics", "signed out"}
+    assert [count_hits(start_site(cookie, REMOVE_KNOWN), tally) for cookie in ("off", "on")] == [expect_hits(cached | {"tracked"}), expect_hits(cached)]
 
 
 @pytest.mark.parametrize("varnish, orders", [pytest.param(REMOVE_KNOWN + REMOVE_IDEMS_IF_ALONE, 1, id="if alone"),
