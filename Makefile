@@ -63,7 +63,7 @@ check test test-extra sweep sweep-stores:
 
 chaos:
 	@$(NEED) build test
-	@$(COMPILE) nginx/ngx_http_idempotency_module.so
+	@$(COMPILE) nginx/ngx_http_idempotency_module.so cli/idem
 	@tests/chaos/run.py $(BUILD) $(DURATION:%=--duration=%) $(SEED:%=--seed=%) $(STORE:%=--store=%) $(PLANT:%=--plant=%)
 
 doubt:
