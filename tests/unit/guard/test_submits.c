@@ -197,3 +197,18 @@ TEST(a_request_just_before_the_end_of_its_turn_keeps_that_turn_for_its_duplicate
 	sim_pass(&world.loop, 2000);
 	assert_int_equal(finish(click(&world, '2', 'a')), IDEM_REPLAY);
 }
+
+TEST(a_click_just_before_the_end_of_its_alias_keeps_that_alias_for_its_duplicates)
+{
+	WORLD(world);
+	struct idem_guard *guard;
+
+	world.policy.ttl_ms = 60000;
+	assert_int_equal(finish(click(&world, '1', 'a')), IDEM_EXECUTE);
+	sim_pass(&world.loop, 959000);
+	guard = click(&world, '2', 'b');
+	assert_ok(complete(guard, "paid")); /* without new cookies */
+	idem_guard_free(guard);
+	sim_pass(&world.loop, 2000);
+	assert_int_equal(finish(click(&world, '2', 'b')), IDEM_REPLAY);
+}
