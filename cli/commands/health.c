@@ -96,7 +96,7 @@ const struct command command_health = {
 	.name = "health",
 	.summary = "ask whether the running gateway is ready",
 	.help = "Asks each \"idem serve\" of this user whether it is ready, as /readyz would. If ./idem.conf "
-                "exists, it asks only the gateways of that file. It needs no "
+		"exists, it asks only the gateways of that file. It needs no "
 		"status listener.\v"
 		"Exits with 0 if at least one runs and all are ready, and with 1 otherwise.\n\n"
 		"Example:\n"

@@ -122,11 +122,11 @@ const struct command command_reload = {
 	.summary = "apply a changed file to the running gateway",
 	.usage = "[FILE]",
 	.help = "Checks the file of a running \"idem serve\", prints the changed lines, and applies them. It "
-                "refuses a change that would let "
+		"refuses a change that would let "
 		"retries be executed again, such as another caller without former-caller, unless you confirm "
-                "it. The default is ./idem.conf, or else your only gateway.\v"
+		"it. The default is ./idem.conf, or else your only gateway.\v"
 		"Exits with 0 when the new settings serve all new connections, 1 if you do not confirm, 2 if "
-                "the file is invalid, and 3 if no "
+		"the file is invalid, and 3 if no "
 		"gateway answers. After 1 or 2, the gateway runs as before.\n\n"
 		"Example:\n"
 		"  idem reload /etc/idem/idem.conf",

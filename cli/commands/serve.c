@@ -143,7 +143,7 @@ const struct command command_serve = {
 		"IDEM_SERVE_UPSTREAM_HOST, and IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. "
 		"Put several values on separate lines.\n\n"
 		"\"idem reload\" or SIGHUP reloads the files. SIGTERM, SIGINT and SIGQUIT stop the gateway "
-                "when running "
+		"when running "
 		"requests have finished, and a second signal stops it at once. Exits with 1 if nginx fails, "
 		"and 2 if the configuration is invalid.\n\n"
 		"Examples:\n"
