@@ -48,22 +48,32 @@ idem_http_may_name_user(struct idem_bytes name)
 	return contains_any(name, words) && !contains_any(name, others);
 }
 
-struct idem_bytes
-idem_http_guess_proof(struct idem_fields fields)
+static bool
+may_be_secret(struct idem_bytes name)
 {
 	static const char *const words[] = {"token", "jwt", "session", "key", "authorization", NULL};
-	struct idem_bytes secret = find_secret(fields);
 
-	if (secret.len > 0)
-		return secret;
+	return (contains_any(name, words) && idem_http_may_name_user(name)) ||
+	       idem_ascii_contains(name, "secret");
+}
+
+struct idem_bytes
+idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie)
+{
+	struct idem_bytes proof = {0};
+
+	if (has_id_cookie && !idem_http_has_credential(fields))
+		return proof;
 	for (size_t i = 0; i < fields.count; i++) {
-		if (!contains_any(fields.all[i].name, words) || !idem_http_may_name_user(fields.all[i].name))
+		struct idem_bytes value = fields.all[i].value;
+
+		if (!may_be_secret(fields.all[i].name) || value.len == 0 || idem_http_is_proof(value, proof))
 			continue;
-		if (secret.len > 0)
+		if (proof.len > 0 || idem_ascii_contains(fields.all[i].name, "user"))
 			return (struct idem_bytes){0};
-		secret = strip_scheme(fields.all[i].value);
+		proof = strip_scheme(value);
 	}
-	return secret;
+	return proof;
 }
 
 bool

@@ -14,10 +14,11 @@ bool idem_http_has_credential(struct idem_fields fields);
 bool idem_http_may_name_user(struct idem_bytes name);
 
 /*
- * Returns the secret by which a login has most likely verified the request: that of the first credential, or
- * else of the only field that is named like a token.  Otherwise the result is empty.
+ * Returns the secret by which a login has verified the request, if that can only be one.  Otherwise the
+ * result is empty, because any of them may be a user's.  A cookie can be it too, unless there is a usual
+ * credential.
  */
-struct idem_bytes idem_http_guess_proof(struct idem_fields fields);
+struct idem_bytes idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie);
 
 /* Tells whether a field's value is that secret, with or without a scheme such as "Bearer". */
 bool idem_http_is_proof(struct idem_bytes value, struct idem_bytes proof);

@@ -115,11 +115,21 @@ deletes(struct idem_field attribute)
 	return IS_NAMED(attribute.name, "Expires") && idem_ascii_contains(attribute.value, "1970");
 }
 
+void
+idem_jar_remove(struct idem_jar *jar, struct idem_bytes name)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < jar->count; i++)
+		if (!idem_bytes_equal(jar->cookies[i].name, name))
+			jar->cookies[kept++] = jar->cookies[i];
+	jar->count = kept;
+}
+
 static void
 set(struct idem_jar *jar, struct idem_bytes line, struct idem_bytes path)
 {
 	struct idem_field cookie = take_pair(&line);
-	size_t kept = 0;
 
 	while (line.len > 0) {
 		struct idem_field attribute = take_pair(&line);
@@ -129,10 +139,7 @@ set(struct idem_jar *jar, struct idem_bytes line, struct idem_bytes path)
 		if (deletes(attribute))
 			cookie.value.len = 0;
 	}
-	for (size_t i = 0; i < jar->count; i++)
-		if (!idem_bytes_equal(jar->cookies[i].name, cookie.name))
-			jar->cookies[kept++] = jar->cookies[i];
-	jar->count = kept;
+	idem_jar_remove(jar, cookie.name);
 	add(jar, cookie);
 }
 
@@ -258,7 +265,8 @@ may_be_of_balancer(struct idem_bytes name)
 	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
 		if (starts_with(name, starts[i]))
 			return true;
-	return ends_with(name, "session-cookie");
+	return ends_with(name, "session-cookie") || ends_with(name, "lb_session") ||
+	       starts_with(name, "cookiesession") || starts_with(name, "haproxy");
 }
 
 bool
@@ -283,13 +291,24 @@ idem_jar_names_person(const struct idem_jar *jar)
 	       (idem_jar_has_visitor(jar) && idem_jar_best_rank(jar) != IDEM_COOKIE_COMMON);
 }
 
+/* A name on this list can only make two requests differ. */
+static bool
+may_name_user(struct idem_bytes name)
+{
+	static const char *const words[] = {
+		"auth",   "login",    "logged", "user", "jwt",    "remember",        "account", "identity",
+		"member", "customer", "token",  "cart", "tenant", IDEM_VISITOR_NAME, NULL};
+
+	return contains_any(name, words);
+}
+
 void
 idem_jar_keep_sessions(struct idem_jar *jar)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < jar->count; i++)
-		if (may_be_session(jar->cookies[i]) || idem_bytes_is(jar->cookies[i].name, IDEM_VISITOR_NAME))
+		if (may_be_session(jar->cookies[i]) || may_name_user(jar->cookies[i].name))
 			jar->cookies[kept++] = jar->cookies[i];
 	jar->count = kept;
 }

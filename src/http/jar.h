@@ -20,6 +20,8 @@ void idem_jar_read(struct idem_jar *jar, struct idem_fields request);
 /* Changes the jar to what a browser sends to this path after it has got the response. */
 void idem_jar_update(struct idem_jar *jar, struct idem_fields response, struct idem_bytes path);
 
+void idem_jar_remove(struct idem_jar *jar, struct idem_bytes name);
+
 /* How well a cookie tells visitors apart. */
 enum idem_cookie_rank {
 	IDEM_COOKIE_COMMON,  /* many may have it, like a language */
@@ -46,7 +48,7 @@ bool idem_jar_has_visitor(const struct idem_jar *jar);
  */
 bool idem_jar_names_person(const struct idem_jar *jar);
 
-/* Removes all cookies but those of sessions and logins, and Idem's own. */
+/* Removes all cookies but those that may be a session or a login, and Idem's own. */
 void idem_jar_keep_sessions(struct idem_jar *jar);
 
 /* Tells whether a value is one that scripts send for nobody, such as "undefined". */

@@ -46,7 +46,7 @@ def visit(gateway, script, cookie=None, **headers):
 
 
 @pytest.mark.parametrize("cookie", [BALANCER, "NSC_shop=ffffffff0941d3b545525d5f4f58455e", "global-session-cookie=MTAuMC4wLjE6ODA4MA==",
-                                    f"lb_session={'5f' * 16}", ONE, join(ONE, "lang=en"), join(BALANCER, "idem_visitor=undefined")])
+                                    f"lb_session={'5f' * 16}", f"cookiesession1={'5f' * 16}", ONE, join(ONE, "lang=en"), join(BALANCER, "idem_visitor=undefined")])
 @also_in_node
 def test_two_guests_with_equal_cookies_get_two_sessions(shop, cookie):
     gateway = shop()
@@ -113,6 +113,7 @@ def test_one_value_of_idems_cookie_never_makes_two_people_one(shop):
             ({"cookie": join(ALICE, ONE)}, {"cookie": join(BOB, ONE)}),
             ({"cookie": join(f"who={'a' * 32}", ONE)}, {"cookie": join(f"who={'b' * 32}", ONE)}),
             ({"cookie": join(csrf, WORDPRESS, ONE)}, {"cookie": join(csrf, WORDPRESS.replace("alice", "bob"), ONE)}),
+            ({"cookie": join(csrf, "auth=alice", ONE)}, {"cookie": join(csrf, "auth=bob", ONE)}),
             *(({"cookie": join(ALICE, ONE), name: "1"}, {"cookie": join(ALICE, ONE), name: "2"})
               for name in ("Authorization", "User_Agent", "X_Forwarded_For"))]):
         assert [send(gateway, f"/{number}", **headers) for headers in (one, other, other)] == [RAN, RAN, REPLAYED]
@@ -178,7 +179,9 @@ def test_a_guarded_response_never_has_the_cookie(shop, key):
 
 @also_in_node
 def test_the_cookie_can_be_turned_off(shop):
-    assert visit(shop("idempotency_visitor_cookie off;"), NEW_SESSION) == []
+    gateway = shop("idempotency_visitor_cookie off;")
+    assert visit(gateway, NEW_SESSION) == []
+    assert [send(gateway, cookie=join(BALANCER, ONE)) for _ in range(2)] == [RAN] * 2
 
 
 def test_a_location_can_go_without_the_cookie_and_other_servers_have_none(shop, guarded, tally):
