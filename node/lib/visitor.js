@@ -2,7 +2,6 @@
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { undoAtLastClose } = require("./lifetime");
-const { getHeaders, listFields, mergeHeaders, setHeaders } = require("./response");
 const { getState } = require("./state");
 const { Writer } = require("./wire");
 
@@ -13,18 +12,51 @@ const arrivals = channel("http.server.request.start");
 let binding;
 let skipsWrites = false;
 
-/** @type {(req: import("node:http").IncomingMessage, res: Response, status: number) => void} */
-function addCookie(req, res, status) {
-  const lacksCookie = req.headers.cookie?.includes("idem_visitor=") === false;
-  if (!binding || !(res.hasHeader("set-cookie") || (lacksCookie && res.hasHeader("cache-control")))) return;
-  const visit = new Writer(1024)
-    .number(status)
-    .number("encrypted" in req.socket)
-    .bytes(Reflect.get(req, "originalUrl") ?? req.url)
-    .fields(req.rawHeaders)
-    .fields(listFields(getHeaders(res), new Map()));
-  const cookie = binding.makeVisitorCookie(visit.buffer.subarray(0, visit.length)).toString();
-  if (cookie) mergeHeaders(res, { "Set-Cookie": cookie });
+/** @typedef {[name: string, value: unknown]} Entry */
+
+/** @type {(headers: any) => Entry[]} writeHead() takes an object, pairs, or names and values in turn. */
+function listEntries(headers) {
+  if (!Array.isArray(headers)) return Object.entries(headers ?? {});
+  return Array.isArray(headers[0]) ? headers : headers.flatMap((name, i) => (i % 2 ? [] : [[name, headers[i + 1]]]));
+}
+
+/** @type {(entry: Entry) => boolean} */
+const isSetCookie = ([name]) => /^set-cookie$/i.test(name);
+
+/** @type {(res: Response, given: Entry[]) => string[]} The given headers replace those that were set. */
+function listResponseFields(res, given) {
+  const names = given.map(([name]) => String(name).toLowerCase());
+  const all = [...Object.entries(res.getHeaders()).filter(([name]) => !names.includes(name)), ...given];
+  return all.flatMap(([name, value]) => [value].flat().flatMap((line) => [String(name), String(line)]));
+}
+
+/** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns "" if the response gets none. */
+function makeCookie(req, hasTls, status, fields) {
+  const visit = new Writer(1024).number(status).number(hasTls);
+  visit.bytes(String(req.originalUrl ?? req.url)).fields(req.rawHeaders).fields(fields);
+  return binding?.makeVisitorCookie(visit.buffer.subarray(0, visit.length)).toString() ?? "";
+}
+
+/** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */
+function addCookie(res, headers, cookie) {
+  const entries = [...listEntries(headers)];
+  const last = entries.findLastIndex(isSetCookie);
+  if (last >= 0) {
+    entries[last] = [entries[last][0], [entries[last][1], cookie].flat()];
+  } else if (entries.length > 0 && !res.hasHeader("set-cookie")) {
+    entries.push(["Set-Cookie", cookie]);
+  } else {
+    res.appendHeader("Set-Cookie", cookie);
+    return headers;
+  }
+  if (!Array.isArray(headers)) return Object.fromEntries(entries);
+  return Array.isArray(headers[0]) ? entries : entries.flat();
+}
+
+/** @type {(req: any, res: Response, given: Entry[]) => boolean} It spares most responses the call to the engine. */
+function mayChangeCookie(req, res, given) {
+  if (res.headersSent || getState(req).isRecorded || (skipsWrites && req.method !== "GET")) return false;
+  return res.hasHeader("set-cookie") || given.some(isSetCookie) || req.headers.cookie?.includes("idem_visitor=") === false;
 }
 
 /**
@@ -32,17 +64,15 @@ function addCookie(req, res, status) {
  * @param {any} message
  */
 function watchResponse({ request, response }) {
+  const hasTls = Boolean(request.socket?.encrypted); // A request loses its socket when its body is abandoned.
   const own = Object.hasOwn(response, "writeHead") ? response.writeHead : undefined;
   /** @type {(status: number, ...rest: unknown[]) => unknown} */
   response.writeHead = (status, ...rest) => {
-    const mayBeRecorded = getState(request).isRecorded || (skipsWrites && request.method !== "GET");
-    if (!response.headersSent && !mayBeRecorded) {
-      const headers = typeof rest[0] === "string" ? rest[1] : (rest[1] ?? rest[0]);
-      if (headers) {
-        setHeaders(response, headers);
-        rest = typeof rest[0] === "string" ? [rest[0]] : [];
-      }
-      addCookie(request, response, status);
+    const at = typeof rest[0] === "string" || rest[1] ? 1 : 0;
+    const given = listEntries(rest[at]);
+    if (mayChangeCookie(request, response, given)) {
+      const cookie = makeCookie(request, hasTls, Number(status), listResponseFields(response, given));
+      if (cookie) rest[at] = addCookie(response, rest[at], cookie);
     }
     return (own ?? Object.getPrototypeOf(response).writeHead).call(response, status, ...rest); // Express changes the prototype later.
   };

@@ -14,6 +14,10 @@ def test_create_idem(tmp_path):
     run_node("create.test.js", DIRECTORY=str(tmp_path))
 
 
+def test_the_visitors_cookie_changes_nothing_else_of_a_response():
+    run_node("visitor.test.js")
+
+
 def test_what_jobs_and_contracts_inherit():
     run_node("inherit.test.js")
 
