@@ -83,10 +83,25 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
     int                          rc;
     size_t                       len;
     u_char                      *record;
+    uint64_t                     used, limit;
     struct idem_doubt            note;
     ngx_http_idempotency_ctx_t  *ctx;
 
     ctx = ex->ctx;
+
+    if (ex->received > (off_t) ex->conf->settings.max_response
+        && ex->body == NGX_HTTP_IDEMPOTENCY_KEPT
+        && ngx_http_idempotency_store_usage(ex->conf->store, &used, &limit)
+           == NGX_OK
+        && !idem_http_has_room_for_export(ex->received, used, limit))
+    {
+        ngx_log_error(NGX_LOG_NOTICE, ex->request->connection->log, 0,
+                      "idempotency store \"%V\" has little room, so a response "
+                      "of %O bytes is recorded without its body",
+                      &ex->conf->store->name, ex->received);
+
+        ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
+    }
 
     record = idem_http_is_kept(ex->outcome)
              ? ngx_http_idempotency_make_record(ex, &len) : NULL;

@@ -1,6 +1,8 @@
 /* Reads a response, and makes its records. */
 #include <stdlib.h>
 
+#include <idem/encryption.h>
+
 #include "contract_state.h"
 #include "exchange.h"
 #include "terms.h"
@@ -34,13 +36,26 @@ is_recorded(const struct idem_exchange *exchange, struct idem_field field)
 	       !idem_response_field_left_out(field.name);
 }
 
+static bool
+may_keep(const struct idem_exchange *exchange, size_t len)
+{
+	const struct idem_route *route = exchange->route;
+	const struct store_uri *uri = route->driver->uri;
+	struct store_usage usage;
+
+	if (len <= route->settings.max_response)
+		return true;
+	if (!idem_exchange_is_keyless(exchange) || len > route->rules.max_keyless_response)
+		return false;
+	return uri->kind->usage(uri, idem_store_unwrap(route->driver->env->store), &usage) != IDEM_OK ||
+	       idem_http_has_room_for_export(len, usage.used_bytes, usage.limit_bytes);
+}
+
 static void
 make_records(struct idem_exchange *exchange, const struct idem_recording *recording)
 {
 	struct idem_field *fields = malloc((recording->fields.count + 1) * sizeof *fields);
-	uint64_t limit = idem_exchange_is_keyless(exchange) ? exchange->route->rules.max_keyless_response
-	                                                    : exchange->route->settings.max_response;
-	bool keeps_body = recording->body.data != NULL && recording->body.len <= limit;
+	bool keeps_body = recording->body.data != NULL && may_keep(exchange, recording->body.len);
 	struct idem_response response = {.status = recording->status,
 	                                 .reason = recording->reason,
 	                                 .label = exchange->request.label,

@@ -53,6 +53,16 @@ idem_http_limit_keyless_response(const struct idem_settings *given)
 	return given->max_response != IDEM_UNSET ? given->max_response : UINT64_C(16) * 1024 * 1024;
 }
 
+/*
+ * Tells whether a store should take a body of len bytes that only max_keyless_response allows.  It must leave
+ * a quarter of the store to other requests.  limit is 0 if the store has none.
+ */
+static inline bool
+idem_http_has_room_for_export(uint64_t len, uint64_t used, uint64_t limit)
+{
+	return limit == 0 || used + len <= limit - limit / 4;
+}
+
 /* What stands for the key in the label and the log of a request without one. */
 #define IDEM_HTTP_NO_KEY "double-submit"
 

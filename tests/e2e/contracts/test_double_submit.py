@@ -261,6 +261,15 @@ def test_a_caller_whom_a_login_has_verified_may_renew_its_credential_but_not_cha
     assert [send(gateway, "/b", cookie=None, X_User="service", X_User_Token=user, **{credential: "one"}) for user in "787"] == [RAN, RAN, REPLAYED]
 
 
+@pytest.mark.parametrize("name, service", [
+    ("Authorization", {"X_Api_Key": "service"}), ("Authorization", {"X_Service_Secret": "service"}), ("X_User_Token", {}),
+    ("X_Session_Token", {"cookie": f"auth={'a' * 32}"})])
+@also_in_node
+def test_a_secret_that_need_not_be_the_verified_one_keeps_users_apart(shop, name, service):
+    gateway = shop("idempotency_scope $http_x_user verified;")
+    assert [send(gateway, **{"cookie": None, "X_User": "service", name: user, **service}) for user in "aba"] == [RAN, RAN, REPLAYED]
+
+
 def test_a_token_in_a_header_of_its_own_is_the_only_one_that_may_change(shop, tmp_path):
     signer = Signer("HS256")
     publish(tmp_path / "jwks.json", signer.jwk)
@@ -302,6 +311,14 @@ def test_a_large_export_runs_once(shop, tally, size, expected):
 def test_an_export_for_which_the_store_has_no_room_runs_once(shop, tally):
     gateway = shop(http="idempotency_store keys memory:?size=1m;")
     assert [send(gateway, f"/a?len={2 << 20}") for _ in range(2)] == [RAN, "409 response-not-kept"] and tally.count("/a") == 1
+
+
+@also_in_node
+def test_many_exports_leave_room_for_other_requests(shop, key):
+    gateway = shop("idempotency_window 1m;", http="idempotency_store keys memory:;")
+    assert [send(gateway, f"/{number}?len={2 << 20}") for number in range(36)] == [RAN] * 36
+    assert [send(gateway, f"/{number}?len={2 << 20}") for number in (0, 35)] == [REPLAYED, "409 response-not-kept"]
+    assert [send(gateway, key=key) for _ in range(2)] == [RAN, REPLAYED]
 
 
 @also_in_node

@@ -31,6 +31,7 @@ OPTIONS = {
     "": {},
     "idempotency_edits off;": {"edits": False},
     "idempotency_visitor_cookie off;": {"visitorCookie": False},
+    "idempotency_window 1m;": {"window": "1m"},
     "idempotency_wait 0;": {"wait": 0},
     "idempotency_wait 100ms;": {"wait": "100ms"},
     "idempotency_max_response 1;": {"maxResponse": 1},
