@@ -7,6 +7,7 @@
 #include <jansson.h>
 
 #include "client/client.h"
+#include "http/defaults.h"
 
 struct findings {
 	const char *name; /* of the store, in a configuration; NULL: there is only one */
@@ -15,7 +16,8 @@ struct findings {
 	unsigned workers;        /* of the configuration; 0: there is none */
 	bool has_start_warnings; /* a check of the configuration has shown them */
 	bool has_scope_warning;
-	bool is_of_gateway; /* an idem.conf is checked */
+	bool is_of_gateway;  /* an idem.conf is checked */
+	enum idem_host host; /* in whose words advice is given; 0: those of nginx */
 };
 
 /* A line each: what was found, and what to do about it. */

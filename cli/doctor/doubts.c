@@ -12,10 +12,9 @@
 #define LIST_THEM "\"idem list --state in_doubt --wide\" reads all keys"
 
 static void
-found_doubts(struct findings *findings, const char *cause, size_t count, bool complete)
+found_doubts(struct findings *findings, const char *cause, const struct idem_cause_advice *advice,
+             size_t count, bool complete)
 {
-	const struct idem_cause_advice *advice = idem_cause_explain(cause);
-
 	found_warning(findings, advice->cure, "%s%zu %s in doubt with cause %s: %s",
 	              complete ? "" : "at least ", count, count == 1 ? "key is" : "keys are", cause,
 	              advice->meaning);
@@ -64,8 +63,10 @@ doctor_doubts(struct findings *findings, struct client *client)
 	selection_sort(&keys);
 	all = keys.items;
 	for (size_t i = 0, count; i < keys.count; i += count) {
+		struct idem_cause_advice words = idem_cause_explain_for(findings->host, all[i].cause);
+
 		count = selection_count_cause(&keys, i);
-		found_doubts(findings, all[i].cause, count, rc == IDEM_OK && scan->end);
+		found_doubts(findings, all[i].cause, &words, count, rc == IDEM_OK && scan->end);
 	}
 	advice = idem_doubt_index_advice(client->store);
 	if (rc != IDEM_OK || (!scan->end && (!indexed || advice != NULL)))
@@ -82,6 +83,7 @@ doctor_doubts_of_status(struct findings *findings, const json_t *status)
 	const json_t *stores = json_object_get(status, "stores");
 
 	for (size_t i = 0; i < json_array_size(stores); i++) {
+		struct idem_cause_advice words;
 		json_t *causes, *advice;
 		const char *cause;
 		json_int_t count;
@@ -92,9 +94,9 @@ doctor_doubts_of_status(struct findings *findings, const json_t *status)
 		                &causes) != 0)
 			continue;
 		for (size_t j = 0; j < json_array_size(causes); j++)
-			if (json_unpack(json_array_get(causes, j), "{s:s, s:I}", "cause", &cause, "count",
-			                &count) == 0)
-				found_doubts(findings, cause, (size_t)count, exact);
+			if (json_unpack(json_array_get(causes, j), "{s:s, s:I, s:s, s:s}", "cause", &cause,
+			                "count", &count, "meaning", &words.meaning, "cure", &words.cure) == 0)
+				found_doubts(findings, cause, &words, (size_t)count, exact);
 		if (!exact)
 			found_warning(findings, json_string_value(advice), "keys in doubt may be missing");
 	}

@@ -8,6 +8,7 @@
 #include "io/exit_code.h"
 #include "io/text.h"
 #include "serve/control.h"
+#include "serve/warnings.h"
 #include "setup/probe.h"
 
 /* Runs the check of "idem serve --check", with its messages in a file.  Returns its exit code, or -1. */
@@ -211,6 +212,7 @@ static void
 check_all(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
 {
 	check_loaded(findings, serve);
+	findings->host = serve_choose_words(serve);
 	check_store(findings, serve, timeout_ms);
 	if (probe_api(findings, serve, timeout_ms))
 		check_callers(findings, serve, timeout_ms);

@@ -10,7 +10,6 @@
 #include "doctor/master.h"
 #include "doctor/tokens.h"
 #include "io/pool.h"
-#include "report/lines.h"
 #include "warnings/catalog.h"
 
 #define ALL_WELL "the running nginx has no warnings about scopes"
@@ -27,8 +26,6 @@ found_gateway_warning(struct findings *findings, const char *code, const char *c
 
 	if (is_harmful && strstr(idem_warnings[warning].cured_by, "scope") != NULL)
 		findings->has_scope_warning = true;
-	if (findings->is_of_gateway && cure != NULL)
-		cure = advice_for_file(cure);
 	if (is_harmful && findings->is_of_gateway)
 		found_problem(findings, cure, "%s", text);
 	else
@@ -52,7 +49,7 @@ take_listed(struct findings *findings, json_t *warning)
 			pool_printf("location \"%s\" of server \"%s\" can execute a request twice: %s",
 		                    location, server, problem));
 	else
-		found_problem(findings, findings->is_of_gateway ? advice_for_file(cure) : cure,
+		found_problem(findings, cure,
 		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
 		              server, problem);
 }

@@ -30,8 +30,8 @@ warn_of_limits(struct report *report)
 	if (report->secrets.count > 1)
 		ADD(list,
 		    "The logs have %zu secrets, so probable duplicates and changed credentials are missed "
-		    "between gateways and across restarts. Give all gateways the same --log-secret-file.",
-		    report->secrets.count);
+		    "between gateways and across restarts. Give all gateways the same %s.",
+		    report->secrets.count, report_name_option(report, "log-secret-file"));
 	mention(list, report->old, "line",
 	        "in the format of Idem 0.3 cannot show clients, keyless duplicates or whether the guard was "
 	        "on. Observe again with this version's log format.");
@@ -54,6 +54,10 @@ static void
 list_gaps(struct report *report)
 {
 	const uint64_t *counts = report->counts;
+	const char *token =
+		report_name_option(report, report_may_name_caller(report) ? "caller oidc" : "token");
+	const char *whoami =
+		report_name_option(report, report_may_name_caller(report) ? "caller whoami" : "whoami");
 	struct words *list = &report->unguarded;
 	bool has_renewals =
 		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
@@ -69,11 +73,15 @@ list_gaps(struct report *report)
 	        "(docs/double-submit.md).");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
-	        "repeated with a new credential, and so as another caller. Observe again with --token for "
-	        "JWTs, or else --whoami.");
+	        pool_printf(
+			"repeated with a new credential, and so as another caller. Observe again with %s for "
+			"JWTs, or else %s.",
+			token, whoami));
 	mention(list, counts[OUTSIDE], "key",
 	        report->has_api_words
-	                ? "on unguarded paths or methods. To guard them, add a --route, and observe again."
+	                ? pool_printf("on unguarded paths or methods. To guard them, add a %s, and observe "
+	                              "again.",
+	                              report_name_option(report, "route"))
 	                : "on unguarded paths or methods. Observe again with a --guard or --set methods= for "
 	                  "them.");
 	list = &report->warnings;
@@ -89,15 +97,25 @@ list_gaps(struct report *report)
 	        "would make a guard ask your API about a doubt. Idem does not ask while it observes, so test "
 	        "that route yourself (docs/configure.md#asking-the-backend).");
 	mention(list, report->held_back, "duplicate",
-	        "had no response to replay. A guard still refuses these, so that they are not executed "
-	        "twice. Raise wait= for in-progress, and max_response= for response-not-kept. For "
-	        "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths where a second execution "
-	        "does no harm.");
+	        pool_printf(
+			"had no response to replay. A guard still refuses these, so that they are not "
+	                "executed "
+			"twice. %s where a second execution does no harm.",
+			report->file != NULL
+				? "Raise \"wait\" for in-progress, and \"max-response\" for "
+	                          "response-not-kept. For outcome-unknown, write \"ask /PATH\", or add "
+	                          "\"in-doubt=retry\" to routes"
+				: "Raise wait= for in-progress, and max_response= for response-not-kept. For "
+	                          "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths"));
 	mention(list, report->submits_held_back, "double submit",
 	        "had no response to replay. A guard refuses these until their window ends.");
 	mention(list, report->changed_callers, "request",
-	        "repeated a key under another credential or host. A guard answers caller-changed. To replay "
-	        "these, pass --token or --whoami; if the hosts are tenants, add the host to the scope.");
+	        pool_printf("repeated a key under another credential or host. A guard answers "
+	                    "caller-changed. To replay "
+	                    "these, %s %s or %s; if the hosts are tenants, add %s.",
+	                    report->file != NULL ? "write" : "pass", token, whoami,
+	                    report_may_name_caller(report) ? "\"tenant=host\" to the caller"
+	                                                   : "the host to the scope"));
 	mention(list, report->turned_away, "request",
 	        "got a client error from the API anyway. A guard still refuses these, but with its own "
 	        "status: check that no client needs the API's answer in order to log in.");
@@ -111,10 +129,12 @@ list_gaps(struct report *report)
 	if (counts[GUARDED] > 0 &&
 	    (counts[NEW_CALLER] + counts[REFUSED] + counts[OTHER_HOST] > 0 || may_change_scope(report)))
 		ADD(list,
-		    "If you change the scope of a guarded path, also by --token or --whoami, keep the "
+		    "If you change the scope of a guarded path, also by %s or %s, keep the "
 		    "old one as %s for one ttl. Otherwise retries of earlier requests are "
 		    "executed again.",
-		    report_may_name_caller(report) ? "--former-caller" : "former_scope=");
+		    token, whoami,
+		    report_may_name_caller(report) ? report_name_option(report, "former-caller")
+		                                   : "former_scope=");
 	if (report->keys_guarded + report->submits_guarded == 0)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
@@ -180,8 +200,6 @@ report_advise(struct report *report)
 	}
 	report_judge_evidence(report);
 	report_judge_traffic(report);
-	if (report->file != NULL)
-		report_reword_for_file(report);
 	if (!has_traffic) {
 		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;

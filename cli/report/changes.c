@@ -2,28 +2,6 @@
 #include "report/report.h"
 
 static void
-reword(struct words *texts)
-{
-	struct words old = *texts;
-
-	*texts = (struct words){0};
-	for (size_t i = 0; i < old.count; i++)
-		ADD(texts, "%s", advice_for_file(old.all[i]));
-	words_free(&old);
-}
-
-void
-report_reword_for_file(struct report *report)
-{
-	for (struct decision *each = report->decisions; each != NULL; each = each->next)
-		each->text = advice_for_file(each->text);
-	reword(&report->warnings);
-	reword(&report->unguarded);
-	if (report->level_note != NULL)
-		report->level_note = advice_for_file(report->level_note);
-}
-
-static void
 list_missing(struct words *lines, const struct options *options, const struct options *others)
 {
 	for (const struct serve_option *each = options->first; each != NULL; each = each->next)

@@ -1,4 +1,4 @@
-/* Says options and advice in the words of idem.conf. */
+/* Says options in the words of idem.conf. */
 #include "report/lines.h"
 
 #include "io/pool.h"
@@ -90,65 +90,4 @@ option_as_line(const struct serve_option *option)
 	                                           strchr("\"'=", line.value[0]) != NULL))
 		line.value = in_quotes(line.value);
 	return pool_printf("%s %s", line.name, line.value);
-}
-
-static bool
-is_option(const char *name)
-{
-	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++)
-		if (is(setting->name, name))
-			return true;
-	return false;
-}
-
-/* Returns the name of the line for a flag or a directive, or NULL if the word is neither. */
-static const char *
-name_line(const char *word)
-{
-	static const struct {
-		const char *name, *line;
-	} replaced[] = {
-		{"scope", "caller"},         {"token", "caller oidc"},
-		{"whoami", "caller whoami"}, {"former_scope", "former-caller"},
-		{"guard", "route"},
-	};
-	const char *name = skip_prefix(word, word[0] == '-' ? "--" : "idempotency_");
-
-	if (name == NULL)
-		return NULL;
-	for (size_t i = 0; i < sizeof replaced / sizeof *replaced; i++)
-		if (is(replaced[i].name, name))
-			return replaced[i].line;
-	return is_option(name) || serve_is_plain_setting(name) ? with_dashes(name) : NULL;
-}
-
-const char *
-advice_for_file(const char *text)
-{
-	const char *done = "", *rest = text;
-	bool has_named_line = false;
-
-	for (size_t len; *text != '\0'; text += len > 0 ? len : 1) {
-		const char *line = NULL;
-		bool is_quoted = text > rest && text[-1] == '"';
-
-		len = strspn(text, VARIABLE_LETTERS "-$");
-		if (has_named_line && skip_prefix(text, " (idem serve: ") != NULL &&
-		    strchr(text, ')') != NULL) {
-			len = strcspn(text, ")") + 1; /* it says the same with a flag */
-			line = "";
-		} else if (skip_prefix(text, "(idem serve: --") != NULL) {
-			len = strlen("(idem serve: --");
-			line = "(in the file: ";
-		} else if (len > 0) {
-			line = name_line(pool_copy(text, len));
-		}
-		if (line == NULL)
-			continue;
-		done = pool_printf("%s%.*s%s", done, (int)(text - rest), rest,
-		                   text[0] == '-' && !is_quoted ? in_quotes(line) : line);
-		rest = text + len;
-		has_named_line = !is(line, "");
-	}
-	return pool_printf("%s%s", done, rest);
 }

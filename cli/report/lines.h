@@ -1,4 +1,4 @@
-/* Says options and advice in the words of idem.conf. */
+/* Says options in the words of idem.conf. */
 #ifndef IDEM_CLI_REPORT_LINES_H
 #define IDEM_CLI_REPORT_LINES_H
 
@@ -13,7 +13,5 @@ struct serve_option make_plain(const char *name, const char *value);
 /* Returns a plain setting in the place of a --set, if there is one. */
 struct serve_option option_in_api_words(const struct serve_option *option);
 const char *option_as_line(const struct serve_option *option);
-/* Returns a sentence with the names of lines in the place of flags and directives. */
-const char *advice_for_file(const char *text);
 
 #endif

@@ -218,6 +218,11 @@ void suggest_tenants(const struct report *report);
 /* Returns the header in which all clients send a credential that may be fixed, or NULL. */
 const char *report_find_credential(const struct report *report);
 bool report_may_name_caller(const struct report *report);
+/* Returns the host in whose words the tables of warnings and causes advise. */
+enum idem_host report_choose_words(const struct report *report);
+/* Returns how a sentence names an option of idem serve: as a line of the file, or as a flag. */
+const char *report_name_option(const struct report *report, const char *name);
+const char *report_name_guard(const struct report *report);
 /* The senders of webhooks do not inherit the API's caller.  Returns their contract for a place, or NULL. */
 const struct assignment *report_find_webhooks(const struct report *report, const char *place);
 /* Adds the route to changes, with this plain setting, or without it if value is NULL. */
@@ -233,8 +238,7 @@ void report_judge_traffic(struct report *report);
 /* command.c: the first sets options and level, and the second needs the rules. */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);
-/* changes.c: for a report with a file.  The second needs the commands. */
-void report_reword_for_file(struct report *report);
+/* changes.c: for a report with a file.  It needs the commands. */
 void report_list_changes(struct report *report);
 /* advice.c calls all of those. */
 void report_advise(struct report *report);

@@ -68,19 +68,22 @@ struct place {
 	bool loses_submits;
 };
 
+#define SAME_ISSUER "its issuer and audience must equal the token's, down to a final slash."
+
 static const struct {
 	const char *code, *fault, *cure;
-	const char *settings; /* those that may cure it; see settings_changed() */
+	const char *settings;  /* those that may cure it; see settings_changed() */
+	const char *file_cure; /* if the cure differs for IDEM_HOST_FILE */
 } reasons[] = {
-	{"scope-missing", "names no caller", NULL, CALLER_CURES " anonymous"},
+	{"scope-missing", "names no caller", .settings = CALLER_CURES " anonymous"},
 	{"key-reused", "reuses keys", "It needs a new key for each operation.",
-         "namespace fingerprint fingerprint_body"},
-	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.", "key " KEY_CURES},
+         .settings = "namespace fingerprint fingerprint_body"},
+	{"key-invalid", "sends invalid keys", "Correct them, or relax the key's format.",
+         .settings = "key " KEY_CURES},
 	{"token-invalid", "has no valid token",
-         "Check --token: its issuer and audience must equal the token's, down to a final slash. For API "
-         "keys, set a fallback_scope.",
-         CALLER_CURES},
-	{NULL, "would be refused", "The table of refusals has the code.", ""},
+         "Check --token: " SAME_ISSUER " For API keys, set a fallback_scope.", CALLER_CURES,
+         "Check \"caller oidc\": " SAME_ISSUER " For API keys, add \"fallback-scope header NAME\"."},
+	{NULL, "would be refused", "The table of refusals has the code.", .settings = ""},
 };
 
 /* A full table has only shorter prefixes to offer. */
@@ -450,10 +453,15 @@ static const char *
 advise_on_scope(const struct report *report, const char *auth)
 {
 	if (is(auth, ""))
-		return "If a header names it, observe again with that as --scope.";
+		return pool_printf(
+			"If a header names it, observe again with that as %s.",
+			report_name_option(report, report_may_name_caller(report) ? "caller" : "scope"));
 	if (is(auth, "cookie") || is(auth, "jwt") || is(auth, "authorization"))
-		return "Check the header or path that names your callers, or observe again with a --whoami "
-		       "that knows this one.";
+		return pool_printf(
+			"Check the header or path that names your callers, or observe again with a %s "
+			"that knows this one.",
+			report_name_option(report,
+		                           report_may_name_caller(report) ? "caller whoami" : "whoami"));
 	if (report_may_name_caller(report))
 		return pool_printf(
 			"If each caller has its own %s, observe again with the caller \"header %s\".", auth,
@@ -476,7 +484,8 @@ explain_blocking(struct report *report, const char *path, const struct place *pl
 	const struct need *blame = place->blame;
 	const char *header = report_find_credential(report);
 	struct decision *decision;
-	const char *cure = reasons[blame->reason].cure;
+	const char *file_cure = report_may_name_caller(report) ? reasons[blame->reason].file_cure : NULL;
+	const char *cure = file_cure != NULL ? file_cure : reasons[blame->reason].cure;
 	const char *text =
 		pool_printf("%s stays observed (%s), because \"%.60s\" %s. %s", path, describe_loss(place),
 	                    blame->client->names[0], reasons[blame->reason].fault,

@@ -128,6 +128,24 @@ report_may_name_caller(const struct report *report)
 	         options_find(options, "whoami") == NULL));
 }
 
+enum idem_host
+report_choose_words(const struct report *report)
+{
+	return report_may_name_caller(report) ? IDEM_HOST_FILE : IDEM_HOST_MODULE;
+}
+
+const char *
+report_name_option(const struct report *report, const char *name)
+{
+	return report->file != NULL ? in_quotes(name) : pool_printf("--%s", name);
+}
+
+const char *
+report_name_guard(const struct report *report)
+{
+	return report_name_option(report, report->file != NULL ? "route" : "guard");
+}
+
 static const char *
 find_caller(const struct report *report, const char *place)
 {
@@ -201,12 +219,15 @@ suggest_caller(const struct report *report, struct decision *decision, const cha
 
 /* Returns the caller that means the same as an option, or NULL. */
 static const char *
-translate_caller(const char *name, const char *value)
+translate_caller(const char *name, const char *value, bool has_caller)
 {
 	if (is(name, "token"))
 		return "oidc ISSUER audience=AUDIENCE";
 	if (is(name, "whoami"))
 		return pool_printf("whoami %s", value);
+	/* The caller has the host as a tenant already, and keeps it. */
+	if (is(name, "scope") && strncmp(value, "$host:", 6) == 0 && has_caller)
+		value += 6;
 	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0 && strchr(value + 1, '$') == NULL)
 		return name_headers(pool_copy(value, strcspn(value, " ")));
 	return NULL;
@@ -225,7 +246,8 @@ suggest_option(const struct report *report, struct decision *decision, const cha
 {
 	const struct assignment *assignment = assignments_read(name, value);
 	struct serve_option option = {.name = name, .value = value, .assignments = assignment};
-	const char *caller = translate_caller(name, value),
+	const char *caller = translate_caller(
+			   name, value, options_find_at(&report->options, decision->place, "caller") != NULL),
 		   *prefix = find_own_prefix(report, decision->place, name);
 	const struct serve_option *old = NULL;
 

@@ -53,16 +53,16 @@ static const char *
 advise_on_doubts(const struct report *report)
 {
 	const char *text =
-		"A key in doubt stays blocked until somebody resolves it, even if its first try "
-		"never ran. Let Idem ask your API with ask=URI, or accept this and resolve such keys "
-		"by hand (docs/doubts.md).";
-	const struct idem_cause_advice *advice;
+		pool_printf("A key in doubt stays blocked until somebody resolves it, even if its first try "
+	                    "never ran. Let Idem ask your API with %s, or accept this and resolve such keys "
+	                    "by hand (docs/doubts.md).",
+	                    report->file != NULL ? "\"ask /PATH\"" : "ask=URI");
+	struct idem_cause_advice advice;
 
 	if (report->doubts.count == 0)
 		return text;
-	advice = idem_cause_explain(report->doubts.rows[0]->names[0]);
-	return pool_printf("%s You can also remove the main cause: %s %s", text, advice->meaning,
-	                   advice->cure);
+	advice = idem_cause_explain_for(report_choose_words(report), report->doubts.rows[0]->names[0]);
+	return pool_printf("%s You can also remove the main cause: %s %s", text, advice.meaning, advice.cure);
 }
 
 static bool
@@ -81,8 +81,9 @@ judge_blocked_retries(struct report *report, const struct summary *found)
 		pool_printf("%s would get %s.", found->requests, found->subjects));
 
 	if (strstr(found->subjects, "response-not-kept") != NULL)
-		decision->text = pool_printf("%s Raise the setting max_response to keep larger responses.",
-		                             decision->text);
+		decision->text =
+			pool_printf("%s Raise the setting %s to keep larger responses.", decision->text,
+		                    report->file != NULL ? "max-response" : "max_response");
 	if (strstr(found->subjects, "outcome-unknown") != NULL)
 		decision->text = pool_printf("%s %s", decision->text, advise_on_doubts(report));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
@@ -99,10 +100,10 @@ judge_missed(struct report *report, const struct summary *found)
 	return report_add_decision(
 		report, "duplicates-missed", "Find out why retries were not recognized",
 		pool_printf("%s repeated a key unnoticed, so a guard would execute these "
-	                    "again. Check that --guard covers their paths and methods, and that "
+	                    "again. Check that %s covers their paths and methods, and that "
 	                    "all gateways share one store that keeps its keys. If an operator has released "
 	                    "these keys, accept this.",
-	                    found->requests));
+	                    found->requests, report_name_guard(report)));
 }
 
 static struct decision *

@@ -163,7 +163,8 @@ report_judge_traffic(struct report *report)
 	if (counts[OBSERVED] + counts[GUARDED] == 0)
 		(void)report_add_decision(
 			report, "no-traffic", "Observe some traffic",
-			"No request was observed or guarded. Check --guard, or observe for longer.");
+			pool_printf("No request was observed or guarded. Check %s, or observe for longer.",
+		                    report_name_guard(report)));
 	else if (counts[WITH_KEY] + counts[SUBMIT] == 0 && report->findings[OTHER_KEY] == NULL &&
 	         report->findings[OTHER_CONTRACT] == NULL)
 		ask_for_keys(report, "no-keys", "Have your clients send keys",
@@ -179,16 +180,22 @@ report_judge_traffic(struct report *report)
 		                                      count_of(report->outages, "request")));
 	/* Any earlier decision would explain these two better. */
 	if (report->decisions == NULL && report->keys_guarded + report->submits_guarded == 0)
-		(void)report_add_decision(report, "guards-nothing", "Guard the requests that have keys",
-		                          "No request with a key came for a guarded path and method. Observe "
-		                          "again with a --guard for their paths and methods.");
+		(void)report_add_decision(
+			report, "guards-nothing", "Guard the requests that have keys",
+			pool_printf("No request with a key came for a guarded path and method. Observe "
+		                    "again with a %s for their paths and methods.",
+		                    report_name_guard(report)));
 	if (report->decisions == NULL && !has_success(&report->history))
-		(void)report_add_decision(report, "no-success", "Find out why every request fails",
-		                          "Every observed or guarded request ended in an error, or was sent "
-		                          "elsewhere. Check the "
-		                          "address and path of --upstream, --upstream-host if the API "
-		                          "expects its own name, and "
-		                          "--trusted-proxy behind a balancer.");
+		(void)report_add_decision(
+			report, "no-success", "Find out why every request fails",
+			pool_printf("Every observed or guarded request ended in an error, or was sent "
+		                    "elsewhere. Check the "
+		                    "address and path of %s, %s if the API "
+		                    "expects its own name, and "
+		                    "%s behind a balancer.",
+		                    report_name_option(report, "upstream"),
+		                    report_name_option(report, "upstream-host"),
+		                    report_name_option(report, "trusted-proxy")));
 	judge_guards(report);
 	judge_clients(report);
 }

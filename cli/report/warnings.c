@@ -12,12 +12,12 @@ has_decision(const struct report *report, const char *code)
 }
 
 static struct idem_wording *
-word(enum idem_warning warning, const char *subject, const char *path)
+word(const struct report *report, enum idem_warning warning, const char *subject, const char *path)
 {
 	struct idem_particulars about = {.subject = idem_bytes_of(subject), .location = idem_bytes_of(path)};
 	struct idem_wording *wording = pool_alloc(sizeof *wording);
 
-	idem_warning_word_at(warning, IDEM_HOST_MODULE, &about, wording);
+	idem_warning_word_at(warning, report_choose_words(report), &about, wording);
 	return wording;
 }
 
@@ -29,23 +29,6 @@ make_sentences(const struct idem_wording *wording)
 	if (is(wording->cure, ""))
 		return pool_printf("%s%s.", lead, wording->cause);
 	return pool_printf("%s%s. The cure: %s.", lead, wording->cause, wording->cure);
-}
-
-/* The rows cure a scope with nginx's variables, which a user of "caller" has never seen. */
-static const char *
-explain(const struct report *report, const struct finding *finding)
-{
-	struct idem_wording *wording = word(finding->warning, finding->subject, finding->path);
-
-	if (report_may_name_caller(report) &&
-	    names_have(idem_warnings[finding->warning].cured_by, "whoami") &&
-	    (strchr(wording->cure, '$') != NULL || strstr(wording->cure, "auth_request") != NULL))
-		(void)snprintf(
-			wording->cure, sizeof wording->cure,
-			"choose a caller that stays the same for one user: \"header NAME\" for fixed keys, "
-			"\"oidc ISSUER\" for JWTs, or else \"whoami PATH POINTER\" (docs/warnings.md#%s)",
-			finding->code);
-	return make_sentences(wording);
 }
 
 /* Returns " on /a*, /b*" for this finding and the later ones of its code, or nothing. */
@@ -87,7 +70,8 @@ suggest_options(const struct report *report, struct decision *decision, const st
 
 		if (each->warning != first->warning)
 			continue;
-		option = fill_in_header(report, word(each->warning, each->subject, each->path)->option);
+		option = fill_in_header(report,
+		                        word(report, each->warning, each->subject, each->path)->option);
 		decision->place = each->path;
 		space = strchr(option, ' ');
 		if (space != NULL)
@@ -114,7 +98,7 @@ judge_by_row(struct report *report, const struct finding *first)
 		                    places));
 		return;
 	}
-	text = explain(report, first);
+	text = make_sentences(word(report, first->warning, first->subject, first->path));
 	if (idem_warning_blocks(first->warning)) {
 		const char *title = titles[idem_warnings[first->warning].harm];
 
@@ -204,5 +188,5 @@ void
 report_judge_level(struct report *report)
 {
 	if (lacks_level(report))
-		report->level_note = make_sentences(word(IDEM_WARN_LEVEL_MISSING, "", ""));
+		report->level_note = make_sentences(word(report, IDEM_WARN_LEVEL_MISSING, "", ""));
 }

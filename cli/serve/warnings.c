@@ -62,14 +62,28 @@ serve_is_silenced(const struct serve *serve, enum idem_warning warning)
 	return silences(&serve->sets, idem_warning_code(warning));
 }
 
+/* A gateway refuses "caller" beside the options that it replaces, so their users keep the older advice. */
+enum idem_host
+serve_choose_words(const struct serve *serve)
+{
+	if (serve->caller != NULL)
+		return IDEM_HOST_FILE;
+	if (serve->scope != NULL || serve->token != NULL || serve->whoami != NULL ||
+	    serve_find_set(serve, "idempotency_scope") != NULL ||
+	    serve_find_set(serve, "idempotency_token") != NULL ||
+	    serve_find_set(serve, "idempotency_whoami") != NULL)
+		return IDEM_HOST_SERVE;
+	return serve->config != NULL || serve->routes.count > 0 ? IDEM_HOST_FILE : IDEM_HOST_SERVE;
+}
+
 static void
-make_line(struct warning *warning)
+make_line(enum idem_host host, struct warning *warning)
 {
 	const struct idem_warning_row *row = &idem_warnings[warning->kind];
 	const char *prefix = row->prefix != NULL ? row->prefix : "";
 	struct idem_wording words;
 
-	idem_warning_word_at(warning->kind, IDEM_HOST_SERVE, &warning->about, &words);
+	idem_warning_word_at(warning->kind, host, &warning->about, &words);
 	/* A cure that ends with options to copy must end the line. */
 	if (strchr(row->gateway, '{') != NULL)
 		(void)snprintf(warning->line, sizeof warning->line, "%s%s [%s]%s%s", prefix, words.cause,
@@ -107,7 +121,7 @@ find_next(const struct serve *serve, struct cursor *cursor, struct warning *warn
 			cursor->is_silenced[warning->kind] = serve_is_silenced(serve, warning->kind);
 		cursor->is_known[warning->kind] = true;
 		if (!cursor->is_silenced[warning->kind]) {
-			make_line(warning);
+			make_line(serve_choose_words(serve), warning);
 			return true;
 		}
 	}
@@ -138,6 +152,8 @@ serve_put_warnings(FILE *out, const struct serve *serve)
 {
 	struct warning warning;
 
+	if (serve_choose_words(serve) == IDEM_HOST_FILE)
+		(void)fputs("    idem_serve_file_words;\n", out);
 	for (struct cursor cursor = {0}; find_next(serve, &cursor, &warning);) {
 		(void)fprintf(out, "    idem_serve_warning %s ", idem_warning_code(warning.kind));
 		put_quoted(out, warning.about.subject.data, warning.about.subject.len);

@@ -9,13 +9,16 @@
 bool serve_warn(struct serve *serve, enum idem_warning warning, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
+/* Returns the host in whose words the user gets advice. */
+enum idem_host serve_choose_words(const struct serve *serve);
+
 /* Tells whether any "silence" has the code, also that of one path or route. */
 bool serve_is_silenced(const struct serve *serve, enum idem_warning warning);
 
 /* Writes the warnings as comments, for a printed configuration. */
 void serve_put_warning_comments(FILE *out, const struct serve *serve);
 
-/* Writes them as directives, so that the module shows them beside its own. */
+/* Writes them as directives, so that the module shows them beside its own, and in the same words. */
 void serve_put_warnings(FILE *out, const struct serve *serve);
 
 #endif

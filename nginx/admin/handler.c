@@ -175,6 +175,7 @@ ngx_http_idempotency_admin_start(ngx_http_request_t *r,
         return ngx_http_idempotency_admin_send(r, &task->answer);
     }
 
+    task->request.host = store->warnings->registry->host;
     task->loop = store->env.loop;
     task->store = store->env.store;
     task->store_name = (char *) store->name.data;

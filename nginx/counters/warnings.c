@@ -273,7 +273,7 @@ ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
     }
 
     row = &idem_warnings[warning->kind];
-    idem_warning_word_at(warning->kind, IDEM_HOST_MODULE, &about, &words);
+    idem_warning_word_at(warning->kind, set->registry->host, &about, &words);
 
     *ngx_snprintf(text, sizeof(text) - 1, "%s%s%s", words.cause, words.joint,
                   words.cure) = '\0';
@@ -405,7 +405,7 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
     about.detail = idem_bytes_of(texts->detail);
     about.location = ngx_http_idempotency_bytes(&set->location);
 
-    idem_warning_word_at(kind, IDEM_HOST_MODULE, &about, &words);
+    idem_warning_word_at(kind, set->registry->host, &about, &words);
 
     ngx_http_idempotency_print(text, "{\"code\":\"%s\",\"server\":",
                                words.code);

@@ -56,6 +56,7 @@ struct ngx_http_idempotency_registry_s {
     ngx_http_idempotency_warnings_t *sets;
     ngx_http_idempotency_warnings_t *gateway;
     ngx_fd_t                         memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS];
+    enum idem_host                   host;     /* whose words advice has */
 
     /* see startup.c */
     ngx_array_t                      pending;
@@ -103,6 +104,8 @@ void ngx_http_idempotency_warn_of_block(ngx_conf_t *cf,
 void ngx_http_idempotency_warn_of_directive(ngx_conf_t *cf, size_t offset,
     enum idem_warning kind, const char *fmt, ...);
 char *ngx_http_idempotency_set_warning(ngx_conf_t *cf, ngx_command_t *cmd,
+    void *conf);
+char *ngx_http_idempotency_set_file_words(ngx_conf_t *cf, ngx_command_t *cmd,
     void *conf);
 char *ngx_http_idempotency_unknown_code(ngx_conf_t *cf, ngx_str_t *code);
 ngx_int_t ngx_http_idempotency_raise_pending(ngx_conf_t *cf,

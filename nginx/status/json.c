@@ -30,7 +30,7 @@ static void ngx_http_idempotency_json_encryption(
 static void ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
 static void ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_doubts_t *doubts);
+    ngx_http_idempotency_doubts_t *doubts, enum idem_host host);
 static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts);
 static void ngx_http_idempotency_mask_label(ngx_str_t *label);
@@ -141,7 +141,8 @@ ngx_http_idempotency_json_store(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_json_ops(text, row);
 
     ngx_http_idempotency_view_doubts(store, &doubts);
-    ngx_http_idempotency_json_doubts(text, &doubts);
+    ngx_http_idempotency_json_doubts(text, &doubts,
+                                     store->warnings->registry->host);
     ngx_http_idempotency_json_keys(text, store, doubts.round);
 
     ngx_http_idempotency_print(text, "}");
@@ -322,12 +323,12 @@ ngx_http_idempotency_json_ops(ngx_http_idempotency_text_t *text,
 
 static void
 ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_doubts_t *doubts)
+    ngx_http_idempotency_doubts_t *doubts, enum idem_host host)
 {
-    ngx_uint_t                       i, n;
-    ngx_http_idempotency_cause_t    *cause;
-    ngx_http_idempotency_round_t    *round;
-    const struct idem_cause_advice  *advice;
+    ngx_uint_t                     i, n;
+    struct idem_cause_advice       advice;
+    ngx_http_idempotency_cause_t  *cause;
+    ngx_http_idempotency_round_t  *round;
 
     round = doubts->round;
 
@@ -348,13 +349,13 @@ ngx_http_idempotency_json_doubts(ngx_http_idempotency_text_t *text,
             continue;
         }
 
-        advice = idem_cause_explain((char *) cause->name);
+        advice = idem_cause_explain_for(host, (char *) cause->name);
 
         ngx_http_idempotency_print(text, "%s{\"cause\":\"%s\",\"count\":%uL",
                                    n++ ? "," : "", cause->name, cause->count);
-        ngx_http_idempotency_print_member(text, "meaning", advice->meaning);
-        ngx_http_idempotency_print_member(text, "risk", advice->risk);
-        ngx_http_idempotency_print_member(text, "cure", advice->cure);
+        ngx_http_idempotency_print_member(text, "meaning", advice.meaning);
+        ngx_http_idempotency_print_member(text, "risk", advice.risk);
+        ngx_http_idempotency_print_member(text, "cure", advice.cure);
         ngx_http_idempotency_print(text, "}");
     }
 

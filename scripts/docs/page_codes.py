@@ -11,6 +11,7 @@ def errors(problems: list[Row]) -> dict[str, str]:
 def causes(rows: list[Row]) -> dict[str, str]:
     entries = []
     for row in rows:
+        cures = {"Cure": row["cure"]} if row["file"] == row["cure"] else {"Cure in `idem.conf`": row["file"], "Cure in other forms": row["cure"]}
         entries += [f"### {row['name']}" + ("N" if row["name"].endswith("-") else ""), from_plain(row["meaning"]),
-                    bullets([f"**Before you resolve it:** {from_plain(row['risk'])}", f"**Cure:** {from_plain(row['cure'])}"])]
+                    bullets([f"**Before you resolve it:** {from_plain(row['risk'])}", *(f"**{form}:** {from_plain(cure)}" for form, cure in cures.items())])]
     return {"causes": paragraphs(*entries)}

@@ -92,19 +92,34 @@ print_settings(void)
 		                    row->node_text));
 }
 
+/* Returns the cure as the user of idem.conf gets it, or NULL if a gateway never gives the warning. */
+static json_t *
+word_for_file(enum idem_warning warning)
+{
+	const struct idem_warning_row *row = &idem_warnings[warning];
+	struct idem_wording words;
+
+	if (row->gateway == NULL)
+		return NULL;
+	idem_warning_word(warning, IDEM_HOST_FILE, idem_bytes_of(row->subject != NULL ? "" : "…"),
+	                  (struct idem_bytes){0}, &words);
+	return json_string(words.cure);
+}
+
 /* A text that is not set is left out. */
 static void
 print_warnings(void)
 {
 	for (const struct idem_warning_row *row = idem_warnings; row < idem_warnings + IDEM_WARN_COUNT; row++)
 		print_row("warnings",
-		          json_pack("{ss ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss* ss*}", "name",
+		          json_pack("{ss ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss* ss* so*}", "name",
 		                    row->name, "code", row->code, "harm", idem_harm_names[row->harm],
 		                    "cured_by", row->cured_by, "is_listed", row->is_listed, "level",
 		                    IDEM_NEWEST_LEVEL, "node_code", row->node_code, "lead", row->lead,
 		                    "cause", row->cause, "subject", row->subject, "detail", row->detail,
 		                    "gateway", row->gateway, "node", row->node, "adapter", row->adapter,
-		                    "embedded", row->embedded));
+		                    "embedded", row->embedded, "file",
+		                    word_for_file((enum idem_warning)(row - idem_warnings))));
 }
 
 static void
@@ -152,8 +167,9 @@ main(void)
 		                    idem_problem_status(code), "title", idem_problem_title(code)));
 	for (const struct idem_cause *row = idem_causes; row->name != NULL; row++)
 		print_row("causes",
-		          json_pack("{ss ss ss ss}", "name", row->name, "meaning", row->advice.meaning,
-		                    "risk", row->advice.risk, "cure", row->advice.cure));
+		          json_pack("{ss ss ss ss ss}", "name", row->name, "meaning", row->advice.meaning,
+		                    "risk", row->advice.risk, "cure", row->advice.cure, "file",
+		                    idem_cause_explain_for(IDEM_HOST_FILE, row->name).cure));
 	require(fflush(stdout) == 0);
 	return EXIT_SUCCESS;
 }

@@ -13,91 +13,140 @@
 
 const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_TIMEOUT,
-         {"The backend did not answer in time.", STILL_RUNNING,
-          "Set or raise idempotency_late, so that Idem records a late response."}},
+         .advice = {"The backend did not answer in time.", STILL_RUNNING,
+                    "Set or raise idempotency_late, so that Idem records a late response."},
+         .file_cure = "Set or raise \"late\", so that Idem records a late response."},
 	{IDEM_CAUSE_RESET,
-         {"The backend closed the connection without a response.", STILL_QUEUED,
-          "Restart the backend without closing its socket. Give Idem a probe, and end connections early with "
-          "\"--upstream-idle 50ms\" and \"--upstream-age 2s\"."}},
+         .advice = {"The backend closed the connection without a response.", STILL_QUEUED,
+                    "Restart the backend without closing its socket. Give Idem a probe, and end connections "
+                    "early with "
+                    "\"--upstream-idle 50ms\" and \"--upstream-age 2s\"."},
+         .file_cure =
+                 "Restart the backend without closing its socket. Give Idem a probe, as in \"probe "
+                 "/health\", and end connections early with \"upstream-idle 50ms\" and \"upstream-age 2s\"."},
 	{IDEM_CAUSE_REFUSED_STREAM,
-         {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
-          STILL_QUEUED,
-          "If no proxy stands between Idem and the server, set \"idempotency_refused_stream "
-          "not-executed\"."}},
+         .advice = {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
+                    STILL_QUEUED,
+                    "If no proxy stands between Idem and the server, set \"idempotency_refused_stream "
+                    "not-executed\"."},
+         .file_cure =
+                 "If no proxy stands between Idem and the server, write \"refused-stream not-executed\"."},
 	{IDEM_CAUSE_TRUNCATED,
-         {"The response ended before it was complete.", STILL_RUNNING,
-          "Let the backend finish its requests before it stops. If clients leave long streams, raise "
-          "\"linger\" of idempotency_stream."}},
+         .advice =
+                 {"The response ended before it was complete.", STILL_RUNNING,
+                  "Let the backend finish its requests before it stops. If clients leave long streams, raise "
+                  "\"linger\" of idempotency_stream."},
+         .file_cure = "Let the backend finish its requests before it stops. If clients leave long streams, "
+                      "let Idem read on for longer, as in \"stream on linger=30m\"."},
 	{IDEM_CAUSE_BAD_RESPONSE,
-         {"The gateway could not read the response.", STILL_RUNNING,
-          "See the error log. For large headers, raise proxy_buffer_size."}},
+         .advice = {"The gateway could not read the response.", STILL_RUNNING,
+                    "See the error log. For large headers, raise proxy_buffer_size."},
+         .file_cure = "See the error log. For large headers, write \"set proxy_buffer_size=128k\"."},
 	{"status-502",
-         {"A proxy behind Idem answered 502.", STILL_QUEUED,
-          "Give Idem a probe, so that it holds requests during a restart. Or let that proxy send "
-          "\"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md in the manual has "
-          "both."}},
+         .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
+                    "Give Idem a probe, so that it holds requests during a restart. Or let that proxy send "
+                    "\"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md in the "
+                    "manual has "
+                    "both."}},
 	{"status-503",
-         {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
-          "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds load send "
-          "\"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
+         .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
+                    "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds "
+                    "load send "
+                    "\"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
 	{"status-504",
-         {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
-          "Make that proxy wait longer than Idem's timeout and idempotency_late together."}},
-	{"status-",
-         {"The response's status does not say whether the request was executed.", STILL_QUEUED, SAY_OUTCOME}},
-	{"grpc-", {"The gRPC status does not say whether the call was executed.", STILL_QUEUED, SAY_OUTCOME}},
+         .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
+                    "Make that proxy wait longer than Idem's timeout and idempotency_late together."},
+         .file_cure = "Make that proxy wait longer than \"upstream-timeout\" and \"late\" together."},
+	{"status-", .advice = {"The response's status does not say whether the request was executed.",
+                               STILL_QUEUED, SAY_OUTCOME}},
+	{"grpc-", .advice = {"The gRPC status does not say whether the call was executed.", STILL_QUEUED,
+                             SAY_OUTCOME}},
 	{IDEM_CAUSE_NO_RESULT,
-         {"The response to a JSON-RPC call ended without its result.", STILL_RUNNING,
-          "Let the server keep the stream open until it has sent the result. If it answers 202 and sends the "
-          "result elsewhere, make that \"executed\" with idempotency_outcome."}},
+         .advice = {"The response to a JSON-RPC call ended without its result.", STILL_RUNNING,
+                    "Let the server keep the stream open until it has sent the result. If it answers 202 and "
+                    "sends the "
+                    "result elsewhere, make that \"executed\" with idempotency_outcome."},
+         .file_cure = "Let the server keep the stream open until it has sent the result. If it answers 202 "
+                      "and sends the result elsewhere, write \"outcome executed status=202\"."},
 	{IDEM_CAUSE_BACKEND_SAID,
-         {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
-          "See the backend's log. If it is another gateway, resolve the key there too."}},
+         .advice = {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
+                    "See the backend's log. If it is another gateway, resolve the key there too."}},
 	{IDEM_CAUSE_CONFIGURED,
-         {"idempotency_outcome gave \"unknown\" for the response.", STILL_RUNNING, SAY_OUTCOME}},
+         .advice = {"idempotency_outcome gave \"unknown\" for the response.", STILL_RUNNING, SAY_OUTCOME},
+         .file_meaning = "A line \"outcome\" calls the response unknown."},
 	{IDEM_CAUSE_EARLIER_ATTEMPT,
-         {"The last attempt gave no final response, and an earlier one may have been executed.",
-          "The earlier attempt may still be running. Wait until the backend has finished or stopped it.",
-          "See the error log: the first \"is in doubt\" line of this key, and the upstream errors before "
-          "it."}},
+         .advice = {"The last attempt gave no final response, and an earlier one may have been executed.",
+                    "The earlier attempt may still be running. Wait until the backend has finished or "
+                    "stopped it.",
+                    "See the error log: the first \"is in doubt\" line of this key, and the upstream errors "
+                    "before "
+                    "it."}},
 	{IDEM_CAUSE_GAVE_UP,
-         {"The program that executed the request could not tell whether it had an effect.", STILL_RUNNING,
-          "See that program's log."}},
+         .advice = {"The program that executed the request could not tell whether it had an effect.",
+                    STILL_RUNNING, "See that program's log."}},
 	{IDEM_CAUSE_THREW,
-         {"The work of a job threw an error.",
-          "It may have had an effect before that, or something that it called may still be running.",
-          "Give the job retryUnsent, or name the errors that have no effect in its retryOn. Or resolve its "
-          "doubts, and then give it a transaction."}},
+         .advice =
+                 {"The work of a job threw an error.",
+                  "It may have had an effect before that, or something that it called may still be running.",
+                  "Give the job retryUnsent, or name the errors that have no effect in its retryOn. Or "
+                  "resolve its "
+                  "doubts, and then give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
-         {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
-          "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
-          "--shutdown-timeout. In Node, await idem.close() before the process exits."}},
+         .advice = {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
+                    "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
+                    "--shutdown-timeout. In Node, await idem.close() before the process exits."},
+         .file_cure = "Give a stopping gateway more time than the slowest request: raise or remove "
+                      "\"shutdown-timeout\"."},
 	{IDEM_CAUSE_GATEWAY_DIED,
-         {"The lease expired: the gateway or program was killed, froze or could not reach the store.",
-          "The work may still be running, and a frozen process may still start it. Make sure that the "
-          "process is gone, and wait until whatever it called has finished.",
-          "Stop processes gracefully, and give them enough memory. If the store was down for longer than a "
-          "lease, raise idempotency_lease, or in Node the option lease."}},
-	{IDEM_CAUSE_ENCRYPTED,
-         {"The cause is encrypted.", STILL_QUEUED, "Add the gateways' key_file to the store's URI."}},
+         .advice =
+                 {"The lease expired: the gateway or program was killed, froze or could not reach the store.",
+                  "The work may still be running, and a frozen process may still start it. Make sure that "
+                  "the "
+                  "process is gone, and wait until whatever it called has finished.",
+                  "Stop processes gracefully, and give them enough memory. If the store was down for longer "
+                  "than a "
+                  "lease, raise idempotency_lease, or in Node the option lease."},
+         .file_cure = "Stop processes gracefully, and give them enough memory. If the store was down for "
+                      "longer than a lease, raise \"lease\"."},
+	{IDEM_CAUSE_ENCRYPTED, .advice = {"The cause is encrypted.", STILL_QUEUED,
+                                          "Add the gateways' key_file to the store's URI."}},
 	{IDEM_CAUSE_UNRECORDED,
-         {"A version before 0.4 left this doubt, and recorded no cause.", STILL_QUEUED,
-          "See the \"is in doubt\" line of this key in the error log."}},
+         .advice = {"A version before 0.4 left this doubt, and recorded no cause.", STILL_QUEUED,
+                    "See the \"is in doubt\" line of this key in the error log."}},
 	{0},
 };
 
-const struct idem_cause_advice *
-idem_cause_explain(const char *cause)
+static const struct idem_cause *
+find_row(const char *cause)
 {
-	static const struct idem_cause_advice unknown = {
-		"This version of Idem does not know this cause.", STILL_QUEUED,
-		"See the log of the gateway or program that left the doubt."};
+	static const struct idem_cause unknown = {
+		.advice = {"This version of Idem does not know this cause.", STILL_QUEUED,
+	                   "See the log of the gateway or program that left the doubt."}};
 
 	for (const struct idem_cause *row = idem_causes; row->name != NULL; row++) {
 		size_t len = strlen(row->name);
 
 		if (strncmp(cause, row->name, row->name[len - 1] == '-' ? len : len + 1) == 0)
-			return &row->advice;
+			return row;
 	}
 	return &unknown;
+}
+
+const struct idem_cause_advice *
+idem_cause_explain(const char *cause)
+{
+	return &find_row(cause)->advice;
+}
+
+struct idem_cause_advice
+idem_cause_explain_for(enum idem_host host, const char *cause)
+{
+	const struct idem_cause *row = find_row(cause);
+	struct idem_cause_advice advice = row->advice;
+
+	if (host == IDEM_HOST_FILE && row->file_meaning != NULL)
+		advice.meaning = row->file_meaning;
+	if (host == IDEM_HOST_FILE && row->file_cure != NULL)
+		advice.cure = row->file_cure;
+	return advice;
 }

@@ -2,6 +2,8 @@
 #ifndef IDEM_ADMIN_CAUSES_H
 #define IDEM_ADMIN_CAUSES_H
 
+#include "../http/defaults.h"
+
 /* Static plain text, in whole sentences. */
 struct idem_cause_advice {
 	const char *meaning; /* what happened */
@@ -12,6 +14,7 @@ struct idem_cause_advice {
 struct idem_cause {
 	const char *name; /* with "-" at the end, the start of several */
 	struct idem_cause_advice advice;
+	const char *file_meaning, *file_cure; /* if they differ for IDEM_HOST_FILE; see warnings/catalog.h */
 };
 
 /* The list ends with a NULL name. */
@@ -19,5 +22,8 @@ extern const struct idem_cause idem_causes[];
 
 /* Returns the advice for any cause (engine/doubt.h), also for one that this version does not know. */
 const struct idem_cause_advice *idem_cause_explain(const char *cause);
+
+/* Returns the same in the words of a host. */
+struct idem_cause_advice idem_cause_explain_for(enum idem_host host, const char *cause);
 
 #endif

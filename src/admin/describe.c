@@ -169,12 +169,12 @@ idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE
 }
 
 json_t *
-idem_cell_api_json(const struct idem_id *id, const struct idem_cell *cell)
+idem_cell_api_json(enum idem_host host, const struct idem_id *id, const struct idem_cell *cell)
 {
 	json_t *key = idem_cell_json(id, cell);
 	const char *cause = json_string_value(json_object_get(key, "cause"));
 	struct idem_cause_advice advice =
-		cause != NULL ? *idem_cause_explain(cause) : (struct idem_cause_advice){"", "", ""};
+		cause != NULL ? idem_cause_explain_for(host, cause) : (struct idem_cause_advice){"", "", ""};
 	char version[IDEM_CELL_VERSION_SIZE];
 
 	if (idem_cell_version(cell, version) &&

@@ -7,6 +7,7 @@
 #include <idem/idem.h>
 
 #include "../engine/doubt.h"
+#include "../http/defaults.h"
 #include "values.h"
 
 /* Returns "running", "done" or "in_doubt". */
@@ -41,6 +42,6 @@ int idem_response_decode_to_show(struct idem_bytes payload,
 json_t *idem_cell_json(const struct idem_id *id, const struct idem_cell *cell);
 json_t *idem_response_json(const struct idem_response *response, bool body);
 /* Adds the ETag, and the advice for a doubt, to idem_cell_json(). */
-json_t *idem_cell_api_json(const struct idem_id *id, const struct idem_cell *cell);
+json_t *idem_cell_api_json(enum idem_host host, const struct idem_id *id, const struct idem_cell *cell);
 
 #endif

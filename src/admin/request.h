@@ -2,6 +2,7 @@
 #ifndef IDEM_ADMIN_REQUEST_H
 #define IDEM_ADMIN_REQUEST_H
 
+#include "../http/defaults.h"
 #include "answer.h"
 #include "draft.h"
 #include "filter.h"
@@ -22,6 +23,7 @@ enum idem_admin_verb { IDEM_ADMIN_LIST, IDEM_ADMIN_GET, IDEM_ADMIN_RECORD, IDEM_
 
 struct idem_admin_request {
 	enum idem_admin_verb verb;
+	enum idem_host host; /* its caller may set it, to choose the words of advice */
 
 	struct idem_filter filter;
 	const char *cursor; /* or NULL */

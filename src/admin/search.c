@@ -48,7 +48,9 @@ take_cell(struct idem_listing *listing, const struct idem_id *id, const struct i
 	enum idem_match match = idem_filter_match(&search->request->filter, id, cell);
 
 	if (match == IDEM_MATCH_YES)
-		search->failed |= json_array_append_new(search->page, idem_cell_api_json(id, cell)) != 0;
+		search->failed |=
+			json_array_append_new(search->page,
+		                              idem_cell_api_json(search->request->host, id, cell)) != 0;
 	else if (match != IDEM_MATCH_NO)
 		search->warning = "keys were skipped, because their labels or causes are encrypted";
 }

@@ -59,7 +59,7 @@ read_pages(struct idem_admin_task *task)
 static json_t *
 describe(const struct idem_admin_request *request, const struct idem_cell *cell)
 {
-	json_t *key = idem_cell_api_json(&request->id, cell);
+	json_t *key = idem_cell_api_json(request->host, &request->id, cell);
 	struct idem_response response;
 	const char *warning = NULL;
 	int failed = 0;
@@ -200,7 +200,7 @@ lose_write(struct idem_admin_task *task)
 static json_t *
 describe_record(const struct idem_admin_task *task, const struct idem_io *io)
 {
-	json_t *key = idem_cell_api_json(&io->id, &io->write);
+	json_t *key = idem_cell_api_json(task->request.host, &io->id, &io->write);
 
 	if (!task->renewal.search_failed ||
 	    json_object_set_new(key, "warning", json_string(IDEM_PINS_NOT_SEARCHED)) == 0)

@@ -7,6 +7,8 @@
 #include "../base/bytes.h"
 #include "../formats/path_secrets.h"
 
+#define DIRECTIVE_PREFIX "idempotency_"
+
 const char *const idem_harm_names[] = {
 	[IDEM_HARM_LEAK] = "leak",
 	[IDEM_HARM_REPEAT] = "repeat",
@@ -26,6 +28,7 @@ static const char about_route[] = "A route can execute a request twice: ";
 
 /* A new scope hides the records of the old one. */
 #define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
+#define FILE_FORMER ", and keep the old value as \"former-caller\" for one ttl"
 #define NODE_FORMER " Keep the old function as formerScope for one ttl."
 #define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
 
@@ -43,6 +46,19 @@ idem_warning_code(enum idem_warning warning)
 }
 
 static const char *
+or_else(const char *text, const char *usual)
+{
+	return text != NULL ? text : usual;
+}
+
+/* Returns the text for idem.conf if the host needs one and the row has one, and otherwise the usual text. */
+static const char *
+choose_text(enum idem_host host, const char *for_file, const char *usual)
+{
+	return host == IDEM_HOST_FILE ? or_else(for_file, usual) : usual;
+}
+
+static const char *
 get_code(const struct idem_warning_row *row, enum idem_host host)
 {
 	return (host & IDEM_HOSTS_NODE) != 0 && row->node_code != NULL ? row->node_code : row->code;
@@ -51,8 +67,8 @@ get_code(const struct idem_warning_row *row, enum idem_host host)
 static const char *
 get_cure(const struct idem_warning_row *row, enum idem_host host)
 {
-	if ((host & IDEM_HOSTS_GATEWAY) != 0)
-		return row->gateway;
+	if ((host & (IDEM_HOSTS_GATEWAY | IDEM_HOST_FILE)) != 0)
+		return choose_text(host, row->file.cure, row->gateway);
 	if (row->embedded != NULL)
 		return row->embedded;
 	return host == IDEM_HOST_ADAPTER ? row->adapter : row->node;
@@ -68,14 +84,33 @@ append(char *buf, size_t size, struct idem_bytes text)
 		(void)snprintf(buf + len, size - len, "%.*s", (int)text.len, (const char *)text.data);
 }
 
+/* Appends a directive as the host spells it.  idem.conf has in-doubt for idempotency_in_doubt. */
+static void
+append_setting(char *buf, size_t size, enum idem_host host, struct idem_bytes directive)
+{
+	size_t prefix_len = strlen(DIRECTIVE_PREFIX);
+	char *name = buf + strlen(buf);
+
+	if (host != IDEM_HOST_FILE || directive.len < prefix_len ||
+	    memcmp(directive.data, DIRECTIVE_PREFIX, prefix_len) != 0) {
+		append(buf, size, directive);
+		return;
+	}
+	(void)idem_bytes_take(&directive, prefix_len);
+	append(buf, size, directive);
+	for (; (name = strchr(name, '_')) != NULL; name++)
+		*name = '-';
+}
+
 struct placeholder {
 	const char *name;
 	struct idem_bytes value;
+	bool is_setting;
 };
 
 /* Copies the text, which may be NULL.  Braces around other words than those of the list stay. */
 static void
-fill_in(const char *text, const struct placeholder *list, char *buf, size_t size)
+fill_in(const char *text, enum idem_host host, const struct placeholder *list, char *buf, size_t size)
 {
 	buf[0] = '\0';
 	while (text != NULL && *text != '\0') {
@@ -84,8 +119,16 @@ fill_in(const char *text, const struct placeholder *list, char *buf, size_t size
 		while (found->name != NULL && strncmp(text, found->name, strlen(found->name)) != 0)
 			found++;
 		if (found->name != NULL) {
-			append(buf, size, found->value);
+			if (found->is_setting)
+				append_setting(buf, size, host, found->value);
+			else
+				append(buf, size, found->value);
 			text += strlen(found->name);
+		} else if (strncmp(text, "{" DIRECTIVE_PREFIX, strlen("{" DIRECTIVE_PREFIX)) == 0) {
+			size_t len = strcspn(++text, "}");
+
+			append_setting(buf, size, host, (struct idem_bytes){text, len});
+			text += len + (text[len] == '}');
 		} else {
 			size_t len = 1 + strcspn(text + 1, "{");
 
@@ -93,12 +136,6 @@ fill_in(const char *text, const struct placeholder *list, char *buf, size_t size
 			text += len;
 		}
 	}
-}
-
-static const char *
-or_else(const char *text, const char *usual)
-{
-	return text != NULL ? text : usual;
 }
 
 static struct idem_bytes
@@ -114,25 +151,29 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
                      struct idem_wording *ret_wording)
 {
 	const struct idem_warning_row *row = &idem_warnings[warning];
-	struct idem_bytes detail =
-		about->detail.len > 0 ? about->detail : idem_bytes_of(or_else(row->detail, "..."));
+	const char *usual_detail = or_else(choose_text(host, row->file.detail, row->detail), "...");
+	struct idem_bytes subject = about->subject.len > 0 ? about->subject : idem_bytes_of(row->subject);
+	struct idem_bytes detail = about->detail.len > 0 ? about->detail : idem_bytes_of(usual_detail);
 	const struct placeholder list[] = {
-		{"{subject}", about->subject.len > 0 ? about->subject : idem_bytes_of(row->subject)},
-		{"{location}", about->location},
-		{"{detail}", get_line(detail, 1)},
-		{"{detail2}", get_line(detail, 2)},
-		{"{detail3}", get_line(detail, 3)},
-		{"{detail4}", get_line(detail, 4)},
-		{"{level}", idem_bytes_of(IDEM_NEWEST_LEVEL)},
+		{"{subject}", .value = subject},
+		{"{subject_setting}", .value = subject, .is_setting = true},
+		{"{location}", .value = about->location},
+		{"{detail}", .value = get_line(detail, 1)},
+		{"{detail_setting}", .value = get_line(detail, 1), .is_setting = true},
+		{"{detail2}", .value = get_line(detail, 2)},
+		{"{detail3}", .value = get_line(detail, 3)},
+		{"{detail4}", .value = get_line(detail, 4)},
+		{"{level}", .value = idem_bytes_of(IDEM_NEWEST_LEVEL)},
 		{0},
 	};
 
 	ret_wording->code = get_code(row, host);
 	ret_wording->lead = or_else(row->lead, "");
 	ret_wording->is_about_scope = row->lead == about_scope;
-	fill_in(row->cause, list, ret_wording->cause, sizeof ret_wording->cause);
-	fill_in(get_cure(row, host), list, ret_wording->cure, sizeof ret_wording->cure);
-	fill_in(row->option, list, ret_wording->option, sizeof ret_wording->option);
+	fill_in(choose_text(host, row->file.cause, row->cause), host, list, ret_wording->cause,
+	        sizeof ret_wording->cause);
+	fill_in(get_cure(row, host), host, list, ret_wording->cure, sizeof ret_wording->cure);
+	fill_in(row->option, host, list, ret_wording->option, sizeof ret_wording->option);
 	ret_wording->joint = ret_wording->cure[0] != '\0' ? or_else(row->joint, "; ") : "";
 }
 

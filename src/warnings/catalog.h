@@ -46,6 +46,8 @@ struct idem_warning_row {
 	/*
 	 * The cause, the cures and the option can have {subject}, {location}, the newest {level}, and the
 	 * lines of a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
+	 * A directive in braces, such as {idempotency_in_doubt}, becomes in-doubt for idem.conf.  So does one
+	 * in the subject or the detail, through {subject_setting} and {detail_setting}.
 	 */
 	const char *lead; /* what precedes the cause in a host without locations */
 	const char *cause;
@@ -54,6 +56,14 @@ struct idem_warning_row {
 
 	/* A host without a cure never gives the warning.  embedded is for both Node and the adapter. */
 	const char *gateway, *node, *adapter, *embedded;
+
+	/*
+	 * What replaces the gateway's texts for IDEM_HOST_FILE.  The cure has each line in double quotes, and
+	 * also each NAME=VALUE for a route or a caller.  A test gives those to "idem serve --check".
+	 */
+	struct {
+		const char *cause, *detail, *cure;
+	} file;
 
 	/* These keep released log lines as they are: what precedes the cause, and what replaces "; " after
 	 * it. */
