@@ -9,7 +9,6 @@
 #include "report/table.h"
 #include "serve/serve.h"
 
-/* A pattern cannot have the mask of a secret, so this stands in for it. */
 #define MASK_IN_PATTERN "~masked~"
 
 static void
@@ -61,13 +60,25 @@ replace_all(const char *text, const char *from, const char *to)
 	return pool_printf("%s%s", done, text);
 }
 
+const char *
+masks_as_text(const char *text)
+{
+	return replace_all(text, WITHHELD, MASK_IN_PATTERN);
+}
+
+const char *
+restore_masks(const char *text)
+{
+	return replace_all(text, MASK_IN_PATTERN, WITHHELD);
+}
+
 static void
 add_route(const struct assignment **list, const char *text)
 {
 	struct route route = {0};
 
-	if (!is(text, WITHHELD) && route_read(replace_all(text, WITHHELD, MASK_IN_PATTERN), &route)) {
-		const char *place = copy_printable(replace_all(route.name, MASK_IN_PATTERN, WITHHELD));
+	if (!is(text, WITHHELD) && route_read(masks_as_text(text), &route)) {
+		const char *place = copy_printable(restore_masks(route.name));
 
 		for (size_t i = 0; i < route.sets.count; i++)
 			add_set(list, place, route.sets.all[i]);
@@ -124,7 +135,7 @@ takes_requests_of(const char *pattern, const char *prefix)
 }
 
 bool
-assignment_applies(const struct assignment *assignment, const char *place)
+assignment_reaches(const struct assignment *assignment, const char *place)
 {
 	place = value_like(assignment->place, place);
 	if (!is_route(assignment->place))

@@ -16,7 +16,11 @@ struct assignment {
 
 /* Returns all that one option sets. */
 const struct assignment *assignments_read(const char *option, const char *value);
-bool assignment_applies(const struct assignment *assignment, const char *place);
+/* Tells whether it is meant for requests of the place.  Another may win there: see effective.h. */
+bool assignment_reaches(const struct assignment *assignment, const char *place);
+/* A pattern cannot have the mask of a secret.  These replace each mask by plain text, and put it back. */
+const char *masks_as_text(const char *text);
+const char *restore_masks(const char *text);
 /* Returns a place as a sentence names it. */
 const char *show_place(const char *place);
 

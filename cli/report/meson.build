@@ -9,6 +9,7 @@ report_sources = [
     'cures.c',
     'decisions.c',
     'duplicates.c',
+    'effective.c',
     'entry.c',
     'evidence.c',
     'examples.c',

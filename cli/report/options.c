@@ -86,31 +86,16 @@ options_have(const struct options *options, const struct serve_option *option)
 	return false;
 }
 
-const struct assignment *
-options_find_assignment(const struct options *options, const char *place, const char *name)
-{
-	const struct assignment *nearest = NULL;
-
-	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
-		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
-			if (is(each->name, name) && assignment_applies(each, place) &&
-			    (nearest == NULL || strlen(each->place) >= strlen(nearest->place)))
-				nearest = each;
-	return nearest;
-}
-
-const char *
-options_find_at(const struct options *options, const char *place, const char *name)
-{
-	const struct assignment *found = options_find_assignment(options, place, name);
-
-	return found != NULL ? found->value : NULL;
-}
-
 const char *
 options_find(const struct options *options, const char *name)
 {
-	return options_find_at(options, "", name);
+	const char *value = NULL;
+
+	for (const struct serve_option *option = options->first; option != NULL; option = option->next)
+		for (const struct assignment *each = option->assignments; each != NULL; each = each->next)
+			if (is(each->name, name) && is(each->place, ""))
+				value = each->value;
+	return value;
 }
 
 bool

@@ -11,6 +11,7 @@ struct serve_option {
 	const char *reason; /* why the report has added it, or NULL */
 	const struct assignment *assignments;
 	const struct serve_option *replaces; /* the user's option that must go, or NULL */
+	struct planned *planned;             /* see effective.c */
 };
 
 struct options {
@@ -25,10 +26,6 @@ void options_read_command(struct options *options, const struct words *command);
 bool options_have(const struct options *options, const struct serve_option *option);
 /* Returns the value of an option, or of Idem's directive of that name for all routes, or NULL. */
 const char *options_find(const struct options *options, const char *name);
-/* Return what is in force at a place, or NULL. */
-const struct assignment *options_find_assignment(const struct options *options, const char *place,
-                                                 const char *name);
-const char *options_find_at(const struct options *options, const char *place, const char *name);
 /* names has spaces between them. */
 bool options_set_anywhere(const struct options *options, const char *names);
 

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "io/pool.h"
+#include "report/effective.h"
 #include "report/entry.h"
 #include "report/lines.h"
 #include "report/settings.h"

@@ -262,18 +262,7 @@ static bool
 may_pass_without_key(const struct report *report, const char *path)
 {
 	const char *key = options_find_at(&report->options, path, "key");
-	const char *contract = options_find_at(&report->options, path, "contract");
 
-	if (key == NULL && contract != NULL) {
-		struct directive set = serve_parse_directive(pool_printf("contract=%s", contract));
-		char *value = NULL;
-
-		if (!serve_get_contract_value(&set, "idempotency_key", &value))
-			exit_without_memory();
-		if (value != NULL)
-			key = pool_printf("%s", value);
-		free(value);
-	}
 	return key == NULL || (strncmp(key, "$http_", 6) == 0 && strchr(key, ' ') == NULL);
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "io/pool.h"
+#include "report/effective.h"
 
 #define PIECES_MAX 1024
 
@@ -155,6 +156,7 @@ history_compare(struct history *history)
 	for (size_t i = 0; i < history->settings.count; i++) {
 		struct settings *settings = history->settings.rows[i]->data;
 
+		settings->newest_options = &history->newest->options;
 		settings->removed = subtract(&settings->options, &history->newest->options);
 		settings->added = subtract(&history->newest->options, &settings->options);
 		settings->lost = subtract_assignments(&settings->removed, &history->newest->options);
@@ -173,13 +175,15 @@ has_own_variable(const char *value)
 	return false;
 }
 
-/* needed is "" if any value will do. */
+/* The changes are among the options.  needed is "" if any value will do. */
 static bool
-may_cure(const struct assignment *changes, const char *path, const char *cures, const char *needed)
+may_cure(const struct options *options, const struct assignment *changes, const char *path, const char *cures,
+         const char *needed)
 {
 	for (const struct assignment *each = changes; each != NULL; each = each->next)
-		if (names_have(cures, each->name) && assignment_applies(each, path) &&
-		    (strstr(each->value, needed) != NULL || has_own_variable(each->value)))
+		if (names_have(cures, each->name) && assignment_reaches(each, path) &&
+		    (strstr(each->value, needed) != NULL || has_own_variable(each->value)) &&
+		    !options_override(options, each, path))
 			return true;
 	return false;
 }
@@ -187,14 +191,14 @@ may_cure(const struct assignment *changes, const char *path, const char *cures, 
 bool
 settings_changed(const struct settings *settings, const char *path, const char *cures)
 {
-	return settings != NULL &&
-	       (may_cure(settings->gained, path, cures, "") || may_cure(settings->lost, path, cures, ""));
+	return settings != NULL && (may_cure(settings->newest_options, settings->gained, path, cures, "") ||
+	                            may_cure(&settings->options, settings->lost, path, cures, ""));
 }
 
 bool
 settings_added(const struct settings *settings, const char *path, const char *cures, const char *text)
 {
-	return settings != NULL && may_cure(settings->gained, path, cures, text);
+	return settings != NULL && may_cure(settings->newest_options, settings->gained, path, cures, text);
 }
 
 bool

@@ -28,6 +28,7 @@ struct settings {
 	/* Its options that the newest settings lack, and the reverse.  Empty if either are unknown. */
 	struct options removed, added;
 	const struct assignment *lost, *gained; /* the same, for what those options set */
+	const struct options *newest_options;
 };
 
 struct history {

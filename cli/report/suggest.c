@@ -151,6 +151,8 @@ find_caller(const struct report *report, const char *place)
 {
 	const char *caller = options_find_at(&report->options, place, "caller");
 
+	if (caller == NULL)
+		caller = options_find(&report->options, "caller");
 	return caller != NULL ? caller : USUAL_CALLER;
 }
 

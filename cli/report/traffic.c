@@ -104,7 +104,7 @@ has_served(const struct report *report, const struct assignment *route)
 {
 	for (size_t i = 0; i < report->places.count; i++)
 		if (report->places.rows[i]->counts[REQUESTS] > 0 &&
-		    assignment_applies(route, report->places.rows[i]->names[0]))
+		    assignment_reaches(route, report->places.rows[i]->names[0]))
 			return true;
 	return false;
 }

@@ -163,15 +163,23 @@ list_routes(struct plan *plan)
 	return true;
 }
 
+const struct directive *
+plan_find_winner(const struct block *block, const struct directive *wanted)
+{
+	const struct directive *own = plan_find(block, wanted->name);
+
+	if (own != NULL && !plan_contract_overrides(block, own))
+		return own;
+	return block->guarded && serve_contract_sets(block->contract, wanted) ? block->contract : NULL;
+}
+
 bool
 plan_stops_double_submits(const struct block *block)
 {
 	struct directive on = serve_parse_directive("double_submit=on");
-	const struct directive *own = plan_find(block, on.name);
+	const struct directive *winner = plan_find_winner(block, &on);
 
-	if (own != NULL && !plan_contract_overrides(block, own))
-		return strcmp(own->value, on.value) == 0;
-	return block->guarded && serve_contract_sets(block->contract, &on);
+	return winner != NULL && (winner == block->contract || strcmp(winner->value, on.value) == 0);
 }
 
 /* After an edit of its path, the same POST is a new request.  So its route takes those that no other has. */

@@ -83,6 +83,8 @@ void plan_free(struct plan *plan);
 bool plan_contract_overrides(const struct block *block, const struct directive *directive);
 /* Tells whether a more specific directive sets the same thing in the block. */
 bool plan_is_overridden(const struct block *block, const struct directive *directive);
+/* Returns what sets the same as "wanted" in the block: a directive, the block's contract, or NULL. */
+const struct directive *plan_find_winner(const struct block *block, const struct directive *wanted);
 /* Tells whether the block recognizes duplicates that have no key. */
 bool plan_stops_double_submits(const struct block *block);
 /* Writes the block's directives to out. */

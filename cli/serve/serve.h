@@ -160,6 +160,8 @@ bool serve_load(struct serve *serve, const char *file);
 
 /* Reads the callers and routes.  Logs the cause and returns false on failure. */
 bool serve_translate(struct serve *serve);
+/* The same for one route, whose text must outlive it.  Call route_free() in either case. */
+bool serve_translate_route(struct serve *serve, const char *text, struct route *route);
 
 /* paths.c */
 

@@ -113,12 +113,13 @@ translate_caller(struct serve *serve)
 	return good;
 }
 
-static bool
-translate_caller_of(struct serve *serve, struct route *route)
+bool
+serve_translate_route(struct serve *serve, const char *text, struct route *route)
 {
 	struct caller caller = {0};
 	struct words *sets = &route->sets;
-	bool good = read_both(serve, route->caller, route->former_caller, sets, &caller) &&
+	bool good = route_read(text, route) &&
+	            read_both(serve, route->caller, route->former_caller, sets, &caller) &&
 	            (caller.scope == NULL || words_add(sets, "scope=%s", caller.scope)) &&
 	            (caller.token == NULL || words_add(sets, "token=%s", caller.token)) &&
 	            (caller.whoami == NULL || words_add(sets, "whoami=%s", caller.whoami));
@@ -145,7 +146,7 @@ translate_routes(struct serve *serve)
 		return out_of_memory();
 	serve->sorted_routes = all;
 	for (size_t i = 0; i < count; i++)
-		if (!route_read(serve->routes.all[i], &all[i]) || !translate_caller_of(serve, &all[i]))
+		if (!serve_translate_route(serve, serve->routes.all[i], &all[i]))
 			return serve_blame(serve, "route", serve->routes.all[i]);
 	qsort(all, count, sizeof *all, route_compare);
 	for (size_t i = 0; i < count; i++)
