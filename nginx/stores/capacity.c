@@ -1,6 +1,7 @@
 
 /*
- * Warns before a store is full.
+ * Warns before a store is full, and withdraws the warnings about a store that
+ * has been cured without a reload.
  *
  * Each worker that has the store open checks it once a second.
  */
@@ -19,6 +20,8 @@ static ngx_uint_t ngx_http_idempotency_expire(
     ngx_http_idempotency_store_t *store);
 static void ngx_http_idempotency_capacity_warn(
     ngx_http_idempotency_store_t *store, struct idem_capacity *cap);
+static void ngx_http_idempotency_check_safety(
+    ngx_http_idempotency_store_t *store);
 
 
 /* The worker has just opened the store. */
@@ -93,6 +96,8 @@ ngx_http_idempotency_capacity_handler(ngx_event_t *ev)
         ngx_add_timer(ev, store->expiring ? NGX_HTTP_IDEMPOTENCY_EXPIRE_PAUSE
                                           : IDEM_CAPACITY_CHECK_MS);
     }
+
+    ngx_http_idempotency_check_safety(store);
 
     if (ngx_http_idempotency_capacity(store, &cap) != NGX_OK) {
         store->unchecked = NGX_MAX_INT32_VALUE;
@@ -191,6 +196,17 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
         ngx_http_idempotency_withdraw(store->warnings, IDEM_WARN_STORE_FILLING);
     }
 
+    /* a quiet hour is no cure, so the store must hold what it once needed */
+
+    if (cap->is_too_small) {
+        store->needed = cap->needed_bytes;
+
+    } else if (store->needed && idem_capacity_holds(cap, store->needed)) {
+        store->needed = 0;
+        ngx_http_idempotency_withdraw(store->warnings,
+                                      IDEM_WARN_STORE_TOO_SMALL);
+    }
+
     while (idem_capacity_take_warning(&store->row->shared->growth, cap,
                                       ngx_current_msec, &warning.kind, subject))
     {
@@ -200,5 +216,42 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
         warning.detail.len = ngx_strlen(cap->advice);
 
         ngx_http_idempotency_raise(store->warnings, &warning);
+    }
+}
+
+
+/* Withdraws store-volatile when Redis has got an append-only file. */
+
+static void
+ngx_http_idempotency_check_safety(ngx_http_idempotency_store_t *store)
+{
+    ngx_uint_t                         was_unsafe;
+    ngx_http_idempotency_watch_t      *watch;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    if (!store->kind->on_server || store->kind->is_unsafe == NULL
+        || store->env.store == NULL)
+    {
+        return;
+    }
+
+    was_unsafe = store->was_unsafe;
+    store->was_unsafe = store->kind->is_unsafe(&store->parsed,
+                                          idem_store_unwrap(store->env.store));
+
+    if (!was_unsafe || store->was_unsafe) {
+        return;
+    }
+
+    mcf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
+                                              ngx_http_idempotency_module);
+
+    for (watch = mcf->watches; watch; watch = watch->next) {
+
+        if (watch->conf->store == store) {
+            ngx_http_idempotency_withdraw(watch->warnings,
+                                          IDEM_WARN_STORE_VOLATILE);
+            watch->detector.recent->has_warned_of_store = false;
+        }
     }
 }

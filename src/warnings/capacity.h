@@ -74,4 +74,7 @@ bool idem_capacity_take_warning(struct idem_growth *growth, const struct idem_ca
 /* Returns true for one of all processes, once in every_ms.  *last_ms starts as 0. */
 bool idem_is_due(atomic_ulong *last_ms, unsigned long now_ms, long every_ms);
 
+/* Tells whether the store has room for so many bytes of records. */
+bool idem_capacity_holds(const struct idem_capacity *capacity, uint64_t bytes);
+
 #endif

@@ -52,7 +52,7 @@ class User:
         with subprocess.Popen(["sh", "-c", "exec " + command], cwd=self.home, env=self.env | env) as process:
             try:
                 wait_until(self.listens, what="the gateway")
-                yield
+                yield process
             finally:
                 process.terminate()
 

@@ -1,5 +1,6 @@
 """What idem doctor says about a gateway."""
 import os
+import signal
 import tempfile
 
 import pytest
@@ -107,4 +108,35 @@ def test_the_file_leads_to_the_warnings_of_its_running_gateway(user):
     with user.serve_file():
         assert "a test key was claimed" in user.shell("idem doctor idem.conf")
         user.post(new_key(), target="/https-only", X_Forwarded_Proto="https")
-        assert "in the file: trusted-proxy 127.0.0.1" in user.shell("idem doctor idem.conf", 1)
+        assert 'write "trusted-proxy 127.0.0.1"' in user.shell("idem doctor idem.conf", 1)
+
+
+def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
+    user.write_file("caller header Authorization", "route POST /pay observe=off")
+    with user.serve_file() as gateway:
+        for host in ("ann.example", "bob.example"):
+            user.post("order-1", Host=host)
+        assert 'add "tenant=host"' in user.shell("idem doctor idem.conf", 1)
+        user.write_file("caller header Authorization tenant=host", "former-caller header Authorization", "route POST /pay observe=off")
+        gateway.send_signal(signal.SIGHUP)
+        wait_until(lambda: "will not hold" not in user.shell("idem doctor idem.conf || true"))
+        assert "no warnings about scopes" in user.shell("idem doctor idem.conf")
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize("code, options, cure", [
+    ("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"]),
+    ("store-too-small", ["--maxmemory", "20mb"], ["maxmemory", "100000gb"])], ids=["volatile", "too small"])
+def test_a_warning_about_redis_ends_with_its_cure_without_a_reload(serve, code, options, cure):
+    def is_shown():
+        assert request(gateway, "/a?len=20000", new_key()).status == 200
+        return f"[{code}]" in idem("doctor", f"http://{page}/", code=None)
+
+    page, redis = f"127.0.0.1:{free_port()}", Redis(*options)
+    try:
+        gateway = serve("--store", f"redis://127.0.0.1:{redis.port}", "--status", page).ready()
+        wait_until(is_shown)
+        redis.cli("config", "set", *cure)
+        wait_until(lambda: not is_shown())
+    finally:
+        redis.stop()
