@@ -187,3 +187,37 @@ def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
     with switch_on(user):
         assert click("eve") == 2
     assert " 2 prevented ones" in user.read_ready_report()
+
+
+@pytest.mark.parametrize("lines, target, kept", [
+    (["set /pay retryable=408"], "/payments", "408"),
+    (["retryable 408", "set /pay retryable=409"], "/payments", "409"),
+    (["set /pay retryable=408", "route POST /payments retryable=409"], "/payments", "409"),
+    (["retryable 408", "contract /pay stripe", "set contract /pay retryable=409"], "/pay/1", "409"),
+    (["retryable 408", "guard /", "contract /pay stripe", "set contract /pay retryable=409", "route POST /payments"], "/payments", "408"),
+    (["retryable 408", "contract /pay stripe", "set contract /pay retryable=409", "contract /pay/new draft"], "/pay/new/1", "408")],
+    ids=["path", "longer path", "route", "contract", "beside a contract", "below a contract"])
+def test_advice_builds_on_the_setting_that_the_gateway_uses(user, lines, target, kept):
+    def retry(status):
+        key = new_key()
+        return [user.post(key, target=target, X_Status=each).status for each in (status, "201")][1]
+
+    user.write_file(CALLER, *lines)
+    with user.serve_file():
+        retry("500")
+    (decision,) = [each for each in user.report()["decisions"] if each["code"] == "errors-replayed"]
+    assert re.findall(r'retryable="?500 ([\d ]+)', "\n".join(decision["lines"]["add"])) == [kept]
+    with user.gateway("idem serve --config idem.conf --observe off"):
+        assert [status for status in ("408", "409") if retry(status) == 201] == [kept]
+
+
+def test_a_setting_that_a_longer_path_overrides_cures_nothing(user):
+    lines = [CALLER, "set /pay retryable=408"]
+    user.write_file(*lines)
+    with user.serve_file():
+        for status in ("500", "201"):
+            user.post("order-1", X_Status=status)
+    user.write_file(*lines, "retryable 500")
+    with user.serve_file():
+        user.post(new_key())
+    user.decide("errors-replayed")
