@@ -67,7 +67,7 @@ const struct idem_cause idem_causes[] = {
                     "sends the "
                     "result elsewhere, make that \"executed\" with idempotency_outcome."},
          .file_cure = "Let the server keep the stream open until it has sent the result. If it answers 202 "
-                      "and sends the result elsewhere, write \"outcome executed status=202\"."},
+                      "and sends the result elsewhere, let Idem ask for the result with \"ask /PATH\"."},
 	{IDEM_CAUSE_BACKEND_SAID,
          .advice = {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
                     "See the backend's log. If it is another gateway, resolve the key there too."}},

@@ -1,0 +1,126 @@
+"""The user of idem.conf gets each cure in the words of that file, and the file accepts every line that a cure prints."""
+import json
+import re
+import subprocess
+import urllib.request
+
+import pytest
+
+from harness.gateway import BUILD
+from harness.ports import free_port
+from harness.tokens import ISSUER, Signer, publish
+from harness.wait import wait_until
+from observer import REPORT, new_key, start_user
+
+pytestmark = pytest.mark.memory_only("the file has its own store")
+user = pytest.fixture(start_user, name="user")
+
+CALLER = "caller header Authorization"
+WORDS_OF_NGINX = re.compile(r"\$|\bmap\b|auth_request|idempotency_|\blocation\b|idem serve:|(?<![\w-])--(?!retry|replace)[a-z]")
+QUOTED = re.compile(r'"([^"]*)"')
+# The texts in quotes that are no lines: headers, commands, words of the log, and parts of a line that the user has written.
+NO_LINE = re.compile(r"Idempotency-Outcome: .*|idem (key|resolve .*)|is in doubt|GET|json|(ignore|host)=(NAME)?|error_page|non_idempotent")
+
+
+def list_cures():
+    rows = map(json.loads, subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines())
+    return [row["file"] for row in rows if "file" in row]
+
+
+def make_lines(text, jwks):
+    """Returns the lines that a user writes for a text in quotes."""
+    blanks = {"ISSUER": f"{ISSUER} keys={jwks}", "NAME=VALUE": "ttl=1d", "ADDRESS": "10.0.0.1", "URI": "memory:", "STATUSES": "409", "…": "X-Tenant"}
+    for blank, value in blanks.items():
+        text = text.replace(blank, value)
+    if text.startswith("tenant="):
+        return [f"{CALLER} {text}"]
+    if re.match(r"[\w-]+=", text):
+        return [f"route POST /pay {text}"]
+    return [text, "contract /PATH stripe"] if text.startswith("set contract") else [text]
+
+
+def test_no_cure_for_the_file_has_the_words_of_nginx():
+    assert len(list_cures()) > 100 and [cure for cure in list_cures() if WORDS_OF_NGINX.search(cure)] == []
+
+
+def test_the_file_accepts_every_line_that_a_cure_prints(user):
+    jwks, refused = publish(user.home / "jwks.json", Signer().jwk), {}
+    texts = {text for cure in list_cures() for text in QUOTED.findall(cure) if not NO_LINE.fullmatch(text)}
+    assert len(texts) > 50
+    for text in texts:
+        lines = make_lines(text, jwks)
+        user.write_file()
+        file, name = user.home / "idem.conf", lines[0].split()[0]
+        usual = [line for line in [*file.read_text().splitlines(), CALLER] if line.split()[0] != name]
+        file.write_text("\n".join([*usual, *lines, ""]))
+        said = user.shell("idem serve --config idem.conf --check && echo accepted || true")
+        # A cure can also give only the name of a line.
+        if not said.startswith("accepted") and f'"{text}" has no value' not in said:
+            refused[text] = said
+    assert not refused, "\n".join(f"{text}: {said}" for text, said in refused.items())
+
+
+def read_status(user):
+    asked = urllib.request.Request(f"http://127.0.0.1:{user.status_port}/", headers={"Accept": "application/json"})
+    with urllib.request.urlopen(asked) as response:
+        return json.load(response)
+
+
+@pytest.mark.parametrize("line, cure", [
+    (CALLER, '"caller whoami /api/me /user/id"'),
+    ("route POST /pay", '"caller whoami /api/me /user/id"'),
+    ("scope $http_authorization required", 'name callers with "idempotency_token" or "idempotency_whoami" (idem serve: --token')],
+    ids=["caller", "no caller", "older option"])
+def test_the_log_the_page_the_doctor_and_the_report_give_the_same_cure(user, line, cure):
+    user.write_file(line)
+    with user.gateway("idem serve --config idem.conf --observe off 2> errors"):
+        key = new_key()
+        assert [user.post(key, caller).status for caller in ("ann 1", "ann 2")][0] == 201
+        (warning,) = wait_until(lambda: read_status(user)["scope_warnings"])
+        assert cure in warning["cure"] and warning["cure"] in user.shell("idem doctor idem.conf", 1)
+        assert warning["cure"] in (user.home / "errors").read_text()
+    assert line.startswith("scope") or not re.search(r"\$|idempotency_|--(?!accept|since|state)\w", user.shell(REPORT))
+
+
+@pytest.mark.parametrize("lines, expected", [
+    (["caller cookie sid"], 'the caller is a cookie: when the backend renews it, a retry is executed again; write "caller whoami'),
+    ([CALLER, "ask-proof strict"], '"ask-proof" has no effect'),
+    ([CALLER, "retryable 408", "contract /hooks github-webhooks"], 'to keep it, add "set contract /hooks retryable=408"')],
+    ids=["cookie", "idle", "contract"])
+def test_a_warning_at_the_start_has_the_words_of_the_file(user, lines, expected):
+    user.write_file(*lines)
+    for command in ("idem serve --config idem.conf --check", "idem doctor idem.conf"):
+        said = user.shell(command)
+        assert expected in said and "idempotency_" not in said
+
+
+def test_the_cure_of_a_doubt_has_the_words_of_the_file(user):
+    admin, cure = free_port(), 'wait longer than "upstream-timeout" and "late" together'
+    token = user.shell("idem key | tee token").strip()
+    user.write_file(CALLER, "route POST /pay observe=off", f"admin 127.0.0.1:{admin}", "admin-token-file token")
+    with user.serve_file():
+        key = new_key()
+        for status in ("504", "201"):
+            user.post(key, X_Status=status)
+        (cause,) = wait_until(lambda: read_status(user)["stores"][0]["doubts"]["causes"])
+        assert cure in cause["cure"]
+        assert cure in user.shell("idem doctor idem.conf") and cure in user.shell(f"idem doctor http://127.0.0.1:{user.status_port}/")
+        asked = urllib.request.Request(f"http://127.0.0.1:{admin}/keys?state=in_doubt", headers={"Authorization": f"Bearer {token}"})
+        with urllib.request.urlopen(asked) as response:
+            assert cure in json.load(response)["keys"][0]["cure"]
+
+
+def test_the_line_for_varnish_keeps_its_503_from_releasing_a_key(user):
+    def send_twice():
+        key, before = new_key(), user.api.count()
+        for _ in range(2):
+            user.post(key, target="/pay?h=Retry-After:5&h=Via:varnish", X_Status="503")
+        return user.api.count() - before
+
+    user.write_file(CALLER, "route POST /pay observe=off")
+    with user.serve_file():
+        assert send_twice() == 2
+        (warning,) = read_status(user)["warnings"]
+    user.write_file(CALLER, "route POST /pay observe=off", QUOTED.findall(warning["cure"])[0])
+    with user.serve_file():
+        assert send_twice() == 1 and read_status(user)["warnings"] == []
