@@ -141,15 +141,13 @@ find_inherited(const struct plan *plan, const struct block *block, const char *n
 }
 
 static const char *
-get_value(const struct directive *winner, const char *name)
+get_value(const struct block *block, const char *name)
 {
 	char *value = NULL;
 	const char *copy;
 
-	if (is(winner->name, name))
-		return winner->value;
-	require_memory(serve_get_contract_value(winner, name, &value));
-	copy = pool_printf("%s", value != NULL ? value : "");
+	require_memory(plan_get_value(block, name, "", &value));
+	copy = pool_printf("%s", value);
 	free(value);
 	return copy;
 }
@@ -174,7 +172,7 @@ options_find_assignment(const struct options *options, const char *place, const 
 		return make_assignment("", name, find_inherited(&planned->plan, &block, name));
 	return make_assignment(winner->of_route ? block.line->name
 	                                        : pool_copy(winner->path, winner->path_len),
-	                       name, get_value(winner, wanted.name));
+	                       name, get_value(&block, wanted.name));
 }
 
 const char *
