@@ -135,9 +135,12 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 		doctor_tokens_of_status(findings, status);
 	} else {
 		findings->unusable++;
-		found_problem(findings,
-		              "pass the http:// address of idempotency_status, or of idem serve --status",
-		              "the status page cannot be read: %s", why_no_status(status));
+		found_problem(
+			findings,
+			findings->is_of_gateway
+				? "check the address in the line \"status\""
+				: "pass the http:// address of idempotency_status, or of idem serve --status",
+			"the status page cannot be read: %s", why_no_status(status));
 	}
 	json_decref(status);
 }

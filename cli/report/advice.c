@@ -50,6 +50,20 @@ may_change_scope(const struct report *report)
 	return false;
 }
 
+static const char *
+advise_on_held_back(const struct report *report)
+{
+	const char *cure = "Raise wait= for in-progress, and max_response= for response-not-kept. For "
+			   "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths";
+
+	if (report->file != NULL)
+		cure = "Raise \"wait\" for in-progress, and \"max-response\" for response-not-kept. For "
+		       "outcome-unknown, write \"ask /PATH\", or add \"in-doubt=retry\" to routes";
+	return pool_printf("had no response to replay. A guard still refuses these, so that they are not "
+	                   "executed twice. %s where a second execution does no harm.",
+	                   cure);
+}
+
 static void
 list_gaps(struct report *report)
 {
@@ -96,23 +110,12 @@ list_gaps(struct report *report)
 	mention(list, counts[WOULD_ASK], "request",
 	        "would make a guard ask your API about a doubt. Idem does not ask while it observes, so test "
 	        "that route yourself (docs/configure.md#asking-the-backend).");
-	mention(list, report->held_back, "duplicate",
-	        pool_printf(
-			"had no response to replay. A guard still refuses these, so that they are not "
-	                "executed "
-			"twice. %s where a second execution does no harm.",
-			report->file != NULL
-				? "Raise \"wait\" for in-progress, and \"max-response\" for "
-	                          "response-not-kept. For outcome-unknown, write \"ask /PATH\", or add "
-	                          "\"in-doubt=retry\" to routes"
-				: "Raise wait= for in-progress, and max_response= for response-not-kept. For "
-	                          "outcome-unknown, set in_doubt=ask=URI, or in_doubt=retry on paths"));
+	mention(list, report->held_back, "duplicate", advise_on_held_back(report));
 	mention(list, report->submits_held_back, "double submit",
 	        "had no response to replay. A guard refuses these until their window ends.");
 	mention(list, report->changed_callers, "request",
 	        pool_printf("repeated a key under another credential or host. A guard answers "
-	                    "caller-changed. To replay "
-	                    "these, %s %s or %s; if the hosts are tenants, add %s.",
+	                    "caller-changed. To replay these, %s %s or %s; if the hosts are tenants, add %s.",
 	                    report->file != NULL ? "write" : "pass", token, whoami,
 	                    report_may_name_caller(report) ? "\"tenant=host\" to the caller"
 	                                                   : "the host to the scope"));

@@ -189,10 +189,8 @@ report_judge_traffic(struct report *report)
 		(void)report_add_decision(
 			report, "no-success", "Find out why every request fails",
 			pool_printf("Every observed or guarded request ended in an error, or was sent "
-		                    "elsewhere. Check the "
-		                    "address and path of %s, %s if the API "
-		                    "expects its own name, and "
-		                    "%s behind a balancer.",
+		                    "elsewhere. Check the address and path of %s, %s if the API expects its "
+		                    "own name, and %s behind a balancer.",
 		                    report_name_option(report, "upstream"),
 		                    report_name_option(report, "upstream-host"),
 		                    report_name_option(report, "trusted-proxy")));

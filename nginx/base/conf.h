@@ -134,7 +134,7 @@ typedef struct {
     ngx_event_t                      capacity; /* the next check of it */
     int64_t                          unchecked;  /* bytes that may be written
                                                     before it */
-    uint64_t                         needed;   /* bytes, when it was too small */
+    uint64_t                         needed;   /* bytes, while too small */
     ngx_uint_t                       was_unsafe;  /* at the last check */
     ngx_uint_t                       expiring; /* a round is under way */
     int                              failure;  /* of the last opening */

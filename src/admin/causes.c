@@ -19,8 +19,7 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_RESET,
          .advice = {"The backend closed the connection without a response.", STILL_QUEUED,
                     "Restart the backend without closing its socket. Give Idem a probe, and end connections "
-                    "early with "
-                    "\"--upstream-idle 50ms\" and \"--upstream-age 2s\"."},
+                    "early with \"--upstream-idle 50ms\" and \"--upstream-age 2s\"."},
          .file_cure =
                  "Restart the backend without closing its socket. Give Idem a probe, as in \"probe "
                  "/health\", and end connections early with \"upstream-idle 50ms\" and \"upstream-age 2s\"."},
@@ -32,27 +31,23 @@ const struct idem_cause idem_causes[] = {
          .file_cure =
                  "If no proxy stands between Idem and the server, write \"refused-stream not-executed\"."},
 	{IDEM_CAUSE_TRUNCATED,
-         .advice =
-                 {"The response ended before it was complete.", STILL_RUNNING,
-                  "Let the backend finish its requests before it stops. If clients leave long streams, raise "
-                  "\"linger\" of idempotency_stream."},
+         .advice = {"The response ended before it was complete.", STILL_RUNNING,
+                    "Let the backend finish its requests before it stops. If clients leave long streams, "
+                    "raise \"linger\" of idempotency_stream."},
          .file_cure = "Let the backend finish its requests before it stops. If clients leave long streams, "
                       "let Idem read on for longer, as in \"stream on linger=30m\"."},
 	{IDEM_CAUSE_BAD_RESPONSE,
          .advice = {"The gateway could not read the response.", STILL_RUNNING,
                     "See the error log. For large headers, raise proxy_buffer_size."},
          .file_cure = "See the error log. For large headers, write \"set proxy_buffer_size=128k\"."},
-	{"status-502",
-         .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
-                    "Give Idem a probe, so that it holds requests during a restart. Or let that proxy send "
-                    "\"Idempotency-Outcome: not-executed\" when it has sent nothing. backends.md in the "
-                    "manual has "
-                    "both."}},
+	{"status-502", .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
+                                  "Give Idem a probe, so that it holds requests during a restart. Or let "
+                                  "that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
+                                  "nothing. backends.md in the manual has both."}},
 	{"status-503",
          .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
                     "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds "
-                    "load send "
-                    "\"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
+                    "load send \"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
 	{"status-504",
          .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
                     "Make that proxy wait longer than Idem's timeout and idempotency_late together."},
@@ -64,8 +59,7 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_NO_RESULT,
          .advice = {"The response to a JSON-RPC call ended without its result.", STILL_RUNNING,
                     "Let the server keep the stream open until it has sent the result. If it answers 202 and "
-                    "sends the "
-                    "result elsewhere, make that \"executed\" with idempotency_outcome."},
+                    "sends the result elsewhere, make that \"executed\" with idempotency_outcome."},
          .file_cure = "Let the server keep the stream open until it has sent the result. If it answers 202 "
                       "and sends the result elsewhere, let Idem ask for the result with \"ask /PATH\"."},
 	{IDEM_CAUSE_BACKEND_SAID,
@@ -79,8 +73,7 @@ const struct idem_cause idem_causes[] = {
                     "The earlier attempt may still be running. Wait until the backend has finished or "
                     "stopped it.",
                     "See the error log: the first \"is in doubt\" line of this key, and the upstream errors "
-                    "before "
-                    "it."}},
+                    "before it."}},
 	{IDEM_CAUSE_GAVE_UP,
          .advice = {"The program that executed the request could not tell whether it had an effect.",
                     STILL_RUNNING, "See that program's log."}},
@@ -89,8 +82,7 @@ const struct idem_cause idem_causes[] = {
                  {"The work of a job threw an error.",
                   "It may have had an effect before that, or something that it called may still be running.",
                   "Give the job retryUnsent, or name the errors that have no effect in its retryOn. Or "
-                  "resolve its "
-                  "doubts, and then give it a transaction."}},
+                  "resolve its doubts, and then give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          .advice = {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
                     "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
@@ -101,11 +93,9 @@ const struct idem_cause idem_causes[] = {
          .advice =
                  {"The lease expired: the gateway or program was killed, froze or could not reach the store.",
                   "The work may still be running, and a frozen process may still start it. Make sure that "
-                  "the "
-                  "process is gone, and wait until whatever it called has finished.",
+                  "the process is gone, and wait until whatever it called has finished.",
                   "Stop processes gracefully, and give them enough memory. If the store was down for longer "
-                  "than a "
-                  "lease, raise idempotency_lease, or in Node the option lease."},
+                  "than a lease, raise idempotency_lease, or in Node the option lease."},
          .file_cure = "Stop processes gracefully, and give them enough memory. If the store was down for "
                       "longer than a lease, raise \"lease\"."},
 	{IDEM_CAUSE_ENCRYPTED, .advice = {"The cause is encrypted.", STILL_QUEUED,

@@ -124,3 +124,13 @@ def test_the_line_for_varnish_keeps_its_503_from_releasing_a_key(user):
     user.write_file(CALLER, "route POST /pay observe=off", QUOTED.findall(warning["cure"])[0])
     with user.serve_file():
         assert send_twice() == 1 and read_status(user)["warnings"] == []
+
+
+def test_the_lines_that_the_doctor_itself_asks_for_settle_its_warnings(user):
+    user.write_file(CALLER)
+    file = user.home / "idem.conf"
+    file.write_text(re.sub(r"(?m)^(status|log-format) .*\n", "", file.read_text()))
+    lines = re.findall(r'— add [a-z ]+ "(.*)"', user.shell("idem doctor idem.conf"))
+    assert [line.split()[0] for line in lines] == ["log-format", "status"]
+    file.write_text(file.read_text() + "\n".join([*lines, ""]).replace("8081", str(user.status_port)))
+    assert not re.search(r"(?m)^(warning|problem)", user.shell("idem doctor idem.conf"))

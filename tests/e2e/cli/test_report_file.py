@@ -195,7 +195,7 @@ def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
     (["set /pay retryable=408", "route POST /payments retryable=409"], "/payments", "409"),
     (["retryable 408", "contract /pay stripe", "set contract /pay retryable=409"], "/pay/1", "409"),
     (["retryable 408", "guard /", "contract /pay stripe", "set contract /pay retryable=409", "route POST /payments"], "/payments", "408"),
-    (["retryable 408", "contract /pay stripe", "set contract /pay retryable=409", "contract /pay/new draft"], "/pay/new/1", "408")],
+    (["retryable 408", "contract /pay stripe", "set contract /pay retryable=409", "contract /pay/new off"], "/pay/new/1", "408")],
     ids=["path", "longer path", "route", "contract", "beside a contract", "below a contract"])
 def test_advice_builds_on_the_setting_that_the_gateway_uses(user, lines, target, kept):
     def retry(status):

@@ -69,7 +69,7 @@ def check_file(tmp_path, *lines):
 
 def test_idem_conf_may_have_a_setting_for_only_some_routes(tmp_path):
     line, = check_file(tmp_path, "window 3s", "route POST /a", "route POST /b")
-    assert find_idle(line) == ["idempotency_window"]
+    assert find_idle(line) == ["window"]
     assert check_file(tmp_path, "window 3s", "route POST /a", "route POST /b contract=double-submit") == []
 
 
