@@ -72,6 +72,7 @@ idem_command = executable('idem', [
     'main.c',
     'runner/arguments.c',
     'runner/command.c',
+    'runner/find_key.c',
     'serve/advice.c',
     'serve/blame.c',
     'serve/block.c',

@@ -1,7 +1,7 @@
 /* idem forget: one key, as if it had never been. */
 #include "io/message.h"
 #include "io/show.h"
-#include "runner/command.h"
+#include "runner/find_key.h"
 
 static struct {
 	bool yes, running;
@@ -30,8 +30,10 @@ forget(struct context *context, const struct idem_cell *cell)
 static int
 run(struct context *context)
 {
+	int code = find_key_by_label(context, options.yes ? FIND_TO_CHANGE : FIND_TO_ASK);
+
 	/* The question names the cause, which is in the payload. */
-	return command_with_cell(context, !options.yes, forget);
+	return code == EXIT_DONE ? command_with_cell(context, !options.yes, forget) : code;
 }
 
 const struct command command_forget = {
@@ -39,7 +41,7 @@ const struct command command_forget = {
 	.summary = "delete a key",
 	.usage = "KEY",
 	.help = "Deletes a key and its recorded response. The next request with this key is executed, even "
-		"if an earlier one was.\v"
+		"if an earlier one was. " FIND_KEY_HELP "\v"
 		"Exits with 1 if the key does not exist or you do not confirm, and 3 if the store cannot be "
 		"used.\n\n"
 		"Example:\n"

@@ -1,9 +1,7 @@
 /* idem get: one key, and what is recorded for it. */
-#include <string.h>
-
 #include "io/message.h"
 #include "io/show.h"
-#include "runner/command.h"
+#include "runner/find_key.h"
 
 static struct {
 	bool json, no_body;
@@ -48,60 +46,11 @@ show(struct context *context, const struct idem_cell *cell)
 	return EXIT_STORE;
 }
 
-/* ---- by its label ---- */
-
-struct search {
-	const char *word;
-	struct idem_id id;
-	unsigned count;
-};
-
-/* A scan may bring one key twice. */
-static bool
-found(void *data, const struct idem_id *id, const struct idem_cell *cell)
-{
-	struct search *search = data;
-
-	if (idem_label_has_word(idem_cell_label(cell), search->word) &&
-	    (search->count == 0 || memcmp(id, &search->id, sizeof *id) != 0)) {
-		search->id = *id;
-		search->count++;
-	}
-	return search->count < 2;
-}
-
-/* Replaces *id if the store does not have it, and one label has the key.  An exit code. */
-static int
-look_among_labels(struct client *client, const char *key, struct idem_id *id)
-{
-	struct search search = {.word = key};
-	struct idem_io io;
-	int rc = client_look(client, id, false, &io);
-	bool absent = rc == IDEM_OK && io.seen.state == IDEM_ABSENT;
-
-	client_forget(client, &io);
-	if (absent)
-		rc = client_scan(client, "searched", found, &search);
-	if (rc != IDEM_OK)
-		return client_complain(client, rc);
-	if (search.count > 1) {
-		say("several keys have that label, perhaps because a retry had another scope: list them "
-		    "with \"idem list --label KEY\", and show one with \"idem get --id ID\"");
-		return EXIT_NO;
-	}
-	if (search.count == 1)
-		*id = search.id;
-	return EXIT_DONE;
-}
-
 static int
 run(struct context *context)
 {
-	const struct arguments *arguments = &context->arguments;
-	int code = EXIT_DONE;
+	int code = find_key_by_label(context, FIND_TO_SHOW);
 
-	if (!arguments->is_id && arguments->scope == NULL && arguments->scope_file == NULL)
-		code = look_among_labels(&context->client, arguments->key.text, &context->id);
 	return code == EXIT_DONE ? command_with_cell(context, true, show) : code;
 }
 

@@ -10,7 +10,7 @@
 #include "io/message.h"
 #include "io/show.h"
 #include "io/text.h"
-#include "runner/command.h"
+#include "runner/find_key.h"
 
 #define DAY_MS 86400000
 
@@ -173,6 +173,14 @@ resolve(struct context *context, const struct idem_cell *cell)
 	               : EXIT_NO;
 }
 
+static int
+resolve_named(struct context *context)
+{
+	int code = find_key_by_label(context, options.yes ? FIND_TO_CHANGE : FIND_TO_ASK);
+
+	return code == EXIT_DONE ? command_with_cell(context, true, resolve) : code;
+}
+
 /* ---- the keys that filters select ---- */
 
 struct group {
@@ -290,7 +298,7 @@ run(struct context *context)
 {
 	struct group group = {.filter = &context->arguments.filter};
 	int code = context->arguments.filter_given ? release_group(&context->client, &group)
-	                                           : command_with_cell(context, true, resolve);
+	                                           : resolve_named(context);
 
 	free(group.keys.items);
 	return code;
@@ -302,7 +310,7 @@ const struct command command_resolve = {
 	.usage = "KEY\n--retry FILTER...",
 	.help = "Resolves a key in doubt, after you have checked in the backend whether its request was "
 		"executed. First make sure that the request is no longer running or queued. With filters "
-		"instead of KEY, it shows the matching keys in doubt and releases them.\v"
+		"instead of KEY, it shows the matching keys in doubt and releases them. " FIND_KEY_HELP "\v"
 		"Exits with 1 if the key is not in doubt, a key changes meanwhile or is skipped, or you do "
 		"not confirm, and 3 if the store cannot be used.\n\n"
 		"Examples:\n"
