@@ -112,6 +112,16 @@ enum {
 };
 
 
+/* The cells of a route: one for each result, and then these. */
+
+enum {
+    /* those of the result "bypass" that a key would have guarded */
+    NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS = IDEM_RESULT_COUNT,
+
+    NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS
+};
+
+
 /* The guarded locations that are counted together, as they have one name. */
 
 struct ngx_http_idempotency_route_s {
@@ -120,6 +130,7 @@ struct ngx_http_idempotency_route_s {
     ngx_str_t                        name;
     char                            *mode;     /* "guard" or "observe" */
     enum idem_level                  level;    /* the oldest of them */
+    ngx_uint_t                       passes_store_errors;  /* any of them */
 
     atomic_ulong                    *cells;    /* see routes.c */
     size_t                           stride;
@@ -177,8 +188,7 @@ void ngx_http_idempotency_count_replay(ngx_http_idempotency_row_t *row,
 
 ngx_int_t ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
-void ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
-    enum idem_result result);
+void ngx_http_idempotency_count_route(ngx_http_idempotency_ctx_t *ctx);
 ngx_uint_t ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
     ngx_uint_t *counts);
 const char *ngx_http_idempotency_oldest_level(

@@ -38,7 +38,7 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
         return NGX_OK;
     }
 
-    stride = ngx_align(n * IDEM_RESULT_COUNT,
+    stride = ngx_align(n * NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS,
                        ngx_cacheline_size / sizeof(*cells));
 
     cells = ngx_http_idempotency_alloc_shared(cf,
@@ -69,11 +69,12 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
                == 0)
         {
             mcf->routes->level = ngx_min(mcf->routes->level, route->level);
+            mcf->routes->passes_store_errors |= route->passes_store_errors;
             sorted[i]->route = mcf->routes;
             continue;
         }
 
-        route->cells = cells + i * IDEM_RESULT_COUNT;
+        route->cells = cells + i * NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS;
         route->stride = stride;
         route->next = mcf->routes;
         mcf->routes = route;
@@ -97,6 +98,7 @@ ngx_http_idempotency_describe_route(ngx_conf_t *cf,
     route->row = watch->conf->row;
     route->mode = watch->conf->observe ? "observe" : "guard";
     route->level = watch->conf->defaults->level;
+    route->passes_store_errors = watch->conf->settings.passes_store_errors;
 
     watch->route = route;
 
@@ -131,20 +133,26 @@ ngx_http_idempotency_compare_routes(const void *one, const void *two)
 
 
 void
-ngx_http_idempotency_count_route(ngx_http_idempotency_route_t *route,
-    enum idem_result result)
+ngx_http_idempotency_count_route(ngx_http_idempotency_ctx_t *ctx)
 {
-    size_t  stripe;
+    atomic_ulong                  *cells;
+    ngx_http_idempotency_route_t  *route;
 
-    stripe = ngx_worker % NGX_HTTP_IDEMPOTENCY_STRIPES;
+    route = ctx->conf->watch->route;
+    cells = route->cells
+            + ngx_worker % NGX_HTTP_IDEMPOTENCY_STRIPES * route->stride;
 
-    atomic_fetch_add_explicit(&route->cells[stripe * route->stride + result], 1,
-                              memory_order_relaxed);
+    atomic_fetch_add_explicit(&cells[ctx->result], 1, memory_order_relaxed);
+
+    if (ctx->result == IDEM_RESULT_BYPASS && ctx->lacks_key) {
+        atomic_fetch_add_explicit(&cells[NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS], 1,
+                                  memory_order_relaxed);
+    }
 }
 
 
 /*
- * Fills in the count of each result, and returns whether the route is shown.  A
+ * Fills in the count of each cell, and returns whether the route is shown.  A
  * server's own guard, "_", only gets the requests that match no location.
  */
 
@@ -152,18 +160,18 @@ ngx_uint_t
 ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
     ngx_uint_t *counts)
 {
-    ngx_uint_t  result, stripe, total;
+    ngx_uint_t  cell, stripe, total;
 
     total = 0;
 
-    for (result = 0; result < IDEM_RESULT_COUNT; result++) {
-        counts[result] = 0;
+    for (cell = 0; cell < NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS; cell++) {
+        counts[cell] = 0;
 
         for (stripe = 0; stripe < NGX_HTTP_IDEMPOTENCY_STRIPES; stripe++) {
-            counts[result] += route->cells[stripe * route->stride + result];
+            counts[cell] += route->cells[stripe * route->stride + cell];
         }
 
-        total += counts[result];
+        total += counts[cell];
     }
 
     return total || !ngx_http_idempotency_key_is(route->name, "_");

@@ -28,6 +28,8 @@ typedef struct {
     ngx_msec_t          seen;
     size_t              label_len;
     u_char              label[IDEM_LABEL_MAX];
+    size_t              client_key_at;   /* in the label */
+    size_t              client_key_len;  /* 0: not known */
     struct idem_doubt   note;        /* if it is in doubt */
 } ngx_http_idempotency_seen_key_t;
 

@@ -294,7 +294,7 @@ ngx_http_idempotency_cleanup_request(void *data)
                               : NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS;
 
     ngx_http_idempotency_add(ctx->conf->row, cell + ctx->result, 1);
-    ngx_http_idempotency_count_route(ctx->conf->watch->route, ctx->result);
+    ngx_http_idempotency_count_route(ctx);
 
     if (ctx->counted) {
         ngx_http_idempotency_add(ctx->conf->row,

@@ -11,7 +11,7 @@
 #include "../../src/stores/encryption/keyring.h"
 
 
-/* Of an id, so much is shown: a quarter of the scope, a quarter of the key. */
+/* The members "scope" and "key" have so many bytes of each half of an id. */
 #define NGX_HTTP_IDEMPOTENCY_ID_SHOWN  4
 
 
@@ -35,6 +35,8 @@ static void ngx_http_idempotency_json_keys(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_store_t *store, ngx_http_idempotency_round_t *doubts);
 static void ngx_http_idempotency_mask_label(ngx_str_t *label);
 static void ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
+static void ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring);
 static void ngx_http_idempotency_json_row(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_row_t *row);
@@ -442,11 +444,12 @@ static void
 ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
 {
-    u_char      scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
-    u_char      name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
-    u_char      shown[IDEM_LABEL_MAX];
-    uint64_t    since;
-    ngx_str_t   label;
+    char      id[IDEM_ID_TEXT_LEN];
+    u_char    scope[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    u_char    name[2 * NGX_HTTP_IDEMPOTENCY_ID_SHOWN];
+    uint64_t  since;
+
+    idem_id_text(&key->id, id);
 
     ngx_hex_dump(scope, key->id.b, NGX_HTTP_IDEMPOTENCY_ID_SHOWN);
     ngx_hex_dump(name, key->id.b + IDEM_ID_LEN / 2,
@@ -456,27 +459,15 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "{\"scope\":\"%*s\",\"key\":\"%*s\","
                "\"state\":\"%s\",\"attempt\":%uD,\"changed\":%uL,"
-               "\"lease_left\":%uL,\"label\":",
+               "\"lease_left\":%uL",
                sizeof(scope), scope, sizeof(name), name,
                key->lease_left ? "running" : "in_doubt", key->attempt,
                key->age + since,
                key->lease_left > since ? key->lease_left - since
                                        : (uint64_t) 0);
 
-    ngx_memcpy(shown, key->label, key->label_len);
-
-    label.data = shown;
-    label.len = key->label_len;
-
-    ngx_http_idempotency_mask_label(&label);
-
-    /* it may have been decrypted together with the note */
-
-    if (label.len && keyring && keyring->encrypt_labels) {
-        ngx_str_set(&label, "encrypted");
-    }
-
-    ngx_http_idempotency_print_json(text, &label);
+    ngx_http_idempotency_print_member(text, "id", id);
+    ngx_http_idempotency_json_label(text, key, keyring);
 
     if (key->lease_left == 0) {
         ngx_http_idempotency_print_member(text, "cause", key->note.cause);
@@ -485,6 +476,46 @@ ngx_http_idempotency_json_key(ngx_http_idempotency_text_t *text,
     }
 
     ngx_http_idempotency_print(text, "}");
+}
+
+
+/* Prints the label, and the client's key if the masked label still has it. */
+
+static void
+ngx_http_idempotency_json_label(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_seen_key_t *key, struct idem_keyring *keyring)
+{
+    u_char     shown[IDEM_LABEL_MAX];
+    ngx_str_t  label, client_key;
+
+    /* it may have been decrypted together with the note */
+
+    if (key->label_len && keyring && keyring->encrypt_labels) {
+        ngx_http_idempotency_print_member(text, "label", "encrypted");
+        return;
+    }
+
+    ngx_memcpy(shown, key->label, key->label_len);
+
+    label.data = shown;
+    label.len = key->label_len;
+
+    ngx_http_idempotency_mask_label(&label);
+
+    ngx_http_idempotency_print(text, ",\"label\":");
+    ngx_http_idempotency_print_json(text, &label);
+
+    if (key->client_key_len == 0) {
+        return;
+    }
+
+    client_key.data = key->label + key->client_key_at;
+    client_key.len = key->client_key_len;
+
+    if (memmem(label.data, label.len, client_key.data, client_key.len)) {
+        ngx_http_idempotency_print(text, ",\"client_key\":");
+        ngx_http_idempotency_print_json(text, &client_key);
+    }
 }
 
 
@@ -541,7 +572,7 @@ static void
 ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_route_t *route)
 {
-    ngx_uint_t  i, n, counts[IDEM_RESULT_COUNT];
+    ngx_uint_t  i, n, counts[NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS];
 
     for (n = 0; route; route = route->next) {
 
@@ -558,7 +589,10 @@ ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print_member(text, "mode", route->mode);
         ngx_http_idempotency_print_member(text, "level",
                                           idem_level_names[route->level]);
-        ngx_http_idempotency_print(text, ",\"requests\":{");
+        ngx_http_idempotency_print_member(text, "store_error",
+                                  route->passes_store_errors ? "pass" : "fail");
+        ngx_http_idempotency_print(text, ",\"keyless\":%ui,\"requests\":{",
+                                   counts[NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS]);
 
         for (i = 0; i < IDEM_RESULT_COUNT; i++) {
             ngx_http_idempotency_print(text, "%s\"%s\":%ui", i ? "," : "",

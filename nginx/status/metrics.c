@@ -546,7 +546,7 @@ ngx_http_idempotency_warning_counts(ngx_http_idempotency_samples_t *out)
 static void
 ngx_http_idempotency_route_requests(ngx_http_idempotency_samples_t *out)
 {
-    ngx_uint_t                     i, counts[IDEM_RESULT_COUNT];
+    ngx_uint_t                     i, counts[NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS];
     ngx_http_idempotency_route_t  *route;
 
     for (route = out->mcf->routes; route; route = route->next) {

@@ -29,6 +29,7 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     int64_t                          *oldest, written, expiry;
     uint64_t                          lease_left, *count;
     struct idem_bytes                 label;
+    struct idem_clues                 clues;
     struct idem_doubt                 note;
     ngx_http_idempotency_seen_key_t  *key;
 
@@ -87,10 +88,21 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
     key->note = note;
     key->seen = ngx_current_msec;
     key->label_len = 0;
+    key->client_key_len = 0;
 
     if (idem_label_decode(cell->payload, &label) == IDEM_OK && label.len) {
         key->label_len = ngx_min(label.len, sizeof(key->label));
         ngx_memcpy(key->label, label.data, key->label_len);
+
+        label.data = key->label;
+        label.len = key->label_len;
+
+        clues = idem_clues_decode(label, idem_doubt_find_clues(cell->payload));
+
+        if (clues.key.len) {
+            key->client_key_at = (const u_char *) clues.key.data - key->label;
+            key->client_key_len = clues.key.len;
+        }
     }
 }
 

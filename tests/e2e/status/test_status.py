@@ -680,7 +680,7 @@ def test_who_does_not_wait_for_the_status_of_a_slow_store_leaves_nothing_behind(
         server_of_store.stop()
 
 
-def test_running_and_doubtful_keys_are_shown_by_a_part_of_their_ids(shown, own_store, tally, key):
+def test_running_and_doubtful_keys_are_shown_by_their_ids(shown, own_store, tally, key):
     gateway = shown("idempotency_lease 30s; idempotency_wait 0;", **own_store)
     in_doubt(gateway, tally, key)
     executed(gateway, tally, key + "-done")
@@ -694,6 +694,7 @@ def test_running_and_doubtful_keys_are_shown_by_a_part_of_their_ids(shown, own_s
         assert 20000 < listed["running"]["lease_left"] <= 30000 and listed["in_doubt"]["lease_left"] == 0
         assert all(len(each["key"]) == len(each["scope"]) == 8 and each["attempt"] == 1 for each in keys["list"])
         assert f' key {listed["in_doubt"]["scope"]}' in gateway.log() and listed["in_doubt"]["key"] in gateway.log()
+        assert f' key {listed["in_doubt"]["id"]}' in gateway.log() and len(listed["in_doubt"]["id"]) == 64
         assert metric(gateway, "idempotency_keys", store="keys", state="in_doubt") == 1
         assert metric(gateway, "idempotency_oldest_key_seconds", store="keys", state="in_doubt") > 0
         tally.open("g")
