@@ -5,7 +5,7 @@ const API_PATIENCE = 30e3;  // ms
 // The token stays in memory, because other pages of this origin could read the browser's storage.
 const admin = {token: null, who: "", store: null, keys: [], found: null, warning: "", checkAt: null, loading: false, expanded: new Set()};
 
-const countKeys = count => `${number(count)} ${count === 1 ? "key" : "keys"}`;
+const countKeys = count => counted(count, "key");
 
 // An error has the API's code, if the API has answered.
 async function callApi(method, path, body, headers = {}) {
@@ -36,7 +36,8 @@ function onSubmit(id, action) {
 // ---- signing in ----
 
 function askForToken() {
-  say(admin.token === null ? "Sign in to see and resolve keys." : "The token was refused.", admin.token !== null, true);
+  if (admin.token === null) say("doubt", "Sign in to see and resolve keys.");
+  else say("bad", "The token was refused.");
   at("decision").close();
   at("all").hidden = true;
   at("login").hidden = false;

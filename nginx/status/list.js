@@ -23,7 +23,7 @@ async function refresh() {
   showGroups();
   try {
     Object.assign(admin, await listDoubts(), {found: null});
-    at("resolve-store").textContent = `of store ${admin.store}, as of ${date(Date.now())} UTC`;
+    at("resolve-store").textContent = (before.stores.length > 1 ? `of store ${admin.store}, ` : "") + `as of ${date(Date.now())} UTC`;
     report("news", "");
     dropChangedKeys();
   } catch (error) {

@@ -20,7 +20,10 @@ status_scripts = files(
   'numbers.js',
   'page.js',
   'plots.js',
+  'routes.js',
   'selection.js',
   'stores.js',
   'tables.js',
+  'unfinished.js',
+  'verdict.js',
 )

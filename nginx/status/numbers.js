@@ -5,6 +5,8 @@ function number(n) {
   return String(Number(n.toFixed(n >= 10 ? 1 : 2)));
 }
 
+const counted = (n, one, many = one + "s") => `${number(n)} ${n === 1 ? one : many}`;
+
 function bytes(n) {
   const units = ["B", "KB", "MB", "GB", "TB"];
   let i = 0;

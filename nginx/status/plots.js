@@ -1,11 +1,11 @@
 // ---- what happened between two answers ----
 
+// Returns the requests of all routes, by the name of their column.
 function totals(status) {
-  const results = {};
-  for (const server of status.servers)
-    for (const kind of ["requests", "observed"])
-      for (const result in server[kind]) results[result] = (results[result] || 0) + server[kind][result];
-  return results;
+  const counts = {};
+  for (const route of status.routes)
+    for (const column of COLUMNS[route.mode]) counts[column.name] = (counts[column.name] ?? 0) + column.count(route);
+  return counts;
 }
 
 function added(status, operation) {
@@ -105,14 +105,17 @@ function plot(id, lines, show) {
 }
 
 function plotAll() {
-  const seen = new Set(past.flatMap(each => Object.keys(each.results).filter(result => each.results[result] > 0)));
-  const order = [...Object.keys(COLOURS), ...[...seen].filter(result => !(result in COLOURS))];
-  plot("requests", order.filter(result => seen.has(result)).map(result => ({
-    name: words(result), colour: COLOURS[result] ?? 7, values: past.map(each => each.results[result] ?? null),
+  const seen = new Set(past.flatMap(each => Object.keys(each.results).filter(name => each.results[name] > 0)));
+  // Once they are shown, they stay, so that the page does not jump.
+  if (seen.size > 0 || past.some(each => each.served > 0)) at("plots").hidden = false;
+  at("no-plots").hidden = !at("plots").hidden;
+  const colours = new Map([...COLUMNS.guard.filter(column => !COMMON_COLUMNS.includes(column)), ...COLUMNS.observe].map(column => [column.name, column.colour]));
+  plot("requests", [...colours].filter(([name]) => seen.has(name)).map(([name, colour]) => ({
+    name, colour: colour ?? 7, values: past.map(each => each.results[name] ?? null),
   })), number);
   plot("latency", [
-    {name: "claim p50", colour: 0, values: past.map(each => each.claim)},
-    {name: "claim p99", colour: 4, values: past.map(each => each.claimSlow)},
+    {name: "look up p50", colour: 0, values: past.map(each => each.claim)},
+    {name: "look up p99", colour: 4, values: past.map(each => each.claimSlow)},
     {name: "record p99", colour: 5, values: past.map(each => each.settleSlow)},
   ], microseconds);
   plot("load", [

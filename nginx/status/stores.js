@@ -18,7 +18,7 @@ function notes(store, now) {
   if (!store.doubts.exact && store.up)
     found.push({short: "may have more keys in doubt", text: `Some keys in doubt may be missing here: ${store.doubts.advice}.`});
   if (capacity?.advice) {
-    const advice = ` Lower idempotency_ttl, or ${capacity.advice}.`;
+    const advice = ` Lower the ttl, or ${capacity.advice}.`;
     found.push(capacity.full_in === null ? {short: "is nearly full", text: "It is more than 80% full." + advice} : {
       short: "is too small",
       text: `At the current rate and ttl it needs ${bytes(capacity.needed)}`
@@ -38,8 +38,11 @@ function troubles(store) {
   return found;
 }
 
-function card(store, now) {
-  const noted = notes(store, now), bad = [...troubles(store), ...shorts(noted.filter(note => note.bad))];
+// A store's name is shown only if there are several.
+const nameStore = (name, status) => (status.stores.length > 1 ? `the store "${name}"` : "the store");
+
+function card(store, status) {
+  const noted = notes(store, status.time), bad = [...troubles(store), ...shorts(noted.filter(note => note.bad))];
   const shown = bad.length ? bad : shorts(noted);
   const box = element("article", undefined, bad.length ? "box bad" : "box");
   const head = element("div", undefined, "head"), list = element("dl");
@@ -48,8 +51,8 @@ function card(store, now) {
     pair.append(element("dt", name), element("dd", text, worry ? "bad" : ""));
     list.append(pair);
   };
-  const title = element("h2", "Store ");
-  title.append(element("span", store.store), " ", element("small", KINDS[store.kind]));
+  const title = element("h2", status.stores.length > 1 ? `Store ${store.store} ` : "Store ");
+  title.append(element("small", KINDS[store.kind]));
   box.append(head);
   head.append(title, element("span", shown.join(", ").replaceAll("is ", "") || "up", "badge " + (bad.length ? "bad" : shown.length ? "doubt" : "good")));
   box.append(...noted.map(note => element("p", note.text, note.bad ? "note bad" : "note doubt")));
@@ -73,10 +76,11 @@ function card(store, now) {
   say("waiting duplicates", number(store.waiting));
   const failed = sum(Object.values(store.operations).map(each => sum(Object.values(each.outcomes)) - each.outcomes.ok));
   say("failed operations", number(failed), failed > 0);
-  say("lost leases", number(store.leases_lost), store.leases_lost > 0);
-  if (store.connections)
-    say("connections", `${number(store.connections.open)} (${number(store.connections.again)} ${store.connections.again === 1 ? "reconnect" : "reconnects"})`,
-        store.connections.open === 0);
+  say("keys taken over", number(store.leases_lost), store.leases_lost > 0);
+  if (store.connections) {
+    say("connections", number(store.connections.open), store.connections.open === 0);
+    say("reconnects", number(store.connections.again));
+  }
   box.append(list);
   return box;
 }

@@ -110,7 +110,7 @@ def test_the_page_shows_the_warning(guarded):
     gateway = guarded("", LOCATION)
     with contextlib.closing(Browser()) as browser:
         browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
-        wait_until(lambda: "The store works" in browser.text("body"), what="the page")
+        wait_until(lambda: "Requests are guarded" in browser.text("body"), what="the page")
         assert "will not hold" not in browser.text("body")
         send(gateway, headers=bearer(TOKEN), times=1)
         wait_until(lambda: "idempotency_token /path" in browser.text("body"), what="the warning")

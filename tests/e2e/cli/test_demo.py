@@ -150,7 +150,7 @@ def test_a_newcomer_sees_an_outage_and_its_end(tmp_path):
             run(stop)
             browser.wait("document.getElementById('state').className === 'bad'")
             browser.wait("document.querySelector('#stores .badge.bad')")
-            assert "store keys is down" in browser.text("#state")
+            assert "Requests are refused: the store is down" in browser.text("#state")
             refused = run(charge)
             assert "503 Service" in refused and "store-unavailable" in refused
             run(start)

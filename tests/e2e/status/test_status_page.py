@@ -6,12 +6,14 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import settle
+from harness.page import rows, verdict
 from harness.status import LOCATION, status
 from harness.stores import line_to, own_server, store_line
 from harness.tokens import Signer, pay, publish
 from harness.wait import wait_until
 
 WIDE, PHONE = 1280, 360
+ATTENTION = "Requests are guarded, but something needs your attention"
 
 
 @pytest.fixture
@@ -51,16 +53,8 @@ def load():
 
 
 def cell(browser, column):
-    """Of the first row of the table of servers."""
-    return browser.value(f"""(() => {{
-        const names = [...document.querySelectorAll('#servers th')].map(each => each.innerText);
-        const cells = document.querySelectorAll('#servers tbody tr:first-child td');
-        return cells.length ? cells[names.indexOf({column!r})].innerText : null;
-    }})()""")
-
-
-def state(browser):
-    return browser.value("[document.getElementById('state').className, document.getElementById('state').innerText]")
+    """Of the first guarded route."""
+    return next((row.get(column) for row in rows(browser, "routes")), None)
 
 
 @pytest.mark.memory_only("the page is the same for every store")
@@ -75,9 +69,9 @@ def test_numbers_and_plots_move_under_load_on_every_screen(page, own_store, brow
     first = cell(browser, "replayed")
     wait_until(lambda: cell(browser, "replayed") != first)
     browser.wait("document.querySelector('#keys tbody tr')")
-    assert cell(browser, "server") == "_" and cell(browser, "store") == "keys"
-    assert browser.value("document.getElementById('instance').innerText") == "{instance}, Idem {version}".format(**status(gateway))
-    assert browser.value("document.querySelector('#stores h2').innerText") == "Store keys memory"
+    assert cell(browser, "route") == "/"
+    assert browser.value("document.getElementById('instance').innerText") == "{version} on {instance}".format(**status(gateway))
+    assert browser.value("document.querySelector('#stores h2').innerText") == "Store memory"
     for figure in ("requests", "latency", "load"):  # a line of more than one point, within its frame
         browser.wait(f"[...document.querySelectorAll('#{figure} path')].some(path => path.getAttribute('d').includes('L'))")
         assert browser.value(f"""[...document.querySelectorAll('#{figure} path')].every(path =>
@@ -131,7 +125,7 @@ def test_what_somebody_copies_from_a_table_stays_selected(page, own_store, brows
     request(gateway, "/a?rst=1", "doubt")
     browser.wait("document.querySelector('#keys td.id')")
     for count in (1, 2):
-        browser.click("#keys td.id", count)
+        browser.click("#keys td.id code", count)
     selected = browser.value("getSelection().toString()")
     assert selected.strip() and selected.strip() in browser.text("#keys")
     first = cell(browser, "replayed")
@@ -144,22 +138,21 @@ def test_running_and_doubtful_keys_are_listed(page, own_store, browser, tally, k
     request(gateway, "/a?rst=1", key)
     with Http1(gateway.port) as client:
         client.send("/b?gate=g", key + "-running")
-        browser.wait("document.querySelectorAll('#keys tbody tr').length === 2")
-        assert "in doubt" in browser.text("#keys tbody tr:first-child")
-        assert "running" in browser.text("#keys tbody tr:last-child")
+        wait_until(lambda: len(rows(browser, "keys")) == len(rows(browser, "running")) == 1)
+        assert rows(browser, "keys")[0]["id"] != rows(browser, "running")[0]["id"]
         tally.open("g")
         assert client.read().status == 200
-    browser.wait("document.querySelectorAll('#keys tbody tr').length === 1")
+    wait_until(lambda: not rows(browser, "running") and len(rows(browser, "keys")) == 1)
 
 
 @pytest.mark.memory_only("the page is the same for every store")
 def test_names_and_labels_are_text_and_nothing_else(page, own_store, browser, tally, key):
     name = "<img src=x onerror=alert(1)><script>alert(2)</script>"
-    gateway = page("idempotency_label $http_x_label;", server=LOCATION + f'server_name "{name}";', **own_store)
+    gateway = page("idempotency_label $http_x_label;", server=LOCATION + f'location "/{name}" {{ idempotency keys; }}', **own_store)
     request(gateway, "/a", key)
     request(gateway, "/a?rst=1", key + "-lost", headers=[("X-Label", name + key)])
     wait_until(lambda: cell(browser, "executed") == "1")
-    assert cell(browser, "server") == name
+    assert rows(browser, "routes")[1]["route"] == "/" + name
     browser.wait("document.querySelector('#keys td.name')")
     assert browser.text("#keys td.name") == name + key
     assert browser.value("document.querySelectorAll('main img, main script').length") == 0
@@ -172,7 +165,7 @@ def test_when_nginx_does_not_answer_the_page_is_red_and_recovers(page, browser):
     browser.wait("document.getElementById('state').className === 'good'")
     gateway.stop()
     browser.wait("document.getElementById('state').className === 'bad'")
-    assert "Cannot load the status" in state(browser)[1] and browser.value("document.title.startsWith('✗')")
+    assert "Cannot load the status" in verdict(browser)[1] and browser.value("document.title.startsWith('✗')")
     gateway.start()
     browser.wait("document.getElementById('state').className === 'good'")
     assert not browser.value("document.title.startsWith('✗')")
@@ -185,14 +178,14 @@ def test_when_access_is_withdrawn_the_page_is_red(page, browser):
     gateway.parts["server"] = gateway.parts["server"].replace("location /idem/ {", "location /idem/ { deny all;")
     assert gateway.reload() == "reloaded"
     browser.wait("document.getElementById('state').innerText.includes('403')")
-    assert state(browser)[0] == "bad"
+    assert verdict(browser)[0] == "bad"
 
 
 @pytest.mark.memory_only("it names a store that is not there")
 def test_a_store_that_is_down_is_red(page, browser):
     page(http="idempotency_store keys redis://127.0.0.1:1 timeout=200ms;")
     browser.wait("document.querySelector('#stores .box.bad .badge.bad')")
-    assert "down" in browser.text("#stores .badge") and state(browser) == ["bad", 'store keys is down: run "idem doctor" for details']
+    assert "down" in browser.text("#stores .badge") and verdict(browser)[:2] == ["bad", "Requests are refused: the store is down"]
 
 
 @pytest.mark.server_only
@@ -220,6 +213,7 @@ def test_a_store_that_fills_is_red(page, browser):
                 break
     assert status(gateway)["stores"][0]["full"]
     browser.wait("document.querySelector('#stores .badge.bad')?.innerText.includes('full')")
+    wait_until(lambda: verdict(browser)[:2] == ["bad", "New requests are refused: the store is full"])
 
 
 @pytest.mark.sized_only
@@ -233,7 +227,7 @@ def test_a_store_that_will_soon_be_full_is_red(page, browser):
             if n % 8 == 0 and (room := status(gateway)["stores"][0]["bytes"])["used"] > 0.91 * room["limit"]:
                 break
     browser.wait("document.querySelector('#stores .badge.bad')")
-    assert state(browser)[0] == "bad" and state(browser)[1].startswith("store keys is nearly full: ") and browser.text("#stores .badge") == "nearly full"
+    assert verdict(browser)[0] == "bad" and "The store is nearly full." in verdict(browser) and browser.text("#stores .badge") == "nearly full"
 
 
 @pytest.mark.redis_only
@@ -245,7 +239,7 @@ def test_a_server_that_will_soon_be_full_is_red(page, browser):
         server.cli("SETRANGE", "others", str(20 << 20), "x")  # much more than a connection takes
         server.cli("CONFIG", "SET", "maxmemory", str(int(server.info("used_memory")) * 100 // 95))
         browser.wait("document.querySelector('#stores .badge.bad')")
-        assert browser.text("#stores .badge") == "nearly full" and state(browser)[1].startswith("store keys is nearly full: ")
+        assert browser.text("#stores .badge") == "nearly full" and "The store is nearly full." in verdict(browser)
         server.cli("CONFIG", "SET", "maxmemory", "100mb")
         browser.wait("document.querySelector('#stores .badge.good')")
     finally:
@@ -261,7 +255,7 @@ def test_a_store_that_is_too_small_is_amber_and_names_a_size(page, browser):
         request(gateway, "/a?len=30000", f"fill-{n}")
         settle(0.02)
     browser.wait("document.querySelector('#stores .note.doubt')")
-    assert state(browser) == ["doubt", "Warning: store keys is too small."]
+    assert verdict(browser)[:3] == ["doubt", ATTENTION, "The store is too small."]
     assert re.search(r'needs \d+ GB, and may be full in \d+ s\..* set "size=\d+g"', browser.text("#stores .note"))
 
 
@@ -271,10 +265,10 @@ def test_an_evicting_server_is_amber_and_lost_keys_are_red(page, browser, key):
     try:
         assert request(page(http=line_to(server, timeout="5s"), workers=1), "/a", key).status == 200
         browser.wait("document.querySelector('#stores .note.doubt')?.innerText.includes('Set its maxmemory-policy')")
-        assert state(browser) == ["doubt", "Warning: store keys may evict keys."]
+        assert verdict(browser)[:3] == ["doubt", ATTENTION, "The store may evict keys."]
         server.cli("FLUSHALL")
         browser.wait("document.querySelector('#stores .note.bad')?.innerText.includes('lost data')")
-        assert state(browser) == ["bad", "store keys may have lost keys"] and browser.complaints == []
+        assert verdict(browser)[:3] == ["bad", ATTENTION, "The store may have lost keys."] and browser.complaints == []
     finally:
         server.stop()
 
@@ -301,14 +295,14 @@ def test_the_page_names_the_loaded_keys_and_a_missing_one(page, browser, tmp_pat
     keys = publish(tmp_path / "jwks.json", Signer(kid="current").jwk, {**Signer(kid="odd").jwk, "use": "sign"})
     (tmp_path / "key").write_text("ab" * 32)
     gateway = page(f"idempotency_token {keys};", width, http=f"{store_line()[:-1]} key_file={tmp_path / 'key'};")
-    wait_until(lambda: state(browser)[0] == "good", what="the first answer")
+    wait_until(lambda: verdict(browser)[0] == "good", what="the first answer")
     text = browser.value("document.getElementById('secrets').innerText")
     (encryption,) = status(gateway)["stores"][0]["encryption_keys"]
     assert all(word in text for word in (str(keys), "current", "EC P-256", "odd", 'unknown "use"', encryption["name"]))
     for _ in range(3):
         pay(gateway, "k", Signer(kid="new").token())
-    wait_until(lambda: state(browser)[0] == "bad", what="the alarm")
-    assert "signing key" in state(browser)[1] and "fetch" in browser.value("document.getElementById('key-notes').innerText")
+    wait_until(lambda: verdict(browser)[0] == "bad", what="the alarm")
+    assert "signing key" in verdict(browser)[2] and "fetch" in browser.value("document.getElementById('key-notes').innerText")
     assert browser.value("document.documentElement.scrollWidth <= innerWidth") and browser.complaints == []
 
 
