@@ -29,10 +29,10 @@ ONLY_REQUESTS = {"redis": ["--toggle-collect=readQueryFromClient"],
                  "postgres": ["--toggle-collect=ProcessConfigFile", "--collect-atstart=yes"]}
 
 
-def run_round(port: int) -> None:
+def run_round(port: int, path: str = "/guarded") -> None:
     with socket.create_connection(("127.0.0.1", port)) as client:
         for _ in range(REQUESTS):
-            client.sendall(f"POST /guarded HTTP/1.1\r\nHost: a\r\nIdempotency-Key: {uuid.uuid4()}\r\nContent-Type: application/json\r\n"
+            client.sendall(f"POST {path} HTTP/1.1\r\nHost: a\r\nIdempotency-Key: {uuid.uuid4()}\r\nContent-Type: application/json\r\n"
                            f"Authorization: {CALLER}\r\nContent-Length: {len(BODY)}\r\n\r\n{BODY}".encode())
             response = client.recv(65536)
             if not response.startswith(b"HTTP/1.1 201") or not response.endswith(BODY.encode()):

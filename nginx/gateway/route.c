@@ -15,25 +15,27 @@
 
 
 typedef struct {
-    ngx_str_t   methods;
-    ngx_str_t   pattern;
-    ngx_str_t   prefix;
-    void      **srv_conf;
-    void      **loc_conf;
+    struct idem_route_digest    digest;
+    ngx_str_t                   methods;
+    ngx_str_t                   pattern;
+    ngx_array_t                 segments;  /* struct idem_route_segment */
+    size_t                      fixed;     /* bytes before any parameter */
+    ngx_str_t                   prefix;
+    void                      **srv_conf;
+    void                      **loc_conf;
 } ngx_http_idem_serve_route_t;
 
 
-typedef bool (*ngx_http_idem_serve_match_pt)(const char *pattern,
-    struct idem_bytes path, bool is_encoded);
-
-
-static void **ngx_http_idem_serve_find_route(ngx_http_request_t *r,
-    ngx_array_t *routes, ngx_http_idem_serve_match_pt matches);
+static ngx_int_t ngx_http_idem_serve_read_pattern(ngx_conf_t *cf,
+    ngx_http_idem_serve_route_t *route);
+static void ngx_http_idem_serve_find_routes(ngx_http_request_t *r,
+    ngx_array_t *routes, void ***loose, void ***exact);
+static struct idem_bytes ngx_http_idem_serve_sent_path(ngx_http_request_t *r);
 static ngx_uint_t ngx_http_idem_serve_protection(void **loc_conf);
 static ngx_uint_t ngx_http_idem_serve_has_method(ngx_str_t *methods,
     ngx_str_t *method);
 static ngx_uint_t ngx_http_idem_serve_has_path(ngx_http_request_t *r,
-    ngx_http_idem_serve_route_t *route, ngx_http_idem_serve_match_pt matches);
+    ngx_http_idem_serve_route_t *route, ngx_uint_t exact);
 
 
 char *
@@ -77,6 +79,10 @@ ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
         route->prefix = value[3];
     }
 
+    if (ngx_http_idem_serve_read_pattern(cf, route) != NGX_OK) {
+        return NGX_CONF_ERROR;
+    }
+
     /* logs, warnings and metrics show the name of the location */
 
     ngx_sprintf(name, "%V %V%Z", &route->methods, &route->pattern);
@@ -85,6 +91,37 @@ ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
     clcf->name.len = ngx_strlen(name);
 
     return NGX_CONF_OK;
+}
+
+
+static ngx_int_t
+ngx_http_idem_serve_read_pattern(ngx_conf_t *cf,
+    ngx_http_idem_serve_route_t *route)
+{
+    const char                 *pattern;
+    struct idem_route_segment   segment, *kept;
+
+    pattern = (char *) route->pattern.data;
+
+    route->digest = idem_route_digest_pattern(pattern);
+    route->fixed = strcspn(pattern, "{:*");
+
+    if (ngx_array_init(&route->segments, cf->pool, 4, sizeof(segment))
+        != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
+    while (idem_route_next(&pattern, &segment)) {
+        kept = ngx_array_push(&route->segments);
+        if (kept == NULL) {
+            return NGX_ERROR;
+        }
+
+        *kept = segment;
+    }
+
+    return NGX_OK;
 }
 
 
@@ -105,13 +142,11 @@ ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
         return NGX_DECLINED;
     }
 
-    loose = ngx_http_idem_serve_find_route(r, conf->routes, idem_route_matches);
+    ngx_http_idem_serve_find_routes(r, conf->routes, &loose, &exact);
+
     if (loose == NULL) {
         return NGX_DECLINED;
     }
-
-    exact = ngx_http_idem_serve_find_route(r, conf->routes,
-                                           idem_route_matches_exactly);
 
     /* another spelling may be another handler, so it never lifts a guard */
 
@@ -132,26 +167,64 @@ ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
 }
 
 
-static void **
-ngx_http_idem_serve_find_route(ngx_http_request_t *r, ngx_array_t *routes,
-    ngx_http_idem_serve_match_pt matches)
+/*
+ * Finds the first route that matches some spelling of the path, and the first
+ * that matches it as it is written.  Either may be NULL.
+ */
+
+static void
+ngx_http_idem_serve_find_routes(ngx_http_request_t *r, ngx_array_t *routes,
+    void ***loose, void ***exact)
 {
-    ngx_uint_t                    i;
-    ngx_http_idem_serve_route_t  *route;
+    struct idem_route_digest      path;
+    ngx_http_idem_serve_route_t  *route, *end;
+
+    *loose = NULL;
+    *exact = NULL;
+
+    path = idem_route_digest_path(ngx_http_idempotency_bytes(&r->uri),
+                                  ngx_http_idem_serve_sent_path(r));
 
     route = routes->elts;
 
-    for (i = 0; i < routes->nelts; i++, route++) {
+    for (end = route + routes->nelts; route < end; route++) {
 
-        if (route->srv_conf == r->srv_conf
-            && ngx_http_idem_serve_has_method(&route->methods, &r->method_name)
-            && ngx_http_idem_serve_has_path(r, route, matches))
+        if (!idem_route_may_match(route->digest, path)
+            || route->srv_conf != r->srv_conf
+            || !ngx_http_idem_serve_has_method(&route->methods, &r->method_name)
+            || !ngx_http_idem_serve_has_path(r, route, 0))
         {
-            return route->loc_conf;
+            continue;
+        }
+
+        if (*loose == NULL) {
+            *loose = route->loc_conf;
+        }
+
+        if (ngx_http_idem_serve_has_path(r, route, 1)) {
+            *exact = route->loc_conf;
+            return;
         }
     }
+}
 
-    return NULL;
+
+/* The path as the client has sent it, without the query. */
+
+static struct idem_bytes
+ngx_http_idem_serve_sent_path(ngx_http_request_t *r)
+{
+    u_char     *query;
+    ngx_str_t   sent;
+
+    sent = r->unparsed_uri;
+    query = ngx_strlchr(sent.data, sent.data + sent.len, '?');
+
+    if (query) {
+        sent.len = query - sent.data;
+    }
+
+    return ngx_http_idempotency_bytes(&sent);
 }
 
 
@@ -193,14 +266,11 @@ ngx_http_idem_serve_has_method(ngx_str_t *methods, ngx_str_t *method)
 
 static ngx_uint_t
 ngx_http_idem_serve_has_path(ngx_http_request_t *r,
-    ngx_http_idem_serve_route_t *route, ngx_http_idem_serve_match_pt matches)
+    ngx_http_idem_serve_route_t *route, ngx_uint_t exact)
 {
-    char       *pattern;
-    size_t      fixed;
-    u_char     *query;
-    ngx_str_t   sent;
+    ngx_array_t  *wanted;
 
-    pattern = (char *) route->pattern.data;
+    wanted = &route->segments;
 
     if (r->uri.len < route->prefix.len
         || ngx_memcmp(r->uri.data, route->prefix.data, route->prefix.len) != 0)
@@ -208,7 +278,9 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
         return 0;
     }
 
-    if (matches(pattern, ngx_http_idempotency_bytes(&r->uri), 0)) {
+    if (idem_route_matches_segments(wanted->elts, wanted->nelts,
+                                ngx_http_idempotency_bytes(&r->uri), 0, exact))
+    {
         return 1;
     }
 
@@ -217,21 +289,13 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
      * API, the request must keep that part's access rules.
      */
 
-    fixed = strcspn(pattern, "{:*");
-
     if (r->internal
-        || r->uri.len < fixed
-        || ngx_strncasecmp(r->uri.data, route->pattern.data, fixed) != 0)
+        || r->uri.len < route->fixed
+        || ngx_strncasecmp(r->uri.data, route->pattern.data, route->fixed) != 0)
     {
         return 0;
     }
 
-    sent = r->unparsed_uri;
-    query = ngx_strlchr(sent.data, sent.data + sent.len, '?');
-
-    if (query) {
-        sent.len = query - sent.data;
-    }
-
-    return matches(pattern, ngx_http_idempotency_bytes(&sent), 1);
+    return idem_route_matches_segments(wanted->elts, wanted->nelts,
+                                   ngx_http_idem_serve_sent_path(r), 1, exact);
 }

@@ -14,7 +14,7 @@ idem_route_next(const char **pattern, struct idem_route_segment *ret_segment)
 {
 	const char *start = *pattern + strspn(*pattern, "/"), *end = start + strcspn(start, "/");
 	const char *open = start + strcspn(start, "{/"), *close = open + strcspn(open, "}/");
-	struct idem_route_segment segment = {IDEM_ROUTE_PARAMETER, {start, 0}, {end, 0}};
+	struct idem_route_segment segment = {IDEM_ROUTE_PARAMETER, {start, 0}, {end, 0}, false};
 
 	if (start == end)
 		return false;
@@ -27,9 +27,18 @@ idem_route_next(const char **pattern, struct idem_route_segment *ret_segment)
 		segment.kind = IDEM_ROUTE_TEXT;
 		segment.before.len = (size_t)(end - start);
 	}
+	segment.is_last = end[strspn(end, "/*")] == '\0';
 	*pattern = end;
 	*ret_segment = segment;
 	return true;
+}
+
+static struct reader
+make_reader(struct idem_bytes text, bool is_encoded, bool is_exact)
+{
+	const char *start = text.data;
+
+	return (struct reader){start, start + text.len, is_encoded, is_exact};
 }
 
 static char
@@ -81,19 +90,27 @@ take_segment(struct reader *path)
 
 /* Rails and Django REST framework take these for a format.  Others can name a handler, as in order.list. */
 static bool
-is_format(struct reader rest)
+take_format(struct reader *rest)
 {
+	/* ".json" must come before ".js". */
 	static const char *const formats[] = {".json", ".xml",  ".html", ".js",  ".csv",
 	                                      ".txt",  ".yaml", ".pdf",  ".api", ".turbo_stream"};
 
 	for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
-		struct reader after = rest;
+		struct reader after = *rest;
 
-		if (take_text(&after, (struct idem_bytes){formats[i], strlen(formats[i])}) &&
-		    (after.at == after.end || *after.at == ';'))
+		if (take_text(&after, (struct idem_bytes){formats[i], strlen(formats[i])})) {
+			*rest = after;
 			return true;
+		}
 	}
 	return false;
+}
+
+static bool
+is_format(struct reader rest)
+{
+	return take_format(&rest) && (rest.at == rest.end || *rest.at == ';');
 }
 
 /* Servlets ignore ";jsessionid=1". */
@@ -106,36 +123,26 @@ is_ignored(struct reader rest, bool is_last)
 }
 
 static bool
-segment_matches(const struct idem_route_segment *wanted, struct reader segment, bool is_last)
+segment_matches(const struct idem_route_segment *wanted, struct reader segment)
 {
 	if (!take_text(&segment, wanted->before))
 		return false;
 	if (wanted->kind == IDEM_ROUTE_TEXT)
-		return is_ignored(segment, is_last);
+		return is_ignored(segment, wanted->is_last);
 	while (segment.at < segment.end) {
 		struct reader rest;
 
 		(void)take_byte(&segment);
 		rest = segment;
-		if (take_text(&rest, wanted->after) && is_ignored(rest, is_last))
+		if (take_text(&rest, wanted->after) && is_ignored(rest, wanted->is_last))
 			return true;
 	}
 	return false;
 }
 
 static bool
-matches(const char *pattern, struct reader rest)
+is_at_end(struct reader rest)
 {
-	struct idem_route_segment wanted;
-
-	while (idem_route_next(&pattern, &wanted)) {
-		bool is_last = pattern[strspn(pattern, "/*")] == '\0';
-
-		if (wanted.kind == IDEM_ROUTE_REST)
-			return true;
-		if (!segment_matches(&wanted, take_segment(&rest), is_last))
-			return false;
-	}
 	while (rest.at < rest.end)
 		if (!is_ignored(take_segment(&rest), false))
 			return false;
@@ -145,15 +152,89 @@ matches(const char *pattern, struct reader rest)
 bool
 idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded)
 {
-	const char *start = path.data;
+	struct reader rest = make_reader(path, is_encoded, false);
+	struct idem_route_segment wanted;
 
-	return matches(pattern, (struct reader){start, start + path.len, is_encoded, false});
+	while (idem_route_next(&pattern, &wanted)) {
+		if (wanted.kind == IDEM_ROUTE_REST)
+			return true;
+		if (!segment_matches(&wanted, take_segment(&rest)))
+			return false;
+	}
+	return is_at_end(rest);
 }
 
 bool
-idem_route_matches_exactly(const char *pattern, struct idem_bytes path, bool is_encoded)
+idem_route_matches_segments(const struct idem_route_segment *segments, size_t count, struct idem_bytes path,
+                            bool is_encoded, bool is_exact)
 {
-	const char *start = path.data;
+	struct reader rest = make_reader(path, is_encoded, is_exact);
 
-	return matches(pattern, (struct reader){start, start + path.len, is_encoded, true});
+	for (size_t i = 0; i < count; i++) {
+		if (segments[i].kind == IDEM_ROUTE_REST)
+			return true;
+		if (!segment_matches(&segments[i], take_segment(&rest)))
+			return false;
+	}
+	return is_at_end(rest);
+}
+
+/* Hashes a segment without all that a match may ignore.  An empty one gives 0, as does one that is absent. */
+static uint16_t
+hash_segment(struct reader segment)
+{
+	uint16_t hash = 0;
+
+	while (segment.at < segment.end) {
+		struct reader format = segment;
+		char byte = take_byte(&segment);
+
+		if (byte == ';')
+			break;
+		if (byte == '.' && take_format(&format))
+			segment = format;
+		else
+			hash = (uint16_t)(hash * 131 + (uint8_t)idem_ascii_lower(byte));
+	}
+	return hash;
+}
+
+struct idem_route_digest
+idem_route_digest_pattern(const char *pattern)
+{
+	struct idem_route_digest digest = {.known.words = {UINT64_MAX, UINT64_MAX}};
+	struct idem_route_segment segment;
+
+	for (size_t i = 0; i < IDEM_ROUTE_HASHED && idem_route_next(&pattern, &segment); i++) {
+		if (segment.kind == IDEM_ROUTE_REST)
+			memset(&digest.known.segments[i], 0, (IDEM_ROUTE_HASHED - i) * sizeof(uint16_t));
+		else if (segment.kind == IDEM_ROUTE_PARAMETER)
+			digest.known.segments[i] = 0;
+		else
+			digest.hashes.segments[i] = hash_segment(make_reader(segment.before, false, false));
+	}
+	return digest;
+}
+
+static union idem_route_hashes
+hash_path(struct reader path)
+{
+	union idem_route_hashes hashes = {0};
+
+	for (size_t i = 0; i < IDEM_ROUTE_HASHED && path.at < path.end; i++)
+		hashes.segments[i] = hash_segment(take_segment(&path));
+	return hashes;
+}
+
+struct idem_route_digest
+idem_route_digest_path(struct idem_bytes decoded, struct idem_bytes encoded)
+{
+	struct idem_route_digest digest = {.hashes = hash_path(make_reader(decoded, false, false))};
+	union idem_route_hashes other = hash_path(make_reader(encoded, true, false));
+
+	/* Only a segment in which both forms agree can rule out a pattern. */
+	for (size_t i = 0; i < IDEM_ROUTE_HASHED; i++)
+		if (digest.hashes.segments[i] == other.segments[i])
+			digest.known.segments[i] = UINT16_MAX;
+	return digest;
 }

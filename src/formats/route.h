@@ -3,6 +3,7 @@
 #define IDEM_FORMATS_ROUTE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <idem/types.h>
 
@@ -10,6 +11,7 @@
 struct idem_route_segment {
 	enum { IDEM_ROUTE_TEXT, IDEM_ROUTE_PARAMETER, IDEM_ROUTE_REST } kind;
 	struct idem_bytes before, after; /* plain text is all in "before" */
+	bool is_last;                    /* at most "*" follows */
 };
 
 /* Reads the next segment, and moves *pattern beyond it.  Returns false at the end. */
@@ -24,7 +26,38 @@ bool idem_route_next(const char **pattern, struct idem_route_segment *ret_segmen
  * if is_encoded, which is for the path as the client sent it.
  */
 bool idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded);
-/* The same, but it ignores only repeated and final slashes. */
-bool idem_route_matches_exactly(const char *pattern, struct idem_bytes path, bool is_encoded);
+/* The same for a pattern that has been read before.  With is_exact, it ignores only repeated and final
+ * slashes. */
+bool idem_route_matches_segments(const struct idem_route_segment *segments, size_t count,
+                                 struct idem_bytes path, bool is_encoded, bool is_exact);
+
+#define IDEM_ROUTE_HASHED 8
+
+/* A hash for each of the first segments. */
+union idem_route_hashes {
+	uint16_t segments[IDEM_ROUTE_HASHED];
+	uint64_t words[2]; /* the same, to compare four at once */
+};
+
+/* Rules out most patterns for a path, in a few instructions each. */
+struct idem_route_digest {
+	union idem_route_hashes hashes;
+	union idem_route_hashes known; /* the bits of the hashes that count; a parameter has none */
+};
+
+struct idem_route_digest idem_route_digest_pattern(const char *pattern);
+/* Takes both forms of one path. */
+struct idem_route_digest idem_route_digest_path(struct idem_bytes decoded, struct idem_bytes encoded);
+
+/* Returns false only if the pattern matches neither form of the path. */
+static inline bool
+idem_route_may_match(struct idem_route_digest pattern, struct idem_route_digest path)
+{
+	for (size_t i = 0; i < 2; i++)
+		if (((pattern.hashes.words[i] ^ path.hashes.words[i]) & pattern.known.words[i] &
+		     path.known.words[i]) != 0)
+			return false;
+	return true;
+}
 
 #endif

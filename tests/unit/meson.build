@@ -9,6 +9,7 @@ unit_tests = {
   'answers': ['test_answers.c'],
   'judge': ['test_judge.c'],
   'probe': ['test_probe.c'],
+  'route': ['test_route.c'],
   'step': ['test_step.c'],
   'guard': [
     'guard/world.c',
