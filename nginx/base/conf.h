@@ -80,6 +80,11 @@ typedef struct {
     ngx_uint_t                       works;    /* it has named somebody */
     time_t                           failure_logged;
     time_t                           nobody_logged;
+
+    /* and what it has answered to a request without a login */
+    time_t                           guest_asked;
+    ngx_uint_t                       guest_known;
+    ngx_str_t                        guest;    /* empty: it has named nobody */
 } ngx_http_idempotency_whoami_t;
 
 

@@ -2,6 +2,9 @@
 /*
  * "idempotency_whoami": the backend's route for the current user names the
  * caller.
+ *
+ * Each worker first asks once without a login.  A caller who later gets the
+ * same id is a guest, and shares that id with all other guests.
  */
 
 
@@ -20,12 +23,21 @@ typedef struct {
 } ngx_http_idempotency_cached_user_t;
 
 
+static ngx_uint_t ngx_http_idempotency_guest_question_due(
+    ngx_http_idempotency_ctx_t *ctx);
+static ngx_uint_t ngx_http_idempotency_has_certificate(ngx_http_request_t *r);
 static void ngx_http_idempotency_forget_variables(ngx_http_request_t *sr);
+static void ngx_http_idempotency_forget_login(ngx_http_request_t *sr);
+static ngx_uint_t ngx_http_idempotency_guest_omits(
+    ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
+static void ngx_http_idempotency_guest_judge(ngx_http_idempotency_exec_t *ask);
 static ngx_uint_t ngx_http_idempotency_whoami_omits(
     ngx_http_idempotency_ctx_t *ctx, ngx_table_elt_t *h);
 static void ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask);
 static char *ngx_http_idempotency_whoami_failure(
     ngx_http_idempotency_exec_t *ask, ngx_uint_t status);
+static ngx_int_t ngx_http_idempotency_read_user(
+    ngx_http_idempotency_exec_t *ask, ngx_uint_t status, ngx_str_t *user);
 static ngx_int_t ngx_http_idempotency_user_in_header(
     ngx_http_idempotency_exec_t *ask, ngx_str_t *user);
 static ngx_int_t ngx_http_idempotency_user_in_body(
@@ -103,12 +115,18 @@ ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
 ngx_int_t
 ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
 {
+    ngx_uint_t                        as_guest;
     ngx_keyval_t                     *field;
     ngx_http_idempotency_loc_conf_t  *conf;
 
     static ngx_http_idempotency_question_t  question = {
         .omits = ngx_http_idempotency_whoami_omits,
         .judge = ngx_http_idempotency_whoami_judge
+    };
+
+    static ngx_http_idempotency_question_t  guest_question = {
+        .omits = ngx_http_idempotency_guest_omits,
+        .judge = ngx_http_idempotency_guest_judge
     };
 
     /* without the last, frameworks note it as the page to go back to */
@@ -121,10 +139,12 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
         { ngx_null_string, ngx_null_string }
     };
 
+    as_guest = ngx_http_idempotency_guest_question_due(ctx);
     conf = ngx_palloc(ctx->request->pool, sizeof(*conf));
 
     if (conf == NULL
-        || ngx_http_idempotency_send_question(ctx, &question,
+        || ngx_http_idempotency_send_question(ctx, as_guest ? &guest_question
+                                                            : &question,
                                               &ctx->conf->whoami->target)
            != NGX_OK)
     {
@@ -139,7 +159,12 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
     ctx->ask->conf = conf;
     ctx->whoami = ctx->ask->request;
 
-    ngx_http_idempotency_forget_variables(ctx->whoami);
+    if (as_guest) {
+        ngx_http_idempotency_forget_login(ctx->whoami);
+
+    } else {
+        ngx_http_idempotency_forget_variables(ctx->whoami);
+    }
 
     if (ngx_http_idempotency_match_server_name(ctx->whoami) != NGX_OK) {
         return NGX_ERROR;
@@ -155,6 +180,36 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
     }
 
     return NGX_OK;
+}
+
+
+/*
+ * Tells whether to ask without a login now, which is once a minute until the
+ * backend has answered.  A client certificate cannot be left out.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_guest_question_due(ngx_http_idempotency_ctx_t *ctx)
+{
+    return !ctx->conf->whoami->guest_known
+           && !ctx->conf->silenced->has[IDEM_WARN_WHOAMI_GUEST]
+           && !ngx_http_idempotency_has_certificate(ctx->request)
+           && ngx_http_idempotency_log_due(&ctx->conf->whoami->guest_asked);
+}
+
+
+/* It is also true if nginx cannot tell. */
+
+static ngx_uint_t
+ngx_http_idempotency_has_certificate(ngx_http_request_t *r)
+{
+    ngx_http_variable_value_t  *value;
+
+    static ngx_str_t  name = ngx_string("ssl_client_fingerprint");
+
+    value = ngx_http_get_variable(r, &name, ngx_hash_key(name.data, name.len));
+
+    return value == NULL || (!value->not_found && value->len);
 }
 
 
@@ -175,6 +230,78 @@ ngx_http_idempotency_forget_variables(ngx_http_request_t *sr)
             ngx_memzero(&sr->variables[i], sizeof(ngx_http_variable_value_t));
         }
     }
+}
+
+
+/* Variables and nginx's shortcuts to fields would still have the login. */
+
+static void
+ngx_http_idempotency_forget_login(ngx_http_request_t *sr)
+{
+    ngx_http_core_main_conf_t  *cmcf;
+
+    cmcf = ngx_http_get_module_main_conf(sr, ngx_http_core_module);
+
+    ngx_memzero(sr->variables,
+                cmcf->variables.nelts * sizeof(ngx_http_variable_value_t));
+
+    sr->headers_in = (ngx_http_headers_in_t) {
+        .headers = sr->headers_in.headers,
+        .host = sr->headers_in.host,
+        .user_agent = sr->headers_in.user_agent,
+        .server = sr->headers_in.server,
+        .content_length_n = -1
+    };
+}
+
+
+/* Any field can be a login, except those that lead to the right site. */
+
+static ngx_uint_t
+ngx_http_idempotency_guest_omits(ngx_http_idempotency_ctx_t *ctx,
+    ngx_table_elt_t *h)
+{
+    static ngx_str_t    names[] = {
+        ngx_string("Host"), ngx_string("User-Agent"),
+        ngx_string("X-Forwarded-Host"), ngx_string("X-Forwarded-Proto")
+    };
+    static ngx_array_t  kept = ngx_http_idempotency_array(names);
+
+    return !ngx_http_idempotency_is_among(&h->key, &kept);
+}
+
+
+/* Remembers the id of guests.  The request's own question comes next. */
+
+static void
+ngx_http_idempotency_guest_judge(ngx_http_idempotency_exec_t *ask)
+{
+    ngx_int_t                       rc;
+    ngx_str_t                       user;
+    ngx_uint_t                      status;
+    ngx_http_upstream_t            *u;
+    ngx_http_idempotency_whoami_t  *whoami;
+
+    u = ask->request->upstream;
+    whoami = ask->conf->whoami;
+
+    ngx_http_idempotency_advance(ask, NGX_HTTP_IDEMPOTENCY_JUDGED);
+
+    ask->ctx->whoami = NULL;
+    status = u ? u->headers_in.status_n : 0;
+
+    if (ngx_http_idempotency_whoami_failure(ask, status)) {
+        return;
+    }
+
+    rc = ngx_http_idempotency_read_user(ask, status, &user);
+
+    if (rc == NGX_OK) {
+        rc = ngx_http_idempotency_format(ngx_cycle->pool, &whoami->guest,
+                                         user.len, "%V", &user);
+    }
+
+    whoami->guest_known = (rc != NGX_ERROR);
 }
 
 
@@ -229,12 +356,8 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
 
     status = r->upstream ? r->upstream->headers_in.status_n : 0;
     failure = ngx_http_idempotency_whoami_failure(ask, status);
-    rc = NGX_DECLINED;
-
-    if (failure == NULL && status / 100 == 2) {
-        rc = whoami->pointer ? ngx_http_idempotency_user_in_body(ask, &user)
-                             : ngx_http_idempotency_user_in_header(ask, &user);
-    }
+    rc = failure ? NGX_DECLINED
+                 : ngx_http_idempotency_read_user(ask, status, &user);
 
     if (failure || rc == NGX_ERROR) {
         ask->ctx->whoami_failed = 1;
@@ -249,12 +372,7 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
         return;
     }
 
-    /* a NUL or a line break could imitate the prefixes of scope.h */
-
-    if (rc == NGX_OK && user.len && user.len <= NGX_HTTP_IDEMPOTENCY_USER_MAX
-        && !memchr(user.data, '\0', user.len)
-        && !memchr(user.data, '\n', user.len))
-    {
+    if (rc == NGX_OK) {
         ngx_http_idempotency_accept_user(ask->ctx, &user);
         return;
     }
@@ -320,6 +438,35 @@ ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
     }
 
     return NULL;
+}
+
+
+/* NGX_OK: the answer names a user.  Else it returns as user_in_body(). */
+
+static ngx_int_t
+ngx_http_idempotency_read_user(ngx_http_idempotency_exec_t *ask,
+    ngx_uint_t status, ngx_str_t *user)
+{
+    ngx_int_t  rc;
+
+    if (status / 100 != 2) {
+        return NGX_DECLINED;
+    }
+
+    rc = ask->conf->whoami->pointer
+         ? ngx_http_idempotency_user_in_body(ask, user)
+         : ngx_http_idempotency_user_in_header(ask, user);
+
+    if (rc != NGX_OK) {
+        return rc;
+    }
+
+    /* a NUL or a line break could imitate the prefixes of scope.h */
+
+    return (user->len && user->len <= NGX_HTTP_IDEMPOTENCY_USER_MAX
+            && !memchr(user->data, '\0', user->len)
+            && !memchr(user->data, '\n', user->len))
+           ? NGX_OK : NGX_DECLINED;
 }
 
 
@@ -431,7 +578,7 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
     ctx->user = *user;
     whoami->works = 1;
 
-    if (ngx_http_idempotency_find_credential(ctx->request) == NULL
+    if (ngx_http_idempotency_equal(user, &whoami->guest)
         || ngx_http_idempotency_is_among(user, &guests))
     {
         ngx_http_idempotency_warn_of_guest(ctx);
@@ -457,11 +604,10 @@ static ngx_http_idempotency_cached_user_t *
 ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
     struct idem_fingerprint *credentials)
 {
-    ngx_int_t                   rc;
-    ngx_str_t                   text;
-    ngx_table_elt_t            *h;
-    ngx_http_request_t         *r;
-    ngx_http_variable_value_t  *certificate;
+    ngx_int_t            rc;
+    ngx_str_t            text;
+    ngx_table_elt_t     *h;
+    ngx_http_request_t  *r;
 
     static ngx_http_idempotency_cached_user_t
         cache[NGX_HTTP_IDEMPOTENCY_CACHED_USERS];
@@ -484,12 +630,7 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
 
     /* the location may tell the backend of the certificate or the address */
 
-    ngx_str_set(&text, "ssl_client_fingerprint");
-
-    certificate = ngx_http_get_variable(r, &text,
-                                        ngx_hash_key(text.data, text.len));
-
-    if (certificate == NULL || (!certificate->not_found && certificate->len)) {
+    if (ngx_http_idempotency_has_certificate(r)) {
         return NULL;
     }
 

@@ -46,7 +46,7 @@ def test_a_new_session_gets_the_replay_without_the_old_cookie(site, tally, whoam
     assert first.all("Set-Cookie") and again.replayed and again.body == first.body and not again.all("Set-Cookie")
     assert other.status == 200 and not other.replayed
     assert [(each.method, each.body) for each in tally.seen("/pay")] == [("POST", body)] * 2
-    assert [(each.method, each.body) for each in tally.seen("/me")] == [("GET", b"")] * 3
+    assert [(each.method, each.body) for each in tally.seen("/me")] == [("GET", b"")] * 4  # the first has no login
 
 
 @pytest.mark.parametrize("buffering", ["on", "off"])
@@ -70,7 +70,7 @@ def test_only_requests_with_a_key_are_asked_about(site, tally, source):
     assert pay(gateway, ALICE, None).status == pay(gateway, ALICE, method="GET", body=None).status == 200 and tally.count("/me") == 0
     steering = [("X-HTTP-Method-Override", "DELETE"), ("X-Original-URL", "/users/1"), ("If-None-Match", "*"), ("Accept-Encoding", "gzip")]
     assert pay(gateway, ALICE, body=b'{"key": "k"}', headers=[*steering, ("X-Mine", "1")]).status == 200
-    (question,), execution = tally.seen("/me"), tally.seen("/pay")[-1]
+    (_, question), execution = tally.seen("/me"), tally.seen("/pay")[-1]
     assert question.header("X-Mine") == ["1"] and not set(steering) & set(question.headers) and set(steering) <= set(execution.headers)
 
 
@@ -97,21 +97,21 @@ def test_a_client_that_leaves_during_the_question_claims_nothing(site, tally):
     gateway = site()
     with Http1(gateway.port) as client:
         client.send("/pay", "k", headers=[("Cookie", f"{ALICE}&gate=slow")])
-        wait_until(lambda: tally.count("/me"))
+        wait_until(lambda: tally.count("/me") == 2)
     assert gateway.results(1)[0].split()[2] == "499"
     assert pay(gateway, ALICE).status == 200 and tally.count("/pay") == 1
 
 
 def test_the_cache_is_for_equal_credentials_and_expires(site, tally):
     gateway = site(whoami="/me /user/id cache=1h", server="location /brief { idempotency keys; idempotency_whoami /me /user/id cache=50ms; proxy_pass http://BACKEND; }")
-    assert [pay(gateway, ALICE, key).replayed for key in "aab"] == [False, True, False] and tally.count("/me") == 1
-    assert not pay(gateway, BOB, "a").replayed and pay(gateway, ALICE, "c", headers=[("Sudo", "bob")]).status == 200 and tally.count("/me") == 3
-    wait_until(lambda: pay(gateway, ALICE, target="/brief") and tally.count("/me") == 5)
+    assert [pay(gateway, ALICE, key).replayed for key in "aab"] == [False, True, False] and tally.count("/me") == 2
+    assert not pay(gateway, BOB, "a").replayed and pay(gateway, ALICE, "c", headers=[("Sudo", "bob")]).status == 200 and tally.count("/me") == 4
+    wait_until(lambda: pay(gateway, ALICE, target="/brief") and tally.count("/me") == 7)
 
 
 def test_an_answer_from_the_cache_of_nginx_is_not_believed(nginx, tally, tmp_path):
     tally.bodies.update(ANSWERS)
-    gateway = nginx(f"""location / {{ idempotency keys; idempotency_whoami /me?{ALICE} /user/id;
+    gateway = nginx(f"""location / {{ idempotency keys; idempotency_whoami /me?{ALICE} /user/id; idempotency_silence whoami-guest;
                         proxy_cache pages; proxy_cache_valid 1h; proxy_pass http://127.0.0.1:{tally.port}; }}""",
                     http=f"idempotency_store keys memory:; proxy_cache_path {tmp_path}/cache keys_zone=pages:1m;")
     assert [pay(gateway, user).status for user in ("alice", "bob")] == [200, 503] and "another caller's answer" in gateway.log()
@@ -123,21 +123,54 @@ def test_the_question_is_a_get_of_its_own_uri(nginx, tally):
         location /v2/ {{ idempotency_whoami /v2/me header=X-User; proxy_method POST; proxy_pass http://127.0.0.1:{tally.port}; }}""",
                     http="idempotency_store keys memory:; map $request_uri $rest { ~^/v1(.*) $1; }")
     assert [pay(gateway, ALICE, target=f"/v{number}/pay?h=X-User:bob").status for number in (1, 2)] == [400, 503]
-    assert tally.count() == tally.count("/me") == 1
+    assert tally.count() == tally.count("/me") == 2
 
 
 @pytest.mark.parametrize("server", [r"server_name ~^(?<tenant>.+)\.example$;", r"server_name ~^x(y)$ ~^(.+)\.example$; set $tenant $1;"])
 def test_whoami_and_ask_see_the_captures_of_the_servers_name(site, tally, server):
     gateway = site("idempotency_scope '$tenant $idempotency_user'; idempotency_in_doubt ask=/ask;", server=f"{server} proxy_set_header X-Tenant $tenant;")
     assert [pay(gateway, ALICE, target=f"http://{name}.example/pay?drop=1").replayed for name in "aba"] == [False, False, True]
-    assert [seen.header("X-Tenant") for seen in tally.seen("/me") + tally.seen("/ask")] == [["a"], ["b"], ["a"], ["a"]]
+    assert [seen.header("X-Tenant") for seen in tally.seen("/me") + tally.seen("/ask")] == [["a"], ["a"], ["b"], ["a"], ["a"]]
 
 
 def test_a_route_that_breaks_later_or_names_guests_is_logged(site):
     gateway = site(whoami="/me header=X-User")
     assert [pay(gateway, script).status for script in ("h=X-User:7", "status=302")] == [200, 400] and 'whoami "/me"' not in gateway.log()
     assert [pay(gateway, script).status for script in ("h=X-User:0", "status=404")] == [200, 400]
-    assert "may be a guest" in gateway.log() and "names nobody (status 404)" in gateway.log()
+    assert "[whoami-guest]" in gateway.log() and "names nobody (status 404)" in gateway.log()
+
+
+@pytest.fixture
+def sessions(nginx, tally):
+    """The session is in a header of the API's own. A guest's answer is the script that is given."""
+    def start(guest, settings=""):
+        return nginx(f"""proxy_http_version 1.1;
+            location / {{ idempotency keys; idempotency_whoami /me header=X-User; {settings} proxy_pass http://127.0.0.1:{tally.port}; }}
+            location = /me {{ proxy_pass http://127.0.0.1:{tally.port}/me?$script; }}""", workers=1,
+                     http=f'idempotency_store keys memory:; map $http_x_session_token $script {{ "" {guest}; default h=X-User:$http_x_session_token; }}')
+    return start
+
+
+@pytest.mark.parametrize("guest", ["status=401", "status=500", "h=X-User:visitor"])
+def test_a_session_in_any_header_raises_no_warning(sessions, tally, guest):
+    gateway = sessions(guest)
+    login = [("X-Session-Token", "ann"), ("Authorization", "Basic YTpi"), ("Cookie", "a=b")]
+    assert [request(gateway, "/pay", "k", headers=headers).replayed for headers in (login, login[:1])] == [False, True]
+    without, *others = tally.seen("/me")
+    assert not set(login) & set(without.headers) and [each.header("X-Session-Token") for each in others] == [["ann"]] * 2
+    assert "whoami" not in gateway.log()
+
+
+@pytest.mark.parametrize("headers", [[], [("Cookie", "theme=dark")]])
+def test_one_id_for_all_guests_is_warned_of_and_keeps_their_records(sessions, headers):
+    gateway = sessions("h=X-User:visitor")
+    assert [request(gateway, "/pay", "k", headers=headers).replayed for _ in range(2)] == [False, True]
+    assert "[whoami-guest]" in gateway.log()
+
+
+def test_a_silenced_warning_costs_no_question(sessions, tally):
+    gateway = sessions("h=X-User:visitor", "idempotency_silence whoami-guest;")
+    assert request(gateway, "/pay", "k").status == 200 and tally.count("/me") == 1
 
 
 @pytest.mark.parametrize("version", [Http1, Http2])
@@ -146,7 +179,7 @@ def test_an_observed_request_is_forwarded_though_its_client_left_during_the_ques
     gateway = site(server="location /watch { idempotency keys observe; idempotency_whoami /me /user/id; proxy_pass http://BACKEND; }")
     with version(gateway.port if version is Http1 else gateway.port2) as client:
         client.send("/watch", "k", headers=[("cookie", f"{script}&gate=slow")])
-        wait_until(lambda: tally.count("/me"))
+        wait_until(lambda: tally.count("/me") == 2)
     gateway.wait_until_idle()
     tally.open("slow")
     assert gateway.results(1)[0].split()[3] == result and tally.count("/watch") == 1
@@ -166,8 +199,8 @@ def test_the_option_leaves_out_webhooks_and_paths_with_their_own_scope(serve, ta
                    scope=None).ready()
     for target in ("/hooks", "/b2b"):
         assert request(served, target, "k", headers=[("Webhook-Id", "1"), ("X-Api-Key", "1")]).status == 200
-    assert tally.count("/me") == 0 and request(served, "/pay", "k").status == 200 and tally.count("/me") == 1
-    wait_until(lambda: "if all guests have" in served.said())
+    assert tally.count("/me") == 0 and request(served, "/pay", "k").status == 200 and tally.count("/me") == 2
+    wait_until(lambda: "[whoami-guest]" in served.said())
 
 
 @pytest.mark.sweep
