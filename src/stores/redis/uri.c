@@ -475,6 +475,19 @@ check_tls(const struct parse *parse)
 
 /* ---- the whole ---- */
 
+/* Tells whether an "@" follows the first "/" or "?", other than in the value of an option. */
+static bool
+has_cut_password(const char *rest)
+{
+	for (const char *p = rest + strcspn(rest, "/?"); *p != '\0'; p++) {
+		if (*p == '@')
+			return true;
+		if ((*p == '?' || *p == '&') && idem_option_find(redis_options, p + 1) != NULL)
+			break;
+	}
+	return false;
+}
+
 static int
 parse_as(struct parse *parse, const char *scheme)
 {
@@ -517,6 +530,10 @@ idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t 
 	rc = scheme != NULL ? parse_as(&parse, scheme)
 	                    : wrong(&parse, "unknown scheme",
 	                            "use redis://, rediss://, redis+sentinel://, redis+cluster:// or unix:");
+	if (rc != IDEM_OK && scheme != NULL && strcmp(scheme, "unix:") != 0 &&
+	    has_cut_password(text + strlen(scheme)))
+		rc = wrong(&parse, "invalid host or password",
+		           "in a password, write \"/\" as %2F and \"?\" as %3F, or use password_file=FILE");
 	if (rc == IDEM_OK && mistake != NULL)
 		rc = wrong(&parse, "an error", mistake);
 	if (rc != IDEM_OK)
