@@ -11,8 +11,10 @@
 
 #include "admin/pins.h"
 #include "client/crash.h"
+#include "io/home.h"
 #include "io/message.h"
 #include "io/progress.h"
+#include "io/text.h"
 #include "stores/encryption/keyring.h"
 
 static void
@@ -76,11 +78,15 @@ bool
 client_read_uri(const char *text, struct store_uri *ret_uri)
 {
 	struct uri_fault fault;
+	char *expanded = NULL;
+	bool good = set_text(&expanded, "%s", text) && home_expand_store(&expanded);
 
-	if (idem_uri_parse(text, ret_uri, &fault) == IDEM_OK)
-		return true;
-	client_explain(&fault);
-	return false;
+	if (good && idem_uri_parse(expanded, ret_uri, &fault) != IDEM_OK) {
+		client_explain(&fault);
+		good = false;
+	}
+	free(expanded);
+	return good;
 }
 
 void

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "io/home.h"
 #include "io/message.h"
 #include "io/secrets.h"
 #include "io/text.h"
@@ -89,6 +90,7 @@ read_store_of(const char *config, const struct argp_state *state)
 static void
 want_store(struct arguments *arguments, const char *how, const struct argp_state *state)
 {
+	static char *expanded; /* the URI lives as long as the process */
 	struct store_uri *store = &arguments->store;
 	char why[REASON_MAX];
 
@@ -106,6 +108,9 @@ want_store(struct arguments *arguments, const char *how, const struct argp_state
 		           "no store given: %s, or set IDEM_STORE_URI; --config FILE takes the store of a "
 		           "gateway",
 		           how);
+	if (!set_text(&expanded, "%s", arguments->uri) || !home_expand_store(&expanded))
+		exit(EXIT_USAGE);
+	arguments->uri = expanded;
 	/* The command reports other faults, with another exit code.  To the doctor it may be a file's name.
 	 */
 	if (idem_uri_parse(arguments->uri, store, &arguments->fault) != IDEM_OK &&

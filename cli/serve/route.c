@@ -197,9 +197,16 @@ take_words(struct route *route, const struct words *words)
 {
 	size_t at = 0;
 
-	for (; at < words->count && words->all[at][0] != '/'; at++)
+	for (; at < words->count && words->all[at][0] != '/'; at++) {
+		/* The URL is not quoted, because it may have a password. */
+		if (strstr(words->all[at], "://") != NULL) {
+			say("route: give only the path of the URL, without its scheme and host, as in "
+			    "\"" EXAMPLE "\"");
+			return false;
+		}
 		if (!add_methods(route, words->all[at]))
 			return false;
+	}
 	if (route->methods == NULL || at == words->count) {
 		say("route: give a method and then a path, as in \"" EXAMPLE "\"");
 		return false;

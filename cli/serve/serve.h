@@ -163,6 +163,14 @@ bool serve_translate(struct serve *serve);
 /* The same for one route, whose text must outlive it.  Call route_free() in either case. */
 bool serve_translate_route(struct serve *serve, const char *text, struct route *route);
 
+/* readings.c */
+
+/* Notes values that were probably meant in another way.  It needs the sorted routes.  False: out of memory.
+ */
+bool serve_note_readings(struct serve *serve);
+/* Returns a remark on a pattern that is often right, but means more in other routers; or NULL. */
+const char *serve_explain_pattern(const char *pattern);
+
 /* paths.c */
 
 /* Remembers the secrets in the URL paths of an option, for io/secrets.h.  False: out of memory. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "http/defaults.h"
+#include "io/home.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
@@ -106,7 +107,7 @@ bool
 serve_choose_store(struct serve *serve)
 {
 	if (serve->store != NULL)
-		return make_paths_absolute(serve);
+		return home_expand_store(&serve->store) && make_paths_absolute(serve);
 	if (serve->store_name == NULL)
 		return choose_default(serve);
 	serve->makes_parents = true;

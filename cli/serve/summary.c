@@ -10,7 +10,7 @@ enum { ROUTES_SHOWN = 6 };
 
 struct summary {
 	const struct plan *plan;
-	struct words said; /* of callers, each only once */
+	struct words said; /* remarks on patterns and callers, each only once */
 	size_t routes;
 	bool observes, guards;
 };
@@ -85,11 +85,14 @@ say_route(struct summary *summary, const struct block *route)
 static bool
 say_line(struct summary *summary, const struct block *route)
 {
+	const char *remark = serve_explain_pattern(route->line->pattern);
 	char *text = NULL;
 	bool good = describe_route(summary->plan, route, &text);
 
-	if (strstr(route->line->pattern, "/$") != NULL)
-		say("%s: \"$\" is taken literally; a parameter is written {name}", route->line->pattern);
+	if (good && remark != NULL && !words_have(&summary->said, remark)) {
+		say("%s: %s", route->line->pattern, remark);
+		good = words_add(&summary->said, "%s", remark);
+	}
 	if (good && summary->routes++ < ROUTES_SHOWN)
 		say("%s: %s", route->guarded ? route->line->pattern : route->line->name, text);
 	free(text);

@@ -159,5 +159,6 @@ translate_routes(struct serve *serve)
 bool
 serve_translate(struct serve *serve)
 {
-	return translate_caller(serve) && (serve->routes.count == 0 || translate_routes(serve));
+	return translate_caller(serve) && (serve->routes.count == 0 || translate_routes(serve)) &&
+	       serve_note_readings(serve);
 }
