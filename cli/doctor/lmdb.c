@@ -196,13 +196,14 @@ find_neighbour(const char *path, char name[4200])
 	return found;
 }
 
-/* A wrong path looks just like a new store. */
+/* A wrong path looks just like a new store.  But an idem.conf has its gateway's own, beside those of other
+ * APIs. */
 static void
 check_emptiness(struct findings *findings, const char *path)
 {
 	char name[4200];
 
-	if (find_neighbour(path, name))
+	if (!findings->is_of_gateway && find_neighbour(path, name))
 		found_warning(findings, "if you expected keys in it, correct the path",
 		              "the store is empty, and there is another store next to it: \"%s\"", name);
 	else
