@@ -80,6 +80,14 @@ can_start(const struct serve *written)
 	return findings.unusable == 0;
 }
 
+/* The check of the start shows these too, but --no-check leaves that out. */
+static void
+show_notes(const struct serve *written)
+{
+	for (size_t i = 0; i < written->notes.count; i++)
+		found_warning(&setup.findings, NULL, "%s", written->notes.all[i]);
+}
+
 static const char *
 quote(const char *path)
 {
@@ -131,10 +139,15 @@ try_file(void)
 	bool good = serve_load(&written, setup.file) && serve_complete(&written) &&
 	            (setup.no_check || can_start(&written));
 
-	if (good)
+	if (good && setup.no_check)
+		show_notes(&written);
+	if (good) {
+		destination_show(&setup.findings, &written);
+		setup_warn_of_prefix(&setup);
 		print_next_steps(&written);
-	else
+	} else {
 		say("correct that, and then run \"idem serve --config %s\"", quote(setup.file));
+	}
 	serve_free(&written);
 	return good ? EXIT_DONE : EXIT_USAGE;
 }
@@ -145,6 +158,7 @@ run(struct context *context)
 	(void)context;
 	if (!secrets_filter(&stdout) || !can_create_file())
 		return EXIT_NO;
+	setup.url = pool_printf("%s", setup.serve.upstreams.all[0]);
 	serve_say_notes(&setup.serve);
 	if (!setup_ask(&setup)) {
 		say("nothing was written; --no-check writes the file without these checks");

@@ -131,8 +131,8 @@ find_expected_warning(const struct plan *plan, const struct block *route)
 	return strcmp(scope, "$host") == 0 ? "scope-is-place" : NULL;
 }
 
-static bool
-has_own_backend(const struct block *route)
+bool
+plan_has_own_backend(const struct block *route)
 {
 	static const char *const names[] = {"proxy_pass", "grpc_pass", "fastcgi_pass", "uwsgi_pass",
 	                                    "scgi_pass"};
@@ -162,7 +162,7 @@ finish_location(FILE *out, const struct plan *plan, struct block route)
 	}
 	plan_put(out, plan, &route);
 	/* A path of the upstream's comes before the request's, whatever the location. */
-	if (!has_own_backend(&route)) {
+	if (!plan_has_own_backend(&route)) {
 		(void)fprintf(out, "            %s_pass %s://api%.*s%s;\n", plan->module, upstream->scheme,
 		              (int)upstream->path_len, upstream->path,
 		              upstream->path_len > 0 ? "$request_uri" : "");

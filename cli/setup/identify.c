@@ -58,7 +58,7 @@ get_credential(const struct setup *setup)
 		return credential_read(setup->credential_file);
 	if (setup->yes)
 		return "";
-	(void)puts("   To try that, paste one user's key, token or Cookie header. It is not stored.");
+	(void)puts("   To try that, paste one user's key, token or headers. It is not stored.");
 	return terminal_ask_secret("Credential (hidden; Enter to skip)");
 }
 

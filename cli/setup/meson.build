@@ -1,7 +1,9 @@
 setup_sources = files(
   'credential.c',
+  'destination.c',
   'health.c',
   'identify.c',
+  'prefix.c',
   'probe.c',
   'questions.c',
   'terminal.c',

@@ -188,7 +188,10 @@ probe_may_need_host(const struct probe_response *response)
 bool
 probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms)
 {
-	return probe_api_as(findings, serve, NULL, timeout_ms);
+	bool answers = probe_api_as(findings, serve, NULL, timeout_ms);
+
+	destination_show(findings, serve);
+	return answers;
 }
 
 bool

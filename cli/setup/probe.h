@@ -32,9 +32,9 @@ struct probe_response {
 /* Follows no redirect, so a credential reaches only the upstream. */
 bool probe_send(struct findings *findings, const struct serve *serve, const struct probe_request *request,
                 struct probe_response *ret_response);
-/* Tries each upstream. */
+/* Tries each upstream, and shows where the routes are sent.  Call it after serve_complete(). */
 bool probe_api(struct findings *findings, const struct serve *serve, uint64_t timeout_ms);
-/* The same, with the host name that clients use. */
+/* Only tries each upstream, with the host name that clients use. */
 bool probe_api_as(struct findings *findings, const struct serve *serve, const char *host,
                   uint64_t timeout_ms);
 /* Tells whether an API that checks the Host header would answer so. */
@@ -47,5 +47,15 @@ bool probe_issuer(struct findings *findings, const struct serve *serve);
 
 /* Returns the start of a stranger's text, without control characters. */
 const char *probe_show(struct idem_bytes text);
+
+/* destination.c */
+
+/* Returns the start of the path if the upstream's URL ends with the same segments, or NULL. */
+const char *destination_find_doubled(const char *url, const char *path);
+/* Returns the URL at which the API gets a request for this path. */
+const char *destination_join(const char *url, const char *path);
+/* Shows that URL for the routes and guards, and warns of a doubled prefix.  Call it after serve_complete().
+ */
+void destination_show(struct findings *findings, const struct serve *serve);
 
 #endif

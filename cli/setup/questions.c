@@ -53,13 +53,22 @@ ask_oidc(struct setup *setup)
 }
 
 static const char *
+begin_with_slash(const char *text)
+{
+	return text[0] == '/' || strstr(text, "://") != NULL ? text : pool_printf("/%s", text);
+}
+
+static const char *
 ask_whoami(void)
 {
 	const char *path = terminal_demand("The API's path that shows the current user, such as /api/me");
 	const char *place =
 		terminal_ask("Where its answer has the id, such as /user/id or header=X-User [/id]");
 
-	return pool_printf("whoami %s %s", path, place[0] != '\0' ? place : "/id");
+	if (place[0] == '\0')
+		place = "/id";
+	return pool_printf("whoami %s %s", begin_with_slash(path),
+	                   strchr(place, '=') != NULL ? place : begin_with_slash(place));
 }
 
 /* It also takes the line itself. */
@@ -237,7 +246,8 @@ forget(struct serve *serve, const char *option)
 static bool
 passes(struct setup *setup, const struct question *question)
 {
-	return setup->no_check || question->check == NULL || question->check(setup);
+	return setup_drop_doubled_prefix(setup) &&
+	       (setup->no_check || question->check == NULL || question->check(setup));
 }
 
 /* That contract finds the caller by itself. */
@@ -294,7 +304,7 @@ reaches_api(struct setup *setup, const char *url)
 bool
 setup_ask(struct setup *setup)
 {
-	bool good = true;
+	bool good = setup_drop_doubled_prefix(setup);
 
 	for (size_t i = 0; good && i < setup->serve.upstreams.count; i++)
 		good = setup->no_check || reaches_api(setup, setup->serve.upstreams.all[i]);

@@ -9,6 +9,7 @@
 
 struct setup {
 	struct serve serve; /* the flags and the answers */
+	const char *url;    /* of the API, as it was given */
 	const char *file;   /* to be written */
 	const char *credential_file;
 	const char *host;  /* the API's public name, for the checks; or NULL */
@@ -23,7 +24,7 @@ struct setup {
 const char *terminal_ask(const char *prompt);
 /* Asks until it gets a line that is not empty. */
 const char *terminal_demand(const char *prompt);
-/* Shows nothing of what is typed. */
+/* Shows nothing of what is typed.  Lines that are pasted together are one answer. */
 const char *terminal_ask_secret(const char *prompt);
 
 /* credential.c */
@@ -41,7 +42,8 @@ const char *credential_skip_scheme(const char *value);
 /* token.c, whoami.c: without headers, they check what they can */
 
 bool setup_check_token(struct setup *setup, const struct caller *caller, const struct words *headers);
-bool setup_check_whoami(struct setup *setup, const struct caller *caller, const struct words *headers);
+/* It may ask for more headers, and adds them. */
+bool setup_check_whoami(struct setup *setup, const struct caller *caller, struct words *headers);
 
 /* health.c */
 
@@ -54,6 +56,13 @@ void setup_find_probe(struct setup *setup);
 
 /* Shows whom this value of "caller" takes the user's credential for, or why it cannot. */
 bool setup_check_caller(struct setup *setup, const char *text);
+
+/* prefix.c */
+
+/* Removes the end of the upstream's path if a route, a guard or whoami begins with it, and says so. */
+bool setup_drop_doubled_prefix(struct setup *setup);
+/* Warns if the upstream still has a path. */
+void setup_warn_of_prefix(struct setup *setup);
 
 /* questions.c */
 

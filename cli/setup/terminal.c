@@ -1,6 +1,7 @@
 /* Reads answers from the terminal. */
 #include <ctype.h>
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +37,12 @@ restore_and_end(int number)
 	(void)raise(number);
 }
 
+static bool
+has_more_input(void)
+{
+	return poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 0) == 1;
+}
+
 /* Without is_edited, the terminal passes on the keys for editing.  Returns NULL at the end of the input. */
 static char *
 read_answer(const char *prompt, bool is_edited)
@@ -46,7 +53,7 @@ read_answer(const char *prompt, bool is_edited)
 
 	(void)printf("   %s: ", prompt);
 	(void)fflush(stdout);
-	while (key != '\n') {
+	while (key != '\n' || (!is_edited && has_more_input())) {
 		if (len == ANSWER_MAX || read(STDIN_FILENO, &key, 1) != 1 ||
 		    (!is_edited && key == usual.c_cc[VEOF]))
 			return NULL;

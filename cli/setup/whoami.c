@@ -56,7 +56,8 @@ static const char *
 suggest_pointer(struct text json)
 {
 	static const char *const parents[] = {"", "/user", "/data", "/data/user", "/account"};
-	static const char *const names[] = {"id", "sub", "pk", "_id", "uuid", "user_id", "userId"};
+	static const char *const names[] = {"id",   "sub",     "pk",     "_id",
+	                                    "uuid", "user_id", "userId", "objectId"};
 
 	for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
 		for (size_t n = 0; n < sizeof names / sizeof *names; n++) {
@@ -90,6 +91,24 @@ refuse(struct setup *setup, const struct caller *caller, const struct probe_resp
 	return false;
 }
 
+/* Some APIs want a second header, such as the application's id.  Tells whether the user has added any. */
+static bool
+add_header(const struct setup *setup, const struct caller *caller, const struct probe_response *response,
+           struct words *headers)
+{
+	size_t count = headers->count;
+
+	if (setup->yes || setup->credential_file != NULL ||
+	    (response->status != 400 && response->status != 401 && response->status != 403))
+		return false;
+	(void)printf(
+		"   GET %s answers %ld. If the API needs another header too, give it as \"Name: value\".\n",
+		caller->words.all[1], response->status);
+	return credential_parse(caller, terminal_ask_secret("Another header (hidden; Enter to go back)"),
+	                        headers) &&
+	       headers->count > count;
+}
+
 /* A short id may be in a cookie by chance, or on purpose. */
 static bool
 repeats_credential(const char *user, const struct words *headers)
@@ -101,7 +120,7 @@ repeats_credential(const char *user, const struct words *headers)
 }
 
 bool
-setup_check_whoami(struct setup *setup, const struct caller *caller, const struct words *headers)
+setup_check_whoami(struct setup *setup, const struct caller *caller, struct words *headers)
 {
 	struct findings *findings = &setup->findings;
 	struct answer guest = {0}, member = {0};
@@ -122,6 +141,9 @@ setup_check_whoami(struct setup *setup, const struct caller *caller, const struc
 		return (status != 301 && status != 308 && status != 404 && status != 405) ||
 		       refuse(setup, caller, &guest.response);
 	}
+	while (member.user == NULL && add_header(setup, caller, &member.response, headers))
+		if (!ask(setup, caller, headers, &member))
+			return false;
 	if (member.user == NULL)
 		return refuse(setup, caller, &member.response);
 	if (repeats_credential(member.user, headers))

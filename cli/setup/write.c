@@ -110,7 +110,7 @@ prepare_observing(struct setup *setup, struct words *created)
 static bool
 name_store(struct setup *setup)
 {
-	char *name = pool_printf("%s", strstr(setup->serve.upstreams.all[0], "://") + strlen("://"));
+	char *name = pool_printf("%s", strstr(setup->url, "://") + strlen("://"));
 	struct serve unnamed = {0};
 
 	name[secrets_mask_paths(name, strlen(name))] = '\0';

@@ -32,12 +32,15 @@ class Site(http.server.BaseHTTPRequestHandler):
         self.server.seen.append((self.command, self.path, self.headers["Cookie"]))
         url, path = self.server.url, self.path.removeprefix("/secure")
         pages = {"/.well-known/openid-configuration": {"issuer": url + "/", "jwks_uri": url + "/keys"}, "/keys": {"keys": [SIGNER.jwk]},
-                 "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}, **dict.fromkeys(self.server.pages)}
+                 "/me": {"user": {"id": 7}}, "/anybody": {"id": 0}, "/charges": {}, "/parse/classes/Order": {}, "/parse/users/me": {"objectId": "xK3"},
+                 **dict.fromkeys(self.server.pages)}
         if path != self.path and self.headers["Host"] != "shop.example":
             self.send_response(400)
         elif path == "/moved" or (path != self.path and self.headers["X-Forwarded-Proto"] != "https"):
             self.send_response(301)
             self.send_header("Location", url + "/elsewhere" if path == "/moved" else url.replace("http", "https") + self.path)
+        elif path == "/parse/users/me" and (self.headers["X-App"], self.headers["X-Session-Token"]) != ("shop", "hunter2"):
+            self.send_response(403)
         elif path == "/me" and self.headers["Cookie"] != SESSION:
             self.send_response(401)
         else:
@@ -127,6 +130,55 @@ def test_an_api_that_demands_https_needs_its_balancer_named(site, tmp_path):
     assert not lines & {"observe on", "required off"}
 
 
+BOTH_HEADERS = [("hidden", "X-App: shop\nX-Session-Token: hunter2\n")]
+ONE_BY_ONE = [("hidden", "X-Session-Token: hunter2\n"), ("Another header", "X-App: shop\n")]
+
+
+@pytest.mark.parametrize("whoami, credential", [("/parse/users/me", BOTH_HEADERS), ("users/me", ONE_BY_ONE)])
+def test_a_pasted_prefix_is_not_sent_twice(site, tmp_path, key, whoami, credential):
+    code, screen = converse(
+        [site.url + "/parse/", "--store", "lmdb:keys"],
+        ("Choose", "3\n"), ("current user", whoami + "\n"), ("has the id", "objectId\n"), *credential, ("addresses", "\n"),
+        ("Route", "POST /parse/classes/{class}\n"), ("Another", "\n"), ("yes or no", "no\n"), ("  idem serve\r\n", ""))
+    assert code == 0 and 'the caller is "xK3"' in screen and "hunter2" not in screen and "would get /parse/parse" in screen
+    assert f"POST /parse/classes/{{class}} is sent to {site.url}/parse/classes/{{class}}\r" in screen
+    assert lines_of(tmp_path / "idem.conf") >= {f"upstream {site.url}", "caller whoami /parse/users/me /objectId"}
+    with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+        got = [request(gateway, "/parse/classes/Order", key, headers=[("X-App", "shop"), ("X-Session-Token", "hunter2")]) for _ in range(2)]
+    assert [(each.status, each.replayed) for each in got] == [(200, False), (200, True)] and "whoami-guest" not in gateway.said()
+
+
+@pytest.mark.parametrize("path, options, kept, sent", [
+    ("/api/v1", ["--route", "POST /v1/charges"], "/api", "/api/v1/charges"),
+    ("/api", ["--guard", "/api"], "", "/api/*"),
+    ("/api", ["--route", "POST /api-keys"], "/api", "/api/api-keys"),
+    ("/api", [], "/api", "/api/*")])
+def test_only_whole_segments_are_dropped_and_a_path_that_stays_is_pointed_out(site, tmp_path, path, options, kept, sent):
+    out = idem("setup", "http://api:1" + path, "--yes", "--no-check", *options)
+    assert f"is sent to http://api:1{sent}\n" in out and ("before the path of every request" in out) == bool(kept)
+    assert lines_of(tmp_path / "idem.conf") >= {"upstream http://api:1" + kept, "store-name api-1" + path.replace("/", "-")}
+
+
+def test_the_doctor_objects_to_a_doubled_prefix_that_the_gateway_still_serves(site, tmp_path, key):
+    idem("setup", site.url, "--yes", "--route", "POST /parse/classes/{class}", "--store", "lmdb:keys", *listeners())
+    assert f"ok       POST /parse/classes/{{class}} is sent to {site.url}/parse/classes/{{class}}\n" in idem("doctor", "idem.conf")
+    conf = tmp_path / "idem.conf"
+    conf.write_text(conf.read_text().replace(site.url, site.url + "/parse"))
+    assert f"warning  POST /parse/classes/{{class}} is sent to {site.url}/parse/parse/classes/{{class}}, which" in idem("doctor", "idem.conf")
+    with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+        request(gateway, "/parse/classes/Order", key, headers=[("Authorization", "ann")])
+    assert site.seen[-1][:2] == ("POST", "/parse/parse/classes/Order")
+
+
+def test_the_store_of_a_second_api_is_no_mistake(site, tmp_path):
+    for name in ("first", "second"):
+        idem("setup", site.url, "--yes", "-c", f"{name}.conf", "--store", f"lmdb:{name}", *listeners())
+        with Served(tmp_path, "--config", f"{name}.conf", "--defaults", "0.5", scope=None, own_store=False):
+            pass
+    assert "ok       store: the store is empty" in idem("doctor", "second.conf")
+    assert "another store next to it" in idem("doctor", "lmdb:second")
+
+
 def test_an_api_that_refuses_the_host_is_not_called_ok(site):
     words = ("setup", site.url + "/secure", "--yes", "--store", "lmdb:keys", *listeners())
     assert "would loop" in idem(*words, "--host", "shop.example", code=3)
@@ -183,6 +235,12 @@ def test_a_grpc_upstream_gets_no_probe(site, tmp_path):
 
 def test_the_warnings_of_the_start_are_shown(site):
     assert "[scope-all-cookies]" in idem("setup", site.url, "--yes", "--caller", "header Cookie", "--store", "lmdb:keys", *listeners())
+
+
+@pytest.mark.parametrize("options", [[], ["--no-check"]])
+def test_setup_and_the_doctor_say_how_a_value_was_read(site, options):
+    out = idem("setup", site.url, "--yes", "--ttl", "30M", "--store", "lmdb:keys", *options, *listeners())
+    assert out.count("is read as 900 days") == idem("doctor", "idem.conf").count("is read as 900 days") == 1
 
 
 def test_two_apis_on_one_machine_get_two_stores(site):
