@@ -135,8 +135,8 @@ list_candidates(const struct context *context, const struct search *search)
 		if (!put_command(context, id))
 			return EXIT_STORE;
 	}
-	if (search->has_more)
-		say("there are more: list them with \"idem list --label KEY\"");
+	say("%s\"idem list --label KEY\" lists them all, and \"idem get --id ID\" shows one",
+	    search->has_more ? "there are more: " : "");
 	return EXIT_NO;
 }
 
