@@ -1,14 +1,10 @@
 /* Says options in the words of idem.conf. */
 #include "report/lines.h"
 
+#include <stdlib.h>
+
 #include "io/pool.h"
 #include "report/entry.h"
-
-static const char *
-skip_prefix(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
-}
 
 const char *
 with_dashes(const char *name)
@@ -38,33 +34,30 @@ in_quotes(const char *text)
 const char *
 name_headers(const char *words)
 {
-	const char *named = "";
+	char *spelled = NULL;
+	const char *copy;
 
-	if (strpbrk(words, "\"'") != NULL)
-		return words;
-	for (size_t len; *words != '\0'; words += len + (words[len] == ' ')) {
-		const char *word, *header;
-
-		len = strcspn(words, " ");
-		word = pool_copy(words, len);
-		header = skip_prefix(word, "$http_");
-		if (header != NULL && header[strspn(header, VARIABLE_LETTERS)] == '\0')
-			word = pool_printf("header %s", with_dashes(header));
-		named = pool_printf("%s %s", named, word);
-	}
-	return named + strspn(named, " ");
+	if (!plain_spell_headers(words, &spelled))
+		exit_without_memory();
+	copy = pool_printf("%s", spelled);
+	free(spelled);
+	return copy;
 }
 
 struct serve_option
 make_plain(const char *name, const char *value)
 {
-	const char *asked = is(name, "in_doubt") ? skip_prefix(value, "ask=") : NULL;
+	struct serve_option plain = {.name = name, .value = value};
+	char *line = NULL;
 
-	if (asked != NULL)
-		return (struct serve_option){.name = "ask", .value = asked};
-	if (names_have("key former_key fallback_scope", name))
-		value = name_headers(value);
-	return (struct serve_option){.name = with_dashes(name), .value = value};
+	if (!plain_spell(pool_printf("%s=%s", name, value), &line))
+		exit_without_memory();
+	if (line != NULL) {
+		plain.name = pool_copy(line, strcspn(line, " "));
+		plain.value = pool_printf("%s", line + strlen(plain.name) + 1);
+	}
+	free(line);
+	return plain;
 }
 
 struct serve_option
