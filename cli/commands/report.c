@@ -123,6 +123,7 @@ run(struct context *context)
 	report->for_nginx = options.nginx;
 	report->accepted = options.accepted;
 	report->given = options.observed;
+	report->given_file = options.config;
 	if (!report_read(report, &options.files))
 		return EXIT_NO;
 	for (size_t i = 0; (report->failed || report->history.newest == NULL) && i < report->unread.count;
@@ -177,8 +178,8 @@ const struct command command_report = {
                      "Also write the recommendation to a new configuration FILE for idem serve",
                      .text = &options.new_config},
                     {"config", 'c', "FILE",
-                     "Read the log-file of the gateway that FILE configures (default, if no log is given: "
-                     "./idem.conf)",
+                     "Judge the gateway's FILE, and read its log-file if no log is given (default: "
+                     "./idem.conf, or the file that the log names)",
                      .text = &options.config},
                     {"nginx", 0, NULL, "Recommend directives instead of options", .flag = &options.nginx},
                     {"json", 0, NULL, "Print JSON", .flag = &options.json},

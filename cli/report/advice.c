@@ -73,6 +73,8 @@ list_gaps(struct report *report)
 	const char *whoami =
 		report_name_option(report, report_may_name_caller(report) ? "caller whoami" : "whoami");
 	struct words *list = &report->unguarded;
+	struct words *of_doubts =
+		report_has_open(report, "retries-blocked") ? &report->retold : &report->warnings;
 	bool has_renewals =
 		report->findings[JWT_RENEWED] != NULL || report->findings[CREDENTIAL_RENEWED] != NULL;
 
@@ -102,7 +104,7 @@ list_gaps(struct report *report)
 	mention(list, counts[LATE], "duplicate",
 	        "came more than a window after a success. A guard replays these: if they are meant as new "
 	        "operations, they need new keys first.");
-	mention(list, counts[DOUBTS], "execution",
+	mention(of_doubts, counts[DOUBTS], "execution",
 	        "left a key in doubt. A guard refuses its retries until you resolve it: see \"idem list "
 	        "--state in_doubt\".");
 	mention(list, counts[RESUMED], "request",
@@ -110,7 +112,9 @@ list_gaps(struct report *report)
 	mention(list, counts[WOULD_ASK], "request",
 	        "would make a guard ask your API about a doubt. Idem does not ask while it observes, so test "
 	        "that route yourself (docs/configure.md#asking-the-backend).");
-	mention(list, report->held_back, "duplicate", advise_on_held_back(report));
+	mention(of_doubts, report->held_back, "duplicate", advise_on_held_back(report));
+	if (of_doubts != list)
+		mention(list, report->held_back, "refusal", "of a retry: see the decision retries-blocked.");
 	mention(list, report->submits_held_back, "double submit",
 	        "had no response to replay. A guard refuses these until their window ends.");
 	mention(list, report->changed_callers, "request",
@@ -126,6 +130,7 @@ list_gaps(struct report *report)
 	        "that the API accepted would be refused. That is too rare to leave a path unguarded for.");
 	mention(list, report->failures, "request",
 	        "failed at the gateway itself, which happens without a guard too.");
+	mention(list, report->keyless_refused, "request", "had no key, which the file requires.");
 	mention(list, report->outages, "request", "met an outage. A guard still refuses these, with 503.");
 	if (counts[GUARDED] > 0 && (report->sets.count > 0 || report->route_rules.first != NULL))
 		ADD(list, "A guard was already on. Leave out the rules for refusals that you want.");
@@ -193,16 +198,20 @@ report_advise(struct report *report)
 	uint64_t refused;
 
 	history_compare(&report->history);
+	report_read_file(report);
 	report_gather_options(report);
+	report_judge_file(report);
 	warn_of_limits(report);
 	report_judge_findings(report);
 	report_judge_level(report);
 	if (has_traffic) {
 		report_make_rules(report);
+		report_judge_keyless(report);
 		list_gaps(report);
 	}
 	report_judge_evidence(report);
 	report_judge_traffic(report);
+	report_list_unknowns(report);
 	if (!has_traffic) {
 		report->effect = "No request was observed or guarded, so there is nothing to recommend.";
 		return;
@@ -212,7 +221,7 @@ report_advise(struct report *report)
 	if (report->file != NULL)
 		report_list_changes(report);
 	refused = report->outages + report->held_back + report->turned_away + report->changed_callers +
-	          report->strays + report->failures + report->submits_held_back;
+	          report->strays + report->failures + report->submits_held_back + report->keyless_refused;
 	report->refuses = refused;
 	report->effect = pool_printf(
 		"This refuses %s of the logged requests. It guards %s, and prevents %s of %s.",

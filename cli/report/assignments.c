@@ -50,7 +50,7 @@ add_caller(const struct assignment **list, const char *place, const char *text)
 	caller_free(&caller);
 }
 
-static const char *
+const char *
 replace_all(const char *text, const char *from, const char *to)
 {
 	const char *done = "";
@@ -143,6 +143,17 @@ assignment_reaches(const struct assignment *assignment, const char *place)
 	if (is_route(place))
 		return is(assignment->place, place);
 	return takes_requests_of(path_of_place(assignment->place), place);
+}
+
+bool
+route_ends_within(const char *route, const char *path)
+{
+	for (const char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/'))
+		for (size_t len = (size_t)(slash - path); len <= (size_t)(slash - path) + 1; len++)
+			if (path[len] != '\0' &&
+			    idem_route_matches(path_of_place(route), (struct idem_bytes){path, len}, false))
+				return true;
+	return false;
 }
 
 const char *

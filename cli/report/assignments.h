@@ -18,6 +18,9 @@ struct assignment {
 const struct assignment *assignments_read(const char *option, const char *value);
 /* Tells whether it is meant for requests of the place.  Another may win there: see effective.h. */
 bool assignment_reaches(const struct assignment *assignment, const char *place);
+/* Tells whether the route matches the first segments of a longer path. */
+bool route_ends_within(const char *route, const char *path);
+const char *replace_all(const char *text, const char *from, const char *to);
 /* A pattern cannot have the mask of a secret.  These replace each mask by plain text, and put it back. */
 const char *masks_as_text(const char *text);
 const char *restore_masks(const char *text);

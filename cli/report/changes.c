@@ -12,10 +12,10 @@ list_missing(struct words *lines, const struct options *options, const struct op
 void
 report_list_changes(struct report *report)
 {
-	const struct options *logged = &report->history.newest->options;
+	const struct options *present = report_get_settings(report);
 	struct options wanted = {0};
 
-	if (options_find(logged, "observe") != NULL)
+	if (options_find(present, "observe") != NULL)
 		(void)options_add(&wanted, "observe", "off");
 	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next)
 		(void)options_add(&wanted, each->name, each->value);
@@ -23,6 +23,6 @@ report_list_changes(struct report *report)
 		(void)options_add(&wanted, each->name, each->value);
 	for (size_t i = 0; i < report->sets.count; i++)
 		(void)options_add(&wanted, "set", report->sets.all[i]);
-	list_missing(&report->removed_lines, logged, &wanted);
-	list_missing(&report->added_lines, &wanted, logged);
+	list_missing(&report->removed_lines, present, &wanted);
+	list_missing(&report->added_lines, &wanted, present);
 }

@@ -32,22 +32,26 @@ have_same_target(const struct serve_option *one, const struct serve_option *othe
 	        (strstr(other_set.value, WITHHELD) != NULL && is(set.name, other_set.name)));
 }
 
+const struct options *
+report_get_settings(const struct report *report)
+{
+	return report->written != NULL ? &report->written->options : &report->history.newest->options;
+}
+
 void
 report_gather_options(struct report *report)
 {
 	struct options *options = &report->options;
+	const struct options *newest = report_get_settings(report);
 	const char *level;
 
 	options_read_command(options, &report->given);
 	report_hide_secrets(report);
-	for (const struct serve_option *logged = report->history.newest->options.first; logged != NULL;
-	     logged = logged->next) {
+	for (const struct serve_option *logged = newest->first; logged != NULL; logged = logged->next) {
 		const struct serve_option *given = options->first;
 
-		if (is(logged->name, "config")) {
-			report->file = report->for_nginx ? NULL : logged->value;
+		if (is(logged->name, "config"))
 			continue;
-		}
 		while (given != NULL && given->reason == NULL && !have_same_target(given, logged))
 			given = given->next;
 		if (given == NULL || given->reason != NULL)

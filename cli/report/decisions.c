@@ -13,6 +13,15 @@ report_add_decision(struct report *report, const char *code, const char *title, 
 	return *end;
 }
 
+bool
+report_has_open(const struct report *report, const char *codes)
+{
+	for (const struct decision *each = report->decisions; each != NULL; each = each->next)
+		if (names_have(codes, each->code) && !words_have(&report->accepted, each->code))
+			return true;
+	return false;
+}
+
 void
 report_note_outdated(struct report *report, const char *code)
 {

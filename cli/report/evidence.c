@@ -205,7 +205,8 @@ judge_command(struct report *report)
 	for (const struct serve_option *given = report->options.first;
 	     newest->options.first != NULL && given != NULL; given = given->next)
 		for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-			if (is(given->name, names[i]) && !options_have(&newest->options, given) &&
+			if (given->reason == NULL && is(given->name, names[i]) &&
+			    !options_have(&newest->options, given) &&
 			    !options_have(&newest->options,
 			                  &(struct serve_option){.name = given->name, .value = WITHHELD}))
 				(void)report_add_decision(

@@ -95,6 +95,44 @@ table_json(const struct table *table, bool all_counts, const char *first, const 
 }
 
 static json_t *
+routes_json(const struct table *routes)
+{
+	json_t *list = table_json(routes, true, "route", NULL, NULL);
+
+	for (size_t i = 0; i < routes->count; i++) {
+		const struct route_log *log = routes->rows[i]->data;
+		json_t *route = json_array_get(list, i), *statuses = json_object();
+
+		for (const struct status_count *each = log->statuses; each != NULL; each = each->next)
+			set(statuses, pool_printf("%u", each->status), json_integer((json_int_t)each->count));
+		set(route, "statuses", statuses);
+		set(route, "failed", json_integer((json_int_t)log->failures));
+		set(route, "mode", json_string(log->mode));
+	}
+	return list;
+}
+
+static json_t *
+unknowns_json(const struct unknown *unknowns)
+{
+	json_t *list = json_array();
+
+	for (const struct unknown *each = unknowns; each != NULL; each = each->next)
+		set(list, NULL, json_pack("{ssso}", "code", each->code, "text", text_json(each->text)));
+	return list;
+}
+
+static json_t *
+file_json(const struct report *report)
+{
+	if (report->written == NULL)
+		return json_null();
+	return json_pack("{sososo}", "path", text_json(report->file), "only_in_log",
+	                 list_json(&report->difference.removed), "only_in_file",
+	                 list_json(&report->difference.added));
+}
+
+static json_t *
 examples_json(const struct examples *examples)
 {
 	json_t *list = json_array();
@@ -168,7 +206,10 @@ report_print_json(const struct report *report)
 	              (json_int_t)report->skipped, "repeated", (json_int_t)report->repeated, "reads",
 	              (json_int_t)report->reads));
 	set(all, "check_requests", json_integer((json_int_t)report->checks));
-	set(all, "routes", table_json(&report->routes, true, "route", NULL, NULL));
+	set(all, "routes", routes_json(&report->routes));
+	set(all, "not_shown", unknowns_json(report->unknowns));
+	set(all, "check_command", command_json(report->check));
+	set(all, "file", file_json(report));
 	set(all, "clients", table_json(&report->clients, true, "client", "auth", NULL));
 	set(all, "callers", table_json(&report->callers, true, "address", "caller", "client"));
 	set(all, "refusals", table_json(&report->refusals, false, "code", "route", "client"));
@@ -178,6 +219,10 @@ report_print_json(const struct report *report)
 	    json_pack("{sososo}", "executed", examples_json(&report->doubled), "keyless",
 	              examples_json(&report->probably_doubled), "refused", examples_json(&report->refused)));
 	set(all, "warnings", list_json(&report->warnings));
+	for (size_t i = 0; i < report->retold.count; i++)
+		set(json_object_get(all, "warnings"), NULL, text_json(report->retold.all[i]));
+	if (report->file_note != NULL)
+		set(json_object_get(all, "warnings"), NULL, text_json(report->file_note));
 	if (report->level_note != NULL)
 		set(json_object_get(all, "warnings"), NULL, text_json(report->level_note));
 	set(all, "recommendation",

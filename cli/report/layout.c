@@ -30,6 +30,20 @@ put_heading(const char *text)
 	put_markup("</h2>\n", "\n");
 }
 
+void
+open_details(const char *title)
+{
+	put_markup("<details class=part><summary>", "\n");
+	put_text(title);
+	put_markup("</summary>\n", "\n");
+}
+
+void
+close_details(void)
+{
+	put_markup("</details>\n", "");
+}
+
 /* A line break in the text counts as a space, so that none ends a comment. */
 void
 put_wrapped(FILE *out, const char *first, const char *later, const char *text)

@@ -20,6 +20,9 @@ extern bool layout_is_html;
 void put_markup(const char *for_page, const char *for_text);
 void put_text(const char *text);
 void put_heading(const char *text);
+/* A section that a page shows only on request. */
+void open_details(const char *title);
+void close_details(void);
 /* bullet begins the first line of a text. */
 void put_paragraph(const char *bullet, const char *text);
 /* Each line of a text is indented. */

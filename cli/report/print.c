@@ -6,7 +6,6 @@
 #include "report/report.h"
 
 #define NAME_WIDTH 40
-#define DAY_S 86400
 
 extern const char report_head[];
 
@@ -66,6 +65,18 @@ print_examples(const char *indent, const struct examples *examples, bool with_co
 		put_grid(indent, &grid);
 }
 
+/* Earlier lines of the log may be from the dry run. */
+static bool
+is_guarding(const struct report *report)
+{
+	const struct settings *newest = report->history.newest;
+	const char *observe = options_find(&newest->options, "observe");
+
+	if (newest->options.first == NULL)
+		return newest->guards;
+	return newest->guards || observe == NULL || is(observe, "off");
+}
+
 static const char *
 name_next_step(const struct report *report)
 {
@@ -73,6 +84,8 @@ name_next_step(const struct report *report)
 
 	if (report->file == NULL)
 		return "Ready: the command at the end switches the guard on";
+	if (lines == 0 && !is_guarding(report))
+		return "Ready: the file needs no change, but the log shows no guarded request yet";
 	if (lines == 0)
 		return "Ready: the guard is on, and the file needs no change";
 	return pool_printf("Ready: change %s of the file, as shown at the end", count_of(lines, "line"));
@@ -90,23 +103,16 @@ print_verdict(const struct report *report)
 	                                open == 1 ? "is" : "are")
 	                  : name_next_step(report));
 	put_markup("</h1>\n", ".\n");
+	if (report->file_note != NULL)
+		put_paragraph("", report->file_note);
 	put_paragraph("",
-	              pool_printf("%s from %s to %s UTC: %s observed, %s guarded.%s",
+	              pool_printf("%s from %s to %s UTC: %s observed, %s guarded.",
 	                          count_of(report->counts[REQUESTS], "request"), show_second(report->first),
 	                          show_second(report->last), count_of(report->counts[OBSERVED], NULL),
-	                          count_of(report->counts[GUARDED], NULL),
-	                          open == 0 && report->last - report->first < DAY_S
-	                                  ? " That is less than a day, so rare clients may be missing."
-	                                  : ""));
-	if (open == 0 && report->unrandom_keys > 0)
-		put_paragraph(
-			"", pool_printf("%s had a key that is no random UUID. With such keys, the log cannot "
-		                        "show a retry under a renewed opaque token, or tenants in an unusual "
-		                        "header. If you have either, read docs/callers.md first.",
-		                        count_of(report->unrandom_keys, "request")));
-	if (open == 0 && report->history.has_server)
-		put_paragraph("", "If the gateway has replicas, pass the logs of all, or the figures are too "
-		                  "low. Make each change on all replicas.");
+	                          count_of(report->counts[GUARDED], NULL)));
+	if (open == 0)
+		put_paragraph("", "\"Ready\" means that this log shows no problem. What it could not show is "
+		                  "listed below.");
 	if (report->level_note != NULL)
 		put_paragraph("", report->level_note);
 	put_markup("</header>\n", "");
@@ -182,11 +188,10 @@ static void
 print_decisions(const struct report *report)
 {
 	size_t number = 0;
-	bool is_guarding = report->counts[GUARDED] > 0 && report->counts[OBSERVED] == 0;
 
 	if (report->decisions == NULL)
 		return;
-	put_heading(is_guarding ? "Open decisions" : "Decide before you switch the guard on");
+	put_heading(is_guarding(report) ? "Open decisions" : "Decide before you switch the guard on");
 	for (const struct decision *each = report->decisions; each != NULL; each = each->next) {
 		const char *code = each->sample != NULL ? each->sample : show_options(report, each);
 
@@ -209,13 +214,16 @@ print_decisions(const struct report *report)
 		put_markup(each->examples.count > 0 ? "</details></article>\n" : "</article>\n", "");
 	}
 	put_markup("", "\n");
-	put_paragraph("  ", pool_printf("Then %s again with the new settings%s. To leave a point as it "
-	                                "is, pass its code to the report with --accept.",
-	                                is_guarding ? "run the gateway" : "observe",
-	                                report->history.newest->options.first != NULL
-	                                        ? "; the same log will do. If you changed your API or "
-	                                          "clients instead, pass --since to the report"
-	                                        : ", and pass --since to the report"));
+	put_paragraph("  ",
+	              pool_printf("Then %s with the new settings%s. To leave a point as it is, pass its "
+	                          "code to the report with --accept.",
+	                          report->file != NULL  ? "run \"idem reload\", and let requests pass"
+	                          : is_guarding(report) ? "run the gateway again"
+	                                                : "observe again",
+	                          report->history.newest->options.first != NULL
+	                                  ? "; the same log will do. If you changed your API or "
+	                                    "clients instead, pass --since to the report"
+	                                  : ", and pass --since to the report"));
 }
 
 static void
@@ -223,11 +231,12 @@ print_requests(const char *title, const struct examples *examples, bool with_cod
 {
 	if (examples->count == 0)
 		return;
-	put_heading(title);
+	open_details(title);
 	print_examples("", examples, with_code);
 	if (examples->count < total)
 		put_paragraph("  ", pool_printf("and %s more, which only the log has",
 		                                count_of(total - examples->count, NULL)));
+	close_details();
 }
 
 static void
@@ -244,6 +253,93 @@ print_list(const char *title, const struct words *list)
 	put_markup("</ul>\n", "");
 }
 
+static const char *
+show_count(uint64_t count)
+{
+	return count > 0 ? count_of(count, NULL) : "-";
+}
+
+static size_t
+count_shown(const struct table *table)
+{
+	size_t limit = layout_is_html ? 100 : 10;
+
+	return table->count < limit ? table->count : limit;
+}
+
+static void
+print_rest(const struct table *table)
+{
+	if (count_shown(table) < table->count)
+		put_paragraph("  ", pool_printf("and %s more, which --json lists",
+		                                count_of(table->count - count_shown(table), NULL)));
+}
+
+/* It rounds down, so that 100% means all. */
+static const char *
+show_share(uint64_t part, uint64_t all)
+{
+	return part > 0 && part * 100 < all ? "<1%" : pool_printf("%" PRIu64 "%%", part * 100 / all);
+}
+
+/* The evidence for the verdict. */
+static void
+print_routes(const struct table *routes)
+{
+	static const char *const headings[] = {"route",    "guard",   "statuses", "requests",
+	                                       "with key", "retries", "failed"};
+	size_t shown = count_shown(routes);
+	struct grid grid = {pool_alloc((shown + 1) * sizeof *grid.cells), shown + 1, 3};
+
+	if (shown == 0)
+		return;
+	memcpy(grid.cells[0], headings, sizeof headings);
+	for (size_t i = 0; i < shown; i++) {
+		const struct row *row = routes->rows[i];
+		const struct route_log *log = row->data;
+		const char *cells[] = {shorten(row->names[0]),
+		                       is(log->mode, "guarded") ? "on"
+		                       : is(log->mode, "off")   ? "none"
+		                                                : "dry run",
+		                       list_statuses(log),
+		                       count_of(row->counts[REQUESTS], NULL),
+		                       show_share(row->counts[WITH_KEY], row->counts[REQUESTS]),
+		                       count_of(row->counts[KEYED] + row->counts[RESUBMIT], NULL),
+		                       show_count(log->failures)};
+
+		memcpy(grid.cells[i + 1], cells, sizeof cells);
+	}
+	put_heading("What the log shows");
+	put_markup("<div class=evidence>", "");
+	put_grid("", &grid);
+	put_markup("</div>\n", "");
+	print_rest(routes);
+}
+
+static void
+print_unknowns(const struct report *report)
+{
+	if (report->unknowns == NULL)
+		return;
+	put_heading("What the log could not show");
+	put_markup("<ul>", "");
+	for (const struct unknown *each = report->unknowns; each != NULL; each = each->next) {
+		put_markup("<li>", "");
+		put_paragraph("  * ", each->text);
+	}
+	put_markup("</ul>\n", "");
+	if (report->check == NULL)
+		return;
+	put_markup("", "\n");
+	put_paragraph("  ", pool_printf("%s retries, callers and effects with real requests, for each route:",
+	                                is_guarding(report) ? "Test" : "Once the guard is on, test"));
+	put_code("      ", report->check);
+	put_paragraph("  ",
+	              "The .txt files have the credential headers of two test users of one account, and "
+	              "body.json a valid body. COUNT is a command that prints the number of effects. "
+	              "Replace any other capitals in the address too.");
+}
+
 /* Shows the rows' names, and each count that any of them has. */
 static void
 print_table(const char *title, const struct table *table, const char *first, const char *second,
@@ -255,7 +351,7 @@ print_table(const char *title, const struct table *table, const char *first, con
 	} counts[] = {{REQUESTS, "requests"},      {WITH_KEY, "sent a key"}, {DOUBLED, "ran twice"},
 	              {KEYLESS, "probably twice"}, {AVERTED, "prevented"},   {REUSED, "reused a key"},
 	              {RENEWED, "new credential"}, {DOUBTS, "in doubt"},     {BLOCKED, "blocked"}};
-	size_t limit = layout_is_html ? 100 : 10, shown = table->count < limit ? table->count : limit;
+	size_t shown = count_shown(table);
 	struct grid grid = {pool_alloc((shown + 1) * sizeof *grid.cells), shown + 1, 3};
 
 	if (shown == 0)
@@ -269,16 +365,15 @@ print_table(const char *title, const struct table *table, const char *first, con
 		for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
 			uint64_t count = table->rows[row]->counts[counts[i].fact];
 
-			grid.cells[row + 1][3 + i] = count > 0 ? count_of(count, NULL) : "-";
+			grid.cells[row + 1][3 + i] = show_count(count);
 			if (count > 0)
 				grid.cells[0][3 + i] = counts[i].heading;
 		}
 	}
-	put_heading(title);
+	open_details(title);
 	put_grid("", &grid);
-	if (shown < table->count)
-		put_paragraph("  ", pool_printf("and %s more, which --json lists",
-		                                count_of(table->count - shown, NULL)));
+	print_rest(table);
+	close_details();
 }
 
 static void
@@ -309,15 +404,14 @@ print_changes(const struct report *report)
 	const char *start = report->decisions != NULL ? "If you accept all of that as it is, edit" : "Edit";
 
 	if (report->added_lines.count == 0) {
-		put_paragraph("  ", pool_printf("%s already says so.", report->file));
+		put_paragraph("  ", pool_printf("That needs no change in %s.", report->file));
 		return;
 	}
 	put_paragraph("  ", pool_printf("%s %s.", start, report->file));
 	print_lines("Replace", &report->removed_lines);
 	print_lines(report->removed_lines.count > 0 ? "with" : "Add", &report->added_lines);
-	put_paragraph(
-		"  ",
-		"Then restart each gateway, or send it SIGHUP. A flag or a variable overrides the file.");
+	put_paragraph("  ",
+	              "Then run \"idem reload\" on each gateway. A flag or a variable overrides the file.");
 }
 
 static void
@@ -359,30 +453,33 @@ print_recommendation(const struct report *report)
 	}
 }
 
-void
-report_print(const struct report *report, bool as_html)
+/* Tells whether the decision about blocked retries already says all that this table has. */
+static bool
+is_told_by_decision(const struct report *report, const struct table *table)
 {
-	layout_is_html = as_html;
-	put_markup(report_head, "");
-	print_verdict(report);
-	print_figures(report);
-	print_decisions(report);
-	print_offer(report);
-	if (as_html)
-		report_plot(report);
+	return report_has_open(report, "retries-blocked") && table->count == 1 &&
+	       (table == &report->doubts || is(table->rows[0]->names[0], "outcome-unknown"));
+}
+
+static void
+print_details(const struct report *report)
+{
 	print_requests("Double executions to look up in your API's log", &report->doubled, false,
 	               report->counts[DOUBLED]);
 	print_requests("Probable ones, which may also be intended", &report->probably_doubled, false,
 	               report->counts[KEYLESS]);
 	print_table("Routes", &report->routes, "route", NULL, NULL);
 	print_table("Clients", &report->clients, "user agent", "credential", NULL);
-	print_table(report->counts[OBSERVED] > 0 ? "Who would be refused without the recommended rules"
-	                                         : "Who was refused",
-	            &report->refusals, "code", "route", "client");
+	if (!is_told_by_decision(report, &report->refusals))
+		print_table(report->counts[OBSERVED] > 0
+		                    ? "Who would be refused without the recommended rules"
+		                    : "Who was refused",
+		            &report->refusals, "code", "route", "client");
 	print_requests("Requests that would still be refused", &report->refused, true, report->refuses);
 	print_table("Keys on unguarded paths or methods", &report->outside, "route", "client", NULL);
-	print_table("Requests whose outcome is unknown", &report->doubts, "cause", "route", "client");
-	put_heading("Not counted as duplicates");
+	if (!is_told_by_decision(report, &report->doubts))
+		print_table("Requests whose outcome is unknown", &report->doubts, "cause", "route", "client");
+	open_details("Not counted as duplicates");
 	put_paragraph("  ",
 	              pool_printf("%s (GET, HEAD, OPTIONS), %s of a query or of a part of an upload, %s, %s.",
 	                          count_of(report->reads, "read"),
@@ -392,6 +489,24 @@ report_print(const struct report *report, bool as_html)
 	if (report->checks > 0)
 		put_paragraph("  ", pool_printf("The report also leaves out %s of \"idem check\".",
 		                                count_of(report->checks, "request")));
+	close_details();
+}
+
+void
+report_print(const struct report *report, bool as_html)
+{
+	layout_is_html = as_html;
+	put_markup(report_head, "");
+	print_verdict(report);
+	print_figures(report);
+	print_decisions(report);
+	print_offer(report);
+	print_routes(&report->routes);
+	print_unknowns(report);
+	if (as_html)
+		report_plot(report);
+	put_markup("<h2>Details</h2>\n", "");
+	print_details(report);
 	print_list("What the recommendation leaves unguarded", &report->unguarded);
 	print_list("Warnings", &report->warnings);
 	print_recommendation(report);

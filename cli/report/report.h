@@ -7,12 +7,14 @@
 #include "io/pool.h"
 #include "report/effective.h"
 #include "report/entry.h"
+#include "report/file.h"
 #include "report/lines.h"
 #include "report/settings.h"
 #include "report/table.h"
 #include "serve/serve.h"
 #include "warnings/catalog.h"
 
+#define DAY_S 86400
 #define PERIODS 120
 #define PATH_SIZE 200
 #define EXAMPLES_MAX 10
@@ -32,6 +34,38 @@ struct example {
 struct examples {
 	const struct example *all[EXAMPLES_MAX];
 	size_t count;
+};
+
+/* The requests of a route or a client under the same settings, so that later ones can cure a problem. */
+struct stint {
+	struct stint *next; /* an earlier one */
+	const struct settings *settings;
+	const char *place; /* a route or a path, as in struct assignment */
+	uint64_t counts[FACTS];
+	uint64_t failures, keyless; /* of a route.  keyless: they passed, and the API accepted them */
+};
+
+struct status_count {
+	struct status_count *next; /* a higher status */
+	unsigned status;
+	uint64_t count;
+};
+
+/* The data of a row in the table of routes.  That of a client is its newest stint. */
+struct route_log {
+	const char *method, *path; /* of its first request */
+	const char *mode;          /* of its last one: "guarded", "observed" or "off" */
+	struct status_count *statuses;
+	struct stint *stints;
+	uint64_t failures, since_failure; /* the second counts the requests after the last failure */
+	uint32_t last, last_keyless;
+	struct examples keyless;
+};
+
+/* Something that the log could not show. */
+struct unknown {
+	struct unknown *next;
+	const char *code, *text;
 };
 
 /* What a finding is about, the most severe first.  A comment names its subject. */
@@ -105,8 +139,9 @@ extern const struct topic_row topics[TOPICS];
 struct report {
 	uint32_t window_s, since;
 	bool for_nginx;
-	struct words accepted; /* the codes of --accept */
-	struct words given;    /* the command after "--" */
+	struct words accepted;  /* the codes of --accept */
+	struct words given;     /* the command after "--" */
+	const char *given_file; /* the gateway's file, or NULL */
 
 	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
 		counts[FACTS];
@@ -123,6 +158,13 @@ struct report {
 	uint32_t first, last, period_s;
 	uint64_t periods[PERIODS][FACTS];
 
+	const struct file *written;   /* NULL unless the gateway's file was read */
+	struct comparison difference; /* from the newest settings to that file */
+	const char *file_note;        /* how it differs, or why it was not compared; or NULL */
+	uint64_t keyless_refused;     /* by that file, which the user has accepted */
+	struct unknown *unknowns;
+	const char *check; /* the "idem check" that would show more, or NULL */
+
 	/* The recommendation.  It is ready if there is no decision. */
 	struct decision *decisions;
 	struct decision *offer; /* a choice that "Ready" does not wait for, or NULL */
@@ -133,6 +175,7 @@ struct report {
 	struct options route_rules;              /* what sets has for prefixes */
 	enum idem_level level;
 	const char *level_note; /* NULL unless the user has selected no level */
+	struct words retold;    /* warnings that a decision has told already; only the JSON has them */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
 	uint64_t preventable_in_doubt; /* a guard holds these back, although they may be no duplicates */
@@ -187,6 +230,11 @@ void report_compare(struct report *report, struct request *request);
 void report_read_path(struct report *report, const struct entry *entry, struct path *path);
 /* Returns the route that has served a request, or else one that would match it, or NULL. */
 const char *name_route(const struct request *request);
+/* routes.c */
+struct stint *stint_count(struct stint **stints, const struct request *request);
+void report_note_route(struct row *route, const struct request *request);
+/* Returns "201: 40, 404: 2". */
+const char *list_statuses(const struct route_log *log);
 /* findings.c */
 void report_note_failure(struct report *report, const struct request *request);
 void report_note_warnings(struct report *report, const struct request *request);
@@ -202,6 +250,8 @@ bool finding_is_outdated(const struct report *report, enum topic topic, const st
 /* decisions.c */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
                                      const char *text);
+/* Tells whether a decision with one of these codes is open, and not accepted. */
+bool report_has_open(const struct report *report, const char *codes);
 void report_note_outdated(struct report *report, const char *code);
 /* summary.c: makes decisions and warnings of the findings. */
 void report_judge_findings(struct report *report);
@@ -236,9 +286,17 @@ void report_judge_level(struct report *report);
 void report_judge_evidence(struct report *report);
 /* traffic.c: makes decisions of what the requests lack as a whole.  Call it after all other judges. */
 void report_judge_traffic(struct report *report);
+/* written.c: the first sets file and written, the second needs the options, and the third the rules. */
+void report_read_file(struct report *report);
+void report_judge_file(struct report *report);
+void report_judge_keyless(struct report *report);
+/* unknowns.c */
+void report_list_unknowns(struct report *report);
 /* command.c: the first sets options and level, and the second needs the rules. */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);
+/* Returns the options of the gateway's file if that was read, or else the newest logged ones. */
+const struct options *report_get_settings(const struct report *report);
 /* changes.c: for a report with a file.  It needs the commands. */
 void report_list_changes(struct report *report);
 /* advice.c calls all of those. */

@@ -266,6 +266,15 @@ may_pass_without_key(const struct report *report, const char *path)
 	return key == NULL || (strncmp(key, "$http_", 6) == 0 && strchr(key, ' ') == NULL);
 }
 
+/* Tells whether the gateway's file has that rule already. */
+static bool
+has_optional_keys(const struct report *report, const char *path)
+{
+	const char *required = options_find_at(&report->options, path, "required");
+
+	return report->file != NULL && required != NULL && is(required, "off");
+}
+
 /* Adds up the needs that still hold. */
 static void
 weigh_needs(struct report *report, const struct row *row)
@@ -293,6 +302,8 @@ weigh_needs(struct report *report, const struct row *row)
 				                     need->obstacle == OUTAGE ? "outages" : "refusals");
 			continue;
 		}
+		if (need->obstacle == NO_KEY && has_optional_keys(report, row->names[0]))
+			continue;
 		if (need->lacks_key && may_pass_without_key(report, row->names[0])) {
 			if (need->obstacle != TURNED_AWAY) {
 				place->lacking += need->count;

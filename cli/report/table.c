@@ -146,7 +146,7 @@ date_of(uint64_t second)
 const char *
 list_words(const struct words *words)
 {
-	const char *text = words->all[0];
+	const char *text = pool_printf("%s", words->all[0]);
 
 	for (size_t i = 1; i < words->count && i <= LISTED_MAX; i++)
 		text = pool_printf("%s, %s", text, i < LISTED_MAX ? words->all[i] : "and more");

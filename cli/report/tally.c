@@ -82,6 +82,7 @@ count_request(struct report *report, struct request *request)
 {
 	const struct entry *entry = request->entry;
 	struct row *route, *client = table_get(&report->clients, name_agent(entry->agent), entry->auth, "");
+	struct stint *stints = client->data;
 	unsigned facts = request->facts;
 	char name[24 + sizeof request->path.folded];
 
@@ -92,6 +93,9 @@ count_request(struct report *report, struct request *request)
 	count_facts(report->periods[entry->second / report->period_s % PERIODS], facts);
 	count_facts(route->counts, facts);
 	count_facts(client->counts, facts);
+	report_note_route(route, request);
+	(void)stint_count(&stints, request);
+	client->data = stints;
 	if (facts & (FACT(KEYED) | FACT(KEYLESS) | FACT(REUSED) | FACT(RENEWED) | FACT(REFUSED)))
 		count_facts(
 			table_get(&report->callers, entry->client, entry->caller, client->names[0])->counts,

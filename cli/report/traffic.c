@@ -5,6 +5,14 @@
 #define OUTAGE_SHARE 100
 /* Equal requests may be intended.  A client is suspect once it has repeated so many different ones. */
 #define REPEATED_REQUESTS_MIN 5
+/* A route fails if one in so many of its requests does, unless those are only a few. */
+#define FAILURE_SHARE 3
+#define FAILURES_MIN 4
+/* At that share, so many requests in a row almost never pass by chance. */
+#define CURED_AFTER 20
+#define FAILURE_CURES                                                                                        \
+	"upstream upstream-host upstream-timeout trusted-proxy store required key contract "                 \
+	"in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
 	"const key = crypto.randomUUID();    // JavaScript\n"
@@ -23,12 +31,28 @@ ask_for_keys(struct report *report, const char *code, const char *title, const c
 	report_add_decision(report, code, title, text)->sample = client_sample;
 }
 
+/* Adds up the requests that no later change of these settings may have cured. */
+static struct stint
+sum_stints(const struct stint *stints, const char *cures)
+{
+	struct stint sum = {0};
+
+	for (const struct stint *each = stints; each != NULL; each = each->next) {
+		if (settings_changed(each->settings, each->place, cures))
+			continue;
+		for (int fact = 0; fact < FACTS; fact++)
+			sum.counts[fact] += each->counts[fact];
+		sum.failures += each->failures;
+		if (each->counts[NEW_KEY] > 0)
+			sum.place = each->place;
+	}
+	return sum;
+}
+
 /* A user who submits a form again gets a new key even from a correct client, so the kept keys count too. */
 static bool
-changes_keys(const struct row *client)
+changes_keys(const uint64_t counts[FACTS])
 {
-	const uint64_t *counts = client->counts;
-
 	return counts[AFTER_LOSS] > counts[KEYED] ||
 	       (counts[SECOND_KEY] >= REPEATED_REQUESTS_MIN && counts[KEYED] == 0);
 }
@@ -37,24 +61,84 @@ static void
 judge_clients(struct report *report)
 {
 	struct words names = {0};
+	const char *key = NULL, *finding;
 	uint64_t repeats = 0;
 
 	for (size_t i = 0; i < report->clients.count; i++) {
 		const struct row *client = report->clients.rows[i];
+		struct stint sum = sum_stints(client->data, "key contract");
 
-		if (changes_keys(client)) {
-			ADD(&names, "\"%.60s\"", client->names[0]);
-			repeats += client->counts[NEW_KEY];
-		}
+		if (!changes_keys(sum.counts))
+			continue;
+		ADD(&names, "\"%.60s\"", client->names[0]);
+		repeats += sum.counts[NEW_KEY];
+		if (key == NULL)
+			key = options_find_at(&report->options, sum.place, "key");
 	}
-	if (names.count > 0)
+	if (names.count == 0)
+		return;
+	finding =
+		pool_printf("%s repeated %s with a new key, which a guard executes again. If these were new "
+	                    "operations, accept this.",
+	                    list_words(&names), count_of(repeats, "request"));
+	words_free(&names);
+	if (key != NULL && !is(key, "$http_idempotency_key"))
+		(void)report_add_decision(
+			report, "keys-changed", "Take the key from a value that a retry keeps",
+			pool_printf(
+				"%s Otherwise check the setting \"key %s\" first: the id of a request or a "
+				"trace is new at each try, and a proxy may set it. If that setting is right, "
+				"correct the client (docs/clients.md), and leave these lines out with "
+				"--since.",
+				finding, name_headers(key)));
+	else
 		ask_for_keys(
 			report, "keys-changed", "Have your clients keep the key for a retry",
-			pool_printf("%s repeated %s with a new key, which a guard executes again. If these "
-		                    "were new operations, accept this. Otherwise correct the client, and "
-		                    "leave these lines out with --since.",
-		                    list_words(&names), count_of(repeats, "request")));
-	words_free(&names);
+			pool_printf(
+				"%s Otherwise correct the client, and leave these lines out with --since.",
+				finding));
+}
+
+static const char *
+advise_on_failures(const struct report *report)
+{
+	size_t upstreams = 0;
+
+	for (const struct serve_option *each = report->options.first; each != NULL; each = each->next)
+		upstreams += is(each->name, "upstream");
+	if (upstreams > 1)
+		return pool_printf(
+			"Each %s gets a share of every route, so all must be copies of one service. "
+			"Give another service its own gateway.",
+			report_name_option(report, "upstream"));
+	return pool_printf("Check the address and path of %s, the API's own log, and the table of refusals.",
+	                   report_name_option(report, "upstream"));
+}
+
+static void
+judge_failures(struct report *report)
+{
+	struct words routes = {0};
+
+	for (size_t i = 0; i < report->routes.count; i++) {
+		const struct row *route = report->routes.rows[i];
+		const struct route_log *log = route->data;
+		struct stint sum;
+
+		if (log->failures < FAILURES_MIN)
+			continue;
+		sum = sum_stints(log->stints, FAILURE_CURES);
+		if (sum.failures >= FAILURES_MIN && sum.failures * FAILURE_SHARE >= sum.counts[REQUESTS] &&
+		    log->since_failure < CURED_AFTER)
+			ADD(&routes, "%s of %s on %s (%s)", count_of(sum.failures, NULL),
+			    count_of(sum.counts[REQUESTS], "request"), route->names[0], list_statuses(log));
+	}
+	if (routes.count > 0)
+		(void)report_add_decision(
+			report, "route-fails", "Find out why so many requests fail",
+			pool_printf("These failed: %s. %s If the API is meant to answer so, accept this.",
+		                    list_words(&routes), advise_on_failures(report)));
+	words_free(&routes);
 }
 
 /* The log has a path only up to its first unusual byte, and the options only up to a secret. */
@@ -194,6 +278,10 @@ report_judge_traffic(struct report *report)
 		                    report_name_option(report, "upstream"),
 		                    report_name_option(report, "upstream-host"),
 		                    report_name_option(report, "trusted-proxy")));
+	/* These decisions already name the cause of failures. */
+	if (!report_has_open(report,
+	                     "no-success outages timeout retries-blocked errors-replayed keys-missing"))
+		judge_failures(report);
 	judge_guards(report);
 	judge_clients(report);
 }

@@ -87,19 +87,47 @@ join_options(struct serve *serve)
 	return (fclose(out) == 0 && good) || out_of_memory();
 }
 
-bool
-serve_describe(struct serve *serve)
+/* A path that was found beside the file has no origin under its new value. */
+static bool
+is_from_file(const struct serve *serve, const char *name, const char *value)
 {
-	char config[PATH_MAX];
+	const char *file = serve_find_value_file(value), *place = serve_find_origin(serve, name, value);
+	size_t len = strlen(serve->config);
+
+	if (file != NULL && (strcmp(name, "store") == 0 || strcmp(name, "set") == 0))
+		place = serve_find_origin(serve, strcmp(name, "set") == 0 ? "set-file" : "store-file", file);
+	return place == NULL || (strncmp(place, serve->config, len) == 0 && place[len] == ',');
+}
+
+enum source { ANY_SOURCE, FLAGS_AND_VARIABLES, THE_FILE };
+
+static bool
+add_options(struct serve *serve, enum source source)
+{
 	bool good = true;
 
 	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
 		struct words values = serve_get_values(serve, setting);
 
 		for (size_t i = 0; good && i < values.count; i++)
-			good = add_option(serve, setting->name, values.all[i]);
+			if (source == ANY_SOURCE ||
+			    is_from_file(serve, setting->name, values.all[i]) == (source == THE_FILE))
+				good = add_option(serve, setting->name, values.all[i]);
 	}
+	return good;
+}
+
+/* The file's options follow "config".  Version 0.6.0 wrote "config" last, and reads any order. */
+bool
+serve_describe(struct serve *serve)
+{
+	char config[PATH_MAX];
+	bool good;
+
 	if (serve->has_api_words && realpath(serve->config, config) != NULL)
-		good = good && add_option(serve, "config", config);
+		good = add_options(serve, FLAGS_AND_VARIABLES) && add_option(serve, "config", config) &&
+		       add_options(serve, THE_FILE);
+	else
+		good = add_options(serve, ANY_SOURCE);
 	return good && join_options(serve);
 }

@@ -79,7 +79,7 @@ def test_the_log_the_page_the_doctor_and_the_report_give_the_same_cure(user, lin
         (warning,) = wait_until(lambda: read_status(user)["scope_warnings"])
         assert cure in warning["cure"] and warning["cure"] in user.shell("idem doctor idem.conf", 1)
         assert warning["cure"] in (user.home / "errors").read_text()
-    assert line.startswith("scope") or not re.search(r"\$|idempotency_|--(?!accept|since|state)\w", user.shell(REPORT))
+    assert line.startswith("scope") or not re.search(r"\$|idempotency_|--(?!accept|since|state)\w", re.sub("(?s)idem check .*'COUNT'", "", user.shell(REPORT)))
 
 
 @pytest.mark.parametrize("lines, expected", [

@@ -17,7 +17,7 @@ CALLER, REFUNDS = "caller header Authorization", "route POST /users/{id}/refunds
 def follow(user, code, **blanks):
     """Takes the advice of the only decision, and returns its new lines."""
     text, _ = user.decide(code)
-    assert not re.search(r"\$|idempotency_|--(?!accept|since|state)\w", text), text
+    assert not re.search(r"\$|idempotency_|--(?!accept|since|state)\w", re.sub("idem check .*'COUNT'", "", text)), text
     lines = user.report()["decisions"][0]["lines"]
     user.edit_file(lines, **blanks)
     return lines["add"]

@@ -1,0 +1,160 @@
+/*
+ * Reads the gateway's file, and compares it with logged options.
+ *
+ * Both sides go through the description of the log, so a secret is withheld on both.  Nothing here needs a
+ * running gateway, its nginx or its store.
+ */
+#include "report/file.h"
+
+#include <stdlib.h>
+
+#include "io/pool.h"
+#include "io/text.h"
+#include "report/entry.h"
+#include "report/secrets.h"
+
+/* A gateway looks for these beside its file, so their directory depends on where that is. */
+#define PATH_OPTIONS                                                                                         \
+	"log-file log-secret-file store-file set-file admin-token-file admin-tls admin-tls-key tls-cert "    \
+	"tls-key upstream-ca jwks-ca module"
+
+static bool
+put_value(struct serve *serve, const char *name, const char *value)
+{
+	const struct setting *setting = serve_find_setting(name);
+
+	if (setting == NULL)
+		return true;
+	if (setting->arity == ONE)
+		return set_text(serve_member(serve, setting), "%s", value);
+	return words_add(serve_member(serve, setting), "%s", value);
+}
+
+/* Leaves out what the log withholds as a whole, and the upstream, on which no comparison depends. */
+static bool
+put_option(struct serve *serve, const struct serve_option *option)
+{
+	const char *name = option->name, *value = masks_as_text(option->value);
+	const char *contract = serve_find_contract_name(value);
+
+	if (!words_add(&serve->given, "%s=%s", name, option->value) ||
+	    !words_add(&serve->shown, "%s=%s", name, option->value))
+		return false;
+	if (is(name, "store-file"))
+		return put_value(serve, "store", value);
+	if (is(name, "contract"))
+		return words_add(&serve->sets, "%.*scontract=%s", (int)(contract - value), value, contract);
+	if (is(name, "upstream") || (is(option->value, WITHHELD) && !is(name, "store")))
+		return true;
+	return put_value(serve, name, value);
+}
+
+/* Completes the settings as far as a plan and a comparison need them. */
+static bool
+make_serve(const struct options *options, struct serve *serve)
+{
+	bool good = put_value(serve, "upstream", "http://api") && put_value(serve, "observe", "off") &&
+	            put_value(serve, "store", "lmdb:default");
+
+	for (const struct serve_option *each = options->first; good && each != NULL; each = each->next)
+		good = put_option(serve, each);
+	if (good && !options_set_anywhere(options, "guard"))
+		good = put_value(serve, "guard", "/");
+	return good && serve_translate(serve);
+}
+
+static const char *
+name_without_directory(const char *path)
+{
+	return strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+}
+
+static void
+take_logged_directories(struct options *options, const struct options *logged)
+{
+	for (struct serve_option *each = options->first; each != NULL; each = each->next) {
+		if (!names_have(PATH_OPTIONS, each->name) || options_have(logged, each))
+			continue;
+		for (const struct serve_option *old = logged->first; old != NULL; old = old->next)
+			if (is(old->name, each->name) &&
+			    is(name_without_directory(old->value), name_without_directory(each->value)))
+				each->value = old->value;
+	}
+}
+
+/* The options before "config" are from flags and variables, and override the file. */
+static bool
+read_options(const char *path, const struct options *logged, struct options *options)
+{
+	struct serve serve = {0};
+	bool good = true;
+
+	for (const struct serve_option *each = logged->first; good && !is(each->name, "config");
+	     each = each->next)
+		good = put_value(&serve, each->name, each->value);
+	good = good && serve_read_file(path, &serve);
+	if (serve.store_file != NULL) {
+		free(serve.store);
+		serve.store = NULL;
+	}
+	serve.has_api_words = false; /* the path of the file is no setting */
+	good = good && serve_describe(&serve) && options_read_logged(options, serve.description);
+	serve_free(&serve);
+	take_logged_directories(options, logged);
+	return good;
+}
+
+bool
+file_is_marked_in(const struct options *logged)
+{
+	for (const struct serve_option *each = logged->first; each != NULL; each = each->next)
+		if (is(each->name, "config"))
+			return each->next != NULL;
+	return false;
+}
+
+const struct file *
+file_read(const char *path, const struct options *logged)
+{
+	struct file *file = pool_alloc(sizeof *file);
+
+	file->path = path;
+	if (read_options(path, logged, &file->options) && make_serve(&file->options, &file->serve) &&
+	    plan_make(&file->plan, &file->serve))
+		return file;
+	plan_free(&file->plan);
+	serve_free(&file->serve);
+	return NULL;
+}
+
+bool
+file_compare(const struct file *file, const struct options *logged, struct comparison *ret_comparison)
+{
+	struct serve running = {0};
+	bool good;
+
+	*ret_comparison = (struct comparison){0};
+	good = make_serve(logged, &running) &&
+	       serve_compare(&running, &file->serve, UINT64_MAX, ret_comparison);
+	serve_free(&running);
+	return good;
+}
+
+const char *
+file_find_key_demand(const struct file *file, const char *method, const char *path)
+{
+	struct block block = plan_match(&file->plan, method, masks_as_text(without_secrets(path)));
+	char *methods = NULL, *required = NULL;
+	bool demands;
+
+	if (!plan_get_value(&block, "idempotency_methods", plan_find_default(&block, "methods"), &methods) ||
+	    !plan_get_value(&block, "idempotency_required", "on", &required))
+		exit_without_memory();
+	demands = block.guarded && names_have(methods, method) && is(required, "on") &&
+	          !plan_stops_double_submits(&block);
+	free(methods);
+	free(required);
+	if (!demands)
+		return NULL;
+	return block.line != NULL ? restore_masks(block.line->name) : path;
+}

@@ -1,0 +1,25 @@
+/* The gateway's file as it is now, which may differ from what the gateway ran with. */
+#ifndef IDEM_CLI_REPORT_FILE_H
+#define IDEM_CLI_REPORT_FILE_H
+
+#include "report/options.h"
+#include "serve/compare.h"
+#include "serve/plan.h"
+
+struct file {
+	const char *path;
+	struct options options; /* as a gateway would log them, with its flags and variables */
+	struct serve serve;
+	struct plan plan;
+};
+
+/* Tells whether these logged options say which of them came from a file. */
+bool file_is_marked_in(const struct options *logged);
+/* Reads the file as the gateway that has logged these options would.  Returns NULL after printing why. */
+const struct file *file_read(const char *path, const struct options *logged);
+/* Compares logged options with the file.  Call comparison_free() in either case.  False, said why. */
+bool file_compare(const struct file *file, const struct options *logged, struct comparison *ret_comparison);
+/* Returns the route or prefix at which the file refuses this request without a key, or NULL. */
+const char *file_find_key_demand(const struct file *file, const char *method, const char *path);
+
+#endif
