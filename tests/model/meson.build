@@ -34,7 +34,7 @@ foreach name : [
     command: [python, '@INPUT0@', name, '@INPUT1@', '@OUTPUT@'])
   planted = executable('model_' + name, mutant,
     objects: model.extract_all_objects(recursive: false),
-    include_directories: public_include,
+    include_directories: [public_include, include_directories('../../src/engine')],
     c_args: '-Wno-unused-function')
   test('model finds ' + name + ' by chance', planted, args: ['find', 'random', '1', '200000'],
     suite: ['model', 'planted', 'extra'])
