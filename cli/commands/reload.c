@@ -59,7 +59,7 @@ ask(const char *dir, enum control_request request, bool prints_lines, enum contr
 static int
 reload_one(const char *dir)
 {
-	enum control_request request = options.dry_run ? CONTROL_COMPARE
+	enum control_request request = options.dry_run ? CONTROL_TRY
 	                               : options.yes   ? CONTROL_FORCE
 	                                               : CONTROL_RELOAD;
 	enum control_result result;
@@ -69,7 +69,7 @@ reload_one(const char *dir)
 	if (result == CONTROL_RISKY && !options.dry_run) {
 		if (isatty(STDIN_FILENO) == 0)
 			say("nothing was reloaded; to reload all the same, pass --yes");
-		else if (agreed(false, "Reload all the same?") && !ask(dir, CONTROL_FORCE, false, &result))
+		else if (agreed(false, "Reload all the same?") && !ask(dir, CONTROL_CONFIRM, false, &result))
 			return EXIT_STORE;
 		if (result == CONTROL_RISKY)
 			say("correct the file now, because a restart or a SIGHUP would load it as it is");
@@ -95,8 +95,11 @@ reload_all(const struct words *dirs, const char *config)
 		    dirs->count);
 		return EXIT_USAGE;
 	}
-	for (size_t i = 0; code == EXIT_DONE && i < dirs->count; i++)
-		code = reload_one(dirs->all[i]);
+	for (size_t i = 0; i < dirs->count; i++) {
+		int own = reload_one(dirs->all[i]);
+
+		code = own > code ? own : code;
+	}
 	return code;
 }
 
@@ -131,7 +134,7 @@ const struct command command_reload = {
 		"Example:\n"
 		"  idem reload /etc/idem/idem.conf",
 	.options = {{"config", 'c', "FILE", "The same as the argument", .take = take_file},
-                    {"dry-run", 'n', NULL, "Only print the changed lines and their risks",
+                    {"dry-run", 'n', NULL, "Only check the file, and print the changed lines and their risks",
                      .flag = &options.dry_run},
                     {"yes", 'y', NULL, "Reload even if retries would be executed again",
                      .flag = &options.yes}},

@@ -204,7 +204,8 @@ check_loaded(struct findings *findings, const struct serve *serve)
 	if (gateways > 0)
 		found_ok(findings, "the running gateway has loaded %s", serve->config);
 	else
-		found_ok(findings, "no gateway of this user runs %s here, so only the file is checked",
+		found_ok(findings,
+		         "only the file is checked, because no gateway of this user and TMPDIR runs %s",
 		         serve->config);
 }
 

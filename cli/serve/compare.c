@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "io/text.h"
+#include "stores/address.h"
 
 #define LINES_NAMED 3
 
@@ -35,7 +36,10 @@ list_missing(const struct serve *all, const struct serve *others, struct words *
 
 		if (lookup_get(&present, option, strlen(option)) == NULL &&
 		    strncmp(option, "config=", strlen("config=")) != 0)
-			good = add_line(lines, all->shown.all[i]);
+			good = strcmp(all->shown.all[i], "store=" WITHHELD) == 0
+			               ? words_add(lines, "store %s " WITHHELD,
+			                           PUBLIC_ADDRESS(option + strlen("store=")))
+			               : add_line(lines, all->shown.all[i]);
 	}
 	lookup_free(&present);
 	return good;
@@ -46,8 +50,10 @@ serve_compare(const struct serve *running, const struct serve *next, uint64_t ch
               struct comparison *ret_comparison)
 {
 	*ret_comparison = (struct comparison){0};
-	return list_missing(running, next, &ret_comparison->removed) &&
-	       list_missing(next, running, &ret_comparison->added) &&
+	if (!list_missing(running, next, &ret_comparison->removed) ||
+	    !list_missing(next, running, &ret_comparison->added))
+		return false;
+	return ret_comparison->removed.count + ret_comparison->added.count == 0 ||
 	       serve_find_risks(running, next, changed_ago_ms, ret_comparison);
 }
 

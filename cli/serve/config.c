@@ -201,9 +201,9 @@ put_admin(FILE *out, const struct plan *plan)
 	return true;
 }
 
-/* For "idem health" and generation.c.  The rules of http{} are for the API's clients. */
+/* For "idem health".  The rules of http{} are for the API's clients. */
 static void
-put_health(FILE *out, const char *dir, unsigned generation)
+put_health(FILE *out, const char *dir)
 {
 	char address[sizeof "unix:" + 107]; /* the path of a socket is no longer */
 
@@ -212,9 +212,6 @@ put_health(FILE *out, const char *dir, unsigned generation)
 		return;
 	(void)fputs("\n    server {\n", out);
 	put_directive(out, 2, "listen", address);
-	if (snprintf(address, sizeof address, "unix:%s/" GENERATION_SOCKET, dir, generation) <
-	    (int)sizeof address)
-		put_directive(out, 2, "listen", address);
 	(void)fputs("        access_log off;\n"
 	            "        allow all;\n"
 	            "        satisfy any;\n"
@@ -303,7 +300,7 @@ put_all(FILE *out, const struct plan *plan, const char *dir)
 	if (!put_server(out, plan) || !put_admin(out, plan))
 		return false;
 	put_status(out, plan);
-	put_health(out, dir, plan->serve->generation);
+	put_health(out, dir);
 	(void)fputs("}\n", out);
 	return true;
 }

@@ -3,6 +3,7 @@
 #include "serve/control.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -14,6 +15,7 @@
 #include "io/text.h"
 
 #define CLIENT_PATIENCE_S 2
+#define COMPARISON_PATIENCE_S 10
 /* A reload may wait for an issuer's keys, for the upstream's name, and for nginx. */
 #define GATEWAY_PATIENCE_S 120
 
@@ -75,7 +77,8 @@ is_owner(int client)
 static int
 divert_messages(void)
 {
-	int file = memfd_create("messages", MFD_CLOEXEC), kept = file != -1 ? dup(STDERR_FILENO) : -1;
+	int file = memfd_create("messages", MFD_CLOEXEC),
+	    kept = file != -1 ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
 
 	if (kept != -1 && (fflush(stderr) != 0 || dup2(file, STDERR_FILENO) == -1)) {
 		(void)close(kept);
@@ -135,6 +138,8 @@ control_serve(int listener,
               void *data)
 {
 	int client = accept4(listener, NULL, NULL, SOCK_CLOEXEC), kept;
+	static const char requests[] = {CONTROL_COMPARE, CONTROL_TRY, CONTROL_RELOAD, CONTROL_FORCE,
+	                                CONTROL_CONFIRM};
 	struct control_answer answer = {0};
 	char request;
 	bool good;
@@ -142,15 +147,15 @@ control_serve(int listener,
 	if (client == -1)
 		return;
 	if (!is_owner(client) || !set_patience(client, CLIENT_PATIENCE_S) ||
-	    recv(client, &request, 1, 0) != 1 ||
-	    (request != CONTROL_COMPARE && request != CONTROL_RELOAD && request != CONTROL_FORCE)) {
+	    recv(client, &request, 1, 0) != 1 || memchr(requests, request, sizeof requests) == NULL) {
 		(void)close(client);
 		return;
 	}
 	kept = divert_messages();
 	answer.result = obey(data, (enum control_request)request, &answer.comparison);
 	good = kept == -1 || collect_messages(kept, &answer.messages);
-	for (size_t i = 0; request != CONTROL_COMPARE && i < answer.messages.count; i++)
+	for (size_t i = 0; !control_only_looks((enum control_request)request) && i < answer.messages.count;
+	     i++)
 		(void)fprintf(stderr, "%s\n", answer.messages.all[i]);
 	if (!send_answer(client, &answer) || !good)
 		say("cannot answer \"idem reload\" in full: %s", strerror(errno));
@@ -192,7 +197,8 @@ control_ask(const char *dir, enum control_request request, struct control_answer
 	bool good;
 
 	*ret_answer = (struct control_answer){0};
-	good = in != NULL && set_patience(fd, GATEWAY_PATIENCE_S) &&
+	good = in != NULL &&
+	       set_patience(fd, request == CONTROL_COMPARE ? COMPARISON_PATIENCE_S : GATEWAY_PATIENCE_S) &&
 	       send(fd, &(char){(char)request}, 1, MSG_NOSIGNAL) == 1 && read_answer(in, ret_answer);
 	error = errno;
 	if (in != NULL)
@@ -201,6 +207,19 @@ control_ask(const char *dir, enum control_request request, struct control_answer
 		(void)close(fd);
 	errno = error;
 	return good;
+}
+
+static const char *
+advise_reload(const struct comparison *comparison)
+{
+	if (comparison->risks.count > 0)
+		return "first correct what follows, and then run \"idem reload\"";
+	for (size_t i = 0; i < comparison->removed.count; i++)
+		if (strstr(comparison->removed.all[i], "required off") != NULL ||
+		    strstr(comparison->removed.all[i], "required=off") != NULL)
+			return "ask \"idem report\" whether all clients send keys, and then run \"idem "
+			       "reload\"";
+	return "run \"idem reload\"";
 }
 
 static void
@@ -216,7 +235,7 @@ tell_difference(const struct control_answer *answer, const char *config,
 	} else if (comparison->removed.count + comparison->added.count > 0 &&
 	           comparison_sum_up(comparison, &text) &&
 	           set_text(&text, "the running gateway has not loaded %s: %s", config, text)) {
-		tell(data, text, "run \"idem reload\"");
+		tell(data, text, advise_reload(comparison));
 	}
 	for (size_t i = 0; i < comparison->risks.count; i++)
 		if (set_text(&text, "with this file, %s", comparison->risks.all[i]))

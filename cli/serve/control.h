@@ -13,9 +13,17 @@
 
 enum control_request {
 	CONTROL_COMPARE = 'c',
+	CONTROL_TRY = 't',    /* nginx checks the files too */
 	CONTROL_RELOAD = 'r', /* unless retries would run again */
 	CONTROL_FORCE = 'f',
+	CONTROL_CONFIRM = 'y', /* likewise, if nothing has changed since the last refusal */
 };
+
+static inline bool
+control_only_looks(enum control_request request)
+{
+	return request == CONTROL_COMPARE || request == CONTROL_TRY;
+}
 
 enum control_result {
 	CONTROL_DONE = '0',

@@ -19,8 +19,11 @@ takes_request(const struct route_location *location, const char *method, const c
 struct block
 plan_match(const struct plan *plan, const char *method, const char *path)
 {
+	struct idem_route_digest digest = idem_route_digest_path(idem_bytes_of(path), idem_bytes_of(path));
+
 	for (size_t i = 0; i < plan->route_count; i++)
-		if (takes_request(&plan->routes[i], method, path))
+		if (idem_route_may_match(plan->routes[i].digest, digest) &&
+		    takes_request(&plan->routes[i], method, path))
 			return plan->routes[i].block;
 	return plan_get_route(plan, path, true);
 }

@@ -1,13 +1,14 @@
 /*
- * Learns what has become of a reload, because nginx answers no signal.
+ * Learns what has become of a reload, because nginx answers no signal.  nginx/gateway/generation.c is the
+ * other end.
  *
- * Its master renames a file when it has taken or refused the configuration; see nginx/gateway/state.c.  And
- * each configuration listens on a socket of its own, which refuses connections once the last of its workers
- * has stopped accepting.
+ * nginx's master removes the file "reloading" when it has taken the configuration, or renames it to
+ * "refused".  And each configuration locks the file "generation" until its last worker has stopped accepting.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -18,7 +19,25 @@
 #define PATIENCE_MS 30000
 #define POLL_MS 5
 
-#define OLD_SOCKET "old"
+/* Returns the descriptor of a new, empty file; or -1, said why. */
+static int
+replace_file(const char *path)
+{
+	int fd = unlink(path) == 0 || errno == ENOENT ? open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600) : -1;
+
+	if (fd == -1)
+		say("%s: %s", path, strerror(errno));
+	return fd;
+}
+
+int
+serve_new_generation(const char *dir)
+{
+	char path[PATH_MAX + 16];
+
+	(void)snprintf(path, sizeof path, "%s/generation", dir);
+	return replace_file(path);
+}
 
 /* A stop must not wait, and neither must the end of nginx. */
 static bool
@@ -32,54 +51,49 @@ can_wait(pid_t nginx, uint64_t until_ms)
 }
 
 static bool
-has_old_workers(const char *dir)
+ask_nginx(const char *dir, pid_t nginx, uint64_t until_ms)
 {
-	int fd = serve_open_socket(dir, OLD_SOCKET, false);
+	char asked[PATH_MAX + 16], refused[PATH_MAX + 16];
+	int marker;
 
-	return fd != -1 && close(fd) == 0;
-}
-
-static bool
-ask_nginx(const char *dir, int place, pid_t nginx)
-{
-	uint64_t until_ms = serve_now_ms() + PATIENCE_MS;
-	int marker = openat(place, "reloading", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-
-	if (marker == -1 || close(marker) == -1 || kill(nginx, SIGHUP) == -1) {
+	(void)snprintf(asked, sizeof asked, "%s/reloading", dir);
+	(void)snprintf(refused, sizeof refused, "%s/refused", dir);
+	marker = replace_file(asked);
+	if (marker == -1)
+		return false;
+	if (close(marker) == -1 || kill(nginx, SIGHUP) == -1) {
 		say("cannot signal nginx: %s", strerror(errno));
 		return false;
 	}
-	while (faccessat(place, "reloading", F_OK, 0) == 0 && can_wait(nginx, until_ms))
+	while (access(asked, F_OK) == 0 && can_wait(nginx, until_ms))
 		;
-	if (unlinkat(place, "refused", 0) == 0) {
+	if (unlink(asked) == 0)
+		say("nginx has not confirmed the reload, and may still carry it out: see the gateway's log, "
+		    "and reload again");
+	else if (unlink(refused) == 0)
 		say("nginx refused the configuration, and the gateway's log says why; perhaps a new port is "
 		    "in use, or a memory store has a new size");
-		return false;
-	}
-	if (unlinkat(place, "reloading", 0) == 0 && !serve_is_stop_pending())
-		say("nginx has not confirmed the reload; see the gateway's log");
-	while (has_old_workers(dir) && can_wait(nginx, until_ms))
-		;
-	return true;
+	else
+		return true;
+	return false;
 }
 
 bool
-serve_switch_generation(const char *dir, pid_t nginx, unsigned generation)
+serve_switch_generation(const char *dir, pid_t nginx, int *generation)
 {
-	int place = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	char name[32];
-	bool good;
+	uint64_t until_ms = serve_now_ms() + PATIENCE_MS;
+	int next = serve_new_generation(dir);
 
-	if (place == -1) {
-		say("%s: %s", dir, strerror(errno));
+	if (next == -1)
+		return false;
+	if (!ask_nginx(dir, nginx, until_ms)) {
+		(void)close(next);
 		return false;
 	}
-	/* nginx removes the socket's name at once.  It has none if its path would be too long. */
-	(void)snprintf(name, sizeof name, GENERATION_SOCKET, generation);
-	if (linkat(place, name, place, OLD_SOCKET, 0) == -1 && errno != ENOENT)
-		say("cannot wait for nginx's old workers: %s", strerror(errno));
-	good = ask_nginx(dir, place, nginx);
-	(void)unlinkat(place, OLD_SOCKET, 0);
-	(void)close(place);
-	return good;
+	while (flock(*generation, LOCK_EX | LOCK_NB) == -1 && errno == EWOULDBLOCK &&
+	       can_wait(nginx, until_ms))
+		;
+	(void)close(*generation);
+	*generation = next;
+	return true;
 }

@@ -112,8 +112,9 @@ add_route_location(struct plan *plan, const struct route *line, const char *path
 		each->next = next;
 		next = each;
 	}
-	all[plan->route_count++] =
-		(struct route_location){plan_get_line(plan, line, own), own, path != line->pattern, false};
+	all[plan->route_count++] = (struct route_location){plan_get_line(plan, line, own), own,
+	                                                   idem_route_digest_pattern(line->pattern),
+	                                                   path != line->pattern, false};
 	return true;
 }
 

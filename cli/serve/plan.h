@@ -9,6 +9,7 @@
 #ifndef IDEM_CLI_SERVE_PLAN_H
 #define IDEM_CLI_SERVE_PLAN_H
 
+#include "formats/route.h"
 #include "http/defaults.h"
 #include "serve/serve.h"
 
@@ -48,6 +49,7 @@ struct block {
 struct route_location {
 	struct block block;
 	struct directive *own;
+	struct idem_route_digest digest; /* of its line's pattern */
 	bool is_partial;
 	bool is_for_edits; /* it has the methods EDITS in the place of those of its line */
 };

@@ -15,6 +15,9 @@
 
 #define METHODS "POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK"
 
+/* Clients commonly wait this long before they give a request up. */
+#define TTL_MIN_MS 60000
+
 /* No pattern has this text in a segment. */
 #define SAMPLE "<>"
 
@@ -27,6 +30,8 @@ enum {
 	FORMER_KEY,
 	NAMESPACE,
 	BODY_RULES,
+	CALLS,
+	KEY_FORMAT,
 	TTL,
 	VALUES
 };
@@ -44,9 +49,25 @@ struct search {
 	struct plan running, next;
 	uint64_t changed_ago_ms;
 	struct comparison *comparison;
-	struct lookup cures; /* that were given */
-	const char *name;    /* of the sample's route */
+	struct lookup cures;          /* that were given */
+	const char *method, *pattern; /* of the sample */
 };
+
+/* The list has words such as POST and DELETE=/orders. */
+static bool
+lists_request(const char *list, const char *method, const char *path)
+{
+	size_t name = strlen(method);
+
+	for (size_t len; *list != '\0'; list += len + strspn(list + len, " ")) {
+		len = strcspn(list, " ");
+		if (strncmp(list, method, name) == 0 &&
+		    (len == name ||
+		     (list[name] == '=' && strncmp(path, list + name + 1, len - name - 1) == 0)))
+			return true;
+	}
+	return false;
+}
 
 static bool
 read_handling(const struct plan *plan, const char *method, const char *path, struct handling *handling)
@@ -67,6 +88,8 @@ read_handling(const struct plan *plan, const char *method, const char *path, str
 		[FORMER_KEY] = {"idempotency_former_key", "off"},
 		[NAMESPACE] = {"idempotency_namespace", "off"},
 		[BODY_RULES] = {"idempotency_fingerprint_body", ""},
+		[CALLS] = {"idempotency_jsonrpc", "off"},
+		[KEY_FORMAT] = {"idempotency_key_format", "any"},
 		[TTL] = {"idempotency_ttl", plan_find_default(&block, "ttl")},
 	};
 
@@ -75,8 +98,7 @@ read_handling(const struct plan *plan, const char *method, const char *path, str
 	for (size_t i = 0; i < VALUES; i++)
 		if (!plan_get_value(&block, rows[i].name, rows[i].usual, &handling->values[i]))
 			return false;
-	handling->is_guarded =
-		block.guarded && is_listed(handling->values[METHOD_LIST], method, strlen(method));
+	handling->is_guarded = block.guarded && lists_request(handling->values[METHOD_LIST], method, path);
 	return true;
 }
 
@@ -102,8 +124,8 @@ add_risk(struct search *search, const char *what, const char *cure)
 	if (lookup_get(&search->cures, cure, strlen(cure)) != NULL)
 		return true;
 	if (!lookup_set(&search->cures, cure, strlen(cure), search) ||
-	    !words_add(&found->risks, "%s %s, so retries of earlier requests are executed again",
-	               search->name, what) ||
+	    !words_add(&found->risks, "%s %s %s, so retries of earlier requests are executed again",
+	               search->method, search->pattern, what) ||
 	    !words_add(&found->cures, "%s", cure))
 		return false;
 	for (size_t i = 0; i < 2; i++) {
@@ -119,12 +141,13 @@ static bool
 add_former_line(struct search *search, const char *what, const char *name, const char *value,
                 const struct route *route)
 {
+	const char *shown = secrets_are_in(value) || strchr(value, '?') != NULL ? "OLD-VALUE" : value;
 	char *cure = NULL;
 	bool good =
 		route != NULL
 			? set_text(&cure, "add %s=\"%s\" to the line \"route %s\", and keep it for one ttl",
-	                           name, value, route->name)
-			: set_text(&cure, "add the line \"%s %s\", and keep it for one ttl", name, value);
+	                           name, shown, route->name)
+			: set_text(&cure, "add the line \"%s %s\", and keep it for one ttl", name, shown);
 
 	good = good && add_risk(search, what, cure);
 	free(cure);
@@ -174,6 +197,31 @@ keeps_lookup(const struct handling *old, const struct handling *new)
 	return true;
 }
 
+/* Returns the arguments of the "set" or token-claim that gives a variable its value, or "". */
+static const char *
+find_source(const struct block *block, const char *variable, size_t len)
+{
+	for (const struct directive *each = block->first; each != NULL; each = each->next)
+		if ((is_same(each->name, "set") || is_same(each->name, "idempotency_token_claim")) &&
+		    strncmp(each->value, variable, len) == 0 && each->value[len] == ' ' &&
+		    plan_applies(each, block))
+			return each->value;
+	return "";
+}
+
+static bool
+keeps_sources(const struct handling *old, const struct handling *new)
+{
+	for (const char *at = old->values[SCOPE]; (at = strchr(at, '$')) != NULL; at++) {
+		size_t len = 1 + strspn(at + 1, VARIABLE_LETTERS);
+		const char *now = find_source(&new->block, at, len);
+
+		if (now[0] != '\0' && !is_same(now, find_source(&old->block, at, len)))
+			return false;
+	}
+	return true;
+}
+
 static bool
 knows_scope(const struct handling *handling, const char *scope)
 {
@@ -204,6 +252,10 @@ compare_callers(struct search *search, const struct handling *old, const struct 
 		return add_risk(
 			search, what,
 			"keep the old issuer or whoami, unless the new one gives each user the same name");
+	if (!keeps_sources(old, new))
+		return add_risk(
+			search, what,
+			"give the new value a variable of its own, and keep the old scope as former-scope");
 	if (!is_same(old->values[FALLBACK_SCOPE], "off") &&
 	    !is_same_scope(old->values[FALLBACK_SCOPE], new->values[FALLBACK_SCOPE]) &&
 	    !knows_scope(new, old->values[FALLBACK_SCOPE]))
@@ -218,19 +270,15 @@ compare_callers(struct search *search, const struct handling *old, const struct 
 
 /* ---- keys ---- */
 
-/* Tells whether a key with alternatives, as in "A or B", has all those of the old one. */
+/* The first alternative that a request has is its key.  So only those after the old ones change no request's
+ * key. */
 static bool
 has_alternatives(const char *key, const char *old)
 {
 	size_t len = strlen(old);
 
-	for (const char *at = key; at != NULL; at = strstr(at, " or ")) {
-		at += at > key ? strlen(" or ") : 0;
-		if (strncmp(at, old, len) == 0 &&
-		    (at[len] == '\0' || strncmp(at + len, " or ", strlen(" or ")) == 0))
-			return true;
-	}
-	return false;
+	return strncmp(key, old, len) == 0 &&
+	       (key[len] == '\0' || strncmp(key + len, " or ", strlen(" or ")) == 0);
 }
 
 static bool
@@ -262,10 +310,14 @@ compare_keys(struct search *search, const struct handling *old, const struct han
 	    !is_same(old->values[BODY_RULES], new->values[BODY_RULES]))
 		return add_risk(search, "reads its events' bodies in another way",
 		                "change fingerprint-body only while no event is pending");
+	if ((strstr(old->values[KEY_FORMAT], "nocase") == NULL) !=
+	    (strstr(new->values[KEY_FORMAT], "nocase") == NULL))
+		return add_risk(search, "treats capitals in keys in another way",
+		                "change nocase only while no client uses capitals");
 	if (knows_key(new, key))
 		return true;
 	if (strchr(key, '=') != NULL || strchr(key, ' ') != NULL)
-		return add_risk(search, what, "keep the old key as an alternative, as in \"key NEW or OLD\"");
+		return add_risk(search, what, "keep the old key first, as in \"key OLD or NEW\"");
 	good = plain_spell_headers(key, &spelled) &&
 	       add_former_line(search, what, "former-key", spelled,
 	                       has_own_key(old) || has_own_key(new) ? new->block.line : NULL);
@@ -305,20 +357,72 @@ have_same_option(const char *one, const char *other, const char *name)
 	       memcmp(values[0], values[1], strcspn(values[0], "&")) == 0;
 }
 
-/* A password, a size or a timeout does not change where the keys are. */
+/* Copies the address without what cannot move the keys: a password, options, a final slash and database 0. */
+static void
+name_place(const char *uri, char place[ADDRESS_MAX])
+{
+	size_t len = strlen(idem_address_public(uri, SIZE_MAX, place));
+
+	if (strncmp(uri, "redis", strlen("redis")) == 0 && len > 2 && is_same(place + len - 2, "/0"))
+		len -= 2;
+	while (len > 0 && place[len - 1] == '/')
+		len--;
+	place[len] = '\0';
+}
+
+/* PostgreSQL's default database has the user's name. */
+static bool
+has_same_default_database(const char *one, const char *other, const char *place)
+{
+	const char *host = strstr(place, "://");
+
+	if (strncmp(one, "postgres", strlen("postgres")) != 0 || host == NULL ||
+	    strchr(host + 3, '/') != NULL || strstr(one, "dbname=") != NULL)
+		return true;
+	return strncmp(one, other,
+	               (size_t)(host - place) + 3 + strcspn(one + (host - place) + 3, ":@") + 1) == 0 ||
+	       (strchr(one, '@') == NULL && strchr(other, '@') == NULL);
+}
+
 static bool
 is_same_store(const char *one, const char *other)
 {
-	static const char *const places[] = {
+	static const char *const options[] = {
 		"prefix=", "schema=", "host=", "port=", "dbname=", "service=", "db="};
+	char place[ADDRESS_MAX], other_place[ADDRESS_MAX];
 
-	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
-		if (!have_same_option(one, other, places[i]))
+	for (size_t i = 0; i < sizeof options / sizeof *options; i++)
+		if (!have_same_option(one, other, options[i]))
 			return false;
-	return is_same(PUBLIC_ADDRESS(one), PUBLIC_ADDRESS(other));
+	name_place(one, place);
+	name_place(other, other_place);
+	return is_same(place, other_place) && has_same_default_database(one, other, place);
 }
 
 /* ---- samples ---- */
+
+/* With JSON-RPC, only the calls of the listed methods are guarded. */
+static bool
+keeps_calls(const char *old, const char *new)
+{
+	if (is_same(new, "off") || is_same(old, "off"))
+		return is_same(new, old);
+	for (size_t len; *old != '\0'; old += len + strspn(old + len, " ")) {
+		len = strcspn(old, " ");
+		if (!is_listed(new, old, len))
+			return false;
+	}
+	return true;
+}
+
+static bool
+cuts_ttl_short(const struct handling *old, const struct handling *new)
+{
+	uint64_t old_ms, new_ms;
+
+	return idem_read_time(old->values[TTL], &old_ms) && idem_read_time(new->values[TTL], &new_ms) &&
+	       new_ms < old_ms && new_ms <= TTL_MIN_MS;
+}
 
 static bool
 compare_handlings(struct search *search, const struct handling *old, const struct handling *new)
@@ -327,12 +431,19 @@ compare_handlings(struct search *search, const struct handling *old, const struc
 		return true;
 	if (!new->is_guarded) {
 		char *cure = NULL;
-		bool good = set_text(&cure, "keep %s until its clients no longer retry", search->name) &&
+		bool good = set_text(&cure, "keep guarding %s until its clients no longer retry",
+		                     search->pattern) &&
 		            add_risk(search, "is no longer guarded", cure);
 
 		free(cure);
 		return good;
 	}
+	if (!keeps_calls(old->values[CALLS], new->values[CALLS]))
+		return add_risk(search, "guards other JSON-RPC methods",
+		                "keep the old methods in jsonrpc until their clients no longer retry");
+	if (cuts_ttl_short(old, new) &&
+	    !add_risk(search, "keeps its keys for a minute or less", "set a ttl such as 24h"))
+		return false;
 	if (new->is_observed)
 		return add_risk(search, "is only observed",
 		                "keep \"observe off\", unless the guard itself does harm");
@@ -349,36 +460,16 @@ compare_handlings(struct search *search, const struct handling *old, const struc
 }
 
 static bool
-compare_request(struct search *search, const char *method, const char *path, const char *pattern)
+compare_request(struct search *search, const char *method, const char *path)
 {
 	struct handling old = {0}, new = {0};
-	char *name = NULL;
 	bool good = read_handling(&search->running, method, path, &old) &&
-	            read_handling(&search->next, method, path, &new) &&
-	            set_text(&name, "%s %s", method, pattern);
+	            read_handling(&search->next, method, path, &new);
 
-	search->name = name;
+	search->method = method;
 	good = good && compare_handlings(search, &old, &new);
-	free(name);
 	free_handling(&old);
 	free_handling(&new);
-	return good;
-}
-
-/* Makes a path that the pattern matches. */
-static bool
-make_sample(const char *pattern, char **path)
-{
-	bool good = set_text(path, "%s", "");
-
-	for (size_t len; good && *pattern != '\0'; pattern += len) {
-		bool is_parameter =
-			*pattern == '{' || *pattern == '*' || (*pattern == ':' && pattern[-1] == '/');
-
-		len = !is_parameter ? 1 : *pattern == '{' ? strcspn(pattern, "}") + 1 : strcspn(pattern, "/");
-		good = is_parameter ? set_text(path, "%s" SAMPLE, *path)
-		                    : set_text(path, "%s%c", *path, *pattern);
-	}
 	return good;
 }
 
@@ -388,32 +479,90 @@ compare_methods(struct search *search, const char *methods, const char *path, co
 	char method[sizeof "PROPPATCH"];
 	bool good = true;
 
+	search->pattern = pattern;
 	for (size_t len; good && *methods != '\0'; methods += len + (methods[len] != '\0')) {
 		len = strcspn(methods, " ,");
 		(void)snprintf(method, sizeof method, "%.*s", (int)len, methods);
-		good = compare_request(search, method, path, pattern);
+		good = compare_request(search, method, path);
 	}
 	return good;
 }
 
+/* Makes a path that the pattern matches.  If both can match one, it also matches the other, whose text fills
+ * the parameters. */
 static bool
-compare_samples(struct search *search, const struct plan *plan)
+make_sample(const char *pattern, const char *other, char **path)
+{
+	struct idem_route_segment own = {0}, theirs = {0};
+	bool good = set_text(path, "%s", "");
+
+	while (good) {
+		bool has_own = idem_route_next(&pattern, &own), has_theirs = idem_route_next(&other, &theirs);
+		const struct idem_route_segment *chosen =
+			has_theirs && theirs.kind < own.kind ? &theirs : &own;
+
+		if (!has_own && (!has_theirs || own.kind != IDEM_ROUTE_REST))
+			break;
+		if (!has_own)
+			chosen = &theirs;
+		good = set_text(path, "%s/%.*s%s%.*s", *path, (int)chosen->before.len,
+		                chosen->before.len > 0 ? (const char *)chosen->before.data : "",
+		                chosen->kind != IDEM_ROUTE_TEXT ? SAMPLE : "", (int)chosen->after.len,
+		                chosen->after.len > 0 ? (const char *)chosen->after.data : "");
+	}
+	return good && (**path != '\0' || set_text(path, "/"));
+}
+
+/* A route that only one plan has can also take a part of a route that both have. */
+static bool
+compare_route(struct search *search, const struct route *route, const struct plan *other, bool is_changed)
+{
+	struct idem_route_digest digest = idem_route_digest_pattern(route->pattern);
+	char *path = NULL;
+	bool good = make_sample(route->pattern, "", &path) &&
+	            compare_methods(search, route->methods, path, route->pattern);
+
+	for (size_t i = 0; good && is_changed && i < other->route_count; i++)
+		if (idem_route_may_match(other->routes[i].digest, digest))
+			good = make_sample(route->pattern, other->routes[i].block.line->pattern, &path) &&
+			       compare_methods(search, route->methods, path, route->pattern);
+	free(path);
+	return good;
+}
+
+static bool
+compare_prefix(struct search *search, const char *prefix, size_t len)
 {
 	char *path = NULL, *pattern = NULL;
-	bool good = true;
+	bool good = set_text(&path, "%.*s" SAMPLE, (int)len, prefix) &&
+	            set_text(&pattern, "%.*s*", (int)len, prefix) &&
+	            compare_methods(search, METHODS, path, pattern);
+
+	free(path);
+	free(pattern);
+	return good;
+}
+
+static bool
+compare_samples(struct search *search, const struct plan *plan, const struct plan *other)
+{
+	struct lookup kept = {0};
+	bool good = lookup_add_words(&kept, &other->serve->routes);
 
 	for (size_t i = 0; good && i < plan->serve->routes.count; i++) {
 		const struct route *route = &plan->serve->sorted_routes[i];
 
-		good = make_sample(route->pattern, &path) &&
-		       compare_methods(search, route->methods, path, route->pattern);
+		good = compare_route(search, route, other,
+		                     lookup_get(&kept, route->text, strlen(route->text)) == NULL);
 	}
+	lookup_free(&kept);
 	for (size_t i = 0; good && i < plan->paths.count; i++)
-		good = set_text(&path, "%s" SAMPLE, plan->paths.all[i]) &&
-		       set_text(&pattern, "%s*", plan->paths.all[i]) &&
-		       compare_methods(search, METHODS, path, pattern);
-	free(path);
-	free(pattern);
+		good = compare_prefix(search, plan->paths.all[i], strlen(plan->paths.all[i]));
+	for (const struct directive *each = plan->all; each < plan->all + plan->count; each++)
+		for (const char *at = each->value;
+		     good && is_same(each->name, "idempotency_methods") && (at = strchr(at, '=')) != NULL;
+		     at++)
+			good = compare_prefix(search, at + 1, strcspn(at + 1, " "));
 	return good;
 }
 
@@ -423,7 +572,8 @@ serve_find_risks(const struct serve *running, const struct serve *next, uint64_t
 {
 	struct search search = {.changed_ago_ms = changed_ago_ms, .comparison = comparison};
 	bool good = plan_make(&search.running, running) && plan_make(&search.next, next) &&
-	            compare_samples(&search, &search.running) && compare_samples(&search, &search.next);
+	            compare_samples(&search, &search.running, &search.next) &&
+	            compare_samples(&search, &search.next, &search.running);
 
 	plan_free(&search.running);
 	plan_free(&search.next);

@@ -110,6 +110,9 @@ serve_list_running(const char *socket_name, const char *config, struct words *di
 	for (size_t i = 0; serve_temporary_place(i) != NULL; i++)
 		if (!list_in(serve_temporary_place(i), false, socket_name, config, dirs))
 			return false;
-	return config == NULL || config[0] == '\0' ||
+	if (config == NULL || config[0] == '\0')
+		return true;
+	/* The gateway of a file need not have this process's TMPDIR. */
+	return (dirs->count > 0 || list_in("/tmp", false, socket_name, config, dirs)) &&
 	       list_in(PRIVATE_PLACES, true, socket_name, config, dirs);
 }

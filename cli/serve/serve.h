@@ -66,7 +66,6 @@ struct serve {
 	char *log_file, *log_secret_file;
 	char *description;         /* see serve_describe() */
 	struct words given, shown; /* likewise */
-	unsigned generation;       /* counts the reloads; see generation.c */
 
 	char *config;       /* the file that was read */
 	bool has_api_words; /* that file has a line of grammar.h */
@@ -510,13 +509,14 @@ bool serve_list_running(const char *socket_name, const char *config, struct word
 
 /* generation.c */
 
-#define GENERATION_SOCKET "g%u"
+/* Makes the file that stands for nginx's next configuration.  Returns its descriptor; or -1, said why. */
+int serve_new_generation(const char *dir);
 
 /*
- * Has nginx load its new configuration, and waits until only new workers take connections.  generation is
- * that of the configuration in use.  False: nginx keeps the old one, and that was logged.
+ * Has nginx load its new configuration, and waits until only new workers take connections.  *generation is
+ * that of the configuration in use, and is replaced.  False: nginx has not taken it, and that was logged.
  */
-bool serve_switch_generation(const char *dir, pid_t nginx, unsigned generation);
+bool serve_switch_generation(const char *dir, pid_t nginx, int *generation);
 
 /* config.c */
 

@@ -19,6 +19,8 @@ typedef struct ngx_http_idem_serve_peers_s  ngx_http_idem_serve_peers_t;
 typedef struct {
     /* "idem_serve_state" */
     ngx_fd_t                       directory;
+    ngx_fd_t                       generation;  /* locked, or invalid */
+    ngx_cycle_t                   *cycle;
     u_char                        *file;      /* its name there, or NULL */
 
     /* "idem_serve_follow" */
@@ -46,6 +48,13 @@ typedef struct {
 
 extern ngx_module_t  ngx_http_idem_serve_module;
 
+
+/* generation.c */
+
+ngx_int_t ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
+    ngx_http_idem_serve_conf_t *conf);
+void ngx_http_idem_serve_watch_generation(ngx_cycle_t *cycle,
+    ngx_http_idem_serve_conf_t *conf);
 
 /* headers.c */
 

@@ -3,8 +3,6 @@
  * The file in which "idem serve" tells the workers what changes without a
  * reload.  It replaces the file atomically.  The first line is "serving" or
  * "draining"; each further line is "SERVER ADDRESS" (see upstream.c).
- *
- * In the same directory, the master tells "idem serve" how a reload has ended.
  */
 
 
@@ -17,13 +15,6 @@
 #define NGX_HTTP_IDEM_SERVE_GRACE  4
 
 
-typedef struct {
-    ngx_cycle_t  *cycle;
-    ngx_fd_t      directory;
-} ngx_http_idem_serve_generation_t;
-
-
-static void ngx_http_idem_serve_end_generation(void *data);
 static void ngx_http_idem_serve_poll(ngx_event_t *ev);
 static ngx_int_t ngx_http_idem_serve_load(ngx_http_idem_serve_conf_t *conf,
     ngx_str_t *text);
@@ -41,9 +32,9 @@ ngx_http_idem_serve_set_state(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
 {
     ngx_http_idem_serve_conf_t *conf = data;
 
-    ngx_str_t                         *value;
-    ngx_pool_cleanup_t                *cln;
-    ngx_http_idem_serve_generation_t  *generation;
+    ngx_str_t                *value;
+    ngx_pool_cleanup_t       *cln;
+    ngx_pool_cleanup_file_t  *file;
 
     if (conf->file) {
         return "is duplicate";
@@ -51,8 +42,7 @@ ngx_http_idem_serve_set_state(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
 
     value = cf->args->elts;
 
-    cln = ngx_pool_cleanup_add(cf->pool,
-                               sizeof(ngx_http_idem_serve_generation_t));
+    cln = ngx_pool_cleanup_add(cf->pool, sizeof(ngx_pool_cleanup_file_t));
     if (cln == NULL) {
         return NGX_CONF_ERROR;
     }
@@ -64,38 +54,20 @@ ngx_http_idem_serve_set_state(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
         return "names a directory that cannot be opened";
     }
 
-    generation = cln->data;
-    generation->cycle = cf->cycle;
-    generation->directory = conf->directory;
+    file = cln->data;
+    file->fd = conf->directory;
+    file->name = value[1].data;
 
-    cln->handler = ngx_http_idem_serve_end_generation;
+    /* cf->log belongs to the previous cycle, which is freed before this one */
+
+    file->log = &cf->cycle->new_log;
+
+    cln->handler = ngx_pool_cleanup_file;
 
     conf->file = value[2].data;
 
-    return NGX_CONF_OK;
-}
-
-
-/*
- * A reload ends by freeing a cycle: the old one, which is still ngx_cycle then,
- * or the new one if that was refused.  "idem serve" has made the file
- * "reloading", unless somebody else has sent the signal.
- */
-
-static void
-ngx_http_idem_serve_end_generation(void *data)
-{
-    ngx_http_idem_serve_generation_t *generation = data;
-
-    if (ngx_process == NGX_PROCESS_MASTER && generation->cycle == ngx_cycle) {
-        (void) unlinkat(generation->directory, "reloading", 0);
-
-    } else if (ngx_process == NGX_PROCESS_MASTER) {
-        (void) renameat(generation->directory, "reloading",
-                        generation->directory, "refused");
-    }
-
-    (void) ngx_close_file(generation->directory);
+    return (ngx_http_idem_serve_begin_generation(cf, conf) == NGX_OK)
+           ? NGX_CONF_OK : NGX_CONF_ERROR;
 }
 
 
@@ -104,6 +76,8 @@ ngx_http_idem_serve_watch_state(ngx_cycle_t *cycle,
     ngx_http_idem_serve_conf_t *conf)
 {
     ngx_event_t  *ev;
+
+    ngx_http_idem_serve_watch_generation(cycle, conf);
 
     ev = &ngx_http_idem_serve_poll_event;
 

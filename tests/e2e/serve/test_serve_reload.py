@@ -78,7 +78,7 @@ def test_a_reload_prints_the_changed_lines_which_hold_for_the_very_next_request(
     for required in ["off", "on"] * 3:
         site.reload(CALLER, ROUTE, f"required {required}")
         assert {site.send(None) for _ in range(8)} == {"200" if required == "off" else "400 key-missing"}
-    assert "No line has changed." in site.reload(CALLER, ROUTE, "required on")
+    assert "No line has changed." in site.reload(CALLER, ROUTE, "required on") and "[warn]" not in site.log()
 
 
 def test_the_doctor_says_first_that_the_file_is_not_loaded(site):
@@ -92,6 +92,9 @@ def test_the_doctor_says_first_that_the_file_is_not_loaded(site):
     assert "has not loaded" in site.run("serve", "--check") and idem.code == 0
     site.run("reload")
     assert "has not loaded" not in site.run("doctor", "idem.conf")
+    site.reload(CALLER, ROUTE, "required off")
+    site.write(CALLER, ROUTE)
+    assert 'ask "idem report" whether all clients send keys' in site.run("doctor", "idem.conf")
 
 
 def test_flags_and_variables_of_the_gateway_are_no_difference(site):
@@ -136,6 +139,9 @@ HARMFUL = {
     "store": ([CALLER, ROUTE, "store memory:"], "idem copy"),
     "namespace": ([CALLER, ROUTE, "namespace orders"], "another contract or namespace"),
     "caller": ([OTHER, ROUTE], "has another caller"),
+    "overlap": ([CALLER, ROUTE, "route POST /users/7/{thing} off"], "is no longer guarded"),
+    "overlap with the rest": ([CALLER, ROUTE, "route POST /users/7/* off"], "is no longer guarded"),
+    "new key first": ([CALLER, ROUTE, "key header X-Order or header Idempotency-Key"], "has another key"),
 }
 
 
@@ -157,6 +163,50 @@ def test_a_change_that_keeps_all_records_needs_no_confirmation(site, key, lines)
     site.start(CALLER, ROUTE).send(key)
     site.reload(*lines)
     assert site.send(key) == "200 replayed"
+
+
+@pytest.mark.parametrize("before, after, said", [
+    (["methods POST=/c"], ["methods POST=/d"], "POST /c* is no longer guarded"), (["methods POST=/c"], ["methods POST=/c", OTHER], "has another caller"),
+    (["contract jsonrpc", "jsonrpc transfer refund"], ["contract jsonrpc", "jsonrpc transfer"], "other JSON-RPC methods"),
+    (["key-format uuid"], ["key-format uuid nocase"], "capitals"), (["ttl 7d"], ["ttl 3s"], "a minute or less"),
+    (["set set=$who $http_a", "scope $who"], ["set set=$who $http_b", "scope $who"], "has another caller"),
+    (["store postgres://ann@127.0.0.1:1", "store-error pass"], ["store postgres://bob@127.0.0.1:1", "store-error pass"], "has another store"),
+    (["caller whoami /me?key=s3cret /id"], [OTHER], '"former-caller OLD-VALUE"')])
+def test_rarer_settings_are_compared_too(site, before, after, said):
+    text = site.start(*before).reload(*after, code=1)
+    assert said in text and "s3cret" not in text and text.count(RISK) == 1
+
+
+def test_a_store_may_be_spelled_in_another_way(site):
+    site.start(CALLER, ROUTE).reload(CALLER, ROUTE, site.store + "/?size=2g")
+
+
+def test_only_the_file_that_was_shown_can_be_confirmed(site):
+    site.start(CALLER, ROUTE).send("order-1")
+    site.write(OTHER, ROUTE)
+    ours, its = os.openpty()
+    with subprocess.Popen([IDEM, "reload"], cwd=site.home, env=os.environ | site.env, stdin=its, stdout=its, stderr=its) as reloading:
+        seen = b""
+        while b"[y/N]" not in seen:
+            seen += os.read(ours, 4096)
+        site.write(OTHER, ROUTE, "observe on")
+        os.write(ours, b"y\n")
+        assert reloading.wait(60) == 1
+    os.close(ours)
+    os.close(its)
+    assert site.send("order-1") == "200 replayed"
+
+
+def test_a_reload_that_nginx_does_not_live_to_confirm_has_failed(site):
+    site.start(CALLER, ROUTE).write(CALLER, ROUTE, "ttl 2d")
+    master = int(next(site.home.glob("idem-serve.*/nginx.pid")).read_text())
+    os.kill(master, signal.SIGSTOP)
+    with subprocess.Popen([IDEM, "reload"], cwd=site.home, env=os.environ | site.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as reloading:
+        wait_until(lambda: list(site.home.glob("idem-serve.*/reloading")))
+        os.kill(master, signal.SIGKILL)
+        assert b"has not confirmed" in reloading.communicate(timeout=60)[0] and reloading.returncode == 2
+    assert site.process.wait(30) == 1
+    site.process = None
 
 
 def test_a_dry_run_may_change_anything(site):
@@ -181,7 +231,7 @@ def test_a_password_may_change_and_is_never_printed(site):
     try:
         site.start(CALLER, ROUTE, store % "first-secret")
         texts = [site.reload(CALLER, ROUTE, store % "second-secret"), site.reload(CALLER, ROUTE, store % "third-secret" + "?prefix=b", code=1)]
-        assert "+ store ***" in texts[0] and "has another store" in texts[1]
+        assert f"+ store redis://127.0.0.1:{server.port} ***" in texts[0] and "has another store" in texts[1]
         assert "-secret" not in "".join([*texts, site.run("doctor", "idem.conf"), site.log()])
     finally:
         server.stop()
@@ -190,6 +240,7 @@ def test_a_password_may_change_and_is_never_printed(site):
 def test_an_invalid_file_is_refused_with_its_line(site, key):
     site.start(CALLER, ROUTE).send(key)
     for line in "tll 2d", "ttl soon":
+        assert "idem.conf, line" in site.reload(CALLER, ROUTE, line, words=["--dry-run"], code=2)
         text = site.reload(CALLER, ROUTE, line, code=2)
         assert "idem.conf, line" in text and "the old configuration stays in use" in text
     assert site.send(key) == "200 replayed" and "the reload failed" in site.log()

@@ -217,7 +217,7 @@ def test_a_running_gateway_shows_its_password_nowhere(address, status, tmp_path,
         first, text = conf.stat(), conf.read_text()
         served.process.send_signal(signal.SIGHUP)
         wait_until(lambda: conf.stat().st_ino != first.st_ino, what="the reload")
-        assert first.st_mode & 0o777 == conf.stat().st_mode & 0o777 == 0o600 and conf.read_text() == text.replace('/g0"', '/g1"')
+        assert first.st_mode & 0o777 == conf.stat().st_mode & 0o777 == 0o600 and conf.read_text() == text
     assert re.search(r"keys in \w+://127.0.0.1:\d+", served.said())
     assert MARK not in served.said() + Path(served.out).read_text()
 

@@ -1,0 +1,112 @@
+
+/*
+ * Tells "idem serve" how a reload has ended, and when the old workers have
+ * stopped accepting.  cli/serve/generation.c describes the files.
+ */
+
+
+#include "gateway.h"
+
+#include <sys/file.h>
+
+
+static void ngx_http_idem_serve_end_generation(void *data);
+static void ngx_http_idem_serve_stop_accepting(ngx_event_t *ev);
+
+
+/* Call it after the directory's cleanup is added, which then runs later. */
+
+ngx_int_t
+ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
+    ngx_http_idem_serve_conf_t *conf)
+{
+    ngx_pool_cleanup_t  *cln;
+
+    cln = ngx_pool_cleanup_add(cf->pool, 0);
+    if (cln == NULL) {
+        return NGX_ERROR;
+    }
+
+    cln->handler = ngx_http_idem_serve_end_generation;
+    cln->data = conf;
+
+    conf->cycle = cf->cycle;
+
+    /* a mere check has no such file; the workers inherit the lock */
+
+    conf->generation = openat(conf->directory, "generation",
+                              O_RDONLY|O_CLOEXEC);
+
+    if (conf->generation != NGX_INVALID_FILE
+        && flock(conf->generation, LOCK_SH|LOCK_NB) == -1)
+    {
+        ngx_conf_log_error(NGX_LOG_NOTICE, cf, ngx_errno,
+                           "flock() failed, so \"idem reload\" does not wait "
+                           "for old workers");
+    }
+
+    return NGX_OK;
+}
+
+
+/*
+ * A reload ends by freeing a cycle: the old one, which is still ngx_cycle then,
+ * or the new one if that was refused.  There is no file "reloading" if somebody
+ * else has sent the signal.
+ */
+
+static void
+ngx_http_idem_serve_end_generation(void *data)
+{
+    ngx_http_idem_serve_conf_t *conf = data;
+
+    if (ngx_process == NGX_PROCESS_MASTER && conf->cycle == ngx_cycle) {
+        (void) unlinkat(conf->directory, "reloading", 0);
+
+    } else if (ngx_process == NGX_PROCESS_MASTER) {
+        (void) renameat(conf->directory, "reloading", conf->directory,
+                        "refused");
+    }
+
+    if (conf->generation != NGX_INVALID_FILE) {
+        (void) ngx_close_file(conf->generation);
+    }
+}
+
+
+/* A worker closes its idle connections right after its listening sockets. */
+
+void
+ngx_http_idem_serve_watch_generation(ngx_cycle_t *cycle,
+    ngx_http_idem_serve_conf_t *conf)
+{
+    ngx_connection_t  *c;
+
+    if (conf->file == NULL || conf->generation == NGX_INVALID_FILE) {
+        return;
+    }
+
+    c = ngx_get_connection(conf->generation, cycle->log);
+
+    if (c) {
+        c->idle = 1;
+        c->read->handler = ngx_http_idem_serve_stop_accepting;
+
+    } else {
+        (void) ngx_close_file(conf->generation);
+    }
+
+    conf->generation = NGX_INVALID_FILE;
+}
+
+
+static void
+ngx_http_idem_serve_stop_accepting(ngx_event_t *ev)
+{
+    ngx_connection_t *c = ev->data;
+
+    (void) ngx_close_file(c->fd);
+
+    ngx_free_connection(c);
+    c->fd = (ngx_socket_t) -1;
+}
