@@ -219,7 +219,7 @@ def test_a_known_users_other_session_gets_no_cookies_and_guests_stay_apart(node)
 @pytest.mark.parametrize("scope", ["{ verified: 'acme' }", "req.get('X-Account-Id')"])
 def test_two_users_of_one_tenant_share_no_response(node, key, scope):
     host = node({"contract": "double-submit"}, shared={"scope": f"(req) => (req.user = {{ id: req.headers.cookie.at(-1) }}, {scope})"})
-    assert [send(host, cookie=f"who=0123456789abcdef{user}", X_Account_Id=key) for user in "122"] == [RAN, RAN, REPLAYED]
+    assert [send(host, cookie=f"idem_visitor={'1' * 15}; who=0123456789abcdef{user}", X_Account_Id=key) for user in "122"] == [RAN, RAN, REPLAYED]
 
 
 def join_cookies(answer):
@@ -238,11 +238,11 @@ def test_each_click_leaves_the_session_of_the_first(node, tally, session, query,
         assert post(host, "/orders", None, join_cookies(answer), method="GET").body == b"1"
         return answer
 
-    cookies = join_cookies(request(host, "/orders", method="GET", body=None))
+    cookies = join_cookies(request(host, "/orders", method="GET", body=None))  # Idem's own comes last
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         clicks = pool.map(click, [cookies] * 2)
         wait_until(lambda: json.loads(status.get(host).body)["requestsInFlight"] == 2, what="both clicks")
         tally.open("1")
         first, second = clicks
     assert join_cookies(first) == join_cookies(second)
-    assert click(join_cookies(first)).replayed and tally.count() == 1 and host.warnings() == set()
+    assert click(f"{join_cookies(first)}; {cookies.rpartition('; ')[2]}").replayed and tally.count() == 1 and host.warnings() == set()
