@@ -10,6 +10,8 @@
 #include "io/message.h"
 #include "io/text.h"
 
+#define THEN_THE_REST ", and then the headers, an empty line and the body, as \"curl -i\" prints them"
+
 struct message {
 	const char *name; /* of the file */
 	unsigned line;
@@ -24,16 +26,16 @@ complain(const struct message *message, const char *what)
 	return false;
 }
 
-/* Without its end.  False: there is none. */
+/* Takes a line without its end.  False: there is none, but it is counted, so that a message names it. */
 static bool
 take_line(struct message *message, struct idem_bytes *ret_line)
 {
 	const char *text = message->rest.data,
 		   *end = message->rest.len > 0 ? memchr(text, '\n', message->rest.len) : NULL;
 
+	message->line++;
 	if (end == NULL)
 		return false;
-	message->line++;
 	*ret_line = (struct idem_bytes){text, (size_t)(end - text)};
 	message->rest = (struct idem_bytes){end + 1, message->rest.len - ret_line->len - 1};
 	if (ret_line->len > 0 && end[-1] == '\r')
@@ -49,11 +51,13 @@ read_status(struct message *message)
 	const char *text, *space;
 
 	if (!take_line(message, &line))
-		return complain(message, "expected a status line, such as \"HTTP/1.1 201 Created\"");
+		return complain(message,
+		                "expected a status line, such as \"HTTP/1.1 201 Created\"" THEN_THE_REST);
 	text = line.data;
 	space = line.len > 0 ? memchr(text, ' ', line.len) : NULL;
 	if (line.len < 5 || memcmp(text, "HTTP/", 5) != 0 || space == NULL || text + line.len - space < 4)
-		return complain(message, "invalid status line; write it like \"HTTP/1.1 201 Created\"");
+		return complain(message,
+		                "invalid status line; write it like \"HTTP/1.1 201 Created\"" THEN_THE_REST);
 	if (memchr(text, '\0', line.len) != NULL || memchr(text, '\r', line.len) != NULL)
 		return complain(message, "the status line contains a NUL or a CR");
 	for (int i = 1; i <= 3; i++)

@@ -700,10 +700,11 @@ def test_a_body_is_taken_as_it_is(guarded, key, fields, body):
 @WITH_A_STORE
 @pytest.mark.parametrize("text,said", [
     (b"", "status line"), (b"nonsense\n\n", "line 1: invalid status line"), (b"HTTP/1.1 abc Fine\n\n", "three-digit"),
+    (b'{"id": 7}', 'line 1: expected a status line, such as "HTTP/1.1 201 Created", and then the headers'),
     (b"HTTP/1.1 100 Continue\n\n", "no final response follows"),
     (b"HTTP/1.1 200 Connection established\n\nHTTP/1.1 2", "expected a status line"),
     (b"HTTP/1.1 200 OK\ncontent-length: 10\n\n{\"id\":", "the response is truncated: its Content-Length is 10, and its body has 6 bytes"),
-    (b"HTTP/1.1 200 OK\nno field\n\n", "line 2: invalid header"), (b"HTTP/1.1 200 OK\nA: b\n", "expected an empty line"),
+    (b"HTTP/1.1 200 OK\nno field\n\n", "line 2: invalid header"), (b"HTTP/1.1 200 OK\nA: b\n", "line 3: expected an empty line"),
     (b"HTTP/1.1 200 OK\nA: b\x00c\n\n", "line 2: a header contains a NUL"),
     (b"HTTP/1.1 200 OK\n" + b"A: b\n" * 300 + b"\n", "too many headers"),
 ])
