@@ -50,13 +50,17 @@ show_one(struct listing *listing, const char *name, const char *pattern, const s
 
 	if (plan_has_own_backend(block))
 		return;
-	if (doubled != NULL && listing->doubled++ == 0)
-		found_warning(
-			listing->findings,
-			pool_printf("unless the API has that path, remove %s from the line \"upstream\"",
-		                    doubled),
-			"%s is sent to %s, which has %s twice", name, url, doubled);
-	else if (doubled != NULL || listing->shown++ >= ROUTES_SHOWN)
+	if (doubled != NULL) {
+		if (listing->doubled++ < ROUTES_SHOWN)
+			found_warning(
+				listing->findings,
+				pool_printf(
+					"unless the API has that path, remove %s from the line \"upstream\"",
+					doubled),
+				"%s is sent to %s, which has %s twice", name, url, doubled);
+		return;
+	}
+	if (listing->shown++ >= ROUTES_SHOWN)
 		listing->left_out++;
 	else if (remark != NULL)
 		found_ok(listing->findings, "%s is sent to %s (%s)", name, url, remark);
@@ -85,7 +89,10 @@ destination_show(struct findings *findings, const struct serve *serve)
 
 		show_one(&listing, pattern, pattern, &block);
 	}
-	if (listing.left_out > 0 && listing.doubled == 0)
+	if (listing.doubled > ROUTES_SHOWN)
+		found_warning(findings, NULL, "other routes (%zu) have a doubled prefix too",
+		              listing.doubled - ROUTES_SHOWN);
+	if (listing.left_out > 0)
 		found_ok(findings, "the other routes (%zu) are sent in the same way", listing.left_out);
 	plan_free(&plan);
 }

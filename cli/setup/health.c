@@ -22,10 +22,7 @@ is_mount(const char *segment, size_t len)
 	       (len > 1 && segment[0] == 'v' && strspn(segment + 1, "0123456789") == len - 1);
 }
 
-/*
- * Returns where the first guarded path is mounted, such as "/api/v1".  A proxy may send other paths to
- * another server.  Any other prefix may belong to a guarded handler, which a probe must never reach.
- */
+/* Returns where the first guarded path is mounted, such as "/api/v1". */
 static char *
 find_mount(const struct serve *serve)
 {
@@ -36,6 +33,52 @@ find_mount(const struct serve *serve)
 	while (path != NULL && path[len] == '/' && is_mount(path + len + 1, strcspn(path + len + 1, "/ ")))
 		len += 1 + strcspn(path + len + 1, "/ ");
 	return pool_copy(len > 0 ? path : "", len);
+}
+
+/*
+ * Returns what precedes the last fixed segment of a pattern: "/parse" for "/parse/classes/{class}".  Below
+ * that segment, the API might take "health" for an id.
+ */
+static char *
+find_prefix(const char *pattern)
+{
+	size_t len = strcspn(pattern, "{:*");
+	char *prefix = pool_copy(pattern, len);
+	int cuts = pattern[len] != '\0' || (len > 0 && pattern[len - 1] == '/') ? 2 : 1;
+
+	while (cuts-- > 0 && strchr(prefix, '/') != NULL)
+		*strrchr(prefix, '/') = '\0';
+	return prefix;
+}
+
+static bool
+is_below(const char *path, const char *prefix)
+{
+	size_t len = strlen(prefix);
+
+	return strncmp(path, prefix, len) == 0 && (path[len] == '/' || path[len] == '\0');
+}
+
+/* Returns the part of that prefix which all guarded routes have, or "". */
+static const char *
+find_common_prefix(const struct serve *serve)
+{
+	char *common = NULL;
+
+	for (size_t i = 0; i < serve->routes.count; i++) {
+		struct route route;
+
+		if (route_read(serve->routes.all[i], &route) && !route.off) {
+			char *prefix = find_prefix(route.pattern);
+
+			if (common == NULL)
+				common = prefix;
+			while (!is_below(prefix, common) && strchr(common, '/') != NULL)
+				*strrchr(common, '/') = '\0';
+		}
+		route_free(&route);
+	}
+	return common != NULL ? common : "";
 }
 
 /* A success such as 201 suggests a handler that ignores the method.  The first request may be slow. */
@@ -78,20 +121,39 @@ may_be_guarded(const struct serve *serve, const char *path, bool is_root)
 	return found;
 }
 
+/* Returns a usable path right below the prefix, or NULL. */
+static const char *
+find_below(struct setup *setup, const char *prefix, bool tries_root)
+{
+	for (size_t i = 0; i < sizeof usual_paths / sizeof *usual_paths; i++) {
+		const char *path = pool_printf("%s%s", prefix, usual_paths[i]);
+		bool is_root = usual_paths[i][1] == '\0';
+
+		if ((tries_root || !is_root) && !may_be_guarded(&setup->serve, path, is_root) &&
+		    is_usable(setup, path))
+			return path;
+	}
+	return NULL;
+}
+
+/* A proxy may send other paths to another server, so the prefixes of the guarded paths come first. */
 static const char *
 find_path(struct setup *setup)
 {
-	for (char *mount = find_mount(&setup->serve);; *strrchr(mount, '/') = '\0') {
-		for (size_t i = 0; i < sizeof usual_paths / sizeof *usual_paths; i++) {
-			const char *path = pool_printf("%s%s", mount, usual_paths[i]);
+	char *mount = find_mount(&setup->serve);
+	const char *common = find_common_prefix(&setup->serve), *path = NULL;
+	size_t len = strlen(mount);
 
-			if (!may_be_guarded(&setup->serve, path, usual_paths[i][1] == '\0') &&
-			    is_usable(setup, path))
-				return path;
-		}
-		if (mount[0] == '\0')
-			return NULL;
+	if (setup->dropped_prefix != NULL)
+		path = find_below(setup, setup->dropped_prefix, true);
+	for (; path == NULL && mount[0] != '\0'; *strrchr(mount, '/') = '\0')
+		path = find_below(setup, mount, true);
+	/* These prefixes are only guesses, so the prefix itself may be a handler that ignores the method. */
+	while (path == NULL && len < strlen(common)) {
+		len += 1 + strcspn(common + len + 1, "/");
+		path = find_below(setup, pool_copy(common, len), false);
 	}
+	return path != NULL ? path : find_below(setup, "", true);
 }
 
 void

@@ -59,6 +59,7 @@ setup_drop_doubled_prefix(struct setup *setup)
 		return true;
 	if (!move_to_whoami(serve, prefix))
 		return false;
+	setup->dropped_prefix = prefix;
 	for (size_t i = 0; i < serve->upstreams.count; i++) {
 		char *url = serve->upstreams.all[i];
 		const char *doubled = destination_find_doubled(url, prefix);

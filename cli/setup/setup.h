@@ -12,8 +12,9 @@ struct setup {
 	const char *url;    /* of the API, as it was given */
 	const char *file;   /* to be written */
 	const char *credential_file;
-	const char *host;  /* the API's public name, for the checks; or NULL */
-	const char *probe; /* the value that was found for that setting; or NULL */
+	const char *host;           /* the API's public name, for the checks; or NULL */
+	const char *probe;          /* the value that was found for that setting; or NULL */
+	const char *dropped_prefix; /* what was removed from the upstream's path; or NULL */
 	bool yes, no_check;
 	struct findings findings;
 };

@@ -170,6 +170,14 @@ def test_the_doctor_objects_to_a_doubled_prefix_that_the_gateway_still_serves(si
     assert site.seen[-1][:2] == ("POST", "/parse/parse/classes/Order")
 
 
+def test_each_route_with_a_doubled_prefix_is_named_or_counted(site, tmp_path):
+    idem("setup", site.url, "--yes", *(f"--route=POST /parse/{name}" for name in "abcdefgh"), "--store", "lmdb:keys", *listeners())
+    conf = tmp_path / "idem.conf"
+    conf.write_text(conf.read_text().replace(site.url, site.url + "/parse"))
+    said = idem("doctor", "idem.conf")
+    assert len(set(re.findall(r"warning  POST /parse/(.) is sent", said))) == 6 and "other routes (2) have a doubled prefix too" in said
+
+
 def test_the_store_of_a_second_api_is_no_mistake(site, tmp_path):
     for name in ("first", "second"):
         idem("setup", site.url, "--yes", "-c", f"{name}.conf", "--store", f"lmdb:{name}", *listeners())
@@ -188,6 +196,10 @@ def test_an_api_that_refuses_the_host_is_not_called_ok(site):
 @pytest.mark.parametrize("pages, options, line", [
     (["/", "/healthz"], [], "probe /healthz"),
     (["/health", "/api/up"], ["--route", "POST /api/v1/charges"], "probe /api/up"),
+    (["/health", "/parse/health"], ["--route", "POST /parse/classes/{class}", "--route", "POST /parse/batch"], "probe /parse/health"),
+    (["/api/shop/up"], ["--route", "POST /api/shop/orders", "--route", "POST /login off"], "probe /api/shop/up"),
+    (["/shop/health"], ["--route", "POST /shop/orders", "--route", "POST /shopping/carts"], None),
+    (["/shop/", "/shop/users/health"], ["--route", "POST /shop/users/{id}/refunds"], None),
     (["/health"], ["--host", "shop.example"], "probe /health host=shop.example"),
     (["/health"], ["--probe", "/mine"], "probe /mine"),
     (["/"], ["--route", "POST /charges"], "probe /"),
@@ -201,6 +213,13 @@ def test_a_probe_is_found_or_its_lack_is_said(site, tmp_path, pages, options, li
     lines = lines_of(tmp_path / "idem.conf")
     assert [each for each in lines if each.startswith("probe")] == [line] * bool(line)
     assert ("Found no path" in said) == (line is None) and lines >= {"upstream-idle 50ms", "upstream-age 2s"}
+
+
+@pytest.mark.parametrize("routes", [["POST /parse/classes/{class}"], ["POST /parse/{kind}/new", "POST /hooks"]])
+def test_a_probe_is_found_below_a_dropped_prefix(site, tmp_path, routes):
+    site.pages = ["/parse/health"]
+    idem("setup", site.url + "/parse", "--yes", "--store", "lmdb:keys", *(f"--route={route}" for route in routes), *listeners())
+    assert lines_of(tmp_path / "idem.conf") >= {f"upstream {site.url}", "probe /parse/health"}
 
 
 def test_the_gateway_of_that_file_sends_the_probe_and_a_route_may_have_its_own(site, key):
