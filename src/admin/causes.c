@@ -10,6 +10,10 @@
 	"The request may still be running or queued behind a proxy. Wait until the backend has finished or " \
 	"stopped it."
 #define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
+/* "idem setup" writes that line, and a second one is refused. */
+#define ADD_PROBE                                                                                            \
+	"If the file has no \"probe\" yet, add one such as \"probe /health\", so that Idem holds requests "  \
+	"during a restart."
 
 const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_TIMEOUT,
@@ -20,9 +24,10 @@ const struct idem_cause idem_causes[] = {
          .advice = {"The backend closed the connection without a response.", STILL_QUEUED,
                     "Restart the backend without closing its socket. Give Idem a probe, and end connections "
                     "early with \"--upstream-idle 50ms\" and \"--upstream-age 2s\"."},
-         .file_cure =
-                 "Restart the backend without closing its socket. Give Idem a probe, as in \"probe "
-                 "/health\", and end connections early with \"upstream-idle 50ms\" and \"upstream-age 2s\"."},
+         .file_cure = "See the backend's log for a crash. Let it finish its requests before it stops, and "
+                      "restart it without closing its socket. " ADD_PROBE
+                      " If it does not yet end connections early, add \"upstream-idle 50ms\" and "
+                      "\"upstream-age 2s\"."},
 	{IDEM_CAUSE_REFUSED_STREAM,
          .advice = {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
                     STILL_QUEUED,
@@ -40,14 +45,21 @@ const struct idem_cause idem_causes[] = {
          .advice = {"The gateway could not read the response.", STILL_RUNNING,
                     "See the error log. For large headers, raise proxy_buffer_size."},
          .file_cure = "See the error log. For large headers, write \"set proxy_buffer_size=128k\"."},
-	{"status-502", .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
-                                  "Give Idem a probe, so that it holds requests during a restart. Or let "
-                                  "that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
-                                  "nothing. backends.md in the manual has both."}},
+	{"status-502",
+         .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
+                    "Give Idem a probe, so that it holds requests during a restart. Or let "
+                    "that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
+                    "nothing. backends.md in the manual has both."},
+         .file_cure =
+                 "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
+                 "nothing. " ADD_PROBE
+                 " A probe must reach the backend through that proxy. backends.md in the manual has both."},
 	{"status-503",
          .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
                     "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds "
-                    "load send \"Idempotency-Outcome: not-executed\". backends.md in the manual has both."}},
+                    "load send \"Idempotency-Outcome: not-executed\". backends.md in the manual has both."},
+         .file_cure = "Let a server that sheds load send \"Idempotency-Outcome: not-executed\". " ADD_PROBE
+                      " backends.md in the manual has both."},
 	{"status-504",
          .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
                     "Make that proxy wait longer than Idem's timeout and idempotency_late together."},
