@@ -20,6 +20,13 @@ struct findings {
 	enum idem_host host; /* in whose words advice is given; 0: those of nginx */
 };
 
+/* Returns what findings call the running program. */
+static inline const char *
+doctor_name_program(const struct findings *findings)
+{
+	return findings->host == IDEM_HOST_FILE ? "gateway" : "nginx";
+}
+
 /* A line each: what was found, and what to do about it. */
 void found_ok(struct findings *findings, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void found_warning(struct findings *findings, const char *cure, const char *format, ...)

@@ -128,6 +128,10 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 	json_t *status = get_status(url, timeout_ms);
 
 	if (json_is_array(json_object_get(status, "scope_warnings"))) {
+		const char *words = json_string_value(json_object_get(status, "words"));
+
+		if (words != NULL && strcmp(words, "file") == 0)
+			findings->host = IDEM_HOST_FILE;
 		check_stores(findings, status);
 		doctor_warnings_of_status(findings, status);
 		if (!findings->is_of_gateway) /* that check reads the store itself */

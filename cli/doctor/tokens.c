@@ -15,7 +15,8 @@ take_file(struct findings *findings, json_t *file)
 		return;
 	}
 	if (json_array_size(troubles) == 0)
-		found_ok(findings, "the running nginx has no trouble with the token keys in %s", path);
+		found_ok(findings, "the running %s has no trouble with the token keys in %s",
+		         doctor_name_program(findings), path);
 	for (size_t i = 0; i < json_array_size(troubles); i++) {
 		if (json_unpack(json_array_get(troubles, i), "{s:s, s:s}", "problem", &problem, "cure",
 		                &cure) == 0)

@@ -12,9 +12,23 @@
 #include "io/pool.h"
 #include "warnings/catalog.h"
 
-#define ALL_WELL "the running nginx has no warnings about scopes"
-
 typedef void take_fn(struct findings *findings, json_t *warning);
+
+static void
+found_no_warnings(struct findings *findings)
+{
+	found_ok(findings, "the running %s has no warnings about %s", doctor_name_program(findings),
+	         findings->host == IDEM_HOST_FILE ? "callers" : "scopes");
+}
+
+static const char *
+name_route(const struct findings *findings, const char *location, const char *server)
+{
+	char *name = pool_alloc(IDEM_ROUTE_NAME_SIZE);
+
+	idem_warning_name_route(findings->host, idem_bytes_of(location), idem_bytes_of(server), name);
+	return name;
+}
 
 /* Scripts rely on the exit codes for an nginx.conf and a status page, so there none of these is a problem. */
 static void
@@ -44,14 +58,12 @@ take_listed(struct findings *findings, json_t *warning)
 		              "nginx reports a warning in an unknown format");
 	else if (strcmp(code, "no-record") == 0 || strcmp(code, "key-not-found") == 0 ||
 	         strcmp(code, "body-varies") == 0)
-		found_gateway_warning(
-			findings, code, cure,
-			pool_printf("location \"%s\" of server \"%s\" can execute a request twice: %s",
-		                    location, server, problem));
+		found_gateway_warning(findings, code, cure,
+		                      pool_printf("%s can execute a request twice: %s",
+		                                  name_route(findings, location, server), problem));
 	else
-		found_problem(findings, cure,
-		              "the scope of location \"%s\" of server \"%s\" will not hold: %s", location,
-		              server, problem);
+		found_problem(findings, cure, "the scope of %s will not hold: %s",
+		              name_route(findings, location, server), problem);
 }
 
 /* Returns the last word in brackets, or "". */
@@ -96,9 +108,9 @@ take_unlisted(struct findings *findings, json_t *warning)
 	if (cure[0] == '\0')
 		cure = NULL;
 	if (location[0] != '\0')
-		found_gateway_warning(findings, code, cure,
-		                      pool_printf("location \"%s\" of server \"%s\": %s [%s]", location,
-		                                  server, problem, code));
+		found_gateway_warning(
+			findings, code, cure,
+			pool_printf("%s: %s [%s]", name_route(findings, location, server), problem, code));
 	else if (store[0] != '\0')
 		found_gateway_warning(findings, code, cure,
 		                      pool_printf("store \"%s\" %s [%s]", store, problem, code));
@@ -190,7 +202,7 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 	/* Version 0.5 and older have no such memfd. */
 	(void)doctor_read_memfds(findings, pid, "idempotency-warnings", read_unlisted);
 	if (findings->problems == before && !findings->has_scope_warning)
-		found_ok(findings, ALL_WELL);
+		found_no_warnings(findings);
 	doctor_tokens_of_master(findings, pid);
 }
 
@@ -204,5 +216,5 @@ doctor_warnings_of_status(struct findings *findings, const json_t *status)
 	take_all(findings, listed, take_listed);
 	take_all(findings, json_object_get(status, "warnings"), take_unlisted);
 	if (json_array_size(listed) == 0 && !findings->has_scope_warning)
-		found_ok(findings, ALL_WELL);
+		found_no_warnings(findings);
 }

@@ -118,6 +118,9 @@ enum {
     /* those of the result "bypass" that a key would have guarded */
     NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS = IDEM_RESULT_COUNT,
 
+    /* those of the result "missing" for which whoami has failed */
+    NGX_HTTP_IDEMPOTENCY_CELL_NO_WHOAMI,
+
     NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS
 };
 

@@ -148,6 +148,11 @@ ngx_http_idempotency_count_route(ngx_http_idempotency_ctx_t *ctx)
         atomic_fetch_add_explicit(&cells[NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS], 1,
                                   memory_order_relaxed);
     }
+
+    if (ctx->result == IDEM_RESULT_MISSING && ctx->whoami_failed) {
+        atomic_fetch_add_explicit(&cells[NGX_HTTP_IDEMPOTENCY_CELL_NO_WHOAMI],
+                                  1, memory_order_relaxed);
+    }
 }
 
 

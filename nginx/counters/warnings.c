@@ -255,6 +255,7 @@ ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
     ngx_http_idempotency_warning_t *warning)
 {
     char                            subject[IDEM_SUBJECT_SIZE];
+    char                            route[IDEM_ROUTE_NAME_SIZE];
     u_char                          text[NGX_MAX_ERROR_STR];
     ngx_log_t                       log;
     ngx_uint_t                      level;
@@ -304,20 +305,20 @@ ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
 
     log.handler = NULL;
 
+    idem_warning_name_route(set->registry->host, about.location,
+                            ngx_http_idempotency_bytes(&set->server), route);
+
     if (!row->is_listed) {
-        ngx_log_error(level, &log, 0,
-                      "idempotency: %s, in location \"%V\" of server \"%V\" "
-                      "[%s]", text, &set->location, &set->server, words.code);
+        ngx_log_error(level, &log, 0, "idempotency: %s, in %s [%s]", text,
+                      route, words.code);
         return;
     }
 
     ngx_log_error(level, &log, 0,
                   words.is_about_scope
-                  ? "idempotency: the scope of location \"%V\" of server "
-                    "\"%V\" will not hold: %s [%s]"
-                  : "idempotency: location \"%V\" of server \"%V\" can "
-                    "execute a request twice: %s [%s]",
-                  &set->location, &set->server, text, words.code);
+                  ? "idempotency: the scope of %s will not hold: %s [%s]"
+                  : "idempotency: %s can execute a request twice: %s [%s]",
+                  route, text, words.code);
 }
 
 

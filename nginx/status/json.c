@@ -69,6 +69,8 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
                                       ngx_http_idempotency_version);
     ngx_http_idempotency_print_member(text, "level",
                                       ngx_http_idempotency_oldest_level(mcf));
+    ngx_http_idempotency_print_member(text, "words",
+                      mcf->registry->host == IDEM_HOST_FILE ? "file" : "nginx");
     ngx_http_idempotency_print(text, ",\"stores\":[");
 
     store = mcf->stores.elts;
@@ -591,6 +593,8 @@ ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
                                           idem_level_names[route->level]);
         ngx_http_idempotency_print_member(text, "store_error",
                                   route->passes_store_errors ? "pass" : "fail");
+        ngx_http_idempotency_print(text, ",\"whoami_failed\":%ui",
+                                   counts[NGX_HTTP_IDEMPOTENCY_CELL_NO_WHOAMI]);
         ngx_http_idempotency_print(text, ",\"keyless\":%ui,\"requests\":{",
                                    counts[NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS]);
 

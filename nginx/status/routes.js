@@ -2,8 +2,9 @@
 
 const ofResults = (...results) => route => sum(results.map(result => route.requests[result]));
 
-// A request may be counted between the readings of these two cells.
+// A request may be counted between the readings of two cells.
 const countUnaffected = route => Math.max(0, route.requests.bypass - route.keyless);
+const countMissing = route => Math.max(0, route.requests.missing - route.whoami_failed);
 const countRepeats = ofResults("replayed", "in_progress");
 
 const COMMON_COLUMNS = [
@@ -23,16 +24,18 @@ const COLUMNS = {
     {name: "replayed", count: ofResults("replayed"), colour: 1, meaning: "A retry got the recorded response, and did not run again."},
     {name: "refused: still running", count: ofResults("in_progress"), colour: 5, meaning: "A retry came while its first request was running."},
     {name: "refused: key reused", count: ofResults("mismatch"), colour: 4, meaning: "The key belongs to another request."},
-    {name: "refused: no key or login", count: ofResults("missing"), meaning: "The request lacks a key or a caller, which the route requires."},
-    {name: "refused: invalid", count: ofResults("invalid"), meaning: "The key or the token is invalid."},
+    {name: "refused: no key or login", count: countMissing, meaning: "The request lacks a key or a caller, which the route requires."},
+    {name: "refused: whoami failed", count: route => route.whoami_failed, isBad: true, meaning: "Your API could not say who the caller is. It may be down."},
+    {name: "refused: invalid", count: ofResults("invalid"), meaning: "The key or the token is invalid, or Idem lacks the token's signing key."},
     ...COMMON_COLUMNS,
   ],
   observe: [
     {name: "first tries", count: ofResults("executed"), colour: 0, meaning: "The key was new."},
     {name: "retries that ran again", count: countRepeats, colour: 3, isBad: true, meaning: "Your API got these a second time. A guard would have stopped them."},
     {name: "would be refused: key reused", count: ofResults("mismatch"), colour: 4, meaning: "The key belongs to another request."},
-    {name: "would be refused: no key or login", count: ofResults("missing"), meaning: "The request lacks a key or a caller, which the route requires."},
-    {name: "would be refused: invalid", count: ofResults("invalid"), meaning: "The key or the token is invalid."},
+    {name: "would be refused: no key or login", count: countMissing, meaning: "The request lacks a key or a caller, which the route requires."},
+    {name: "would be refused: whoami failed", count: route => route.whoami_failed, isBad: true, meaning: "Your API could not say who the caller is. It may be down."},
+    {name: "would be refused: invalid", count: ofResults("invalid"), meaning: "The key or the token is invalid, or Idem lacks the token's signing key."},
     ...COMMON_COLUMNS,
   ],
 };

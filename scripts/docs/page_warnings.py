@@ -14,7 +14,7 @@ KEEP_SCOPE = re.compile(r',? and keep the old scope as "idempotency_former_scope
 
 def word(text: str, row: Row) -> str:
     values = dict(zip(["detail", "detail2", "detail3", "detail4"], row.get("detail", "…").split("\n")), level=row["level"])
-    values.update(subject=row.get("subject", "…"))
+    values.update(subject=row.get("subject", "…"), route="location", guarded_route="guarded location")
     text = re.sub(r"{(idempotency_\w+)}", r"\1", text).replace("_setting}", "}")
     text = re.sub(r"{(\w+)}", lambda name: values.get(name[1], "…"), KEEP_SCOPE.sub("", text))
     return sentence(from_plain(re.sub(r"(the option|the property|its command) (\w+)", r"\1 `\2`", text)))

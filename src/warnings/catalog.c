@@ -158,6 +158,8 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
 		{"{subject}", .value = subject},
 		{"{subject_setting}", .value = subject, .is_setting = true},
 		{"{location}", .value = about->location},
+		{"{route}", .value = idem_bytes_of(choose_text(host, "route", "location"))},
+		{"{guarded_route}", .value = idem_bytes_of(choose_text(host, "route", "guarded location"))},
 		{"{detail}", .value = get_line(detail, 1)},
 		{"{detail_setting}", .value = get_line(detail, 1), .is_setting = true},
 		{"{detail2}", .value = get_line(detail, 2)},
@@ -183,6 +185,17 @@ idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_by
 {
 	idem_warning_word_at(warning, host, &(struct idem_particulars){.subject = subject, .detail = detail},
 	                     ret_wording);
+}
+
+void
+idem_warning_name_route(enum idem_host host, struct idem_bytes location, struct idem_bytes server,
+                        char ret_name[IDEM_ROUTE_NAME_SIZE])
+{
+	const struct placeholder list[] = {
+		{"{location}", .value = location}, {"{server}", .value = server}, {0}};
+
+	fill_in(choose_text(host, "route \"{location}\"", "location \"{location}\" of server \"{server}\""),
+	        host, list, ret_name, IDEM_ROUTE_NAME_SIZE);
 }
 
 void

@@ -48,6 +48,8 @@ struct idem_warning_row {
 	 * lines of a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
 	 * A directive in braces, such as {idempotency_in_doubt}, becomes in-doubt for idem.conf.  So does one
 	 * in the subject or the detail, through {subject_setting} and {detail_setting}.
+	 * {route} and {guarded_route} are the words "location" and "guarded location", or "route" for
+	 * idem.conf.
 	 */
 	const char *lead; /* what precedes the cause in a host without locations */
 	const char *cause;
@@ -110,6 +112,11 @@ void idem_warning_word_at(enum idem_warning warning, enum idem_host host,
                           const struct idem_particulars *about, struct idem_wording *ret_wording);
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);
+
+/* Writes how a message names a location of a server, or a route of idem.conf.  It is cut to fit. */
+#define IDEM_ROUTE_NAME_SIZE 2048
+void idem_warning_name_route(enum idem_host host, struct idem_bytes location, struct idem_bytes server,
+                             char ret_name[IDEM_ROUTE_NAME_SIZE]);
 
 /* Copies a request's text for use as a subject.  It is cut, and unusual bytes become "?". */
 void idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE]);

@@ -120,7 +120,7 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
         user.write_file("caller header Authorization tenant=host", "former-caller header Authorization", "route POST /pay observe=off")
         gateway.send_signal(signal.SIGHUP)
         wait_until(lambda: "will not hold" not in user.shell("idem doctor idem.conf || true"))
-        assert "no warnings about scopes" in user.shell("idem doctor idem.conf")
+        assert "no warnings about callers" in user.shell("idem doctor idem.conf")
 
 
 @pytest.mark.extra

@@ -74,6 +74,16 @@ def test_requests_without_a_key_are_told_from_those_that_need_none(guarded, brow
     assert (route["requests"]["bypass"], route["keyless"]) == (2, 1)
 
 
+@pytest.mark.parametrize("words, table, prefix", [((), "routes", ""), (("--observe",), "observed", "would be ")])
+def test_a_failed_whoami_is_not_blamed_on_the_client(shop, browser, key, words, table, prefix):
+    served = shop("--caller", "whoami /me?status=500 /id", *words)
+    request(served, "/charges", None, headers=ALICE)
+    for _ in range(2):
+        request(served, "/charges", key, headers=ALICE)
+    wait_until(lambda: rows(browser, table)[0].get(prefix + "refused: whoami failed") == "2")
+    assert rows(browser, table)[0][prefix + "refused: no key or login"] == "1"
+
+
 def test_one_observed_location_makes_the_guard_partial(guarded, browser):
     gateway = guarded("", LOCATION + "location /new { idempotency keys observe; }")
     browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
