@@ -16,6 +16,7 @@
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
+#include "serve/warnings.h"
 
 #define ANSWER_MAX 16384
 
@@ -78,11 +79,14 @@ serve_choose_http2(struct serve *serve)
 
 	serve->http2_form = HTTP2_OFF;
 	if (grpc && off) {
-		say("--http2: gRPC needs HTTP/2: remove --http2 off");
+		say(serve_advises_lines(serve) ? "gRPC needs HTTP/2: remove the line \"http2 off\""
+		                               : "--http2: gRPC needs HTTP/2: remove --http2 off");
 		return false;
 	}
 	if (wanted && !grpc && serve->tls_cert == NULL) {
-		say("--http2: HTTP/2 needs TLS: also pass --tls-cert and --tls-key");
+		say(serve_advises_lines(serve)
+		            ? "HTTP/2 needs TLS: add the lines \"tls-cert\" and \"tls-key\""
+		            : "--http2: HTTP/2 needs TLS: also pass --tls-cert and --tls-key");
 		return false;
 	}
 	if (off || (!grpc && serve->tls_cert == NULL))

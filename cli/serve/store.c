@@ -14,6 +14,7 @@
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
+#include "serve/warnings.h"
 #include "stores/kinds.h"
 
 /* Parses the store's URI.  If it returns false, nginx will refuse the URI too, and say why. */
@@ -88,8 +89,14 @@ choose_default(struct serve *serve)
 
 	if (idem_runs_in_kubernetes() &&
 	    strcmp(chosen != NULL ? chosen : serve_find_default(serve, "local_store"), "refuse") == 0) {
-		say("under Kubernetes, each pod would have its own default store and execute each key again: "
-		    "pass --store with Redis or PostgreSQL, or for a single pod --store lmdb:DIRECTORY");
+		say(serve_advises_lines(serve)
+		            ? "under Kubernetes, each pod would have its own default store and execute each "
+		              "key again: name Redis or PostgreSQL in a line \"store\", or for a single pod "
+		              "write \"store lmdb:DIRECTORY\""
+		            : "under Kubernetes, each pod would have its own default store and execute each "
+		              "key again: "
+		              "pass --store with Redis or PostgreSQL, or for a single pod --store "
+		              "lmdb:DIRECTORY");
 		return false;
 	}
 	if (geteuid() == 0)
@@ -99,7 +106,8 @@ choose_default(struct serve *serve)
 		return set_text(&serve->store, "lmdb:%s/idem", state);
 	if (home != NULL && home[0] == '/')
 		return set_text(&serve->store, "lmdb:%s/.local/state/idem", home);
-	say("no default directory for the store: pass --store lmdb:DIRECTORY");
+	say(serve_advises_lines(serve) ? "no default directory for the store: write \"store lmdb:DIRECTORY\""
+	                               : "no default directory for the store: pass --store lmdb:DIRECTORY");
 	return false;
 }
 
@@ -127,8 +135,10 @@ serve_make_way(const struct serve *serve)
 		*p = '\0';
 		rc = mkdir(path, geteuid() == 0 ? 0755 : 0700); /* root's workers are another user */
 		if (rc == -1 && errno != EEXIST) {
-			say("%s: %s; choose another directory with --store lmdb:DIRECTORY", path,
-			    strerror(errno));
+			say(serve_advises_lines(serve)
+			            ? "%s: %s; choose another directory with \"store lmdb:DIRECTORY\""
+			            : "%s: %s; choose another directory with --store lmdb:DIRECTORY",
+			    path, strerror(errno));
 			return false;
 		}
 		*p = '/';
@@ -201,8 +211,11 @@ serve_leaves_store(const struct serve *serve)
 
 	if (uid == 0 || owner == NULL || owner->pw_uid == uid)
 		return true;
-	say("%s belongs to %s, and another gateway may be using it: pass --user %s to share it, or another "
-	    "--store",
+	say(serve_advises_lines(serve) ? "%s belongs to %s, and another gateway may be using it: write "
+	                                 "\"user %s\" to share it, or another \"store\""
+	                               : "%s belongs to %s, and another gateway may be using it: pass --user "
+	                                 "%s to share it, or another "
+	                                 "--store",
 	    PUBLIC_ADDRESS(serve->store), owner->pw_name, owner->pw_name);
 	return false;
 }

@@ -5,6 +5,9 @@
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/plan.h"
+#include "serve/warnings.h"
+
+#define WHOAMI_LINE "\"caller whoami /api/me /user/id\""
 
 enum { ROUTES_SHOWN = 6 };
 
@@ -51,8 +54,9 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 		       (!needs_key || observed || route->line != NULL || route->contract != NULL ||
 		        plan_find(route, "idempotency_required") != NULL ||
 		        set_text(text, "%s; %s lets it pass", *text,
-		                 plan->serve->has_api_words ? "the line \"required off\""
-		                                            : "--set required=off"));
+		                 plan->serve->has_api_words || serve_advises_lines(plan->serve)
+		                         ? "the line \"required off\""
+		                         : "--set required=off"));
 	}
 	free(methods);
 	free(required);
@@ -110,8 +114,10 @@ refuses(const struct block *route, const char *directive)
 }
 
 static const char *
-describe_callers(const struct block *route, struct callers callers, bool observed, bool has_caller)
+describe_callers(const struct serve *serve, const struct block *route, struct callers callers, bool observed)
 {
+	bool has_caller = serve->caller != NULL || serve_advises_lines(serve);
+
 	if (callers.by_default && plan_find(route, "idempotency_anonymous") != NULL &&
 	    !refuses(route, "idempotency_anonymous"))
 		return "requests without Authorization share their keys";
@@ -130,24 +136,67 @@ describe_callers(const struct block *route, struct callers callers, bool observe
 		return observed ? NULL : "requests with a key are refused if they lack the caller's header";
 	if (serve_split_scope(callers.scope).required || refuses(route, "idempotency_anonymous"))
 		return observed ? NULL : "requests with a key are refused if their scope is empty";
+	if (serve_advises_lines(serve))
+		return "all requests that lack the caller's header share their keys: a stranger can get the "
+		       "response of a user who is logged in by cookie; for sessions, write " WHOAMI_LINE;
 	return "the scope is not \"required\", so all who lack its header share their keys: a stranger can "
 	       "get the response of a user who is logged in by cookie; for sessions, pass --whoami";
 }
 
 static void
-say_former_scope(const char *scope)
+say_former(const char *addition)
 {
-	say("with such a change, add --set 'former_scope=%s' for one ttl, or retries of earlier requests are "
-	    "executed again",
-	    scope);
+	say("with such a change, add %s for one ttl, or retries of earlier requests are executed again",
+	    addition);
+}
+
+static void
+advise_on_hosts(const struct serve *serve)
+{
+	if (serve_advises_lines(serve)) {
+		say("if each host has its own users, add \"tenant=host\" to the caller, or equal ids share "
+		    "their keys");
+		say_former("the old value as \"former-caller\"");
+		return;
+	}
+	say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
+	    "share their keys");
+	say_former("--set 'former_scope=$idempotency_user'");
+}
+
+static void
+advise_on_renewed_tokens(const struct serve *serve, bool is_refused)
+{
+	const char *harm = is_refused ? "gets caller-changed, or runs again if its key is not random"
+	                              : "counts as a new request";
+
+	if (serve_advises_lines(serve)) {
+		say("a retry with a renewed token %s; to replay it, write \"caller oidc ISSUER "
+		    "audience=AUDIENCE\" for JWTs, or " WHOAMI_LINE,
+		    harm);
+		say_former("\"former-caller header Authorization\"");
+		return;
+	}
+	if (is_refused) {
+		say("a retry with a renewed token %s; to replay it, pass --token URL for JWTs or --whoami",
+		    harm);
+	} else {
+		say("a retry with a renewed token %s: pass --token URL for JWTs, "
+		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'",
+		    harm);
+		say("keep \"required\" in a scope, or a stranger can get the response of a user who is "
+		    "logged in by cookie");
+	}
+	say_former("--set 'former_scope=$http_authorization required'");
 }
 
 static bool
 say_callers(struct summary *summary, const struct block *route)
 {
+	const struct serve *serve = summary->plan->serve;
 	struct callers callers = plan_get_callers(summary->plan, route);
 	bool observed = plan_is_observed(summary->plan, route);
-	const char *text = describe_callers(route, callers, observed, summary->plan->serve->caller != NULL);
+	const char *text = describe_callers(serve, route, callers, observed);
 
 	summary->observes |= observed;
 	summary->guards |= !observed;
@@ -156,23 +205,10 @@ say_callers(struct summary *summary, const struct block *route)
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);
-	if (callers.whoami != NULL && callers.scope == NULL && !refuses(route, "idempotency_other_host")) {
-		say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
-		    "share their keys");
-		say_former_scope("$idempotency_user");
-	}
-	if (callers.by_default && refuses(route, "idempotency_new_credential")) {
-		say("a retry with a renewed token gets caller-changed, or runs again if its key is not "
-		    "random; to "
-		    "replay it, pass --token URL for JWTs or --whoami");
-		say_former_scope("$http_authorization required");
-	} else if (callers.by_default) {
-		say("a retry with a renewed token counts as a new request: pass --token URL for JWTs, "
-		    "--whoami for sessions and other tokens, or --scope '$http_x_api_key required'");
-		say("keep \"required\" in a scope, or a stranger can get the response of a user who is "
-		    "logged in by cookie");
-		say_former_scope("$http_authorization required");
-	}
+	if (callers.whoami != NULL && callers.scope == NULL && !refuses(route, "idempotency_other_host"))
+		advise_on_hosts(serve);
+	if (callers.by_default)
+		advise_on_renewed_tokens(serve, refuses(route, "idempotency_new_credential"));
 	return words_add(&summary->said, "%s", text);
 }
 
@@ -183,9 +219,9 @@ say_next_step(const struct summary *summary)
 
 	say("%s reach the API; %s",
 	    summary->guards ? "on observed routes, duplicates" : "the guard is off, so duplicates",
-	    strcmp(serve->log_format, "json") == 0
-	            ? "give the log to \"idem report\""
-	            : "pass --log-format json, and give the log to \"idem report\"");
+	    strcmp(serve->log_format, "json") == 0 ? "give the log to \"idem report\""
+	    : serve_advises_lines(serve) ? "write \"log-format json\", and give the log to \"idem report\""
+	                                 : "pass --log-format json, and give the log to \"idem report\"");
 }
 
 void
@@ -206,7 +242,9 @@ serve_say_summary(const struct serve *serve)
 	if (serve->guards.count == 0)
 		say("requests that match no route pass unguarded");
 	if (summary.routes > ROUTES_SHOWN)
-		say("--print-config shows the other routes (%zu)", summary.routes - ROUTES_SHOWN);
+		say("%s shows the other routes (%zu)",
+		    serve_advises_lines(serve) ? "\"idem serve --print-config\"" : "--print-config",
+		    summary.routes - ROUTES_SHOWN);
 	for (size_t i = 0; good && i < plan.paths.count; i++) {
 		struct block route = plan_get_route(&plan, plan.paths.all[i], false);
 

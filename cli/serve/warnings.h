@@ -12,6 +12,13 @@ bool serve_warn(struct serve *serve, enum idem_warning warning, const char *form
 /* Returns the host in whose words the user gets advice. */
 enum idem_host serve_choose_words(const struct serve *serve);
 
+/* Tells whether a message should name lines of idem.conf, and not flags. */
+static inline bool
+serve_advises_lines(const struct serve *serve)
+{
+	return serve->config != NULL && serve_choose_words(serve) == IDEM_HOST_FILE;
+}
+
 /* Tells whether any "silence" has the code, also that of one path or route. */
 bool serve_is_silenced(const struct serve *serve, enum idem_warning warning);
 

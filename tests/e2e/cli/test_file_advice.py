@@ -19,12 +19,15 @@ CALLER = "caller header Authorization"
 WORDS_OF_NGINX = re.compile(r"\$|\bmap\b|auth_request|idempotency_|\blocation\b|idem serve:|(?<![\w-])--(?!retry|replace)[a-z]")
 QUOTED = re.compile(r'"([^"]*)"')
 # The texts in quotes that are no lines: headers, commands, words of the log, and parts of a line that the user has written.
-NO_LINE = re.compile(r"Idempotency-Outcome: .*|idem (key|resolve .*)|is in doubt|GET|json|(ignore|host)=(NAME)?|error_page|non_idempotent")
+NO_LINE = re.compile(r"Idempotency-Outcome: .*|idem (key|report|resolve .*)|is in doubt|GET|json|(ignore|host)=(NAME)?|error_page|non_idempotent")
+
+
+def list_rows():
+    return map(json.loads, subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines())
 
 
 def list_cures():
-    rows = map(json.loads, subprocess.check_output([f"{BUILD}/scripts/docs/tables"]).splitlines())
-    return [row["file"] for row in rows if "file" in row]
+    return [row["file"] for row in list_rows() if "file" in row]
 
 
 def make_lines(text, jwks):
@@ -43,10 +46,10 @@ def test_no_cure_for_the_file_has_the_words_of_nginx():
     assert len(list_cures()) > 100 and [cure for cure in list_cures() if WORDS_OF_NGINX.search(cure)] == []
 
 
-def test_the_file_accepts_every_line_that_a_cure_prints(user):
+def check_lines(user, cures):
+    """Gives each text in quotes to --check, and returns how many there are."""
     jwks, refused = publish(user.home / "jwks.json", Signer().jwk), {}
-    texts = {text for cure in list_cures() for text in QUOTED.findall(cure) if not NO_LINE.fullmatch(text)}
-    assert len(texts) > 50
+    texts = {text for cure in cures for text in QUOTED.findall(cure) if not NO_LINE.fullmatch(text)}
     for text in texts:
         lines = make_lines(text, jwks)
         user.write_file()
@@ -58,6 +61,64 @@ def test_the_file_accepts_every_line_that_a_cure_prints(user):
         if not said.startswith("accepted") and f'"{text}" has no value' not in said:
             refused[text] = said
     assert not refused, "\n".join(f"{text}: {said}" for text, said in refused.items())
+    return len(texts)
+
+
+def test_the_file_accepts_every_line_that_a_cure_prints(user):
+    assert check_lines(user, list_cures()) > 50
+
+
+@pytest.mark.parametrize("level", ["0.5", "off"])
+@pytest.mark.parametrize("lines, advice", [
+    (["route POST /pay"], 'add "former-caller header Authorization" for one ttl'),
+    (["caller whoami /me /id"], '"log-format json"'),
+    ([CALLER, "observe off"], '"required off"')], ids=["no caller", "whoami", "guard"])
+def test_the_summary_of_a_start_has_lines_that_the_file_accepts(user, level, lines, advice):
+    user.write_file(*lines)
+    file = user.home / "idem.conf"
+    text = file.read_text().replace("log-format json\n", "").replace("defaults 0.5", f"defaults {level}").replace("observe on\n", "")
+    file.write_text(text if "observe" in text else text + "observe on\n")
+    with user.gateway("idem serve --config idem.conf 2> errors"):
+        wait_until(lambda: advice in (user.home / "errors").read_text())
+    said = [line for line in (user.home / "errors").read_text().splitlines() if line.startswith("idem: ") and "[level-missing]" not in line]
+    assert [line for line in said if WORDS_OF_NGINX.search(line)] == []
+    assert check_lines(user, said) > 0
+
+
+@pytest.mark.parametrize("line, expected", [
+    ("admin 127.0.0.1:1", 'needs both lines "admin" and "admin-token-file"'),
+    ("admin-tls on", '"admin-tls" needs a line "admin"'),
+    ("tls-cert cert.pem", 'needs both lines "tls-cert" and "tls-key"'),
+    ("http2 on", 'add the lines "tls-cert" and "tls-key"'),
+    ("upstream-name api", '"upstream-name" is ignored'),
+    ("jwks-refresh 1h", "no caller downloads keys"),
+    ("set admin deny=all", 'without a line "admin"')])
+def test_a_mistake_in_the_file_is_not_told_in_flags(user, line, expected):
+    user.write_file(CALLER, line)
+    said = user.shell("idem serve --config idem.conf --check || true")
+    assert expected in said and "--" not in said
+
+
+def test_no_cure_asks_for_a_line_of_setup_as_if_it_were_missing():
+    cures = [row["file"] for row in list_rows() if "risk" in row and "probe" in row["file"]]
+    assert len(cures) == 3 and all('If the file has no "probe" yet' in cure for cure in cures)
+
+
+def test_the_log_the_page_and_the_doctor_speak_of_routes_and_the_gateway(user):
+    def ask_doctors(*codes):
+        return [user.shell(f"idem doctor {what}", code) for what, code in zip(("idem.conf", f"http://127.0.0.1:{user.status_port}/"), codes)]
+
+    user.write_file(CALLER, "route POST /pay observe=off", "route POST /bill retryable=502")
+    with user.gateway("idem serve --config idem.conf 2> errors"):
+        assert all("the running gateway has no warnings about callers" in said for said in ask_doctors(1, 0))
+        key = new_key()
+        for caller in ("ann 1", "ann 2"):
+            user.post(key, caller)
+        wait_until(lambda: read_status(user)["scope_warnings"])
+        texts = [*ask_doctors(1, 1), (user.home / "errors").read_text()]
+        assert all('of route "POST /pay" will' in said and 'releases its key in route "POST /bill"' in said for said in texts)
+        texts += [warning["problem"] for warning in read_status(user)["warnings"]]
+    assert not re.search(r"\blocation\b|of server|running nginx", "\n".join(texts))
 
 
 def read_status(user):
