@@ -115,7 +115,9 @@ AT_START = [
 IN_REQUESTS = [
     Case("token-expires", "idempotency_token", "<<>>TOKEN;>>", [call(who={})]),
     Case("often-empty", "required", "idempotency_anonymous share; <<>>SCOPE $http_a required;>>", [call(who=None, Cookie="a=b", A="7")]),
-    Case("cookie-renewed", "idempotency_whoami", f"<<>>{WHOAMI}>>", [call("h=Set-Cookie:u=user-0002", who="user-0001", Cookie="u=user-0001")]),
+    Case("cookie-renewed", "idempotency_whoami", "<<>>idempotency_whoami /me /0;>>"
+         "| location = /me { if ($http_cookie = '') { return 401; } proxy_pass API/?text=[7]; }",
+         [call("h=Set-Cookie:u=user-0002", who="user-0001", Cookie="u=user-0001")]),
     Case("request-signed", "auth_request", "<<>>auth_request /who; auth_request_set $who $upstream_http_who; SCOPE $who;>>"
          "| location = /who { proxy_pass API/?h=Who:a; proxy_pass_request_body off; proxy_set_header Content-Length ''; }",
          [call(who='Hawk id="a", nonce="b"')]),
