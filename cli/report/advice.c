@@ -11,8 +11,8 @@ mention(struct words *list, uint64_t count, const char *noun, const char *rest)
 static void
 warn_of_limits(struct report *report)
 {
-	struct table *tables[] = {&report->routes,   &report->clients, &report->callers,
-	                          &report->refusals, &report->outside, &report->doubts};
+	struct table *tables[] = {&report->routes,   &report->evidence, &report->clients, &report->callers,
+	                          &report->refusals, &report->outside,  &report->doubts};
 	struct words *list = &report->warnings;
 
 	for (size_t i = 0; i < sizeof tables / sizeof(struct table *); i++) {

@@ -95,7 +95,7 @@ table_json(const struct table *table, bool all_counts, const char *first, const 
 }
 
 static json_t *
-routes_json(const struct table *routes)
+evidence_json(const struct table *routes)
 {
 	json_t *list = table_json(routes, true, "route", NULL, NULL);
 
@@ -206,7 +206,8 @@ report_print_json(const struct report *report)
 	              (json_int_t)report->skipped, "repeated", (json_int_t)report->repeated, "reads",
 	              (json_int_t)report->reads));
 	set(all, "check_requests", json_integer((json_int_t)report->checks));
-	set(all, "routes", routes_json(&report->routes));
+	set(all, "routes", table_json(&report->routes, true, "route", NULL, NULL));
+	set(all, "evidence", evidence_json(&report->evidence));
 	set(all, "not_shown", unknowns_json(report->unknowns));
 	set(all, "check_command", command_json(report->check));
 	set(all, "file", file_json(report));

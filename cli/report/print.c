@@ -501,7 +501,7 @@ report_print(const struct report *report, bool as_html)
 	print_figures(report);
 	print_decisions(report);
 	print_offer(report);
-	print_routes(&report->routes);
+	print_routes(&report->evidence);
 	print_unknowns(report);
 	if (as_html)
 		report_plot(report);

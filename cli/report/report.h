@@ -51,7 +51,7 @@ struct status_count {
 	uint64_t count;
 };
 
-/* The data of a row in the table of routes.  That of a client is its newest stint. */
+/* The data of a row in the tables of routes and of evidence.  That of a client is its newest stint. */
 struct route_log {
 	const char *method, *path; /* of its first request */
 	const char *mode;          /* of its last one: "guarded", "observed" or "off" */
@@ -145,7 +145,9 @@ struct report {
 
 	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
 		counts[FACTS];
-	struct table routes, clients, callers, refusals, outside, doubts, secrets;
+	struct table routes;   /* by method and path, with {id} */
+	struct table evidence; /* by the gateway's route, and outside of those like routes */
+	struct table clients, callers, refusals, outside, doubts, secrets;
 	struct table folders, places, hosts, found; /* of path.c, rules.c, duplicates.c and findings.c */
 	struct history history;
 	struct finding *findings[TOPICS];

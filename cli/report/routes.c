@@ -72,6 +72,7 @@ report_note_route(struct row *route, const struct request *request)
 		log->method = copy_printable(entry->method);
 		log->path = copy_printable(request->path.normal);
 	}
+	count_facts(route->counts, request->facts);
 	stint = stint_count(&log->stints, request);
 	count_status(log, status);
 	if (entry->second >= log->last) {

@@ -91,9 +91,11 @@ count_request(struct report *report, struct request *request)
 	route = table_get(&report->routes, name, "", "");
 	count_facts(report->counts, facts);
 	count_facts(report->periods[entry->second / report->period_s % PERIODS], facts);
-	count_facts(route->counts, facts);
 	count_facts(client->counts, facts);
 	report_note_route(route, request);
+	report_note_route(table_get(&report->evidence,
+	                            request->path.route != NULL ? request->path.route : name, "", ""),
+	                  request);
 	(void)stint_count(&stints, request);
 	client->data = stints;
 	if (facts & (FACT(KEYED) | FACT(KEYLESS) | FACT(REUSED) | FACT(RENEWED) | FACT(REFUSED)))

@@ -12,7 +12,7 @@
 #define CURED_AFTER 20
 #define FAILURE_CURES                                                                                        \
 	"upstream upstream-host upstream-timeout trusted-proxy store required key contract "                 \
-	"in_doubt retryable outcome " CALLER_CURES
+	"route in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
 	"const key = crypto.randomUUID();    // JavaScript\n"
@@ -120,8 +120,8 @@ judge_failures(struct report *report)
 {
 	struct words routes = {0};
 
-	for (size_t i = 0; i < report->routes.count; i++) {
-		const struct row *route = report->routes.rows[i];
+	for (size_t i = 0; i < report->evidence.count; i++) {
+		const struct row *route = report->evidence.rows[i];
 		const struct route_log *log = route->data;
 		struct stint sum;
 

@@ -1,4 +1,7 @@
 /* Says what the log could not show, and which "idem check" would. */
+#include <ctype.h>
+
+#include "formats/route.h"
 #include "report/report.h"
 
 static void
@@ -26,14 +29,15 @@ place_of(const struct row *route)
 
 /* Returns the names of the routes that pass the test, or NULL. */
 static const char *
-list_routes(const struct report *report, bool (*test)(const struct report *report, const struct row *route))
+list_routes(const struct report *report, const struct table *routes,
+            bool (*test)(const struct report *report, const struct row *route))
 {
 	struct words names = {0};
 	const char *text;
 
-	for (size_t i = 0; i < report->routes.count && names.count <= LISTED_MAX; i++)
-		if (test(report, report->routes.rows[i]))
-			ADD(&names, "%s", report->routes.rows[i]->names[0]);
+	for (size_t i = 0; i < routes->count && names.count <= LISTED_MAX; i++)
+		if (test(report, routes->rows[i]))
+			ADD(&names, "%s", routes->rows[i]->names[0]);
 	text = names.count > 0 ? list_words(&names) : NULL;
 	words_free(&names);
 	return text;
@@ -96,14 +100,14 @@ asks_without_proof(const struct report *report, const struct row *route)
 static void
 note_routes(struct report *report)
 {
-	const char *routes = list_routes(report, is_below_route);
+	const char *routes = list_routes(report, &report->routes, is_below_route);
 
 	if (routes != NULL)
 		add_unknown(report, "below-route",
 		            pool_printf("Whether %s may run twice. A route matches only its own path, and no "
 		                        "longer one, so these requests have no guard. Add a route for each.",
 		                        routes));
-	routes = list_routes(report, asks_without_proof);
+	routes = list_routes(report, &report->evidence, asks_without_proof);
 	if (routes != NULL)
 		add_unknown(
 			report, "ask-proof",
@@ -111,13 +115,13 @@ note_routes(struct report *report)
 		                    "ask-proof=strict, any 200 counts as proof that the request ran, even a "
 		                    "list. A lost request then looks like a success (docs/doubts.md).",
 		                    routes));
-	routes = list_routes(report, has_never_asked);
+	routes = list_routes(report, &report->evidence, has_never_asked);
 	if (routes != NULL)
 		add_unknown(report, "never-asked",
 		            pool_printf("Whether \"ask\" works on %s. No guard had a doubt to ask about, so "
 		                        "call that lookup yourself, with a known and an unknown key.",
 		                        routes));
-	routes = list_routes(report, lacks_retry);
+	routes = list_routes(report, &report->evidence, lacks_retry);
 	if (routes != NULL)
 		add_unknown(
 			report, "no-retry",
@@ -181,12 +185,42 @@ name_key(const struct report *report, const char *place)
 	return pool_printf(" --key-in %s", shell_word(key));
 }
 
+/* Returns a segment of a pattern with capitals for its parameter, such as ID.json for {id}.json. */
+static const char *
+write_blank(const char *text, size_t len, const struct idem_route_segment *segment)
+{
+	char *name;
+
+	if (segment->kind == IDEM_ROUTE_TEXT)
+		return pool_copy(text, len);
+	name = pool_copy(text + segment->before.len + 1, len - segment->before.len - 1);
+	name[strspn(name, VARIABLE_LETTERS)] = '\0';
+	for (char *at = name; *at != '\0'; at++)
+		*at = (char)toupper((uint8_t)*at);
+	return pool_printf("%.*s%s%.*s", (int)segment->before.len, text, is(name, "") ? "NAME" : name,
+	                   (int)segment->after.len, (const char *)segment->after.data);
+}
+
 /* The check sends real requests, so its path has no id of a customer. */
+static const char *
+write_path(const char *pattern)
+{
+	struct idem_route_segment segment;
+	const char *path = "";
+
+	for (const char *rest = pattern; idem_route_next(&rest, &segment); pattern = rest) {
+		const char *text = pattern + strspn(pattern, "/");
+
+		path = pool_printf("%s/%s", path, write_blank(text, (size_t)(rest - text), &segment));
+	}
+	return pool_printf("%s%s", path, pattern);
+}
+
 static const char *
 write_check(const struct report *report, const struct row *route)
 {
 	const struct route_log *log = route->data;
-	const char *path = replace_all(replace_all(strchr(route->names[0], '/'), "{id}", "ID"), "*", "NAME");
+	const char *path = write_path(strchr(route->names[0], '/'));
 
 	return pool_printf("idem check %s%s%s \\\n"
 	                   "    -H @user.txt --other-caller @colleague.txt \\\n"
@@ -196,20 +230,27 @@ write_check(const struct report *report, const struct row *route)
 	                   name_key(report, place_of(route)));
 }
 
-/* Prefers a route that has seen no retry.  The table is sorted, so the busiest of those comes first. */
+/* A route that works is the best to check, especially if it has seen no retry. */
+static int
+rate_route(const struct report *report, const struct row *route)
+{
+	if (((const struct route_log *)route->data)->failures == route->counts[REQUESTS])
+		return 0;
+	return lacks_retry(report, route) ? 2 : 1;
+}
+
+/* The table is sorted, so the busiest of the best routes is chosen. */
 static const struct row *
 choose_route(const struct report *report)
 {
 	const struct row *chosen = NULL;
 
-	for (size_t i = 0; i < report->routes.count; i++) {
-		const struct row *route = report->routes.rows[i];
+	for (size_t i = 0; i < report->evidence.count; i++) {
+		const struct row *route = report->evidence.rows[i];
 
 		if (!has_keys(route) || strchr(route->names[0], '/') == NULL)
 			continue;
-		if (lacks_retry(report, route))
-			return route;
-		if (chosen == NULL)
+		if (chosen == NULL || rate_route(report, route) > rate_route(report, chosen))
 			chosen = route;
 	}
 	return chosen;
