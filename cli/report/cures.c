@@ -1,6 +1,11 @@
 /* Knows which settings can cure a finding, so that a change of others does not hide it. */
 #include "report/report.h"
 
+/* These warnings are about the API's answers, so another upstream may cure them too. */
+#define API_WARNINGS                                                                                         \
+	"probe-wrong whoami-guest ask-failed redirect-committed redirect-recorded redirect-loop "            \
+	"redirect-released"
+
 static const char *
 find_cures(enum topic topic, const struct finding *finding)
 {
@@ -46,6 +51,9 @@ finding_is_outdated(const struct report *report, enum topic topic, const struct 
 		return true;
 	if (topic == GATEWAY_WARNING &&
 	    settings_added(finding->settings, finding->path, "silence", finding->code))
+		return true;
+	if (topic == GATEWAY_WARNING && names_have(API_WARNINGS, finding->code) &&
+	    settings_changed(finding->settings, finding->path, API_CURES))
 		return true;
 	if (needed != NULL)
 		return settings_added(finding->settings, finding->path, cures, needed);

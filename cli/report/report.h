@@ -22,6 +22,7 @@
 #define NAMES_SHOWN 5
 #define CLAIM_PREFIX "claim:"
 #define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
+#define API_CURES "upstream upstream-host upstream-name upstream-ca"
 #define TENANT_CURES "scope fallback_scope namespace"
 #define KEY_CURES "key_syntax key_format key_length"
 
@@ -61,6 +62,9 @@ struct route_log {
 	uint32_t last, last_keyless;
 	struct examples keyless;
 };
+
+/* What can be unavailable.  outages.c has their table. */
+enum outage { OUTAGE_OF_STORE, OUTAGE_OF_WHOAMI, OUTAGE_OF_KEYS, OUTAGES };
 
 /* Something that the log could not show. */
 struct unknown {
@@ -185,8 +189,9 @@ struct report {
 	struct words outdated; /* the codes of findings that later settings may have cured */
 	struct words unseen;   /* the kinds of requests that only earlier settings have served */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
-		failures;          /* the refusals that remain */
-	struct examples refused;   /* of turned_away and strays */
+		failures;                              /* the refusals that remain */
+	uint64_t outages_of[OUTAGES], guarded_outages; /* parts of outages */
+	struct examples refused;                       /* of turned_away and strays */
 	const char *command;       /* as it was given, or else only the new options; NULL if there is none */
 	const char *whole_command; /* NULL if the options are unknown */
 	const char *effect;
@@ -247,6 +252,10 @@ void examples_join(struct examples *examples, const struct examples *more, size_
 /* rules.c: notes what a request needs in order to pass, and in the end makes sets and directives of it. */
 void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
+/* outages.c: the first returns OUTAGES if the code is not that of an outage. */
+enum outage outage_find(const char *code);
+bool outage_is_outdated(enum outage outage, const struct settings *settings, const char *place);
+void report_judge_outages(struct report *report);
 /* cures.c: whether later settings may have cured it. */
 bool finding_is_outdated(const struct report *report, enum topic topic, const struct finding *finding);
 /* decisions.c */

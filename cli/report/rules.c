@@ -37,9 +37,10 @@ struct need {
 	struct need *next;
 	enum obstacle obstacle;
 	const struct settings *settings; /* NULL: any */
-	const struct row *client;        /* of the first one, as is the reason */
+	const struct row *client;        /* of the first one */
 	size_t reason;
-	uint64_t count;
+	enum outage outage;
+	uint64_t count, guarded;
 	bool lacks_key;    /* they were refused for their token, before anybody looked for a key */
 	bool was_accepted; /* one of them, by the API */
 	struct examples examples;
@@ -104,13 +105,6 @@ get_place(struct report *report, const struct path *path, size_t len)
 	return row;
 }
 
-static bool
-met_outage(const struct entry *entry)
-{
-	return is(entry->code, "store-unavailable") || is(entry->code, "caller-unavailable") ||
-	       is(entry->code, "token-key-unknown");
-}
-
 /* An expired session or a scanner must not switch the guard off for everybody. */
 static bool
 was_turned_away(const struct entry *entry)
@@ -124,7 +118,7 @@ name_obstacle(const struct request *request, const char *code)
 {
 	const struct entry *entry = request->entry;
 
-	if (met_outage(entry))
+	if (outage_find(entry->code) != OUTAGES)
 		return OUTAGE;
 	if (is(code, "caller-changed") || (request->facts & FACT(OTHER_HOST)))
 		return CHANGED_CALLER;
@@ -142,17 +136,30 @@ name_obstacle(const struct request *request, const char *code)
 	               : BLOCKING;
 }
 
+static size_t
+find_reason(const char *code)
+{
+	size_t reason = 0;
+
+	while (reasons[reason].code != NULL && !is(reasons[reason].code, code))
+		reason++;
+	return reason;
+}
+
 static void
 add_need(struct place *place, const struct request *request, enum obstacle obstacle, const char *code)
 {
 	const struct settings *settings = request->settings;
 	struct need **link = &place->needs, *need;
 	bool lacks_key = is(code, "token-invalid") && !(request->facts & FACT(WITH_KEY));
+	enum outage outage = obstacle == OUTAGE ? outage_find(request->entry->code) : OUTAGES;
+	size_t reason = find_reason(code);
 
 	/* This bounds the list, however often the settings have changed. */
 	for (size_t passed = 0;
 	     (need = *link) != NULL &&
 	     (need->obstacle != obstacle || need->settings != settings || need->lacks_key != lacks_key ||
+	      need->reason != reason || need->outage != outage ||
 	      (obstacle == ANY && settings != NULL &&
 	       !is(need->client->names[1], request->client->names[1])));
 	     link = &need->next)
@@ -163,11 +170,12 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 		*need = (struct need){.obstacle = obstacle,
 		                      .settings = settings,
 		                      .client = request->client,
+		                      .reason = reason,
+		                      .outage = outage,
 		                      .lacks_key = lacks_key};
-		while (reasons[need->reason].code != NULL && !is(reasons[need->reason].code, code))
-			need->reason++;
 	}
 	need->count++;
+	need->guarded += (request->facts & FACT(GUARDED)) != 0;
 	need->was_accepted |= request->entry->status[0] == '2';
 	if (obstacle >= TURNED_AWAY)
 		examples_add(&need->examples, request, obstacle == BLOCKING ? EXAMPLES_MAX : 1);
@@ -214,22 +222,37 @@ report_note_need(struct report *report, const struct request *request)
 	add_need(obstacle == NO_KEY ? location : place, request, obstacle, code);
 }
 
+/* Whoami is a request to the API, so a wrong upstream names no caller. */
+static bool
+asked_other_api(const struct need *need, const char *path)
+{
+	const char *whoami;
+
+	if (need->reason != find_reason("scope-missing") ||
+	    !settings_changed(need->settings, path, API_CURES))
+		return false;
+	whoami = options_find_at(&need->settings->options, path, "whoami");
+	return whoami != NULL && !is(whoami, "off");
+}
+
 static bool
 is_outdated(const struct need *need, const char *path)
 {
 	static const char *const cures[] = {
 		[ANY] = CALLER_CURES " anonymous contract " KEY_CURES,
-		[OUTAGE] = "store token whoami",
 		[CHANGED_CALLER] = CALLER_CURES " namespace",
 		[NO_KEY] = "guard route",
 		[RESUBMITTED] = "guard contract",
 		[HELD_BACK] = "guard in_doubt outcome unknown retryable max_response wait waiters",
 	};
 
+	if (need->obstacle == OUTAGE)
+		return outage_is_outdated(need->outage, need->settings, path);
 	if (need->obstacle < TURNED_AWAY)
 		return settings_changed(need->settings, path, cures[need->obstacle]);
 	return settings_changed(need->settings, path, "guard methods contract idempotency") ||
-	       settings_changed(need->settings, path, reasons[need->reason].settings);
+	       settings_changed(need->settings, path, reasons[need->reason].settings) ||
+	       asked_other_api(need, path);
 }
 
 static bool
@@ -312,6 +335,10 @@ weigh_needs(struct report *report, const struct row *row)
 			place->keyless_turned_away += need->count;
 		}
 		*sums[need->obstacle] += need->count;
+		if (need->obstacle == OUTAGE) {
+			report->outages_of[need->outage] += need->count;
+			report->guarded_outages += need->guarded;
+		}
 		examples_join(&place->refused, &need->examples, EXAMPLES_MAX);
 		if (place->blocking > 0 && place->blame == NULL)
 			place->blame = need;

@@ -11,8 +11,8 @@
 /* At that share, so many requests in a row almost never pass by chance. */
 #define CURED_AFTER 20
 #define FAILURE_CURES                                                                                        \
-	"upstream upstream-host upstream-timeout trusted-proxy store required key contract "                 \
-	"route in_doubt retryable outcome " CALLER_CURES
+	API_CURES " upstream-timeout trusted-proxy store required key contract "                             \
+		  "route in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
 	"const key = crypto.randomUUID();    // JavaScript\n"
@@ -257,11 +257,7 @@ report_judge_traffic(struct report *report)
 		                       "settles this too. Other requests need keys."
 		                     : "No request had a key, so a guard would prevent nothing.");
 	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY] + counts[SUBMIT])
-		(void)report_add_decision(report, "outages", "Repair the store, whoami or the token's keys",
-		                          pool_printf("One of them failed for %s, which a guard would have "
-		                                      "refused with 503. The gateway's error log says why. "
-		                                      "After the repair, leave these lines out with --since.",
-		                                      count_of(report->outages, "request")));
+		report_judge_outages(report);
 	/* Any earlier decision would explain these two better. */
 	if (report->decisions == NULL && report->keys_guarded + report->submits_guarded == 0)
 		(void)report_add_decision(
