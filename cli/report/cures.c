@@ -39,7 +39,7 @@ is_from_earlier_start(const struct report *report, const struct finding *finding
 
 	return finding->warning != IDEM_WARN_COUNT && idem_warnings[finding->warning].at_start &&
 	       idem_warnings[finding->warning].extent == IDEM_OF_PROCESS && finding->settings != NULL &&
-	       finding->settings != newest && !spans_overlap(&finding->settings->span, &newest->span);
+	       finding->settings != newest && !settings_overlap(finding->settings, newest);
 }
 
 bool

@@ -57,7 +57,7 @@ judge_modes(struct report *report)
 
 		if (other->guards == newest->guards || observer->watched == 0 ||
 		    !(has_observe(&other->removed) || has_observe(&other->added)) ||
-		    !spans_overlap(&other->span, &newest->span))
+		    !settings_overlap(other, newest))
 			continue;
 		(void)report_add_decision(
 			report, "settings-differ", "Switch the guard on at every gateway",
@@ -86,7 +86,7 @@ judge_settings(struct report *report)
 
 		if (is(with, "") && is(without, ""))
 			continue;
-		if (spans_overlap(&other->span, &newest->span))
+		if (settings_overlap(other, newest))
 			(void)report_add_decision(
 				report, "settings-differ", "Give all gateways the same settings",
 				pool_printf("%s The newest settings were in use then too. If these gateways "
@@ -131,7 +131,7 @@ judge_stores(struct report *report)
 
 	for (size_t i = 0; i < stores->count; i++) {
 		const struct row *one = stores->rows[i], *rival = NULL;
-		const struct span *span = one->data;
+		const struct store_log *store = one->data;
 		bool replaced = false;
 
 		for (size_t j = 0; j < stores->count && !replaced; j++) {
@@ -139,9 +139,9 @@ judge_stores(struct report *report)
 
 			if (other == one || !is(other->names[2], one->names[2]))
 				continue;
-			replaced = ((const struct span *)other->data)->last > span->last;
+			replaced = ((const struct store_log *)other->data)->span.last > store->span.last;
 			/* After a failover or in a new container, a directory is another one too. */
-			if (spans_overlap(span, other->data) || (is_directory(one) && is_directory(other)))
+			if (stores_overlap(store, other->data) || (is_directory(one) && is_directory(other)))
 				rival = other;
 		}
 		if (!replaced && rival != NULL) {

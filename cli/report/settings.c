@@ -1,6 +1,7 @@
 /* The settings and the stores under which the lines were written. */
 #include "report/settings.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -8,6 +9,10 @@
 #include "report/effective.h"
 
 #define PIECES_MAX 1024
+/* Beyond so many runs of the same settings, the newest one covers the rest. */
+#define RUNS_MAX 1024
+/* Nobody goes back and forth so often, so these are lines of two gateways that have one name. */
+#define RETURNS_MAX 10
 
 static void
 extend(struct span *span, uint32_t second)
@@ -56,11 +61,52 @@ take_piece(struct settings *settings, const char *piece)
 		join_pieces(settings);
 }
 
+static void
+note_run(struct history *history, struct settings *settings, const struct entry *entry, uint32_t file)
+{
+	struct row *gateway;
+	struct run *run;
+	char number[16];
+
+	(void)snprintf(number, sizeof number, "%" PRIu32, file);
+	gateway = table_get(&history->gateways, entry->gateway, number, "");
+	run = gateway->data;
+	if (run == NULL || run->settings != settings) {
+		if (run != NULL && settings->runs != NULL && entry->second != settings->last_return) {
+			settings->returns++;
+			settings->last_return = entry->second;
+		}
+		if (settings->run_count < RUNS_MAX) {
+			run = pool_alloc(sizeof *run);
+			*run = (struct run){.next = settings->runs, .settings = settings};
+			settings->runs = run;
+			settings->run_count++;
+		}
+		run = gateway->data = settings->runs;
+	}
+	extend(&run->span, entry->second);
+}
+
+static void
+note_use(struct store_log *store, const struct settings *settings)
+{
+	struct store_use *use = store->uses;
+
+	while (use != NULL && use->settings != settings)
+		use = use->next;
+	if (use != NULL)
+		return;
+	use = pool_alloc(sizeof *use);
+	*use = (struct store_use){.next = store->uses, .settings = settings};
+	store->uses = use;
+}
+
 /* A directory belongs to a machine, and memory to one gateway there. */
 static void
-note_store(struct history *history, const struct entry *entry)
+note_store(struct history *history, const struct settings *settings, const struct entry *entry)
 {
 	char owner[128] = "";
+	struct store_log *store;
 	struct row *row;
 
 	if (is(entry->store, "memory:"))
@@ -70,8 +116,10 @@ note_store(struct history *history, const struct entry *entry)
 	row = table_get(&history->stores, entry->store,
 	                strncmp(entry->store, "lmdb:", 5) == 0 ? entry->gateway : owner, entry->route);
 	if (row->data == NULL)
-		row->data = pool_alloc(sizeof(struct span));
-	extend(row->data, entry->second);
+		row->data = pool_alloc(sizeof *store);
+	store = row->data;
+	extend(&store->span, entry->second);
+	note_use(store, settings);
 }
 
 /* The handler of a form ends with a redirect.  A client that has left hides the API's status. */
@@ -82,7 +130,7 @@ may_be_success(const char *status)
 }
 
 const struct settings *
-history_note(struct history *history, const struct entry *entry)
+history_note(struct history *history, const struct entry *entry, uint32_t file)
 {
 	struct row *row = table_get(&history->settings, entry->settings, "", "");
 	struct settings *settings = row->data;
@@ -92,6 +140,7 @@ history_note(struct history *history, const struct entry *entry)
 		settings->id = row->names[0];
 	}
 	extend(&settings->span, entry->second);
+	note_run(history, settings, entry, file);
 	settings->guards |= is(entry->mode, "guard");
 	if (!is(entry->mode, "")) {
 		settings->watched++;
@@ -105,7 +154,7 @@ history_note(struct history *history, const struct entry *entry)
 	if (settings->options.first == NULL && !is(entry->options, ""))
 		take_piece(settings, entry->options);
 	if (!is(entry->store, ""))
-		note_store(history, entry);
+		note_store(history, settings, entry);
 	return settings;
 }
 
@@ -201,7 +250,7 @@ settings_added(const struct settings *settings, const char *path, const char *cu
 	return settings != NULL && may_cure(settings->newest_options, settings->gained, path, cures, text);
 }
 
-bool
+static bool
 spans_overlap(const struct span *one, const struct span *other)
 {
 	const struct span *shorter = one->last - one->first < other->last - other->first ? one : other;
@@ -209,4 +258,47 @@ spans_overlap(const struct span *one, const struct span *other)
 	uint64_t twice_middle = (uint64_t)shorter->first + shorter->last;
 
 	return twice_middle > 2 * (uint64_t)longer->first && twice_middle < 2 * (uint64_t)longer->last;
+}
+
+static bool
+runs_overlap(const struct run *ones, const struct run *others)
+{
+	for (const struct run *one = ones; one != NULL; one = one->next)
+		for (const struct run *other = others; other != NULL; other = other->next)
+			if (spans_overlap(&one->span, &other->span))
+				return true;
+	return false;
+}
+
+/* Two gateways on one machine have the same name, so in one file their lines look like changes of one. */
+static bool
+are_of_two_gateways(const struct settings *one, const struct settings *other)
+{
+	const char *listen = options_find(&one->options, "listen");
+	const char *other_listen = options_find(&other->options, "listen");
+
+	if (one->returns > RETURNS_MAX && other->returns > RETURNS_MAX)
+		return true;
+	return listen != NULL && other_listen != NULL ? !is(listen, other_listen) : listen != other_listen;
+}
+
+/* After a rollback, the span of the restored settings encloses the other one, but their runs take turns. */
+bool
+settings_overlap(const struct settings *one, const struct settings *other)
+{
+	return spans_overlap(&one->span, &other->span) &&
+	       (are_of_two_gateways(one, other) || runs_overlap(one->runs, other->runs));
+}
+
+bool
+stores_overlap(const struct store_log *one, const struct store_log *other)
+{
+	if (!spans_overlap(&one->span, &other->span))
+		return false;
+	for (const struct store_use *use = one->uses; use != NULL; use = use->next)
+		for (const struct store_use *rival = other->uses; rival != NULL; rival = rival->next)
+			if (use->settings == rival->settings ||
+			    settings_overlap(use->settings, rival->settings))
+				return true;
+	return false;
 }

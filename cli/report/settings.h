@@ -13,10 +13,22 @@ struct span {
 	uint64_t lines;
 };
 
+/* A time during which one gateway kept the same settings. */
+struct run {
+	struct run *next; /* an earlier one with these settings */
+	const struct settings *settings;
+	struct span span;
+};
+
 /* One value of the member "settings".  All lines that lack it share one. */
 struct settings {
 	const char *id;
 	struct span span;
+	struct run *runs;
+	size_t run_count;
+	size_t returns; /* the seconds in which a gateway changed to these settings after they had been in use
+	                 */
+	uint32_t last_return; /* the last of those */
 	enum idem_level level;
 	bool lacks_level;            /* a request was served without one */
 	bool guards;                 /* it has guarded a request */
@@ -31,15 +43,27 @@ struct settings {
 	const struct options *newest_options;
 };
 
+/* The settings under which a store has served a route. */
+struct store_use {
+	struct store_use *next;
+	const struct settings *settings;
+};
+
+struct store_log {
+	struct span span;
+	struct store_use *uses;
+};
+
 struct history {
 	struct table settings; /* of struct settings, by id */
-	struct table stores;   /* of struct span, by address, owner and route */
+	struct table stores;   /* of struct store_log, by address, owner and route */
+	struct table gateways; /* of the newest struct run, by machine and file */
 	const struct settings *newest;
 	bool has_server; /* one of the stores is on a server, so there may be replicas */
 };
 
 /* Notes a line, and returns its settings. */
-const struct settings *history_note(struct history *history, const struct entry *entry);
+const struct settings *history_note(struct history *history, const struct entry *entry, uint32_t file);
 /* Compares all settings with the newest ones.  Call it after the last line. */
 void history_compare(struct history *history);
 
@@ -53,7 +77,8 @@ bool settings_changed(const struct settings *settings, const char *path, const c
  */
 bool settings_added(const struct settings *settings, const char *path, const char *cures, const char *text);
 
-/* Tells whether both were in use at once, for longer than one takes to replace the other. */
-bool spans_overlap(const struct span *one, const struct span *other);
+/* These tell whether both were in use at once, for longer than one takes to replace the other. */
+bool settings_overlap(const struct settings *one, const struct settings *other);
+bool stores_overlap(const struct store_log *one, const struct store_log *other);
 
 #endif

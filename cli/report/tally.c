@@ -132,7 +132,7 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 		return;
 	}
 	include_second(report, entry->second);
-	request.settings = history_note(&report->history, entry);
+	request.settings = history_note(&report->history, entry, file);
 	/* "idem check" misbehaves on purpose. */
 	if (strncmp(entry->agent, "idem/", 5) == 0) {
 		report->checks++;
