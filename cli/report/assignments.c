@@ -95,7 +95,7 @@ add_route(const struct assignment **list, const char *text)
 static const char *
 name_assignment(const char *option)
 {
-	if (is(option, "store-file"))
+	if (is(option, "store-file") || is(option, "store-name"))
 		return "store";
 	if (is(option, "max-body"))
 		return "client_max_body_size";

@@ -53,11 +53,13 @@ put_option(struct serve *serve, const struct serve_option *option)
 static bool
 make_serve(const struct options *options, struct serve *serve)
 {
-	bool good = put_value(serve, "upstream", "http://api") && put_value(serve, "observe", "off") &&
-	            put_value(serve, "store", "lmdb:default");
+	bool good = put_value(serve, "upstream", "http://api") && put_value(serve, "observe", "off");
 
 	for (const struct serve_option *each = options->first; good && each != NULL; each = each->next)
 		good = put_option(serve, each);
+	if (good && serve->store == NULL)
+		good = set_text(&serve->store, "lmdb:default/%s",
+		                serve->store_name != NULL ? serve->store_name : "");
 	if (good && !options_set_anywhere(options, "guard"))
 		good = put_value(serve, "guard", "/");
 	return good && serve_translate(serve);

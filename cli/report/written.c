@@ -7,6 +7,12 @@
 #include "report/report.h"
 #include "serve/control.h"
 
+/* These options do not change how a request is answered.  All others may. */
+#define OPERATING_OPTIONS                                                                                    \
+	"config listen status policy admin admin-token-file admin-tls admin-tls-key jwks-refresh "           \
+	"upstream-idle upstream-age drain-delay shutdown-timeout unguarded-shutdown-timeout log-format "     \
+	"log-file log-secret-file workers user nginx module"
+
 static const char *
 choose_file(const struct report *report, const char *logged)
 {
@@ -74,8 +80,7 @@ static bool
 lacks_effective_option(const struct options *options, const struct options *others)
 {
 	for (const struct serve_option *each = others->first; each != NULL; each = each->next)
-		if ((option_affects_requests(each) || names_have("observe store store-file", each->name)) &&
-		    !options_have(options, each))
+		if (!names_have(OPERATING_OPTIONS, each->name) && !options_have(options, each))
 			return true;
 	return false;
 }
