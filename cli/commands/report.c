@@ -87,6 +87,33 @@ take_log_of(const char *config, struct argp_state *state)
 	serve_free(&gateway);
 }
 
+/* Scripts and cron give a command an empty pipe.  This waits for its first byte, as reading it would. */
+static bool
+has_empty_input(void)
+{
+	int first = getc(stdin);
+
+	if (first == EOF)
+		return !ferror(stdin);
+	(void)ungetc(first, stdin);
+	return false;
+}
+
+/* Without a file that has a log, the report goes on to say that its input is empty. */
+static void
+replace_empty_input(void)
+{
+	const char *config = serve_find_config();
+	struct serve gateway = {0};
+
+	if (config != NULL && serve_load(&gateway, config) && gateway.log_file != NULL) {
+		say("standard input is empty, so the report reads the log-file of %s", config);
+		options.config = config;
+		ADD(&options.files, "%s", gateway.log_file);
+	}
+	serve_free(&gateway);
+}
+
 static void
 check(const struct arguments *arguments, struct argp_state *state)
 {
@@ -105,6 +132,8 @@ check(const struct arguments *arguments, struct argp_state *state)
 		options.config = serve_find_config();
 	if (options.files.count == 0 && options.config != NULL)
 		take_log_of(options.config, state);
+	else if (options.files.count == 0 && has_input() && has_empty_input())
+		replace_empty_input();
 	if (options.files.count == 0 && isatty(STDIN_FILENO))
 		argp_error(state, "name a log of \"idem serve --log-format json\", or pipe it in");
 	if (options.files.count == 0)
