@@ -398,16 +398,31 @@ print_lines(const char *instruction, const struct words *lines)
 	put_markup("", "\n");
 }
 
+/* For keys-missing the lines are the cure.  For other decisions, they leave the problem as it is. */
+static const char *
+introduce_changes(const struct report *report)
+{
+	if (report->decisions == NULL)
+		return "Edit";
+	if (!report_has_open(report, "keys-missing"))
+		return "If you accept all of that as it is, edit";
+	if (report->decisions->next != NULL)
+		return "Settle the other decisions too. To keep keys optional, edit";
+	return "To keep keys optional, edit";
+}
+
 static void
 print_changes(const struct report *report)
 {
-	const char *start = report->decisions != NULL ? "If you accept all of that as it is, edit" : "Edit";
-
+	if (report->added_lines.count == 0 && report->decisions != NULL) {
+		put_paragraph("  ", "Settle the decisions at the top first. Each says what to change.");
+		return;
+	}
 	if (report->added_lines.count == 0) {
 		put_paragraph("  ", pool_printf("That needs no change in %s.", report->file));
 		return;
 	}
-	put_paragraph("  ", pool_printf("%s %s.", start, report->file));
+	put_paragraph("  ", pool_printf("%s %s.", introduce_changes(report), report->file));
 	print_lines("Replace", &report->removed_lines);
 	print_lines(report->removed_lines.count > 0 ? "with" : "Add", &report->added_lines);
 	put_paragraph("  ",
