@@ -233,26 +233,50 @@ keep_keys_optional(struct report *report, struct decision *decision, const char 
 	}
 }
 
+/* The rows count the requests of each route of the file, and under REFUSED those that it would refuse. */
+static const char *
+list_refused(const struct table *demands)
+{
+	struct words routes = {0};
+	const char *text;
+
+	for (size_t i = 0; i < demands->count; i++) {
+		const struct row *route = demands->rows[i];
+
+		if (route->counts[REFUSED] > 0)
+			ADD(&routes, "%s of %s on %s", count_of(route->counts[REFUSED], NULL),
+			    count_of(route->counts[REQUESTS], "request"), route->names[0]);
+	}
+	text = list_words(&routes);
+	words_free(&routes);
+	return text;
+}
+
 void
 report_judge_keyless(struct report *report)
 {
 	bool is_accepted = words_have(&report->accepted, "keys-missing");
 	struct decision *decision = NULL;
-	struct words routes = {0};
+	struct table *demands = pool_alloc(sizeof *demands);
 
 	for (size_t i = 0; report->written != NULL && i < report->routes.count; i++) {
 		const struct row *route = report->routes.rows[i];
 		const struct route_log *log = route->data;
 		const char *place = file_find_key_demand(report->written, log->method, log->path);
-		uint64_t count = place != NULL ? count_keyless(report, log, place) : 0;
+		struct row *demand;
+		uint64_t count;
 
+		if (place == NULL)
+			continue;
+		count = count_keyless(report, log, place);
+		demand = table_get(demands, is_route(place) ? place : route->names[0], "", "");
+		demand->counts[REQUESTS] += route->counts[REQUESTS];
+		demand->counts[REFUSED] += count;
 		if (count == 0)
 			continue;
 		if (decision == NULL)
 			decision = report_add_decision(report, "keys-missing",
 			                               "Keep clients without keys working", "");
-		ADD(&routes, "%s of %s on %s", count_of(count, NULL),
-		    count_of(route->counts[REQUESTS], "request"), route->names[0]);
 		examples_join(&decision->examples, &log->keyless, EXAMPLES_PER_DECISION);
 		if (is_accepted)
 			report->keyless_refused += count;
@@ -264,6 +288,5 @@ report_judge_keyless(struct report *report)
 			pool_printf("The file requires a key, so it answers 400 to requests that worked "
 		                    "without one: %s. Keep keys optional until these clients send them. "
 		                    "If they do by now, leave the older lines out with --since.",
-		                    list_words(&routes));
-	words_free(&routes);
+		                    list_refused(demands));
 }
