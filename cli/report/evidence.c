@@ -147,11 +147,11 @@ judge_stores(struct report *report)
 		if (!replaced && rival != NULL) {
 			(void)report_add_decision(
 				report, "stores-differ", "Give all gateways one store",
-				pool_printf("%s* was served with both %s and %s, so a retry that reaches the "
+				pool_printf("%s was served with both %s and %s, so a retry that reaches the "
 			                    "other store is executed again. Use one Redis or PostgreSQL. If "
 			                    "these are different APIs, report on each log by itself. If it "
 			                    "is one directory, accept this.",
-			                    one->names[2], name_store(one), name_store(rival)));
+			                    show_place(one->names[2]), name_store(one), name_store(rival)));
 			return;
 		}
 		if (!replaced && is(one->names[0], "memory:")) {

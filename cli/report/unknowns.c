@@ -230,11 +230,22 @@ write_check(const struct report *report, const struct row *route)
 	                   name_key(report, place_of(route)));
 }
 
-/* A route that works is the best to check, especially if it has seen no retry. */
+static bool
+is_current(const struct route_log *log)
+{
+	for (const struct stint *each = log->stints; each != NULL; each = each->next)
+		if (!settings_changed(each->settings, each->place, "route guard"))
+			return true;
+	return false;
+}
+
+/* A route that still exists and works is the best to check, especially if it has seen no retry. */
 static int
 rate_route(const struct report *report, const struct row *route)
 {
-	if (((const struct route_log *)route->data)->failures == route->counts[REQUESTS])
+	const struct route_log *log = route->data;
+
+	if (!is_current(log) || log->failures == route->counts[REQUESTS])
 		return 0;
 	return lacks_retry(report, route) ? 2 : 1;
 }
