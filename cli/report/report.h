@@ -44,6 +44,7 @@ struct stint {
 	const char *place; /* a route or a path, as in struct assignment */
 	uint64_t counts[FACTS];
 	uint64_t failures, keyless; /* of a route.  keyless: they passed, and the API accepted them */
+	uint64_t errors;            /* the failures that are a 5xx or a refusal */
 };
 
 struct status_count {

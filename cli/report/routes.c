@@ -41,6 +41,12 @@ count_status(struct route_log *log, unsigned status)
 	(*link)->count++;
 }
 
+static bool
+was_refused(const struct request *request)
+{
+	return (request->facts & FACT(GUARDED)) && (request->facts & FACT(REFUSED));
+}
+
 /*
  * A request fails if the API is broken or lacks the path, or if a guard refuses what is no retry.  Other
  * client errors, such as a declined card, are the API's answers.  A scanner has neither a key nor a route.
@@ -53,7 +59,7 @@ has_failed(const struct request *request, unsigned status)
 	if (!(facts & (FACT(OBSERVED) | FACT(GUARDED))) || (facts & (FACT(PREVENTED) | FACT(RESUBMIT))) ||
 	    (!(facts & FACT(WITH_KEY)) && request->path.route == NULL))
 		return false;
-	if ((facts & FACT(GUARDED)) && (facts & FACT(REFUSED)))
+	if (was_refused(request))
 		return status != 401 && status != 403;
 	return status >= 500 || status == 404 || status == 405 || status == 301;
 }
@@ -83,6 +89,7 @@ report_note_route(struct row *route, const struct request *request)
 	}
 	if (has_failed(request, status)) {
 		stint->failures++;
+		stint->errors += status >= 500 || was_refused(request);
 		log->failures++;
 		log->since_failure = 0;
 	} else {

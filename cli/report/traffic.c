@@ -10,9 +10,9 @@
 #define FAILURES_MIN 4
 /* At that share, so many requests in a row almost never pass by chance. */
 #define CURED_AFTER 20
-#define FAILURE_CURES                                                                                        \
-	API_CURES " upstream-timeout trusted-proxy store required key contract "                             \
-		  "route in_doubt retryable outcome " CALLER_CURES
+#define FAILURE_CURES API_CURES " upstream-timeout trusted-proxy route"
+/* These may cure refusals and the harm of a 5xx, but not a path that the API lacks. */
+#define ERROR_CURES "store required key contract in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
 	"const key = crypto.randomUUID();    // JavaScript\n"
@@ -43,6 +43,10 @@ sum_stints(const struct stint *stints, const char *cures)
 		for (int fact = 0; fact < FACTS; fact++)
 			sum.counts[fact] += each->counts[fact];
 		sum.failures += each->failures;
+		if (each->errors > 0 && settings_changed(each->settings, each->place, ERROR_CURES)) {
+			sum.failures -= each->errors;
+			sum.counts[REQUESTS] -= each->errors;
+		}
 		if (each->counts[NEW_KEY] > 0)
 			sum.place = each->place;
 	}
