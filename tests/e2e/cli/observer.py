@@ -24,6 +24,9 @@ class Api(Tally):
     """It has routes for the current user and for doubts, and takes the status from a header, which no fingerprint includes."""
 
     def _answer(self, connection, sent, number):
+        if sent.path == "/me" and not sent.header("Authorization"):
+            sent.query["status"] = ["401"]
+            return super()._answer(connection, sent, number)
         if sent.path == "/me":
             sent.query["text"] = [json.dumps({"id": sent.header("Authorization")[0].split()[1]})]
         sent.query["status"] = sent.header("X-Status") or ["200" if sent.path == "/me" else "201"]
@@ -90,6 +93,15 @@ class User:
                  "log-file idem.log", *(f"{name.lower()} {value}" for name, value in self.settings.items())]
         (self.home / "idem.conf").write_text("\n".join([*usual, *lines, ""]))
 
+    def write_guard(self, *lines):
+        self.write_file(*lines)
+        self.rewrite("observe on", "observe off")
+
+    def rewrite(self, old, new):
+        file = self.home / "idem.conf"
+        assert old in file.read_text()
+        file.write_text(file.read_text().replace(old, new))
+
     def edit_file(self, lines, **blanks):
         """Makes a change that the report has advised, and fills in its blanks."""
         file, shown = self.home / "idem.conf", self.shell(REPORT)
@@ -125,3 +137,11 @@ def start_user(tmp_path):
 
 def new_key():
     return str(uuid.uuid4())
+
+
+def log_options(options):
+    """The members that log these options. The id of the settings is their FNV-1a hash, with 0 as its basis."""
+    number = 0
+    for byte in options.encode():
+        number = (number ^ byte) * 0x100000001b3 % 2**64
+    return {"settings": f"{number:016x}", "options": f"1/1 {options}"}

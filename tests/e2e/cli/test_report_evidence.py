@@ -15,17 +15,6 @@ user = pytest.fixture(start_user, name="user")
 CALLER, PAY = "caller header Authorization", "route POST /pay"
 
 
-def rewrite(user, old, new):
-    file = user.home / "idem.conf"
-    assert old in file.read_text()
-    file.write_text(file.read_text().replace(old, new))
-
-
-def write_guard(user, *lines):
-    user.write_file(*lines)
-    rewrite(user, "observe on", "observe off")
-
-
 def codes_not_shown(user):
     return [each["code"] for each in user.report()["not_shown"]]
 
@@ -40,7 +29,7 @@ def test_a_guard_that_is_written_but_not_loaded_comes_first(user):
         user.post(new_key())
         wait_until((user.home / "idem.log").read_text)
         assert '"idem reload"' in user.read_ready_report()
-        rewrite(user, "observe on", "observe off")
+        user.rewrite("observe on", "observe off")
         text, _ = user.decide("not-loaded")
         assert re.match(r'Not ready: 1 decision is open\. The gateway .* it still has "observe on", and lacks "observe off"', text)
         assert "idem reload" in text and "Replace observe" not in text and is_ready_with(user, "not-loaded")
@@ -72,22 +61,23 @@ def test_flags_variables_and_secrets_are_no_differences(user):
         user.post(new_key())
     text, file = user.read_ready_report(), user.report()["file"]
     assert file["only_in_log"] == file["only_in_file"] == [] and not re.search("hunter2|Zx81", text)
-    rewrite(user, "set-file sets\n", "")
+    user.rewrite("set-file sets\n", "")
     assert user.report()["file"]["only_in_log"] == ["set-file sets"]
 
 
 @pytest.mark.parametrize("is_loaded", [False, True], ids=["written", "loaded"])
 def test_a_file_that_requires_keys_too_early_is_not_ready(user, is_loaded):
-    write_guard(user, CALLER, PAY, "required off")
+    user.write_guard(CALLER, PAY, "required off")
     with user.serve_file():
         for number, key in enumerate([new_key(), new_key(), None]):
             user.post(key, body=b"%d" % number)
-    rewrite(user, "required off\n", "")
+    user.rewrite("required off\n", "")
     if is_loaded:
         with user.serve_file():
             user.post(new_key())
     text, _ = user.decide(*["not-loaded"] * (not is_loaded), "keys-missing")
     assert f"1 of {3 + is_loaded} requests on POST /pay" in text and "switch the guard on" not in text
+    assert "To keep keys optional, edit" in text and "If you accept" not in text
     accepted = json.loads(user.shell(f"{REPORT} --accept keys-missing,not-loaded --json"))
     assert accepted["ready"] and accepted["recommendation"]["refuses"] == 1 and accepted["recommendation"]["lines"]["add"] == []
     user.edit_file(user.report()["recommendation"]["lines"])
@@ -97,11 +87,11 @@ def test_a_file_that_requires_keys_too_early_is_not_ready(user, is_loaded):
 
 
 def test_a_new_route_that_would_refuse_logged_requests_gets_optional_keys(user):
-    write_guard(user, CALLER, PAY)
+    user.write_guard(CALLER, PAY)
     with user.serve_file():
         user.post(new_key())
         user.post(None, target="/users/7/refunds")
-    rewrite(user, PAY, PAY + "\nroute POST /users/{id}/refunds")
+    user.rewrite(PAY, PAY + "\nroute POST /users/{id}/refunds")
     user.decide("not-loaded", "keys-missing")
     assert user.report()["recommendation"]["lines"]["add"] == ["route POST /users/{id}/refunds required=off"]
 
@@ -112,14 +102,14 @@ def test_a_new_caller_needs_the_former_one(user, is_loaded):
         with user.serve_file():
             user.post(new_key(), X_Api_Key="ann")
 
-    write_guard(user, "caller header X-Api-Key", PAY)
+    user.write_guard("caller header X-Api-Key", PAY)
     run()
-    rewrite(user, "caller header X-Api-Key", CALLER)
+    user.rewrite("caller header X-Api-Key", CALLER)
     if is_loaded:
         run()
     text, _ = user.decide(*["not-loaded"] * (not is_loaded), "retries-repeated")
     assert is_ready_with(user, "not-loaded,retries-repeated")
-    rewrite(user, CALLER, CALLER + "\n" + re.search(r'add the line "(former-caller header X-Api-Key)"', text)[1])
+    user.rewrite(CALLER, CALLER + "\n" + re.search(r'add the line "(former-caller header X-Api-Key)"', text)[1])
     run()
     user.read_ready_report()
 
@@ -139,8 +129,8 @@ def test_two_services_as_two_upstreams_fail_a_route_until_that_is_cured(user):
     other.close()
     text, _ = user.decide("route-fails")
     assert "copies of one service" in text and "POST /pay dry run 201: 5, 404: 5 10 100% 0 5" in text and is_ready_with(user, "route-fails")
-    assert {"statuses": {"201": 5, "404": 5}, "failed": 5, "mode": "observed"}.items() <= user.report()["routes"][0].items()
-    rewrite(user, line, "")
+    assert {"statuses": {"201": 5, "404": 5}, "failed": 5, "mode": "observed"}.items() <= user.report()["evidence"][0].items()
+    user.rewrite(line, "")
     with user.serve_file():
         user.post(new_key())
     user.read_ready_report()
@@ -175,7 +165,7 @@ def test_what_the_log_cannot_prove_is_named(user):
 
 @pytest.mark.parametrize("route, header", [(PAY, "Idempotency_Key"), (f'{PAY} key="header X-Key"', "X_Key"), (f"{PAY} contract=stripe", "Idempotency_Key")])
 def test_the_printed_check_runs(user, route, header):
-    write_guard(user, CALLER, route)
+    user.write_guard(CALLER, route)
     for name, content in [("user.txt", "Authorization: Bearer ann"), ("colleague.txt", "Authorization: Bearer bob"), ("body.json", '{"amount":1}')]:
         (user.home / name).write_text(content)
     with user.serve_file():
@@ -199,7 +189,7 @@ def test_a_key_that_is_new_at_each_try_may_be_the_files_mistake(user):
     user.write_file(CALLER, PAY, "key header X-Request-Id")
     send()
     assert 'check the setting "key header x-request-id" first' in user.decide("keys-changed")[0]
-    rewrite(user, "key header X-Request-Id", "")
+    user.rewrite("key header X-Request-Id", "")
     send()
     user.read_ready_report()
 
@@ -217,7 +207,7 @@ def test_one_doubt_is_told_once_and_a_guard_that_is_on_is_not_awaited(user, key)
     user.write_file(CALLER, PAY)
     with user.serve_file():
         user.post(new_key())
-    rewrite(user, "observe on", "observe off")
+    user.rewrite("observe on", "observe off")
     with user.serve_file():
         for status in ("502", "201"):
             user.post(key, X_Status=status)

@@ -13,6 +13,7 @@ import pytest
 
 from harness.gateway import BUILD
 from harness.idem import IDEM, at_a_terminal, idem
+from observer import log_options
 
 pytestmark = pytest.mark.memory_only("the report reads no store")
 
@@ -93,11 +94,7 @@ def test_a_log_of_0_4_gets_no_all_clear():
 
 
 def under(options, second, **members):
-    """The id of the settings is the FNV-1a hash of the options, with 0 as its basis."""
-    number = 0
-    for byte in options.encode():
-        number = (number ^ byte) * 0x100000001b3 % 2**64
-    return keyed(second, **{"settings": f"{number:016x}", "options": f"1/1 {options}", "warnings": "", "key": f"{second}:36", "digest": str(second), **members})
+    return keyed(second, **{**log_options(options), "warnings": "", "key": f"{second}:36", "digest": str(second), **members})
 
 
 @pytest.mark.parametrize("change, expected", [
