@@ -207,7 +207,7 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
     ("status 127.0.0.1:x", "invalid port"),
     ("tls-key /none.key\ntls-cert none.pem", "cannot load certificate"),
     ("tls-cert /none.pem", "TLS needs both"),
-    ("admin-tls on", "needs --admin"),
+    ("admin-tls on", 'needs a line "admin"'),
     ("caller odic https://a", 'did you mean "oidc"?'),
     ("caller oidc https://a audiance=b", 'did you mean "audience"?'),
     ("caller oidc https://a audience=“b”", "typographic quote"),
@@ -275,7 +275,7 @@ def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expo
 
 
 @pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: a comment hides"), (b"store lmdb:keys", "write an absolute path"),
-                                       (b"listen [::1]:1\nstatus [::1]:1", "--status has no effect")])
+                                       (b"listen [::1]:1\nstatus [::1]:1", "has the same address")])
 def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
     (tmp_path / "idem.conf").write_bytes(text)
     assert said in idem("serve", "-u", "http://a", "-c", str(tmp_path / "idem.conf"), "--print-config", code=None) + idem.said
