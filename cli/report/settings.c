@@ -76,7 +76,7 @@ note_run(struct history *history, struct settings *settings, const struct entry 
 			settings->returns++;
 			settings->last_return = entry->second;
 		}
-		if (settings->run_count < RUNS_MAX) {
+		if (settings->runs == NULL || settings->run_count < RUNS_MAX) {
 			run = pool_alloc(sizeof *run);
 			*run = (struct run){.next = settings->runs, .settings = settings};
 			settings->runs = run;

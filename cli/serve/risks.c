@@ -49,8 +49,9 @@ struct search {
 	struct plan running, next;
 	uint64_t changed_ago_ms;
 	struct comparison *comparison;
-	struct lookup cures;          /* that were given */
-	const char *method, *pattern; /* of the sample */
+	struct lookup cures;             /* that were given */
+	char method[sizeof "PROPPATCH"]; /* of the sample */
+	const char *pattern;             /* likewise */
 };
 
 /* The list has words such as POST and DELETE=/orders. */
@@ -460,13 +461,12 @@ compare_handlings(struct search *search, const struct handling *old, const struc
 }
 
 static bool
-compare_request(struct search *search, const char *method, const char *path)
+compare_request(struct search *search, const char *path)
 {
 	struct handling old = {0}, new = {0};
-	bool good = read_handling(&search->running, method, path, &old) &&
-	            read_handling(&search->next, method, path, &new);
+	bool good = read_handling(&search->running, search->method, path, &old) &&
+	            read_handling(&search->next, search->method, path, &new);
 
-	search->method = method;
 	good = good && compare_handlings(search, &old, &new);
 	free_handling(&old);
 	free_handling(&new);
@@ -476,14 +476,13 @@ compare_request(struct search *search, const char *method, const char *path)
 static bool
 compare_methods(struct search *search, const char *methods, const char *path, const char *pattern)
 {
-	char method[sizeof "PROPPATCH"];
 	bool good = true;
 
 	search->pattern = pattern;
 	for (size_t len; good && *methods != '\0'; methods += len + (methods[len] != '\0')) {
 		len = strcspn(methods, " ,");
-		(void)snprintf(method, sizeof method, "%.*s", (int)len, methods);
-		good = compare_request(search, method, path);
+		(void)snprintf(search->method, sizeof search->method, "%.*s", (int)len, methods);
+		good = compare_request(search, path);
 	}
 	return good;
 }

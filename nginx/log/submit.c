@@ -39,10 +39,14 @@ ngx_http_idempotency_logged_submit(ngx_http_request_t *r,
         return NGX_OK;
     }
 
-    submit = (ctx && ctx->submit) ? ctx->submit : &imagined;
+    if (ctx && ctx->submit) {
+        submit = ctx->submit;
+        rc = NGX_OK;
 
-    rc = (submit == &imagined)
-         ? ngx_http_idempotency_imagine_submit(r, ctx, submit) : NGX_OK;
+    } else {
+        submit = &imagined;
+        rc = ngx_http_idempotency_imagine_submit(r, ctx, submit);
+    }
 
     if (rc == NGX_DECLINED) {
         ngx_str_set(value, "submit=none");

@@ -129,13 +129,13 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
     ("store-too-small", ["--maxmemory", "20mb"], ["maxmemory", "100000gb"])], ids=["volatile", "too small"])
 def test_a_warning_about_redis_ends_with_its_cure_without_a_reload(serve, code, options, cure):
     def is_shown():
-        assert request(gateway, "/a?len=20000", new_key()).status == 200
+        assert request(gateway, "/a?len=2000", new_key()).status == 200
         return f"[{code}]" in idem("doctor", f"http://{page}/", code=None)
 
     page, redis = f"127.0.0.1:{free_port()}", Redis(*options)
     try:
         gateway = serve("--store", f"redis://127.0.0.1:{redis.port}", "--status", page).ready()
-        wait_until(is_shown)
+        wait_until(is_shown, 90)  # a prediction needs two windows of measurement
         redis.cli("config", "set", *cure)
         wait_until(lambda: not is_shown())
     finally:
