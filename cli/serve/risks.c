@@ -20,6 +20,8 @@
 
 /* No pattern has this text in a segment. */
 #define SAMPLE "<>"
+/* Stands for the rest of a path.  It is deeper than any route, so only a wildcard or a prefix matches it. */
+#define REST_SAMPLE "<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>"
 
 enum {
 	METHOD_LIST,
@@ -492,6 +494,8 @@ compare_methods(struct search *search, const char *methods, const char *path, co
 static bool
 make_sample(const char *pattern, const char *other, char **path)
 {
+	static const char *const fillers[] = {
+		[IDEM_ROUTE_TEXT] = "", [IDEM_ROUTE_PARAMETER] = SAMPLE, [IDEM_ROUTE_REST] = REST_SAMPLE};
 	struct idem_route_segment own = {0}, theirs = {0};
 	bool good = set_text(path, "%s", "");
 
@@ -506,7 +510,7 @@ make_sample(const char *pattern, const char *other, char **path)
 			chosen = &theirs;
 		good = set_text(path, "%s/%.*s%s%.*s", *path, (int)chosen->before.len,
 		                chosen->before.len > 0 ? (const char *)chosen->before.data : "",
-		                chosen->kind != IDEM_ROUTE_TEXT ? SAMPLE : "", (int)chosen->after.len,
+		                fillers[chosen->kind], (int)chosen->after.len,
 		                chosen->after.len > 0 ? (const char *)chosen->after.data : "");
 	}
 	return good && (**path != '\0' || set_text(path, "/"));
@@ -533,7 +537,7 @@ static bool
 compare_prefix(struct search *search, const char *prefix, size_t len)
 {
 	char *path = NULL, *pattern = NULL;
-	bool good = set_text(&path, "%.*s" SAMPLE, (int)len, prefix) &&
+	bool good = set_text(&path, "%.*s" REST_SAMPLE, (int)len, prefix) &&
 	            set_text(&pattern, "%.*s*", (int)len, prefix) &&
 	            compare_methods(search, METHODS, path, pattern);
 
