@@ -414,6 +414,11 @@ introduce_changes(const struct report *report)
 static void
 print_changes(const struct report *report)
 {
+	if (report->is_outdated && report->decisions != NULL && !report_has_open(report, "keys-missing")) {
+		put_paragraph("  ", "Your reload may have settled these decisions. Run the report again when "
+		                    "the gateway has served some requests.");
+		return;
+	}
 	if (report->added_lines.count == 0 && report->decisions != NULL) {
 		put_paragraph("  ", "Settle the decisions at the top first. Each says what to change.");
 		return;

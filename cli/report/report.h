@@ -167,6 +167,7 @@ struct report {
 
 	const struct file *written;   /* NULL unless the gateway's file was read */
 	struct comparison difference; /* from the newest settings to that file */
+	bool is_outdated;             /* the gateway has loaded other settings since the newest request */
 	const char *file_note;        /* how it differs, or why it was not compared; or NULL */
 	uint64_t keyless_refused;     /* by that file, which the user has accepted */
 	struct unknown *unknowns;

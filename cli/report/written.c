@@ -100,7 +100,8 @@ judge_differences(struct report *report)
 	report->file_note =
 		pool_printf("The gateway of the newest request differs from %s: %s.", report->file, sum);
 	free(sum);
-	if (is_loaded_here(report->file))
+	report->is_outdated = is_loaded_here(report->file);
+	if (report->is_outdated)
 		report->file_note = pool_printf("%s The gateway on this machine has loaded the file since.",
 		                                report->file_note);
 	else if (lacks_effective_option(logged, written) || lacks_effective_option(written, logged))

@@ -100,6 +100,9 @@ def test_refusals_under_a_wrong_upstream_end_with_its_cure(user, status, code):
     other.close()
     assert code in [each["code"] for each in user.report()["decisions"]]
     user.rewrite(wrong, right)
+    with user.serve_file():
+        early = " ".join(user.shell(REPORT + " || true").split())
+    assert "observe=on" not in early and "Run the report again" in early
     assert serve(user) == {201}
     text = user.read_ready_report()
     assert "observe=on" not in text and "later settings may have cured" in text
