@@ -9,7 +9,7 @@ const { Channel } = require("./channel");
 const { Counters } = require("./counters");
 const { addUser, removeUser } = require("./lifetime");
 const { IdemError, warn } = require("./report");
-const { expectVisitors } = require("./visitor");
+const { expectVisitors, forgetVisitors } = require("./visitor");
 
 /** @typedef {import("./options").Settings} Settings */
 
@@ -64,7 +64,7 @@ class Engine {
     addUser();
     startTapping(binding);
     expectBodies(settings);
-    expectVisitors(binding, settings);
+    expectVisitors(this, settings);
   }
 
   // ---- what the store must offer ----
@@ -107,7 +107,7 @@ class Engine {
     this.#needsSharedStore ||= settings.refusesLocalStore;
     if (this.#closing) return;
     expectBodies(settings);
-    expectVisitors(this.binding, settings);
+    expectVisitors(this, settings);
   }
 
   // ---- opening ----
@@ -168,6 +168,7 @@ class Engine {
 
   /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
   close(graceMs) {
+    forgetVisitors(this);
     return (this.#closing ??= this.#close(graceMs).finally(removeUser));
   }
 

@@ -1,15 +1,14 @@
 // Adds Idem's own cookie to unguarded responses, once a route has the contract double-submit. src/http/visitor.h decides to which.
 "use strict";
 const { channel } = require("node:diagnostics_channel");
-const { undoAtLastClose } = require("./lifetime");
 const { getState } = require("./state");
 const { Writer } = require("./wire");
 
 /** @typedef {import("./response").Response} Response */
 
 const arrivals = channel("http.server.request.start");
-/** @type {import("./binding").Binding | undefined} */
-let binding;
+/** @type {Set<{ binding: import("./binding").Binding }>} The open engines that have such a route. */
+const engines = new Set();
 let skipsWrites = false;
 
 /** @typedef {[name: string, value: unknown]} Entry */
@@ -33,8 +32,12 @@ function listResponseFields(res, given) {
 /** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns "" if the response gets none. */
 function makeCookie(req, hasTls, status, fields) {
   const visit = new Writer(1024).number(status).number(hasTls);
-  visit.bytes(String(req.originalUrl ?? req.url)).fields(req.rawHeaders).fields(fields);
-  return binding?.makeVisitorCookie(visit.buffer.subarray(0, visit.length)).toString() ?? "";
+  visit
+    .bytes(String(req.originalUrl ?? req.url))
+    .fields(req.rawHeaders)
+    .fields(fields);
+  const [engine] = engines;
+  return engine?.binding.makeVisitorCookie(visit.buffer.subarray(0, visit.length)).toString() ?? "";
 }
 
 /** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */
@@ -56,7 +59,9 @@ function addCookie(res, headers, cookie) {
 /** @type {(req: any, res: Response, given: Entry[]) => boolean} It spares most responses the call to the engine. */
 function mayChangeCookie(req, res, given) {
   if (res.headersSent || getState(req).isRecorded || (skipsWrites && req.method !== "GET")) return false;
-  return res.hasHeader("set-cookie") || given.some(isSetCookie) || req.headers.cookie?.includes("idem_visitor=") === false;
+  return (
+    res.hasHeader("set-cookie") || given.some(isSetCookie) || req.headers.cookie?.includes("idem_visitor=") === false
+  );
 }
 
 /**
@@ -78,18 +83,18 @@ function watchResponse({ request, response }) {
   };
 }
 
-function forgetVisitors() {
-  arrivals.unsubscribe(watchResponse);
-  binding = undefined;
-  skipsWrites = false;
+/** @type {(engine: { binding: import("./binding").Binding }, settings: import("./options").Settings) => void} */
+function expectVisitors(engine, settings) {
+  if (!settings.contract?.needsVisitorCookie) return;
+  if (engines.size === 0) arrivals.subscribe(watchResponse);
+  engines.add(engine);
 }
 
-/** @type {(engine: import("./binding").Binding, settings: import("./options").Settings) => void} */
-function expectVisitors(engine, settings) {
-  if (binding || !settings.contract?.needsVisitorCookie) return;
-  binding = engine;
-  arrivals.subscribe(watchResponse);
-  undoAtLastClose(watchResponse, forgetVisitors);
+/** @param {{ binding: import("./binding").Binding }} engine */
+function forgetVisitors(engine) {
+  if (!engines.delete(engine) || engines.size > 0) return;
+  arrivals.unsubscribe(watchResponse);
+  skipsWrites = false;
 }
 
 /** A guard for web Requests, as in Hono, cannot mark Node's request. So from now on, only a GET can get the cookie. */
@@ -97,4 +102,4 @@ function skipWrites() {
   skipsWrites = true;
 }
 
-module.exports = { expectVisitors, skipWrites };
+module.exports = { expectVisitors, forgetVisitors, skipWrites };
