@@ -61,7 +61,7 @@ PARSERS = files("keys scope_and_fingerprint tokens token_shapes bodies")
 # Memory is measured without the sanitizers, and nginx does not hand preloaded libraries on to a new binary.
 SANITIZED = [*files("upstreams limits reload status together microhttpd judgement corrections grpc waiters backends routing streams ask"),
              *files("token_rotation key_sources jsonrpc answers contracts webhooks scope_former scope_unverified scope_tenants scope_early scope_skipped key_warnings second_backend client_gone valid_json"),
-             *files("late_responses refused_streams defaults observing whoami first_sent packed_json text_keys grpc_web judged_by_body mcp_rounds reused_keys pins redirects probe"), "tests/e2e/admin",
+             *files("late_responses refused_streams defaults observing whoami first_sent packed_json text_keys grpc_web judged_by_body mcp_rounds reused_keys pins redirects probe double_submit visitors"), "tests/e2e/admin",
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early scope_skipped"
