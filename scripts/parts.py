@@ -65,7 +65,7 @@ SANITIZED = [*files("upstreams limits reload status together microhttpd judgemen
              "-k", "not gigabyte and not bounded_memory and not binary_upgrade"]
 # What depends most on how nginx treats clients and responses; and HTTP/3, which Debian 12's nginx does not speak.
 OF_NGINX = files("http3 client_gone outcomes judgement grpc replay_identity internal_redirects tokens backends routing second_backend streams scope_early scope_skipped"
-                 " late_responses refused_streams observing whoami judged_by_body probe")
+                 " late_responses refused_streams observing whoami judged_by_body probe visitors serve_reload")
 # What the module for "idem serve" does inside nginx.
 SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle serve_log")
 # Tests on a minimal Debian and of deployments need root, and have parts of their own.

@@ -8,6 +8,7 @@ import uuid
 import pytest
 
 from harness.client import request
+from harness.gateway import MODULE
 from harness.idem import IDEM, at_a_terminal, idem
 from harness.outcomes import describe
 from harness.ports import free_port
@@ -26,7 +27,7 @@ class Site:
 
     def __init__(self, home, tally):
         self.home, self.tally, self.port, self.process = home, tally, free_port(), None
-        self.env = {"TMPDIR": str(home)}
+        self.env = {"TMPDIR": str(home), "IDEM_SERVE_MODULE": MODULE}
         self.store = f"store lmdb:{home}/keys"
 
     def write(self, *lines):
