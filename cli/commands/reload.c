@@ -129,8 +129,9 @@ const struct command command_reload = {
 		"retries be executed again, such as another caller without former-caller, unless you confirm "
 		"it. The default is ./idem.conf, or else your only gateway.\v"
 		"Exits with 0 when the new settings serve all new connections, 1 if you do not confirm, 2 if "
-		"the file is invalid, and 3 if no "
-		"gateway answers. After 1 or 2, the gateway runs as before.\n\n"
+		"the file is invalid or the reload fails, and 3 if no gateway answers. After 1 or 2, the "
+		"gateway runs as before, unless the message says that nginx may still carry out the "
+		"reload.\n\n"
 		"Example:\n"
 		"  idem reload /etc/idem/idem.conf",
 	.options = {{"config", 'c', "FILE", "The same as the argument", .take = take_file},
