@@ -2,9 +2,6 @@
 #include "admin/values.h"
 #include "report/report.h"
 
-/* Clients commonly wait this long before they give a request up. */
-#define TTL_MIN_MS 60000
-
 static void
 judge_files(struct report *report)
 {

@@ -13,11 +13,6 @@
 #include "serve/plan.h"
 #include "stores/address.h"
 
-#define METHODS "POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK"
-
-/* Clients commonly wait this long before they give a request up. */
-#define TTL_MIN_MS 60000
-
 /* No pattern has this text in a segment. */
 #define SAMPLE "<>"
 /* Stands for the rest of a path.  It is deeper than any route, so only a wildcard or a prefix matches it. */
@@ -539,7 +534,7 @@ compare_prefix(struct search *search, const char *prefix, size_t len)
 	char *path = NULL, *pattern = NULL;
 	bool good = set_text(&path, "%.*s" REST_SAMPLE, (int)len, prefix) &&
 	            set_text(&pattern, "%.*s*", (int)len, prefix) &&
-	            compare_methods(search, METHODS, path, pattern);
+	            compare_methods(search, ROUTE_METHODS, path, pattern);
 
 	free(path);
 	free(pattern);

@@ -14,8 +14,7 @@
 static bool
 add_method(struct route *route, char *method)
 {
-	static const char known[] =
-		"POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK";
+	static const char known[] = ROUTE_METHODS;
 	struct nearest nearest = {.typed = method};
 
 	for (char *p = method; *p != '\0'; p++)

@@ -14,6 +14,12 @@
 #include "formats/path_secrets.h"
 #include "serve/grammar.h"
 
+/* The methods that a route can name. */
+#define ROUTE_METHODS "POST PUT PATCH DELETE GET COPY LOCK MERGE MKCOL MOVE PROPPATCH PURGE UNLOCK"
+
+/* Clients commonly wait this long before they give a request up. */
+#define TTL_MIN_MS 60000
+
 /* A value of an option, and where it was given.  A plain line counts as a "set". */
 struct origin {
 	const char *name;
