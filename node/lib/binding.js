@@ -12,8 +12,7 @@ const { checkFiles, loadAddon } = require("./addons");
  * @typedef {object} Binding
  * @property {string} [whyWasm]
  * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
- * @property {(options: Buffer) => Buffer} check Calls idem_channel_check_options().
- * @property {(visit: Buffer) => Buffer} makeVisitorCookie Calls idem_channel_make_visitor_cookie().
+ * @property {(input: Buffer) => Buffer} compute Calls idem_channel_compute().
  * @property {(uri: string, receive: Receive) => Promise<{ handle: any, kind: string, encrypted: boolean }>} open
  * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.

@@ -3,7 +3,7 @@
 const { promisify } = require("node:util");
 const zlib = require("node:zlib");
 const { choose } = require("./binding");
-const { Reader, Writer } = require("./wire");
+const { FUNCTION, Reader, Writer } = require("./wire");
 
 /** @typedef {import("..").Options & { contract?: string, [PLAIN]?: import("..").Options }} Options */
 /** @typedef {import("./exchange").Identity} Identity */
@@ -32,8 +32,11 @@ const ABOUT_SENDER = ["eventId", "ignore"];
 
 /** @type {(contract: unknown) => string[]} The route's own check reports a wrong name. */
 function listReplacedOptions(contract) {
-  const out = new Writer(64).number(0).fields(["contract", String(contract)]);
-  const result = new Reader(choose("memory:").check(out.buffer.subarray(0, out.length)));
+  const out = new Writer(64)
+    .number(FUNCTION.CHECK)
+    .number(0)
+    .fields(["contract", String(contract)]);
+  const result = new Reader(choose("memory:").compute(out.written));
   if (result.text()) return [];
   /** @type {Record<string, string>} */
   const values = {};

@@ -3,7 +3,7 @@
 const { ANSWERS } = require("./answers");
 const { inheritWithContract, prepareContract } = require("./contract");
 const { digestSource } = require("./sources");
-const { Reader, Writer } = require("./wire");
+const { FUNCTION, Reader, Writer } = require("./wire");
 
 /** @typedef {import("..").Options} Options */
 
@@ -200,7 +200,7 @@ function encode(isJob, fields) {
  */
 function resolve(binding, isJob, fields) {
   const encoded = encode(isJob, fields);
-  const result = new Reader(binding.check(encoded));
+  const result = new Reader(binding.compute(new Writer(4).number(FUNCTION.CHECK).raw(encoded).written));
   const fault = result.text();
   if (fault) {
     const wrong = result.text();

@@ -2,7 +2,7 @@
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { getState } = require("./state");
-const { Writer } = require("./wire");
+const { FUNCTION, Writer } = require("./wire");
 
 /** @typedef {import("./response").Response} Response */
 
@@ -31,13 +31,13 @@ function listResponseFields(res, given) {
 
 /** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns "" if the response gets none. */
 function makeCookie(req, hasTls, status, fields) {
-  const visit = new Writer(1024).number(status).number(hasTls);
+  const visit = new Writer(1024).number(FUNCTION.VISITOR_COOKIE).number(status).number(hasTls);
   visit
     .bytes(String(req.originalUrl ?? req.url))
     .fields(req.rawHeaders)
     .fields(fields);
   const [engine] = engines;
-  return engine?.binding.makeVisitorCookie(visit.buffer.subarray(0, visit.length)).toString() ?? "";
+  return engine?.binding.compute(visit.written).toString() ?? "";
 }
 
 /** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */

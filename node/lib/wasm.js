@@ -32,8 +32,7 @@ const checker = new Instance();
 
 /** @type {import("./binding").Binding} */
 module.exports = {
-  check: (options) => checker.transform("check", options),
-  makeVisitorCookie: (visit) => checker.transform("make_visitor_cookie", visit),
+  compute: (input) => checker.compute(input),
   async open(uri, receive) {
     if (uri.startsWith("memory:")) {
       const handle = new LocalEngine(receive);

@@ -14,6 +14,7 @@ const COMMAND = {
   ADMIN: 19,
   STATS: 20,
 };
+const FUNCTION = { CHECK: 0, VISITOR_COOKIE: 1 };
 const JOB = { JSON: 0, BYTES: 1, NOT_EXECUTED: 2, FAILED: 3, THREW: 4 };
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE: 6, REPLACE: 7, FAIL: 8 };
 /** @type {(import("..").Outcome | undefined)[]} */
@@ -56,6 +57,11 @@ class Writer {
   constructor(capacity) {
     this.buffer = Buffer.allocUnsafe(capacity);
     this.#view = toView(this.buffer);
+  }
+
+  /** A view of all that was written. */
+  get written() {
+    return this.buffer.subarray(0, this.length);
   }
 
   /** @param {number} more */
@@ -186,9 +192,12 @@ class Reader {
 
   /** @returns {Reply} */
   reply() {
+    const type = this.number();
+    const number = this.number();
+    this.number(); // its length
     return {
-      type: this.number(),
-      number: this.number(),
+      type,
+      number,
       attempt: this.number(),
       outcome: OUTCOMES[this.number()],
       status: this.number(),
@@ -205,4 +214,4 @@ class Reader {
   }
 }
 
-module.exports = { COMMAND, EMPTY, JOB, OUTCOMES, REPLY, Reader, Writer };
+module.exports = { COMMAND, EMPTY, FUNCTION, JOB, OUTCOMES, REPLY, Reader, Writer };

@@ -352,10 +352,8 @@ js_stop(napi_env env, napi_callback_info info)
 	return NULL;
 }
 
-/* Gives the call's one buffer to a function of the channel, and returns what that writes. */
 static napi_value
-transform(napi_env env, napi_callback_info info,
-          void (*function)(struct idem_bytes in, struct idem_writer *out))
+js_compute(napi_env env, napi_callback_info info)
 {
 	struct idem_writer out = {0};
 	napi_value in, result;
@@ -365,24 +363,12 @@ transform(napi_env env, napi_callback_info info,
 	if (!OK(napi_get_cb_info(env, info, &(size_t){1}, &in, NULL, NULL)) ||
 	    !OK(napi_get_buffer_info(env, in, &bytes, &len)))
 		return fail(env);
-	function((struct idem_bytes){bytes, len}, &out);
+	idem_channel_compute((struct idem_bytes){bytes, len}, &out);
 	if (out.failed ||
 	    !OK(napi_create_buffer_copy(env, out.len, out.len > 0 ? (void *)out.bytes : "", NULL, &result)))
 		result = fail(env);
 	free(out.bytes);
 	return result;
-}
-
-static napi_value
-js_check(napi_env env, napi_callback_info info)
-{
-	return transform(env, info, idem_channel_check_options);
-}
-
-static napi_value
-js_make_visitor_cookie(napi_env env, napi_callback_info info)
-{
-	return transform(env, info, idem_channel_make_visitor_cookie);
 }
 
 static napi_value
@@ -409,8 +395,7 @@ NAPI_MODULE_INIT()
 		{.utf8name = "ref", .method = js_ref},
 		{.utf8name = "close", .method = js_close},
 		{.utf8name = "stop", .method = js_stop},
-		{.utf8name = "check", .method = js_check},
-		{.utf8name = "makeVisitorCookie", .method = js_make_visitor_cookie},
+		{.utf8name = "compute", .method = js_compute},
 		{.utf8name = "beginSummary", .method = js_begin_summary},
 		{.utf8name = "extendSummary", .method = js_extend_summary},
 		{.utf8name = "endSummary", .method = js_end_summary},

@@ -20,10 +20,8 @@ const char *EXPORTED(open)(const char *text);
 void EXPORTED(receive)(const void *bytes, size_t len);
 /* Gives the loop its turn.  Returns the milliseconds until its next timer, or -1. */
 int EXPORTED(run)(void);
-/* These return the address and the length of the result, which last until the next call.  NULL: out of
- * memory. */
-const struct idem_bytes *EXPORTED(check)(const void *options, size_t len);
-const struct idem_bytes *EXPORTED(make_visitor_cookie)(const void *visit, size_t len);
+/* Returns the address and the length of the result, which last until the next call.  NULL: out of memory. */
+const struct idem_bytes *EXPORTED(compute)(const void *bytes, size_t len);
 /* Gives up all requests, waits for background work, and calls finished().  A second call changes the wait. */
 void EXPORTED(close)(double grace_ms);
 /* Makes or prints PostgreSQL's schema, and calls finished().  It keeps the texts. */
@@ -106,29 +104,17 @@ module_run(void)
 	return env.store != NULL ? run_until_idle(env.loop) : -1;
 }
 
-static const struct idem_bytes *
-transform(struct idem_bytes in, void (*function)(struct idem_bytes in, struct idem_writer *out))
+const struct idem_bytes *
+module_compute(const void *bytes, size_t len)
 {
 	static struct idem_writer out;
 	static struct idem_bytes result;
 
 	out.len = 0;
 	out.failed = false;
-	function(in, &out);
+	idem_channel_compute((struct idem_bytes){bytes, len}, &out);
 	result = (struct idem_bytes){out.bytes, out.len};
 	return out.failed ? NULL : &result;
-}
-
-const struct idem_bytes *
-module_check(const void *options, size_t len)
-{
-	return transform((struct idem_bytes){options, len}, idem_channel_check_options);
-}
-
-const struct idem_bytes *
-module_make_visitor_cookie(const void *visit, size_t len)
-{
-	return transform((struct idem_bytes){visit, len}, idem_channel_make_visitor_cookie);
 }
 
 static void

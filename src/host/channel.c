@@ -71,15 +71,14 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	const struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
 	struct idem_channel *channel = exchange->channel;
 	struct idem_loop *loop = channel->driver->env->loop;
-	const uint32_t numbers[] = {reply->type,
-	                            exchange->number,
-	                            base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
+	const uint32_t numbers[] = {base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
 	                            base->outcome,
 	                            reply->status,
 	                            reply->is_repeat,
 	                            idem_job_read_record(reply),
 	                            find_result(base, reply)};
 	struct idem_writer *out = &channel->outbox;
+	size_t start = idem_wire_begin_message(out, reply->type, exchange->number);
 	char id[IDEM_ID_TEXT_LEN] = "";
 
 	if (base->guard != NULL)
@@ -91,6 +90,7 @@ write_reply(struct idem_exchange *base, const struct idem_reply *reply)
 	idem_wire_write_fields(out, reply->fields);
 	idem_wire_write_bytes(out, reply->coding);
 	idem_wire_write_bytes(out, reply->body);
+	idem_wire_end_message(out, start);
 	if (!channel->flush.armed) {
 		channel->flush.fire = flush;
 		loop->ops->timer_start(loop, &channel->flush, 0);
@@ -166,8 +166,8 @@ write_idle_settings(struct idem_writer *out, const struct idem_settings *given, 
 	}
 }
 
-void
-idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
+static void
+check_options(struct idem_bytes options, struct idem_writer *out)
 {
 	struct idem_settings given, settings;
 	struct idem_terms *terms;
@@ -192,8 +192,8 @@ idem_channel_check_options(struct idem_bytes options, struct idem_writer *out)
 	idem_terms_free(terms);
 }
 
-void
-idem_channel_make_visitor_cookie(struct idem_bytes in, struct idem_writer *out)
+static void
+make_visitor_cookie(struct idem_bytes in, struct idem_writer *out)
 {
 	struct idem_http_visit visit = {0};
 	struct idem_field *request, *response;
@@ -210,6 +210,21 @@ idem_channel_make_visitor_cookie(struct idem_bytes in, struct idem_writer *out)
 		idem_wire_write_raw(out, cookie, strlen(cookie));
 	free(request);
 	free(response);
+}
+
+void
+idem_channel_compute(struct idem_bytes in, struct idem_writer *out)
+{
+	switch (idem_wire_read_number(&in)) {
+	case IDEM_FUNCTION_CHECK:
+		check_options(in, out);
+		break;
+	case IDEM_FUNCTION_VISITOR_COOKIE:
+		make_visitor_cookie(in, out);
+		break;
+	default:
+		out->failed = true;
+	}
 }
 
 static void

@@ -19,7 +19,7 @@
  * With a contract, four more values precede the body or its summary: has_default_scope, the unpacked body,
  * the start of a summarized one, and the peer.  contract.h describes them.
  *
- * A reply is its type, the exchange's number, attempt, outcome, status, is_repeat, enum idem_job_result, enum
+ * A reply is a message too.  Its rest is the attempt, outcome, status, is_repeat, enum idem_job_result, enum
  * idem_result, the key's id, code, reason, fields, coding and body.  The status of EXECUTE is 0, or the least
  * one that a transaction must not commit.  Its reason is empty, or the value of IDEM_ROLLBACK_FIELD.
  */
@@ -60,18 +60,25 @@ struct idem_channel {
 	struct idem_timer resume, overdue, flush;
 };
 
-/*
- * Checks options, on any thread.  It writes why one is wrong and then its name, or an empty text and then the
- * name and value of every setting, each as bytes.  A contract adds contract_sets, which lists its directives,
- * and the flag for_events.  max_response is the most that any request of the route can keep.
- */
-void idem_channel_check_options(struct idem_bytes options, struct idem_writer *out);
+/* What a binding can have computed without a store. */
+enum idem_function {
+	/*
+	 * Takes options.  It writes why one is wrong and then its name, or an empty text and then the name
+	 * and value of every setting, each as bytes.  A contract adds contract_sets, which lists its
+	 * directives, and the flag for_events.  max_response is the most that any request of the route can
+	 * keep.
+	 */
+	IDEM_FUNCTION_CHECK,
 
-/*
- * Asks idem_http_make_visitor_cookie(), on any thread.  in has the status, has_tls, the target, and the
- * fields of the request and of the response.  It writes the cookie, or nothing.
- */
-void idem_channel_make_visitor_cookie(struct idem_bytes in, struct idem_writer *out);
+	/*
+	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  It
+	 * writes the result of idem_http_make_visitor_cookie(), which may be nothing.
+	 */
+	IDEM_FUNCTION_VISITOR_COOKIE,
+};
+
+/* in has an enum idem_function, and then what that takes.  Any thread.  An unknown function fails out. */
+void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
 /* Acts on whole messages.  It keeps no pointer to them. */
 void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);

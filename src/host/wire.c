@@ -85,3 +85,21 @@ idem_wire_write_fields(struct idem_writer *out, struct idem_fields fields)
 		idem_wire_write_raw(out, fields.all[i].value.data, fields.all[i].value.len);
 	}
 }
+
+size_t
+idem_wire_begin_message(struct idem_writer *out, uint32_t type, uint32_t number)
+{
+	const uint32_t head[] = {type, number, 0};
+
+	idem_wire_write_raw(out, head, sizeof head);
+	return out->len;
+}
+
+void
+idem_wire_end_message(struct idem_writer *out, size_t start)
+{
+	uint32_t len = (uint32_t)(out->len - start);
+
+	if (!out->failed)
+		memcpy(out->bytes + start - sizeof len, &len, sizeof len);
+}

@@ -30,4 +30,8 @@ void idem_wire_write_number(struct idem_writer *out, size_t number);
 void idem_wire_write_bytes(struct idem_writer *out, struct idem_bytes bytes);
 void idem_wire_write_fields(struct idem_writer *out, struct idem_fields fields);
 
+/* Writes the head of a message.  Write its rest, and then give the result to idem_wire_end_message(). */
+size_t idem_wire_begin_message(struct idem_writer *out, uint32_t type, uint32_t number);
+void idem_wire_end_message(struct idem_writer *out, size_t start);
+
 #endif

@@ -86,14 +86,11 @@ class Instance {
     this.#heap.exports.init(this.#heap.copyIn(uri), this.#heap.copyIn(role), print, upgrade);
   }
 
-  /**
-   * @param {"check" | "make_visitor_cookie"} name
-   * @param {Buffer} input
-   */
-  transform(name, input) {
+  /** @param {Buffer} input */
+  compute(input) {
     const heap = this.#heap;
     const address = heap.copyIn(input);
-    const result = heap.exports[name](address, input.length);
+    const result = heap.exports.compute(address, input.length);
     heap.free(address);
     if (result === 0) throw new RangeError("the WebAssembly engine is out of memory");
     return Buffer.from(heap.view(heap.readWord(result, 0), heap.readWord(result, 1)));
