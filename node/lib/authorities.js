@@ -1,0 +1,56 @@
+// Lists the certificate authorities that Node trusts, for a store whose URI names no file of its own.
+"use strict";
+const { X509Certificate } = require("node:crypto");
+const { readFileSync, readdirSync } = require("node:fs");
+const { delimiter, join } = require("node:path");
+const tls = require("node:tls");
+
+const CERTIFICATE = /-----BEGIN (TRUSTED )?CERTIFICATE-----[^-]+-----END (TRUSTED )?CERTIFICATE-----/g;
+// OpenSSL finds a certificate in a directory only under the hash of its subject.
+const HASHED_NAME = /^[0-9a-f]{8}\.\d+$/;
+
+/** @type {<T>(read: () => T[]) => T[]} Like Node, it goes on without what it cannot read. */
+function tryReading(read) {
+  try {
+    return read();
+  } catch {
+    return [];
+  }
+}
+
+/** @type {(path: string | undefined) => string[]} It omits a damaged certificate, for which OpenSSL would refuse all. */
+function readCertificates(path) {
+  const texts = path ? tryReading(() => readFileSync(path, "latin1").match(CERTIFICATE) ?? []) : [];
+  return texts.filter((text) => tryReading(() => [new X509Certificate(text)]).length > 0);
+}
+
+function usesOpenssl() {
+  const words = [...(process.env.NODE_OPTIONS ?? "").split(/[\s"]+/), ...process.execArgv];
+  return words.some((word) => /^--use[-_]openssl[-_]ca$/.test(word));
+}
+
+/** Node never lists these, because OpenSSL reads them on demand. */
+function listOpensslAuthorities() {
+  const { SSL_CERT_FILE = "/etc/ssl/cert.pem", SSL_CERT_DIR = "/etc/ssl/certs" } = process.env;
+  const hashed = SSL_CERT_DIR.split(delimiter).flatMap((directory) =>
+    tryReading(() => readdirSync(directory))
+      .filter((name) => HASHED_NAME.test(name))
+      .map((name) => join(directory, name)),
+  );
+  return [SSL_CERT_FILE, ...hashed].flatMap(readCertificates);
+}
+
+/** @returns {string[]} Node 22.15 and later list them, with --use-system-ca and tls.setDefaultCACertificates(). */
+function listNodeAuthorities() {
+  const list = Reflect.get(tls, "getCACertificates");
+  if (list) return list("default");
+  return [...(usesOpenssl() ? [] : tls.rootCertificates), ...readCertificates(process.env.NODE_EXTRA_CA_CERTS)];
+}
+
+/** Returns one PEM text for each authority. Those in SSL_CERT_FILE always count, as they do for OpenSSL. */
+function listAuthorities() {
+  const others = usesOpenssl() ? listOpensslAuthorities() : readCertificates(process.env.SSL_CERT_FILE);
+  return [...new Set([...listNodeAuthorities(), ...others])];
+}
+
+module.exports = { listAuthorities };
