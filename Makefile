@@ -93,7 +93,7 @@ npm:
 
 cross:
 	@$(NEED) build npm cross
-	@$(COMPILE) node/idem.wasm
+	@$(COMPILE) wasm/idem.wasm
 	@packaging/cross/build.py $(BUILD)
 
 deb:

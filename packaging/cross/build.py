@@ -3,7 +3,7 @@
 
 Usage: build.py BUILD
 
-It writes the npm package with all four addons, and the bundle for the other architecture. BUILD must have node/idem.wasm.
+It writes the npm package with all four addons, and the bundle for the other architecture. BUILD must have wasm/idem.wasm.
 """
 import os
 import pathlib
@@ -26,8 +26,9 @@ def build_npm_package(build: pathlib.Path) -> None:
     targets = addon_targets(build)
     for target in targets:
         build_files(target, ["-Dnginx=disabled"], "node/idem.node", "node/idem-postgres.node", "node/openssl.node")
-    (build / "cross/node").mkdir(exist_ok=True)
-    shutil.copy(build / "node/idem.wasm", build / "cross/node")
+    for name in ("node", "wasm"):
+        (build / "cross" / name).mkdir(exist_ok=True)
+    shutil.copy(build / "wasm/idem.wasm", build / "cross/wasm")
     run("env", "STRIP=llvm-strip", ROOT / "node/pack", build / "cross", *(f"{target.node_platform}={target.build}" for target in targets))
 
 

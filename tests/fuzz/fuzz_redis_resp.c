@@ -2,7 +2,7 @@
  * The parser of Redis' protocol that WebAssembly has in place of hiredis.  Input: a server's bytes.  They
  * give the same replies and the same error, in whatever pieces they arrive.
  */
-#include "../../node/wasm/resp.c" /* NOLINT(bugprone-suspicious-include) */
+#include "../../wasm/resp.c" /* NOLINT(bugprone-suspicious-include) */
 
 #include "base/bytes.h"
 #include "fuzz.h"

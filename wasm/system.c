@@ -7,9 +7,9 @@
 
 #include <jansson.h>
 
-#include "../../src/stores/lmdb/gateway.h"
-#include "../../src/stores/shared_lock.h"
-#include "../../src/stores/wake.h"
+#include "../src/stores/lmdb/gateway.h"
+#include "../src/stores/shared_lock.h"
+#include "../src/stores/wake.h"
 #include "turns.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"

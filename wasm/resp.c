@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../../src/base/grow.h"
+#include "../src/base/grow.h"
 #include "include/hiredis/hiredis.h"
 
 #define DEPTH_MAX 8

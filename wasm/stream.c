@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <sys/un.h>
 
-#include "../../src/stores/redis/net/net.h"
+#include "../src/stores/redis/net/net.h"
 
 /* lib/wasm/stream.js knows these numbers. */
 _Static_assert(STREAM_WANTS_READ == -1 && STREAM_WANTS_WRITE == -2 && STREAM_BROKEN == -3 &&

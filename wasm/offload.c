@@ -1,10 +1,10 @@
 /* In the place of stores/offload.c, for threads that take turns. */
-#include "../../src/stores/offload.h"
+#include "../src/stores/offload.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "../../src/base/container.h"
+#include "../src/base/container.h"
 
 struct idem_offload {
 	struct idem_timer result; /* is armed when the work is done */

@@ -14,7 +14,7 @@ double IMPORTED(now_ms)(void);
 
 /*
  * Suspends the calling thread until the next turn, which comes by until_ms at the latest.  If the thread got
- * here through a pointer to a function, ../meson.build must name the function that made that call.
+ * here through a pointer to a function, meson.build must name the function that made that call.
  */
 void IMPORTED(await_turn)(double until_ms);
 

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "../../src/stores/path.h"
+#include "../src/stores/path.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
 

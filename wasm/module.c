@@ -1,4 +1,4 @@
-/* The driver and its store, as WebAssembly.  lib/wasm/instance.js makes an instance for each store. */
+/* The driver and its store, as WebAssembly.  node/lib/wasm/instance.js makes an instance for each store. */
 #include <limits.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -7,10 +7,10 @@
 #include <idem/memory.h>
 #include <idem/postgres.h>
 
-#include "../../src/engine/doubt.h"
-#include "../../src/host/operator.h"
-#include "../../src/stores/open.h"
-#include "../src/schema.h"
+#include "../node/src/schema.h"
+#include "../src/engine/doubt.h"
+#include "../src/host/operator.h"
+#include "../src/stores/open.h"
 #include "turns.h"
 
 #define DRAIN_POLL_MS 5
