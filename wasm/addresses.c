@@ -1,6 +1,5 @@
-/* The addresses of hosts and sockets, which JavaScript has as text. */
+/* The addresses of hosts and sockets, which the host has as text. */
 #include <arpa/inet.h>
-#include <imported.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -8,13 +7,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "descriptors.h"
+#include "fault.h"
+#include "output.h"
+
 #pragma clang diagnostic ignored "-Wunused-parameter"
 
-/* Returns a descriptor that becomes readable when the lookup has ended. */
-int IMPORTED(lookup_start)(const char *host, bool only_configured);
-/* Takes the last of its addresses.  False: none is left. */
-bool IMPORTED(lookup_take)(int fd, char *address, size_t cap);
-void IMPORTED(socket_peer)(int fd, char *address, size_t cap);
+#define ADDRESSES_MAX 64 /* of one name */
 
 struct entry {
 	struct addrinfo info;
@@ -37,39 +36,69 @@ parse_address(const char *text, uint16_t port, struct sockaddr *ret_address)
 }
 
 static int
-prepend(struct addrinfo **list, const char *text, const char *port)
+append(struct addrinfo **list, const char *text, const char *port)
 {
 	struct entry *entry = malloc(sizeof *entry);
 
 	if (entry == NULL)
 		return EAI_MEMORY;
 	entry->info = (struct addrinfo){.ai_addr = (struct sockaddr *)&entry->address,
-	                                .ai_addrlen = sizeof entry->address,
-	                                .ai_next = *list};
+	                                .ai_addrlen = sizeof entry->address};
 	if (!parse_address(text, (uint16_t)strtoul(port, NULL, 10), entry->info.ai_addr)) {
 		free(entry);
 		return EAI_NONAME;
 	}
+	while (*list != NULL)
+		list = &(*list)->ai_next;
 	*list = &entry->info;
 	return 0;
+}
+
+static void
+hear_addresses(struct descriptor *lookup, uint32_t type, struct idem_bytes rest)
+{
+	if (type != IN_FOUND)
+		return;
+	idem_wire_write_raw(&lookup->received, rest.data, rest.len);
+	lookup->is_readable = true;
+	lookup->hear = NULL;
+}
+
+/* Returns why the list is empty, if it is. */
+static int
+ask_host(struct addrinfo **list, const char *host, const char *port, bool only_configured)
+{
+	int fd = descriptor_open(sizeof(struct descriptor)), rc = EAI_NONAME;
+	struct descriptor *lookup = descriptor_find(fd);
+	char text[INET6_ADDRSTRLEN];
+	struct idem_bytes found;
+	size_t start;
+
+	if (lookup == NULL)
+		return EAI_MEMORY;
+	lookup->hear = hear_addresses;
+	start = idem_wire_begin_message(&output, OUT_LOOKUP, descriptor_renumber(lookup));
+	idem_wire_write_number(&output, only_configured);
+	idem_wire_write_bytes(&output, idem_bytes_of(host));
+	idem_wire_end_message(&output, start);
+	(void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, -1);
+	found = (struct idem_bytes){lookup->received.bytes, lookup->received.len};
+	for (int i = 0; i < ADDRESSES_MAX && found.len > 0; i++) {
+		copy_text(idem_wire_read_bytes(&found), text, sizeof text);
+		rc = append(list, text, port);
+	}
+	(void)close(fd);
+	return rc;
 }
 
 int
 getaddrinfo(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret_found)
 {
 	struct addrinfo *found = NULL;
-	int rc = prepend(&found, host, port);
+	int rc = append(&found, host, port);
 
-	if (rc == EAI_NONAME && !(hints->ai_flags & AI_NUMERICHOST)) {
-		struct pollfd lookup = {.fd = lookup_start(host, hints->ai_flags & AI_ADDRCONFIG),
-		                        .events = POLLIN};
-		char text[INET6_ADDRSTRLEN];
-
-		(void)poll(&lookup, 1, -1);
-		while (lookup_take(lookup.fd, text, sizeof text))
-			rc = prepend(&found, text, port);
-		(void)close(lookup.fd);
-	}
+	if (rc == EAI_NONAME && !(hints->ai_flags & AI_NUMERICHOST))
+		rc = ask_host(&found, host, port, hints->ai_flags & AI_ADDRCONFIG);
 	if (found == NULL)
 		return rc;
 	*ret_found = found;
@@ -108,8 +137,7 @@ getnameinfo(const struct sockaddr *address, socklen_t len, char *host, socklen_t
 int
 getpeername(int fd, struct sockaddr *ret_address, socklen_t *len)
 {
-	char text[INET6_ADDRSTRLEN];
+	const struct descriptor *socket = descriptor_find(fd);
 
-	socket_peer(fd, text, sizeof text);
-	return parse_address(text, 0, ret_address) ? 0 : -1;
+	return socket != NULL && parse_address(socket->peer, 0, ret_address) ? 0 : -1;
 }

@@ -1,93 +1,131 @@
-/* The calls that the stores make on files and sockets.  A descriptor is a handle of JavaScript. */
+/* The table of descriptors, and the system's calls that work on any of them. */
+#include "descriptors.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "../src/stores/path.h"
+#include "../src/base/bytes.h"
+#include "../src/base/grow.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
 
-/* These three return a negated errno if they fail. */
-int IMPORTED(file_open)(const char *path);
-int IMPORTED(file_mode)(int fd);
-int IMPORTED(file_read)(int fd, void *buf, size_t len);
-/* Returns false if the path is absolute already. */
-bool IMPORTED(file_resolve)(const char *path, char *buf, size_t cap);
-int IMPORTED(socket_error)(int fd);
-int IMPORTED(socket_duplicate)(int fd);
-void IMPORTED(descriptor_close)(int fd);
-
-/* The linker puts these in the place of two functions that the C library brings along with fopen(). */
-int open_file(const char *path, int flags, ...) __asm__("__wrap_open");
-int access_file(const char *path, int mode) __asm__("__wrap_access");
+static struct descriptor **table;
+static size_t table_len, table_capacity;
 
 static int
-set_errno(int result)
+fail(int error)
 {
-	if (result >= 0)
-		return result;
-	errno = -result;
+	errno = error;
 	return -1;
 }
 
-/* Files are only read. */
-int
-open_file(const char *path, int flags, ...)
+static int
+add_entry(struct descriptor *descriptor)
 {
-	return set_errno(file_open(path));
+	size_t fd = 0;
+
+	while (fd < table_len && table[fd] != NULL)
+		fd++;
+	if (fd == table_len) {
+		struct descriptor **longer =
+			idem_grow(table, &table_capacity, fd + 1, sizeof(struct descriptor *));
+
+		if (longer == NULL)
+			return fail(ENOMEM);
+		table = longer;
+		table_len++;
+	}
+	table[fd] = descriptor;
+	descriptor->users++;
+	return (int)fd;
 }
 
 int
-access_file(const char *path, int mode)
+descriptor_open(size_t size)
 {
-	int fd = open_file(path, O_RDONLY);
+	struct descriptor *descriptor = calloc(1, size);
+	int fd = descriptor != NULL ? add_entry(descriptor) : fail(ENOMEM);
 
-	return fd >= 0 ? close(fd) : -1;
+	if (fd < 0)
+		free(descriptor);
+	return fd;
 }
 
-int
-fstat(int fd, struct stat *ret_about)
+struct descriptor *
+descriptor_find(int fd)
 {
-	int mode = set_errno(file_mode(fd));
-
-	if (mode < 0)
-		return -1;
-	*ret_about = (struct stat){.st_mode = (mode_t)mode};
-	return 0;
+	return fd >= 0 && (size_t)fd < table_len ? table[fd] : NULL;
 }
 
-ssize_t
-read(int fd, void *buf, size_t len)
+uint32_t
+descriptor_renumber(struct descriptor *descriptor)
 {
-	return set_errno(file_read(fd, buf, len));
+	static uint32_t last_number;
+
+	descriptor->number = ++last_number;
+	return descriptor->number;
 }
+
+size_t
+descriptor_take(struct descriptor *descriptor, void *buf, size_t cap)
+{
+	size_t left = descriptor->received.len - descriptor->taken, len = left < cap ? left : cap;
+
+	if (len > 0)
+		memcpy(buf, descriptor->received.bytes + descriptor->taken, len);
+	descriptor->taken += len;
+	if (len == left)
+		descriptor->taken = descriptor->received.len = 0;
+	return len;
+}
+
+void
+descriptors_hear(uint32_t type, uint32_t number, struct idem_bytes rest)
+{
+	for (size_t fd = 0; fd < table_len; fd++)
+		if (table[fd] != NULL && table[fd]->number == number && table[fd]->hear != NULL) {
+			table[fd]->hear(table[fd], type, rest);
+			return;
+		}
+}
+
+/* ---- as POSIX has them ---- */
 
 int
 close(int fd)
 {
-	descriptor_close(fd);
+	struct descriptor *descriptor = descriptor_find(fd);
+
+	if (descriptor == NULL)
+		return fail(EBADF);
+	table[fd] = NULL;
+	if (--descriptor->users == 0) {
+		free(descriptor->received.bytes);
+		free(descriptor);
+	}
 	return 0;
 }
 
 int
 fcntl(int fd, int command, ...)
 {
-	return set_errno(command == F_DUPFD_CLOEXEC ? socket_duplicate(fd) : -ENOSYS);
+	struct descriptor *descriptor = descriptor_find(fd);
+
+	if (descriptor == NULL)
+		return fail(EBADF);
+	return command == F_DUPFD_CLOEXEC ? add_entry(descriptor) : fail(ENOSYS);
 }
 
 int
 getsockopt(int fd, int level, int option, void *ret_value, socklen_t *len)
 {
-	if (option != SO_ERROR)
-		return set_errno(-ENOSYS);
-	*(int *)ret_value = socket_error(fd);
-	return 0;
-}
+	const struct descriptor *descriptor = descriptor_find(fd);
 
-const char *
-idem_path_absolute(const char *path, char buf[PATH_MAX])
-{
-	return file_resolve(path, buf, PATH_MAX) ? buf : path;
+	if (descriptor == NULL || option != SO_ERROR)
+		return fail(ENOSYS);
+	*(int *)ret_value = descriptor->error;
+	return 0;
 }

@@ -5,7 +5,7 @@ env_program = find_program('env')
 wasm_clang = ['clang', '--target=wasm32-wasi']
 wasm_compiler = generator(env_program,
   arguments: wasm_clang + strict_args + (get_option('werror') ? ['-Werror'] : []) + [
-    '-std=gnu11', '-O1', '-Wall', '-Wextra', '-mmutable-globals',
+    '-std=gnu11', '-O1', '-Wall', '-Wextra', '-mbulk-memory', '-D_Thread_local=',
     # The memory store counts in 64 bits, and has 1 GB at most here.
     '-Wno-shorten-64-to-32', '-Wno-tautological-constant-out-of-range-compare',
     '-I', meson.project_source_root() / 'include', '-isystem', meson.current_source_dir() / 'include',
@@ -18,11 +18,25 @@ wasm_compiler = generator(env_program,
 wasm_sources = portable_sources + admin_sources + server_sources + files(
   '../node/src/schema.c',
   'addresses.c',
+  'base64.c',
   'descriptors.c',
-  'libpq.c',
-  'module.c',
+  'fault.c',
+  'files.c',
+  'jansson/pack.c',
+  'jansson/text.c',
+  'jansson/value.c',
+  'libpq/login.c',
+  'libpq/options.c',
+  'libpq/query.c',
+  'libpq/result.c',
+  'life.c',
   'offload.c',
+  'openssl.c',
+  'output.c',
+  'poll.c',
+  'process.c',
   'resp.c',
+  'step.c',
   'stream.c',
   'system.c',
   'threads.c',
@@ -51,10 +65,9 @@ endforeach
 linked_wasm = custom_target('linked.wasm',
   input: [wasm_compiler.process(wasm_sources, preserve_path_from: meson.project_source_root()), schema],
   output: 'linked.wasm',
-  # Up to 2 GB, JavaScript sees no address as negative.
+  # Up to 2 GB, a host sees no address as negative.
   command: [env_program, wasm_clang, '-mexec-model=reactor', '@INPUT@', '-o', '@OUTPUT@',
-    '-Wl,--stack-first,-z,stack-size=1048576,--max-memory=2147483648,--wrap=open,--wrap=access',
-    '-Wl,--export=malloc,--export=free,--export=__stack_pointer,--export-table'])
+    '-Wl,--stack-first,-z,stack-size=1048576,--max-memory=2147483648,--wrap=open,--wrap=access'])
 
 # Asyncify lets a thread be suspended (turns.h). It follows only direct calls, which keeps requests fast.
 # So the list names the functions whose calls through a pointer may wait: offloaded work, and the closing of a store.
@@ -62,5 +75,5 @@ wasm_engine = custom_target('idem.wasm',
   input: linked_wasm,
   output: 'idem.wasm',
   command: [env_program, 'wasm-opt', '@INPUT@', '-o', '@OUTPUT@', '--strip-dwarf', '--asyncify',
-    '--pass-arg=asyncify-imports@env.await_turn', '--pass-arg=asyncify-ignore-indirect',
+    '--pass-arg=asyncify-ignore-imports', '--pass-arg=asyncify-ignore-indirect',
     '--pass-arg=asyncify-addlist@run_offloaded,*close*'])

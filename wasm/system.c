@@ -1,58 +1,12 @@
-/* What the engine needs and WebAssembly lacks, where neither a macro nor JavaScript can supply it. */
-#define _GNU_SOURCE
-#include <stdarg.h>
-#include <stdio.h>
+/* What the engine is linked against and WebAssembly lacks, where no macro can supply it. */
+#include <errno.h>
 #include <stdlib.h>
-#include <time.h>
-
-#include <jansson.h>
 
 #include "../src/stores/lmdb/gateway.h"
 #include "../src/stores/shared_lock.h"
 #include "../src/stores/wake.h"
-#include "turns.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
-
-double IMPORTED(time_of_day_ms)(void);
-
-/* WASI's own function would make a BigInt for each call. */
-int
-clock_gettime(clockid_t clock, struct timespec *ret_now)
-{
-	int64_t us = (int64_t)((clock == CLOCK_REALTIME ? time_of_day_ms() : now_ms()) * 1000);
-
-	*ret_now = (struct timespec){.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000};
-	return 0;
-}
-
-time_t
-time(time_t *ret_now)
-{
-	time_t now = (time_t)(time_of_day_ms() / 1000);
-
-	if (ret_now != NULL)
-		*ret_now = now;
-	return now;
-}
-
-json_t *
-json_sprintf(const char *format, ...)
-{
-	va_list args;
-	json_t *value;
-	char *text;
-	int len;
-
-	va_start(args, format);
-	len = vasprintf(&text, format, args);
-	va_end(args);
-	if (len < 0)
-		return NULL;
-	value = json_stringn(text, (size_t)len);
-	free(text);
-	return value;
-}
 
 /* With one thread, every lock is free. */
 
@@ -113,4 +67,32 @@ idem_wake_close(struct wake *wake)
 void
 idem_lmdb_serve_gateway(struct idem_store *base)
 {
+}
+
+/* The C library would import these for its standard streams and files, which the engine never uses. */
+
+#define DEFINE_WASI(name, result, ...)                                                                       \
+	int __imported_wasi_snapshot_preview1_##name(__VA_ARGS__);                                           \
+	int __imported_wasi_snapshot_preview1_##name(__VA_ARGS__)                                            \
+	{                                                                                                    \
+		return result;                                                                               \
+	}
+
+DEFINE_WASI(fd_close, ENOSYS, int fd)
+DEFINE_WASI(fd_fdstat_get, ENOSYS, int fd, int ret_status)
+DEFINE_WASI(fd_fdstat_set_flags, ENOSYS, int fd, int flags)
+DEFINE_WASI(fd_prestat_dir_name, ENOSYS, int fd, int path, int len)
+DEFINE_WASI(fd_prestat_get, EBADF, int fd, int ret_status) /* no directory is open */
+DEFINE_WASI(fd_read, ENOSYS, int fd, int parts, int count, int ret_len)
+DEFINE_WASI(fd_seek, ENOSYS, int fd, long long offset, int whence, int ret_offset)
+DEFINE_WASI(fd_write, ENOSYS, int fd, int parts, int count, int ret_len)
+DEFINE_WASI(path_open, ENOSYS, int fd, int lookup, int path, int len, int how, long long rights,
+            long long inherited, int flags, int ret_fd)
+
+void exit_process(int status) __asm__("__imported_wasi_snapshot_preview1_proc_exit");
+
+void
+exit_process(int status)
+{
+	abort();
 }

@@ -1,67 +1,129 @@
-/* Threads and waiting, made of the turns that turns.h describes. */
+/*
+ * Threads that take turns.  Binaryen's Asyncify saves the calls of one that waits, and later restores them.
+ * It replaces the four imports below, so no host knows of them.
+ */
 #include <errno.h>
 #include <math.h>
-#include <poll.h>
 #include <pthread.h>
+#include <stdlib.h>
 
+#include "process.h"
 #include "turns.h"
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
 
-bool IMPORTED(thread_start)(void *(*run)(void *), void *data);
-void IMPORTED(request_turn)(void);
-bool IMPORTED(is_readable)(int fd);
-bool IMPORTED(is_writable)(int fd);
+#define ASYNCIFY(name) __attribute__((import_module("asyncify"), import_name(#name))) asyncify_##name
 
-static bool is_idle = true; /* the loop is not running */
-static int idle_ms;
+/* The free part of a thread's saved calls. */
+struct saved_calls {
+	char *next, *end;
+};
 
-int
-run_until_idle(struct idem_loop *loop)
+void ASYNCIFY(start_unwind)(struct saved_calls *saved);
+void ASYNCIFY(stop_unwind)(void);
+void ASYNCIFY(start_rewind)(struct saved_calls *saved);
+void ASYNCIFY(stop_rewind)(void);
+
+/* Variables whose address is taken are on a stack in memory, which Asyncify does not save. */
+__asm__(".globaltype __stack_pointer, i32");
+#define GET_STACK_POINTER(to) __asm__ volatile("global.get __stack_pointer\nlocal.set %0" : "=r"(to))
+#define SET_STACK_POINTER(from)                                                                              \
+	__asm__ volatile("local.get %0\nglobal.set __stack_pointer" : : "r"(from) : "memory")
+
+struct thread {
+	struct thread *next;
+	void *(*run)(void *data);
+	void *data, *stack_pointer;
+	bool is_waiting;
+	struct saved_calls saved;
+	char calls[64 << 10];
+	_Alignas(16) char stack[448 << 10]; /* grows downwards */
+};
+
+static struct thread *threads, *current;
+static double next_turn_ms;
+static bool wants_turn;
+
+bool
+thread_start(void *(*run)(void *), void *data)
 {
-	int rc;
+	struct thread *thread = malloc(sizeof *thread), **end = &threads;
 
-	is_idle = false;
-	rc = idem_poll_loop_run(loop, &is_idle, -1);
-	is_idle = true;
-	return rc == IDEM_OK ? idle_ms : -1;
+	if (thread == NULL)
+		return false;
+	thread->next = NULL;
+	thread->run = run;
+	thread->data = data;
+	thread->stack_pointer = thread->stack + sizeof thread->stack;
+	thread->is_waiting = false;
+	while (*end != NULL)
+		end = &(*end)->next;
+	*end = thread;
+	wants_turn = true;
+	return true;
 }
 
-static int
-count_ready(struct pollfd *fds, nfds_t count)
+/* It is called twice for each wait: to suspend the thread, and when its calls are restored. */
+__attribute__((noinline)) void
+await_turn(double until_ms)
 {
-	int ready = 0;
-
-	for (nfds_t i = 0; i < count; i++) {
-		fds[i].revents = 0;
-		if (fds[i].events & POLLIN && is_readable(fds[i].fd))
-			fds[i].revents |= POLLIN;
-		if (fds[i].events & POLLOUT && is_writable(fds[i].fd))
-			fds[i].revents |= POLLOUT;
-		ready += fds[i].revents != 0;
+	if (current == NULL)
+		abort();
+	current->is_waiting = !current->is_waiting;
+	if (!current->is_waiting) {
+		asyncify_stop_rewind();
+		return;
 	}
-	return ready;
+	next_turn_ms = fmin(next_turn_ms, until_ms);
+	GET_STACK_POINTER(current->stack_pointer);
+	current->saved = (struct saved_calls){current->calls, current->calls + sizeof current->calls};
+	asyncify_start_unwind(&current->saved);
 }
 
-/* Where the loop would sleep, it stops instead.  A thread is suspended. */
-int
-poll(struct pollfd *fds, nfds_t count, int timeout_ms)
+/* Asyncify leaves this function as it is, so it must not become a part of another. */
+__attribute__((noinline)) static void
+resume(struct thread *thread)
 {
-	int ready = count_ready(fds, count);
-	double until_ms;
+	void *own_stack_pointer;
 
-	if (!is_idle) {
-		is_idle = ready == 0 && timeout_ms != 0;
-		idle_ms = timeout_ms;
-		return ready;
-	}
-	until_ms = timeout_ms < 0 ? HUGE_VAL : now_ms() + timeout_ms;
-	while (ready == 0 && now_ms() < until_ms) {
-		await_turn(until_ms);
-		ready = count_ready(fds, count);
-	}
-	return ready;
+	GET_STACK_POINTER(own_stack_pointer);
+	SET_STACK_POINTER(thread->stack_pointer);
+	current = thread;
+	if (thread->is_waiting)
+		asyncify_start_rewind(&thread->saved);
+	(void)thread->run(thread->data);
+	if (thread->is_waiting)
+		asyncify_stop_unwind();
+	current = NULL;
+	SET_STACK_POINTER(own_stack_pointer);
 }
+
+double
+threads_take_turn(void)
+{
+	next_turn_ms = HUGE_VAL;
+	wants_turn = false;
+	for (struct thread **link = &threads; *link != NULL;) {
+		struct thread *thread = *link;
+
+		resume(thread);
+		if (thread->is_waiting) {
+			link = &thread->next;
+		} else {
+			*link = thread->next;
+			free(thread);
+		}
+	}
+	return next_turn_ms;
+}
+
+bool
+threads_want_turn(void)
+{
+	return wants_turn;
+}
+
+/* ---- as POSIX has them ---- */
 
 int
 pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *), void *data)
@@ -72,7 +134,7 @@ pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)
 int
 pthread_cond_broadcast(pthread_cond_t *condition)
 {
-	request_turn();
+	wants_turn = true;
 	return 0;
 }
 

@@ -1,24 +1,32 @@
 /*
- * The module must never block, because JavaScript's event loop serves its sockets.  So it runs in turns, one
- * after each event.  In a turn, each thread runs until it would wait, and then the store's loop does.
+ * The engine never waits, so it runs in turns, at least one in each step.  In a turn, each thread runs until
+ * it would wait, and then the store's loop does.  Times are those of now_ms(), and HUGE_VAL means never.
  */
 #ifndef IDEM_WASM_TURNS_H
 #define IDEM_WASM_TURNS_H
 
-#include <imported.h>
-
 #include <idem/loop.h>
 
-/* Reads the monotonic clock. */
-double IMPORTED(now_ms)(void);
+/* ---- threads.c ---- */
+
+/* The thread begins in the next turn.  False: out of memory. */
+bool thread_start(void *(*run)(void *), void *data);
 
 /*
  * Suspends the calling thread until the next turn, which comes by until_ms at the latest.  If the thread got
  * here through a pointer to a function, meson.build must name the function that made that call.
  */
-void IMPORTED(await_turn)(double until_ms);
+void await_turn(double until_ms);
 
-/* Runs the loop until it would wait.  Returns the milliseconds until its next timer, or -1. */
-int run_until_idle(struct idem_loop *loop);
+/* Runs each thread until it waits or ends.  Returns the time by which they need another turn. */
+double threads_take_turn(void);
+
+/* Tells whether a thread was started or signalled since that turn began. */
+bool threads_want_turn(void);
+
+/* ---- poll.c ---- */
+
+/* Runs the loop until it would wait.  Returns the time of its next timer. */
+double run_until_idle(struct idem_loop *loop);
 
 #endif

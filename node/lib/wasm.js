@@ -1,10 +1,13 @@
 // The engine as WebAssembly, with the functions of the addon. It has the addon's stores, except LMDB, from the same
-// sources. wasm/ gives them what they expect of the system and of their libraries.
+// sources. wasm/ serves the engine's messages with Node's sockets and with pg.
 "use strict";
 const { AsyncResource } = require("node:async_hooks");
 const { setImmediate } = require("node:timers");
 const { Instance } = require("./wasm/instance");
+const { IN, OUT } = require("./wasm/messages");
+const { Module } = require("./wasm/module");
 const { WorkerEngine } = require("./wasm/worker");
+const { Reader, Writer } = require("./wire");
 
 /** A memory store needs no thread, since nobody else can see its leases. */
 class LocalEngine extends Instance {
@@ -12,14 +15,19 @@ class LocalEngine extends Instance {
   constructor(receive) {
     // As with the addon, no reply arrives in the AsyncLocalStorage of some other request.
     const bound = AsyncResource.bind(receive);
-    super((message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message));
+    super(
+      (message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message),
+      (error) => {
+        setImmediate(bound, `The WebAssembly engine has failed: ${error.message}`);
+        setImmediate(bound, null);
+      },
+    );
   }
 
-  /** @param {Buffer} bytes */
+  /** @param {Uint8Array} bytes */
   send(bytes) {
-    this.takeTurn(); // after a stall, leases are renewed before anybody finds them expired
-    this.receive(bytes);
-    this.takeTurn();
+    super.send(bytes);
+    this.step();
   }
 
   /** The store ends with the instance, so nothing is worth waiting for. */
@@ -28,15 +36,31 @@ class LocalEngine extends Instance {
   }
 }
 
-const checker = new Instance();
+/** @type {Module | undefined} */
+let computer;
+
+/** @param {Buffer} input */
+function compute(input) {
+  const module = computer ?? new Module();
+  computer = undefined; // in case it traps
+  const answer = new Reader(module.step([new Writer(256).number(IN.COMPUTE).number(0).bytes(input).written]).messages);
+  computer = module;
+  const [type, , result] = [answer.number(), answer.number(), answer.bytes()];
+  if (type !== OUT.DONE) throw new RangeError(`idem: ${result}`);
+  return Buffer.from(result);
+}
 
 /** @type {import("./binding").Binding} */
 module.exports = {
-  compute: (input) => checker.compute(input),
+  compute,
   async open(uri, receive) {
     if (uri.startsWith("memory:")) {
       const handle = new LocalEngine(receive);
-      return { handle, ...handle.open(uri) };
+      const opened = await handle.open(uri).catch((error) => {
+        handle.stop();
+        throw error;
+      });
+      return { handle, ...opened };
     }
     const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postgres") }, receive);
     return { handle, ...(await handle.awaitOpening()) };

@@ -1,4 +1,4 @@
-/* Resolves names, through node:dns. */
+/* Resolves names, through the host. */
 #pragma once
 #include <sys/socket.h>
 

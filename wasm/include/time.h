@@ -1,4 +1,4 @@
-/* There is one monotonic clock, and system.c reads the clocks. */
+/* There is one monotonic clock, and process.c reads the clocks. */
 #define clock_gettime read_host_clock
 #include_next <time.h>
 

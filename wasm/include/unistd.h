@@ -1,12 +1,11 @@
-/* Adds what identifies the process. */
+/* Adds what identifies the process, which process.c has. */
 #pragma once
-#include <imported.h>
 #include_next <unistd.h>
 
-#define gethostname host_name
-#define getpid host_process
-#define geteuid host_user
+#define gethostname read_machine_name
+#define getpid read_process_id
+#define geteuid read_user_id
 
-int IMPORTED(host_name)(char *name, size_t cap);
-int IMPORTED(host_process)(void);
-unsigned IMPORTED(host_user)(void);
+int gethostname(char *name, size_t cap);
+int getpid(void);
+unsigned geteuid(void);

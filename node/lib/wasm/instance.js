@@ -1,34 +1,51 @@
-// An instance of wasm/module.c, on the calling thread.
+// Runs the engine for one store on the calling thread: it takes the steps, and hands each message to its reader.
 "use strict";
-const { readFileSync } = require("node:fs");
-const { join } = require("node:path");
+const { hostname } = require("node:os");
 // Not the globals, which a test's fake timers replace.
-const { performance } = require("node:perf_hooks");
 const { clearImmediate, clearTimeout, setImmediate, setTimeout } = require("node:timers");
-const { Heap } = require("./heap");
-const { importJansson } = require("./jansson");
-const { importOpenssl } = require("./openssl");
-const { importLibpq } = require("./postgres/libpq");
-const { importStream } = require("./stream");
-const { ERRNO, importSystem } = require("./system");
-const { Threads } = require("./threads");
+const { Reader, Writer } = require("../wire");
+const { IN, OUT } = require("./messages");
+const { Module, now } = require("./module");
+const { Connections } = require("./postgres/connection");
+const { describeDriver } = require("./postgres/settings");
+const { Sockets } = require("./sockets");
 
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
-const compiled = new WebAssembly.Module(readFileSync(join(__dirname, "../../prebuilds/idem.wasm")));
-
-const { timeOrigin } = performance;
-const sinceOrigin = performance.now.bind(performance);
-/** It is far from 0, which means "never" to the stores. */
-const now = () => timeOrigin + sinceOrigin();
+const HEAD_BYTES = 12;
+const NEWS_BYTES = 64 * 1024;
+// The engine's clocks stand still in a step, so a step begins no more commands after so many bytes.
+const COMMAND_BYTES = 1024 * 1024;
 
 /** @typedef {{ kind: string, encrypted: boolean, timeoutMs: number }} Opened */
-/** @typedef {{ isDone: boolean, output: string }} Finished */
+
+function findDirectory() {
+  try {
+    return process.cwd();
+  } catch {
+    return ""; // It was deleted.
+  }
+}
+
+/** @param {Writer} out */
+function describeProcess(out) {
+  const variables = Object.entries(process.env).filter(([name]) => name.startsWith("PG"));
+  out.bytes(hostname()).number(process.pid);
+  out.number(process.geteuid?.() ?? 0).bytes(findDirectory());
+  out.fields(variables.flat().map((text) => Buffer.from(text ?? "").toString("latin1")));
+  return describeDriver(out);
+}
 
 class Instance {
-  #heap = new Heap();
-  #threads = new Threads(this.#heap);
-  /** @type {Opened | undefined} */
-  #opened;
+  /** @type {Module | undefined} It is dropped when it has failed or is stopped. */
+  #module = new Module();
+  #news = new Writer(NEWS_BYTES);
+  /** @type {Uint8Array[]} */
+  #commands = [];
+  #sockets;
+  #connections;
+  #receive;
+  #fail;
+  /** @type {(isDone: boolean, result: Buffer) => void} */
+  #answer = () => {};
   /** @type {NodeJS.Immediate | undefined} */
   #immediate;
   /** @type {NodeJS.Timeout | undefined} */
@@ -37,93 +54,131 @@ class Instance {
   #keepsAlive = false;
 
   /**
-   * Both are called from inside the engine.
-   * @param {import("../binding").Receive} [receive] Must copy the bytes that it gets.
-   * @param {(result: Finished) => void} [finish] Is called at the end of close() and init().
+   * @param {(message: Buffer | string) => void} receive Gets the driver's replies, which it must copy, and reports.
+   * @param {(error: any) => void} fail Is called if the engine traps. The instance has then ended.
    */
-  constructor(receive, finish) {
-    const heap = this.#heap;
-    /** @type {import("./heap").Imports} */
-    const env = {
-      ...importJansson(heap),
-      ...importLibpq(heap, this.requestTurn),
-      ...importOpenssl(heap),
-      ...importStream(heap, this.requestTurn),
-      ...importSystem(heap, this.requestTurn),
-      now_ms: now,
-      request_turn: this.requestTurn,
-      await_turn: (untilMs) => this.#threads.awaitTurn(untilMs),
-      thread_start: (run, data) => {
-        this.requestTurn();
-        return this.#threads.start(run, data);
-      },
-      opened: (kind, encrypted, timeoutMs) => {
-        this.#opened = { kind: heap.readText(kind), encrypted: encrypted !== 0, timeoutMs };
-      },
-      deliver(_channel, address, length) {
-        receive?.(address === 0 ? null : heap.view(address, length));
-        heap.free(address);
-      },
-      report: (_data, sentence) => receive?.(heap.readText(sentence)),
-      finished: (isDone, output) => finish?.({ isDone: isDone !== 0, output: heap.readText(output) }),
-    };
-    // The C library also imports functions for its standard streams, which the engine never calls.
-    const wasi_snapshot_preview1 = new Proxy({}, { get: () => () => ERRNO.ENOSYS });
-    heap.exports = new WebAssembly.Instance(compiled, { env, wasi_snapshot_preview1 }).exports;
-    heap.exports._initialize();
+  constructor(receive, fail) {
+    this.#receive = receive;
+    this.#fail = fail;
+    this.#sockets = new Sockets(this.#tell);
+    this.#connections = new Connections(this.#tell);
   }
 
-  /** @param {string} uri */
-  open(uri) {
-    const why = this.#heap.exports.open(this.#heap.copyIn(uri));
-    if (!this.#opened) throw new Error(this.#heap.readText(why));
-    this.takeTurn();
-    return this.#opened;
+  // ---- to the engine ----
+
+  /** @type {(type: number, number: number, writeRest?: import("./messages").WriteRest) => void} */
+  #write(type, number, writeRest) {
+    const start = this.#news.number(type).number(number).open();
+    writeRest?.(this.#news);
+    this.#news.close(start);
   }
 
-  /** @type {(uri: string, role: string, print: boolean, upgrade: boolean) => void} */
-  init(uri, role, print, upgrade) {
-    this.#heap.exports.init(this.#heap.copyIn(uri), this.#heap.copyIn(role), print, upgrade);
-  }
-
-  /** @param {Buffer} input */
-  compute(input) {
-    const heap = this.#heap;
-    const address = heap.copyIn(input);
-    const result = heap.exports.compute(address, input.length);
-    heap.free(address);
-    if (result === 0) throw new RangeError("the WebAssembly engine is out of memory");
-    return Buffer.from(heap.view(heap.readWord(result, 0), heap.readWord(result, 1)));
-  }
-
-  /** @param {Uint8Array} bytes Commands, which need a turn afterwards. */
-  receive(bytes) {
-    const address = this.#heap.copyIn(bytes);
-    this.#heap.exports.receive(address, bytes.length);
-    this.#heap.free(address);
-  }
-
-  /** The turn comes after Node has read its sockets. So after a stall, replies are seen before their timeouts. */
-  requestTurn = () => {
-    this.#immediate ??= setImmediate(() => {
-      this.#immediate = undefined;
-      this.takeTurn();
-    });
+  /** @type {import("./messages").Tell} */
+  #tell = (type, number, writeRest) => {
+    this.#write(type, number, writeRest);
+    this.#requestStep();
   };
 
-  takeTurn() {
-    const threadsMs = this.#threads.takeTurn();
-    const idleMs = this.#heap.exports.run();
-    const nowMs = now();
-    const waitMs = Math.max(0, Math.min(threadsMs - nowMs, idleMs < 0 ? LONGEST_TIMER_MS : idleMs));
-    if (nowMs + waitMs >= this.#timerMs) return; // An early turn costs less than a new timer.
+  /** @param {Uint8Array} bytes Whole messages, which must not change until their step. */
+  send(bytes) {
+    this.#commands.push(bytes);
+    this.#requestStep();
+  }
+
+  /** @type {(type: number, writeRest: import("./messages").WriteRest) => Promise<Buffer>} */
+  #call(type, writeRest) {
+    const out = new Writer(256);
+    const start = out.number(type).number(0).open();
+    writeRest(out);
+    return new Promise((resolve, reject) => {
+      this.#answer = (isDone, result) => (isDone ? resolve(result) : reject(new Error(String(result))));
+      this.send(out.close(start).written);
+    });
+  }
+
+  /** @type {(uri: string) => Promise<Opened>} */
+  async open(uri) {
+    const result = new Reader(await this.#call(IN.OPEN, (out) => describeProcess(out).bytes(uri)));
+    return { kind: result.text(), encrypted: result.number() !== 0, timeoutMs: result.number() };
+  }
+
+  /** @type {(uri: string, role: string, print: boolean, upgrade: boolean) => Promise<string>} */
+  async init(uri, role, print, upgrade) {
+    const result = await this.#call(IN.INIT, (out) =>
+      describeProcess(out).bytes(uri).bytes(role).number(print).number(upgrade),
+    );
+    return result.toString();
+  }
+
+  /** @param {number} graceMs */
+  async close(graceMs) {
+    await this.#call(IN.STOP, (out) => out.number(graceMs));
+  }
+
+  // ---- steps ----
+
+  /** The step comes after Node has read its sockets. So after a stall, replies are seen before their timeouts. */
+  #requestStep() {
+    if (this.#module) this.#immediate ??= setImmediate(this.step);
+  }
+
+  #takeCommands() {
+    let count = 0;
+    for (let bytes = 0; count < this.#commands.length && bytes < COMMAND_BYTES; count++)
+      bytes += this.#commands[count].length;
+    return this.#commands.splice(0, count);
+  }
+
+  step = () => {
+    clearImmediate(this.#immediate);
+    this.#immediate = undefined;
+    if (!this.#module) return;
+    try {
+      for (const number of this.#sockets.takeFull()) this.#write(IN.FULL, number);
+      const { messages, dueMs } = this.#module.step([this.#news.written, ...this.#takeCommands()]);
+      this.#news.length = 0;
+      if (this.#news.buffer.length > NEWS_BYTES * 16) this.#news = new Writer(NEWS_BYTES);
+      this.#wakeAt(dueMs);
+      this.#dispatch(messages);
+      if (this.#commands.length > 0) this.#requestStep();
+    } catch (/** @type {any} */ error) {
+      this.stop();
+      this.#answer(false, Buffer.from(error.message));
+      this.#fail(error);
+    }
+  };
+
+  /** @param {number} dueMs */
+  #wakeAt(dueMs) {
+    if (dueMs >= this.#timerMs) return; // An early step costs less than a new timer.
     clearTimeout(this.#timer);
-    this.#timerMs = nowMs + waitMs;
-    this.#timer = setTimeout(() => {
+    this.#timerMs = dueMs;
+    const wake = () => {
       this.#timerMs = Infinity;
-      this.requestTurn();
-    }, waitMs);
+      this.#requestStep();
+    };
+    this.#timer = setTimeout(wake, Math.max(0, Math.ceil(dueMs - now())));
     this.ref(this.#keepsAlive);
+  }
+
+  /** @param {Buffer} messages */
+  #dispatch(messages) {
+    let repliesStart = 0;
+    /** @param {number} end */
+    const passReplies = (end) => end > repliesStart && this.#receive(messages.subarray(repliesStart, end));
+    for (let at = 0, end; at < messages.length; at = end) {
+      const type = messages.readUInt32LE(at);
+      end = at + HEAD_BYTES + messages.readUInt32LE(at + 8);
+      if (type < OUT.DONE) continue;
+      passReplies(at);
+      repliesStart = end;
+      const [number, rest] = [messages.readUInt32LE(at + 4), messages.subarray(at + HEAD_BYTES, end)];
+      if (type >= OUT.LOGIN) this.#connections.obey(type, number, rest);
+      else if (type >= OUT.CONNECT) this.#sockets.obey(type, number, rest);
+      else if (type === OUT.REPORT) this.#receive(rest.toString());
+      else this.#answer(type === OUT.DONE, Buffer.from(rest));
+    }
+    passReplies(messages.length);
   }
 
   /** @param {boolean} keepsAlive */
@@ -133,13 +188,9 @@ class Instance {
     else this.#timer?.unref();
   }
 
-  /** @param {number} graceMs */
-  close(graceMs) {
-    this.#heap.exports.close(graceMs);
-  }
-
-  /** Ends an instance that has no sockets. */
+  /** Drops the engine. Its sockets, if it has any, end with the thread. */
   stop() {
+    this.#module = undefined;
     clearImmediate(this.#immediate);
     clearTimeout(this.#timer);
   }

@@ -5,6 +5,8 @@ const { readFileSync } = require("node:fs");
 const { isIP } = require("node:net");
 const tls = require("node:tls");
 
+const WRONG_NAME = "certificate hostname mismatch";
+
 /** @type {(option: string, path: string) => Buffer} Node would silently take a file that holds no certificate. */
 function readPem(option, path) {
   try {
@@ -47,16 +49,27 @@ function makeOptions({ context, verifies, hasName, sentName }) {
     secureContext: context,
     rejectUnauthorized: verifies,
     // An address may not be sent as the server's name: RFC 6066, section 3.
-    servername: isIP(sentName) ? undefined : sentName,
-    checkServerIdentity: (_host, { raw }) =>
-      hasName(new X509Certificate(raw)) ? undefined : new Error("certificate hostname mismatch"),
+    servername: !sentName || isIP(sentName) ? undefined : sentName,
+    checkServerIdentity: (_host, { raw }) => (hasName(new X509Certificate(raw)) ? undefined : new Error(WRONG_NAME)),
   };
 }
 
-/** @type {(error: any) => string} Shortens the error of a socket. An attempt at several addresses has one for each. */
-function explainError(error) {
-  if (error.errors) return error.errors.map(explainError).join(", ");
-  return error.reason ? `TLS: ${error.reason}` : error.message.replace(/; if the root CA.*/, "");
+/** @param {any} error */
+function classifyDistrust({ code, message }) {
+  if (message === WRONG_NAME) return "wrong-name";
+  return /SELF_SIGNED|UNABLE_TO/.test(code) ? "unknown-authority" : "untrusted";
 }
 
-module.exports = { explainError, makeContext, makeOptions, readDefaultAuthorities, readPem };
+/**
+ * Returns an error as the fault of wasm/engine.h.
+ * @type {(error: any, socket?: import("node:net").Socket) => { code: string, words: string }}
+ */
+function describeFault(error, socket) {
+  const words = error.reason ? `TLS: ${error.reason}` : error.message.replace(/; if the root CA.*/, "");
+  // Without checks, a socket has this property too, but goes on.
+  const distrust = Reflect.get(socket ?? {}, "authorizationError");
+  const isDistrust = distrust && distrust === (error.code || error.message);
+  return { code: isDistrust ? classifyDistrust(error) : String(error.code ?? ""), words };
+}
+
+module.exports = { describeFault, makeContext, makeOptions, readDefaultAuthorities, readPem };

@@ -10,6 +10,15 @@ const STOP_MARGIN_MS = 2000;
 
 /** @typedef {{ needsPg: boolean } & ({ open: string } | { init: Parameters<Instance["init"]> })} Task */
 
+/** @typedef {{ isDone: boolean, output: string }} Finished */
+
+/** @param {unknown} error It reaches the application's side, whatever that does with rejections. */
+function endThread(error) {
+  process.nextTick(() => {
+    throw error;
+  });
+}
+
 /**
  * The worker's side. It gets commands, or the grace time of close(). It posts what Receive gets, or a result.
  * @param {import("node:worker_threads").MessagePort} port
@@ -21,23 +30,31 @@ function serve(port, { idemTask: task, isOver }) {
     Atomics.notify(isOver, 0);
   }
 
+  /** @param {Finished} result */
+  function finish(result) {
+    port.postMessage(result);
+    signalEnd();
+  }
+
   const instance = new Instance(
     // Posting a view would copy the instance's whole memory.
     (message) => port.postMessage(Buffer.isBuffer(message) ? new Uint8Array(message) : message),
-    (result) => {
-      port.postMessage(result);
-      signalEnd();
-    },
+    endThread,
   );
   process.on("exit", signalEnd);
   port.on("message", (message) => {
-    if (typeof message === "number") instance.close(message);
-    else instance.receive(message);
-    instance.requestTurn();
+    if (typeof message !== "number") instance.send(message);
+    else instance.close(message).then(() => finish({ isDone: true, output: "" }), endThread);
   });
   if (task.needsPg) loadPg(); // Its absence fails the task, and its loading delays no request.
-  if ("init" in task) instance.init(...task.init);
-  else port.postMessage(instance.open(task.open));
+  if ("open" in task) {
+    instance.open(task.open).then((opened) => port.postMessage(opened), endThread);
+  } else {
+    instance.init(...task.init).then(
+      (output) => finish({ isDone: true, output }),
+      (error) => finish({ isDone: false, output: error.message }),
+    );
+  }
 }
 
 /** What the application preloads, such as an agent, must not run a second time. Only Yarn needs that to find pg. */
@@ -100,7 +117,7 @@ class WorkerEngine {
     return opened;
   }
 
-  /** @returns {Promise<import("./instance").Finished>} */
+  /** @returns {Promise<Finished>} */
   async awaitEnd() {
     const result = await this.#awaitResult();
     await this.#terminate();

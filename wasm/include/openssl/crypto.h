@@ -1,14 +1,13 @@
 /* OpenSSL's functions for memory that holds secrets. */
 #pragma once
-#include <imported.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define OPENSSL_malloc malloc
 #define OPENSSL_cleanse explicit_bzero
 
-int IMPORTED(CRYPTO_memcmp)(const void *a, const void *b, size_t len);
-int IMPORTED(OPENSSL_hexchar2int)(unsigned char digit);
+int CRYPTO_memcmp(const void *a, const void *b, size_t len);
+int OPENSSL_hexchar2int(unsigned char digit);
 
 static inline void
 OPENSSL_clear_free(void *bytes, size_t len)

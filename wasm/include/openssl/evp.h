@@ -1,4 +1,4 @@
-/* Digests, HMAC, AES-GCM and base64 from Node.  An algorithm is its name in node:crypto. */
+/* What Idem uses of OpenSSL's EVP.  Each function has one algorithm, and openssl.c ignores its name. */
 #pragma once
 #include <openssl/crypto.h>
 
@@ -10,11 +10,11 @@
 
 typedef struct context EVP_MAC_CTX, EVP_CIPHER_CTX, EVP_ENCODE_CTX;
 
-struct context *IMPORTED(context_new)(void);
-void IMPORTED(context_free)(struct context *context);
+struct context *context_new(void);
+void context_free(struct context *context);
 
-int IMPORTED(EVP_Digest)(const void *data, size_t len, unsigned char *digest, unsigned *ret_len,
-                         const char *algorithm, void *engine);
+int EVP_Digest(const void *data, size_t len, unsigned char *digest, unsigned *ret_len, const char *algorithm,
+               void *engine);
 
 typedef const char EVP_MAC, *OSSL_PARAM;
 
@@ -23,27 +23,29 @@ typedef const char EVP_MAC, *OSSL_PARAM;
 #define EVP_MAC_CTX_new(mac) context_new()
 #define EVP_MAC_CTX_free context_free
 
-int IMPORTED(EVP_MAC_CTX_set_params)(EVP_MAC_CTX *context, const OSSL_PARAM *params);
-int IMPORTED(EVP_MAC_init)(EVP_MAC_CTX *context, const void *key, size_t len, const OSSL_PARAM *none);
-int IMPORTED(EVP_MAC_update)(EVP_MAC_CTX *context, const void *data, size_t len);
-int IMPORTED(EVP_MAC_final)(EVP_MAC_CTX *context, unsigned char *out, size_t *ret_len, size_t cap);
+int EVP_MAC_CTX_set_params(EVP_MAC_CTX *context, const OSSL_PARAM *params);
+int EVP_MAC_init(EVP_MAC_CTX *context, const void *key, size_t len, const OSSL_PARAM *none);
+int EVP_MAC_update(EVP_MAC_CTX *context, const void *data, size_t len);
+int EVP_MAC_final(EVP_MAC_CTX *context, unsigned char *out, size_t *ret_len, size_t cap);
 
 enum { EVP_CTRL_AEAD_GET_TAG, EVP_CTRL_AEAD_SET_TAG };
 
 #define EVP_CIPHER_CTX_new context_new
 #define EVP_CIPHER_CTX_free context_free
 
-int IMPORTED(EVP_CipherInit_ex2)(EVP_CIPHER_CTX *context, const char *algorithm, const void *key,
-                                 const void *nonce, int encrypts, const OSSL_PARAM *none);
-int IMPORTED(EVP_CipherUpdate)(EVP_CIPHER_CTX *context, void *out, int *ret_len, const void *in, int len);
-int IMPORTED(EVP_CipherFinal_ex)(EVP_CIPHER_CTX *context, void *out, int *ret_len);
-int IMPORTED(EVP_CIPHER_CTX_ctrl)(EVP_CIPHER_CTX *context, int command, int len, void *tag);
+int EVP_CipherInit_ex2(EVP_CIPHER_CTX *context, const char *algorithm, const void *key, const void *nonce,
+                       int encrypts, const OSSL_PARAM *none);
+/* The pieces of one output must be adjacent, and are complete only after EVP_CipherFinal_ex(). */
+int EVP_CipherUpdate(EVP_CIPHER_CTX *context, void *out, int *ret_len, const void *in, int len);
+int EVP_CipherFinal_ex(EVP_CIPHER_CTX *context, void *out, int *ret_len);
+int EVP_CIPHER_CTX_ctrl(EVP_CIPHER_CTX *context, int command, int len, void *tag);
 
+/* base64.c has the rest. */
 #define EVP_ENCODE_CTX_new context_new
 #define EVP_ENCODE_CTX_free context_free
 #define EVP_DecodeInit(context) ((void)0)
 #define EVP_DecodeFinal(context, out, ret_len) (*(ret_len) = 0, 1)
 
-int IMPORTED(EVP_EncodeBlock)(unsigned char *out, const void *in, int len);
+int EVP_EncodeBlock(unsigned char *out, const void *in, int len);
 /* Takes the whole text at once. */
-int IMPORTED(EVP_DecodeUpdate)(EVP_ENCODE_CTX *context, void *out, int *ret_len, const void *in, int len);
+int EVP_DecodeUpdate(EVP_ENCODE_CTX *context, void *out, int *ret_len, const void *in, int len);

@@ -1,4 +1,2 @@
-/* Random bytes from node:crypto. */
-#include <imported.h>
-
-int IMPORTED(RAND_bytes)(void *buf, int len);
+/* Random bytes from the host. */
+int RAND_bytes(void *buf, int len);

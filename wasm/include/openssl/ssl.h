@@ -1,5 +1,5 @@
-/* The types in the Redis store's structures.  stream.c keeps a handle of JavaScript in them. */
+/* The types in the Redis store's structures.  stream.c keeps its own in them. */
 #pragma once
 #include <openssl/crypto.h>
 
-typedef struct tls_settings SSL, SSL_CTX, BIO_METHOD;
+typedef struct socket SSL, SSL_CTX, BIO_METHOD;

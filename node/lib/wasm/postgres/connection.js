@@ -1,213 +1,200 @@
-// A PGconn. It sends one query at a time, and gathers its results. It never connects again or repeats a query.
+// The engine's connections to PostgreSQL. Each sends one query at a time, and never connects again or repeats one.
 "use strict";
-const { explainError } = require("../tls");
+const { Reader } = require("../../wire");
+const { IN, OUT } = require("../messages");
+const { describeFault } = require("../tls");
 const { Login } = require("./login");
 const { readReport, readRow } = require("./pg");
 const { completeSettings } = require("./settings");
 
-// As in wasm/include/libpq-fe.h.
-const CONNECTION = { OK: 0, BAD: 1, STARTED: 2 };
-const RESULT = { FATAL_ERROR: 0, COMMAND_OK: 1, TUPLES_OK: 2 };
+const RESULT = { ERROR: 0, COMMAND: 1, ROWS: 2 };
+const NULL = 0xffff_ffff;
 
-class Result {
-  /** @type {string[]} */
-  names = [];
-  /** @type {(Buffer | null)[][]} */
-  rows = [];
+/** @typedef {import("../../wire").Writer} Writer */
+/** @typedef {Record<string, string>} Report */
+/** @typedef {{ names: string[], rows: (Buffer | undefined)[][] }} Table */
+/** @typedef {{ report?: Report, table?: Table }} Result A command has neither. */
 
-  /**
-   * @param {number} status
-   * @param {Record<string, string>} report
-   */
-  constructor(status, report = {}) {
-    this.status = status;
-    this.report = report;
-  }
+/** @param {Report} report */
+function formatReport({ S: severity, M: message, D: detail, H: hint }) {
+  const lines = Object.entries({ [severity]: message, DETAIL: detail, HINT: hint });
+  return lines.map(([label, text]) => (text ? `${label}:  ${text}\n` : "")).join("");
+}
 
-  get message() {
-    const { S: severity, M: message, D: detail, H: hint } = this.report;
-    const lines = Object.entries({ [severity]: message, DETAIL: detail, HINT: hint });
-    return lines.map(([label, text]) => (text ? `${label}:  ${text}\n` : "")).join("");
-  }
+/** @type {(out: Writer, report: Report) => void} */
+function writeReport(out, report) {
+  for (const text of [report.V, report.C, report.M, formatReport(report)]) out.bytes(text ?? "");
+}
+
+/** @type {(out: Writer, result: Result) => void} */
+function writeResult(out, { report, table }) {
+  if (report) return writeReport(out.number(RESULT.ERROR), report);
+  if (!table) return void out.number(RESULT.COMMAND);
+  out.number(RESULT.ROWS).number(table.names.length).number(table.rows.length);
+  for (const name of table.names) out.bytes(name);
+  for (const row of table.rows) for (const cell of row) out.bytes(cell);
 }
 
 class Connection {
-  status = CONNECTION.STARTED;
-  errorMessage = "";
-  /** A query was sent, and the server is not yet ready for the next. */
-  isBusy = false;
-  /** @type {string[]} Their payloads. */
-  notifications = [];
-  /** @type {(notice: Result) => void} */
-  onNotice = () => {};
-  /** @type {Result[] | undefined} Is set from sending a query until takeResult() has found no more. */
-  #results;
-  /** @type {Result | undefined} */
-  #unfinished;
-  #transaction = "I";
-  /** @type {any} The Connection of pg. */
+  /** @type {any} The Connection of pg, after the login. */
   #wire;
-  #onChange;
-  /** An answer or a notification has come since consumeInput(). */
-  #hasNews = false;
-  /** Why the socket has ended, if it has. */
-  #ending = "";
+  /** @type {Result[] | undefined} Is set until the server is ready for the next query. */
+  #results;
+  /** @type {Table | undefined} */
+  #table;
+  /** The errors since the last answer, which may say why the connection ends. */
+  #errors = "";
+  #tell;
 
   /**
-   * @param {import("./settings").Settings} settings
-   * @param {() => void} onChange
+   * @param {Reader} message
+   * @param {(type: number, writeRest: import("../messages").WriteRest) => void} tell
    */
-  constructor(settings, onChange) {
-    this.settings = settings;
-    this.#onChange = onChange;
-    this.login = new Login(settings, (message, body) => this.#handle(message, body));
-    this.#open().then(onChange);
+  constructor(message, tell) {
+    const reachMs = message.number();
+    const texts = message.fields().map((text) => Buffer.from(text, "latin1").toString());
+    const settings = Object.fromEntries(texts.flatMap((name, i) => (i % 2 ? [] : [[name, texts[i + 1]]])));
+    this.#tell = tell;
+    this.login = new Login(settings, reachMs, (serverMessage, body) => this.#handle(serverMessage, body));
+    this.#open(settings);
   }
 
-  async #open() {
-    // dial.c adds to these words when it gives up.
-    this.errorMessage = `connection to server at "${this.settings.host}", port ${this.settings.port} failed: `;
+  /** @param {import("./settings").Settings} settings */
+  async #open(settings) {
+    /** @param {Writer} out */
+    const writeRole = (out) => out.bytes(settings.user ?? "").number(this.login.usedPassword);
     try {
-      completeSettings(this.settings);
+      completeSettings(settings);
       this.#wire = await this.login.run();
-      this.#wire.on("error", this.#noteEnd).on("end", this.#noteEnd);
-      this.status = CONNECTION.OK;
-      this.errorMessage = "";
-    } catch (/** @type {any} */ error) {
-      this.#fail(error.message);
+      this.#wire.on("error", this.#end).on("end", this.#end);
+      this.#tell(IN.LOGIN, (out) => writeRole(out).number(this.login.client.processID >>> 0));
+    } catch (error) {
+      const { code, words } = describeFault(error);
+      this.#tell(IN.NO_LOGIN, (out) => writeRole(out).bytes(code).bytes(words));
     }
   }
 
   /** @param {Error} [error] */
-  #noteEnd = (error) => {
-    this.#ending ||= error ? explainError(error) : "server closed the connection unexpectedly";
-    this.#onChange();
+  #end = (error) => {
+    const ending = error ? describeFault(error).words : "server closed the connection unexpectedly";
+    this.#tell(IN.LOST, (out) => out.raw(this.#errors + ending));
   };
 
-  #noteNews() {
-    this.#hasNews = true;
-    this.#onChange();
-  }
-
-  /** @param {string} message */
-  #fail(message) {
-    this.status = CONNECTION.BAD;
-    this.isBusy = false;
-    this.errorMessage += message;
-    this.login.close();
-  }
-
-  get isReadable() {
-    if (this.status !== CONNECTION.OK) return this.status === CONNECTION.BAD;
-    return this.#hasNews || this.#ending !== "";
-  }
-
-  /** The login is over. */
-  get isWritable() {
-    return this.status !== CONNECTION.STARTED;
-  }
-
-  get peer() {
-    return this.#wire.stream.remoteAddress ?? "";
-  }
-
-  get transactionStatus() {
-    if (this.status !== CONNECTION.OK) return "?";
-    return this.#results ? "A" : this.#transaction;
-  }
-
-  /** @type {(write: (wire: any) => void) => boolean} False means that nothing was sent. */
+  /** @param {(wire: any) => void} write */
   #send(write) {
-    if (this.status === CONNECTION.OK && !this.#wire.stream.writable) {
-      this.#noteEnd();
-      this.#fail(this.#ending);
-    }
-    if (this.status !== CONNECTION.OK || this.#results) return false;
-    this.errorMessage = "";
-    this.isBusy = true;
+    const { stream } = this.#wire;
+    if (!stream.writable) return this.#end();
     this.#results = [];
-    this.#wire.stream.cork();
+    stream.cork();
     write(this.#wire);
-    this.#wire.stream.uncork();
-    return true;
+    stream.uncork();
   }
 
   /** @param {string} statements */
-  sendQuery(statements) {
-    return this.#send((wire) => wire.query(statements));
+  sendScript(statements) {
+    this.#send((wire) => wire.query(statements));
   }
 
-  /**
-   * @param {string} text
-   * @param {{ type: number, value: Buffer | string | null }[]} parameters
-   * @param {boolean} binary The format of the result.
-   */
-  sendStatement(text, parameters, binary) {
-    return this.#send((wire) => {
-      wire.parse({ text, types: parameters.map(({ type }) => type) });
-      wire.bind({ binary, values: parameters.map(({ value }) => value) });
+  /** @param {Reader} message */
+  sendStatement(message) {
+    const [text, binary] = [message.bytes().toString(), message.number() !== 0];
+    /** @type {number[]} */
+    const types = [];
+    /** @type {(Buffer | string | null)[]} */
+    const values = [];
+    while (message.hasMore) {
+      types.push(message.number());
+      const [isBinary, length] = [message.number() !== 0, message.number()];
+      if (length === NULL) values.push(null);
+      else values.push(isBinary ? message.bytes(length) : message.bytes(length).toString());
+    }
+    this.#send((wire) => {
+      wire.parse({ text, types });
+      wire.bind({ binary, values });
       wire.describe({ type: "P" });
       wire.execute();
       wire.sync();
     });
   }
 
-  /** Returns false if the connection has ended. An answer that came before the end gets a call of its own. */
-  consumeInput() {
-    if (this.status === CONNECTION.OK && this.#ending && !this.#hasNews) this.#fail(this.#ending);
-    this.#hasNews = false;
-    return this.status === CONNECTION.OK;
-  }
-
   /** @type {(message: any, body: Buffer) => void} */
   #handle(message, body) {
-    if (this.status === CONNECTION.BAD) return;
     switch (message.name) {
       case "rowDescription":
-        this.#unfinished = new Result(RESULT.TUPLES_OK);
-        for (const { name } of message.fields) this.#unfinished.names.push(name);
+        this.#table = { names: message.fields.map((/** @type {any} */ field) => field.name), rows: [] };
         break;
       case "dataRow":
-        if (!this.#unfinished) throw new Error("the server sent an unexpected row");
-        this.#unfinished.rows.push(readRow(body));
+        if (this.#table?.names.length !== message.fieldCount) throw new Error("the server sent an unexpected row");
+        this.#table?.rows.push(readRow(body));
         break;
       case "commandComplete":
-        this.#addResult(this.#unfinished ?? new Result(RESULT.COMMAND_OK));
+        this.#addResult({ table: this.#table });
         break;
       case "error":
-        this.#addResult(new Result(RESULT.FATAL_ERROR, readReport(body)));
+        this.#addResult({ report: readReport(body) });
         break;
       case "notice":
-        this.onNotice(new Result(RESULT.FATAL_ERROR, readReport(body)));
+        this.#tell(IN.NOTICE, (out) => writeReport(out, readReport(body)));
         break;
       case "notification":
-        this.notifications.push(message.payload);
-        this.#noteNews();
+        this.#tell(IN.NOTIFICATION, (out) => out.raw(message.payload));
         break;
       case "readyForQuery":
-        this.#transaction = message.status;
-        this.isBusy = false;
-        this.#noteNews();
+        this.#answer(message.status);
     }
   }
 
   /** @param {Result} result An error after ReadyForQuery, as at a shutdown, says nothing about the query. */
   #addResult(result) {
-    if (result.status === RESULT.FATAL_ERROR) this.errorMessage += result.message;
-    if (this.isBusy) this.#results?.push(result);
-    this.#unfinished = undefined;
+    if (result.report) this.#errors += formatReport(result.report);
+    this.#results?.push(result);
+    this.#table = undefined;
   }
 
-  takeResult() {
-    const result = this.#results?.shift();
-    if (!result) this.#results = undefined;
-    return result;
+  /** @param {string} transaction */
+  #answer(transaction) {
+    const results = this.#results;
+    if (!results) return;
+    this.#results = undefined;
+    this.#errors = "";
+    this.#tell(IN.ANSWER, (out) => {
+      out.number(transaction.charCodeAt(0));
+      for (const result of results) writeResult(out, result);
+    });
   }
 
   close() {
-    if (this.status === CONNECTION.OK) this.#wire.end();
-    this.#fail("the connection is closed");
+    if (this.#wire?.stream.writable) this.#wire.end();
+    this.login.close();
   }
 }
 
-module.exports = { CONNECTION, Connection, Result };
+class Connections {
+  /** @type {Map<number, Connection>} */
+  #all = new Map();
+  #tell;
+
+  /** @param {import("../messages").Tell} tell */
+  constructor(tell) {
+    this.#tell = tell;
+  }
+
+  /** @type {(type: number, number: number, rest: Buffer) => void} */
+  obey(type, number, rest) {
+    const connection = this.#all.get(number);
+    if (type === OUT.STATEMENT) {
+      connection?.sendStatement(new Reader(rest));
+    } else if (type === OUT.SCRIPT) {
+      connection?.sendScript(rest.toString());
+    } else if (type === OUT.LOGIN) {
+      this.#all.set(number, new Connection(new Reader(rest), (news, writeRest) => this.#tell(news, number, writeRest)));
+    } else if (type === OUT.CANCEL) {
+      connection?.login.cancelStatement();
+    } else {
+      connection?.close();
+      this.#all.delete(number);
+    }
+  }
+}
+
+module.exports = { Connections };

@@ -1,6 +1,7 @@
-// Logs in through pg, by libpq's rules. login.c and why.c recognize some of libpq's messages, so these repeat their words.
+// Logs in through pg, by libpq's rules. The store recognizes some of libpq's messages, so these repeat their words.
 "use strict";
-const { explainError } = require("../tls");
+const { clearTimeout, setTimeout } = require("node:timers");
+const { describeFault } = require("../tls");
 const { loadPg, tapMessages } = require("./pg");
 const { loadSecurity } = require("./security");
 const { findPassword } = require("./settings");
@@ -13,15 +14,18 @@ class Login {
   client;
   usedPassword = false;
   #settings;
+  #reachMs;
   #onMessage;
   #isClosed = false;
   #progress = { isReached: false, awaitsProof: false, isBound: false, isAccepted: false, isReady: false };
 
   /**
    * @param {import("./settings").Settings} settings
+   * @param {number} reachMs Unless it is 0, TCP must have connected by then.
    * @param {(message: any, body: Buffer) => void} onMessage Gets the messages that follow the login.
    */
-  constructor(settings, onMessage) {
+  constructor(settings, reachMs, onMessage) {
+    this.#reachMs = reachMs;
     this.#settings = settings;
     this.#onMessage = onMessage;
   }
@@ -41,7 +45,8 @@ class Login {
       if (this.#isClosed || !isReached || isAccepted || (mode !== "allow" && mode !== "prefer")) throw first;
       return this.#attempt(!wantsTls).catch((second) => {
         const addsNothing = first.message === second.message || first.message.includes("does not support SSL");
-        throw addsNothing ? second : new Error(`${first.message}; then: ${second.message}`);
+        if (addsNothing) throw second;
+        throw Object.assign(new Error(`${first.message}; then: ${second.message}`), { code: first.code });
       });
     }
   }
@@ -65,6 +70,7 @@ class Login {
     const wire = this.client.connection;
     this.#progress = { isReached: false, awaitsProof: false, isBound: false, isAccepted: false, isReady: false };
     wire.once("connect", () => (this.#progress.isReached = true));
+    const timer = this.#reachMs ? setTimeout(() => this.#giveUpAddress(), this.#reachMs) : undefined;
     tapMessages(wire, (message, body) =>
       this.#progress.isReady ? this.#onMessage(message, body) : this.#check(message),
     );
@@ -72,13 +78,18 @@ class Login {
       await new Promise((resolve, reject) => this.client.on("error", reject).connect().then(resolve, reject));
     } catch (error) {
       wire.stream.destroy();
-      const isUntrusted = wire.ssl.rejectUnauthorized && wire.stream.authorizationError && Object(error).code;
-      throw new Error(isUntrusted ? `certificate verify failed (${explainError(error)})` : explainError(error), {
-        cause: error,
-      });
+      const { code, words } = describeFault(error, wire.stream);
+      throw Object.assign(new Error(words), { code });
+    } finally {
+      clearTimeout(timer);
     }
     for (const event of wire.eventNames()) if (event !== "message") wire.removeAllListeners(event);
     return wire.on("error", () => {});
+  }
+
+  #giveUpAddress() {
+    if (!this.#progress.isReached)
+      this.client.connection.stream.destroy(Object.assign(new Error("timeout expired"), { code: "ETIMEDOUT" }));
   }
 
   #givePassword() {
@@ -109,13 +120,13 @@ class Login {
 
   /** Asks the server to end the running statement. If that fails, it ends when the server misses the connection. */
   cancelStatement() {
-    const { connection, port, processID, secretKey } = this.client;
+    const { port, processID, secretKey } = this.client;
     const wire = new (loadPg().Connection)();
     tapMessages(wire, () => {});
     wire.on("error", () => {}).once("connect", () => wire.cancel(processID, secretKey));
     wire.stream.setTimeout(CANCEL_MS, () => wire.stream.destroy());
     if (this.#host.startsWith("/")) wire.connect(`${this.#host}/.s.PGSQL.${port}`);
-    else wire.connect(port, connection.stream.remoteAddress ?? this.#host);
+    else wire.connect(port, this.#host);
   }
 
   close() {

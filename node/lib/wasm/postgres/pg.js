@@ -1,10 +1,7 @@
 // Loads the application's "pg", and recovers what its parser loses: binary values, and an error's untranslated severity.
 "use strict";
 const { EventEmitter } = require("node:events");
-const { setDefaultAutoSelectFamilyAttemptTimeout } = require("node:net");
-const { ByteQueue } = require("../queue");
-
-const NEXT_ADDRESS_MS = 1000;
+const { ByteQueue } = require("./queue");
 
 /** For the engine's thread, which has its own copy: the application's settings and type parsers do not reach it. */
 function loadPg() {
@@ -19,7 +16,6 @@ function loadPg() {
   }
   if (!pg.DatabaseError || !pg.Connection?.prototype.attachListeners)
     throw new Error(`${need} (this version does not fit)`);
-  setDefaultAutoSelectFamilyAttemptTimeout?.(NEXT_ADDRESS_MS); // Node's 250 ms are too short for a distant server.
   return pg;
 }
 
@@ -52,7 +48,7 @@ function readRow(body) {
   for (let at = 2; at < body.length;) {
     const length = body.readInt32BE(at);
     at += 4;
-    values.push(length < 0 ? null : body.subarray(at, (at += length)));
+    values.push(length < 0 ? undefined : body.subarray(at, (at += length)));
   }
   return values;
 }

@@ -45,6 +45,10 @@ enum {
 	STREAM_SHUT = -5, /* writing has ended; what can still be read may say why */
 };
 
+/* These follow the reason why a certificate is not trusted. */
+#define CURE_WRONG_NAME ": set server_name=NAME to the name in it"
+#define CURE_UNKNOWN_AUTHORITY ": set ca=FILE to its authority, or accept any certificate with verify=none"
+
 /* These return the number of bytes, or a STREAM_ value.  why explains STREAM_BROKEN. */
 ssize_t idem_redis_stream_read(struct stream *stream, void *buf, size_t len, char *why, size_t cap);
 ssize_t idem_redis_stream_write(struct stream *stream, const void *buf, size_t len, char *why, size_t cap);

@@ -249,11 +249,11 @@ suggest_fix(long verified)
 	switch (verified) {
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
-		return ": set server_name=NAME to the name in it";
+		return CURE_WRONG_NAME;
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
 	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
-		return ": set ca=FILE to its authority, or accept any certificate with verify=none";
+		return CURE_UNKNOWN_AUTHORITY;
 	default:
 		return "";
 	}

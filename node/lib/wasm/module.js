@@ -1,0 +1,53 @@
+// An instance of the closed engine, which takes messages and returns messages. wasm/engine.h describes it.
+"use strict";
+const { readFileSync } = require("node:fs");
+const { join } = require("node:path");
+// Not the global, which a test's fake timers replace.
+const { performance } = require("node:perf_hooks");
+const { makeImports } = require("./imports");
+
+const INPUT_HEAD_BYTES = 16;
+const OUTPUT_HEAD_BYTES = 8;
+const compiled = new WebAssembly.Module(readFileSync(join(__dirname, "../../prebuilds/idem.wasm")));
+const now = performance.now.bind(performance);
+
+class Module {
+  /** @type {any} */
+  #exports;
+  #memory = Buffer.alloc(0);
+
+  constructor() {
+    this.#exports = new WebAssembly.Instance(compiled, makeImports(this.#getMemory)).exports;
+    this.#exports._initialize();
+  }
+
+  /** A view becomes empty when the memory grows. */
+  #getMemory = () =>
+    this.#memory.length > 0 ? this.#memory : (this.#memory = Buffer.from(this.#exports.memory.buffer));
+
+  /**
+   * Returns messages, which last until the next step, and the time by which that is due. If it throws, drop the module.
+   * @param {Uint8Array[]} parts Of whole messages.
+   */
+  step(parts) {
+    let at = this.#exports.reserve(parts.reduce((sum, part) => sum + part.length, INPUT_HEAD_BYTES));
+    if (at === 0) throw new RangeError("it is out of memory");
+    let memory = this.#getMemory();
+    const nowMs = now();
+    at = memory.writeDoubleLE(Date.now(), memory.writeDoubleLE(nowMs, at));
+    for (const part of parts) {
+      memory.set(part, at);
+      at += part.length;
+    }
+    const head = this.#exports.step();
+    if (head === 0) throw new RangeError("it is out of memory");
+    memory = this.#getMemory();
+    const start = head + OUTPUT_HEAD_BYTES;
+    return {
+      messages: memory.subarray(start, start + memory.readUInt32LE(head)),
+      dueMs: nowMs + memory.readUInt32LE(head + 4),
+    };
+  }
+}
+
+module.exports = { Module, now };

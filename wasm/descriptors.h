@@ -1,0 +1,43 @@
+/* The table of descriptors: sockets, lookups, files and PostgreSQL's connections. */
+#ifndef IDEM_WASM_DESCRIPTORS_H
+#define IDEM_WASM_DESCRIPTORS_H
+
+#include <netinet/in.h>
+
+#include "../src/host/wire.h"
+
+struct descriptor {
+	bool is_readable, is_writable;
+	int error; /* for SO_ERROR */
+	char peer[INET6_ADDRSTRLEN];
+	uint32_t mode; /* of a file */
+
+	/* What can be read, and how much of it has been. */
+	struct idem_writer received;
+	size_t taken;
+
+	/* Unless hear is NULL, it gets the host's messages with this number. */
+	uint32_t number;
+	void (*hear)(struct descriptor *descriptor, uint32_t type, struct idem_bytes rest);
+
+	unsigned users; /* its entries in the table */
+};
+
+/*
+ * Makes a zeroed structure of this size, which begins with a descriptor.  close(2) frees it when no duplicate
+ * is left.  Returns its entry in the table, or -1 and sets errno.
+ */
+int descriptor_open(size_t size);
+
+/* NULL: fd is not open. */
+struct descriptor *descriptor_find(int fd);
+
+/* Gives the descriptor a number that no other has had, and returns it. */
+uint32_t descriptor_renumber(struct descriptor *descriptor);
+
+/* Moves up to cap of the received bytes to buf, and returns their number. */
+size_t descriptor_take(struct descriptor *descriptor, void *buf, size_t cap);
+
+void descriptors_hear(uint32_t type, uint32_t number, struct idem_bytes rest);
+
+#endif

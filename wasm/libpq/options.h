@@ -1,0 +1,26 @@
+/* The options of a connection, as libpq reads them from a URI and from the environment. */
+#ifndef IDEM_WASM_LIBPQ_OPTIONS_H
+#define IDEM_WASM_LIBPQ_OPTIONS_H
+
+#include "../include/libpq-fe.h"
+
+#include <idem/types.h>
+
+#define DEFAULT_PORT "5432"
+
+/*
+ * Returns the options of PQconnectStartParams(), completed from the variables, or NULL without memory.  It
+ * writes to why if they cannot be used.
+ */
+PQconninfoOption *options_gather(const char *const *names, const char *const *values, char *why, size_t cap);
+
+/* NULL: out of memory. */
+PQconninfoOption *options_copy(const PQconninfoOption *options);
+
+/* Returns the value of an option that exists, or "" if it has none. */
+const char *options_get(const PQconninfoOption *options, const char *name);
+
+/* Tells whether the host's driver honours the option. */
+bool options_suit_driver(const char *name);
+
+#endif

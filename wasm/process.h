@@ -1,0 +1,30 @@
+/* What the host has told of its process: the clocks, its identity, and its driver for PostgreSQL. */
+#ifndef IDEM_WASM_PROCESS_H
+#define IDEM_WASM_PROCESS_H
+
+#include "../src/host/wire.h"
+#include "engine.h"
+
+/* engine.h describes these.  Before IN_OPEN or IN_INIT, the texts are empty. */
+struct process {
+	const char *machine;
+	uint32_t id, user;
+	const char *directory;
+	struct idem_fields variables;
+	const char *default_host, *driver_options, *why_no_option;
+};
+
+extern struct process process;
+
+/* Reads a process from a message. */
+void process_read(struct idem_bytes *in);
+
+/* Reads a text from a message, and keeps it for good.  Without memory it traps. */
+char *process_read_text(struct idem_bytes *in);
+
+void process_set_clocks(const struct input_head *head);
+
+/* Reads the monotonic clock, which never goes back, and is far from 0. */
+double now_ms(void);
+
+#endif
