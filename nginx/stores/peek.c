@@ -107,6 +107,16 @@ ngx_http_idempotency_peek_handler(ngx_event_t *ev)
 {
     ngx_http_idempotency_ctx_t  *ctx = ev->data;
 
+    ngx_msec_t  extra;
+
+    extra = idem_store_get_extra_ms(ctx->conf->store->env.store,
+                                    ctx->conf->store->timeout);
+
+    if (ctx->peek->status == IDEM_PENDING && extra > 0) {
+        ngx_add_timer(ev, extra);
+        return;
+    }
+
     ngx_http_idempotency_peek_cancel(ctx);
     ngx_http_idempotency_run(ctx, ctx->peek->done);
 }

@@ -10,6 +10,7 @@
 #include "../counters/counters.h"
 #include "../../src/stores/doubts.h"
 #include "../../src/stores/open.h"
+#include "../../src/stores/opening.h"
 
 
 /* Why a store cannot be used, in one sentence. */

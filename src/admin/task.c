@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "../base/container.h"
+#include "../stores/opening.h"
 #include "resolve.h"
 
 /* A listing answers after this time with what it has. */
@@ -14,6 +15,14 @@ static void
 set_timer(struct idem_admin_task *task, uint64_t after_ms)
 {
 	task->loop->ops->timer_start(task->loop, &task->timer, after_ms);
+}
+
+/* Returns the limit for the pending step. */
+static uint64_t
+get_step_ms(const struct idem_admin_task *task)
+{
+	return task->pending == IDEM_TASK_LISTING ? IDEM_LISTING_PAGE_TRIPS * task->timeout_ms
+	                                          : task->timeout_ms;
 }
 
 static void
@@ -47,7 +56,7 @@ read_pages(struct idem_admin_task *task)
 	do {
 		if (idem_listing_next(&task->search.listing, task->store) == IDEM_PENDING) {
 			task->pending = IDEM_TASK_LISTING;
-			set_timer(task, IDEM_LISTING_PAGE_TRIPS * task->timeout_ms);
+			set_timer(task, get_step_ms(task));
 			return;
 		}
 		take_page(&task->search.listing);
@@ -258,7 +267,7 @@ start_step(struct idem_admin_task *task)
 	task->pending = task->former_state != NULL ? IDEM_TASK_WRITING : IDEM_TASK_READING;
 	task->io.done = finish_io;
 	if (task->store->ops->cas(task->store, &task->io) == IDEM_PENDING)
-		set_timer(task, task->timeout_ms);
+		set_timer(task, get_step_ms(task));
 	else
 		take_step(task);
 }
@@ -286,7 +295,12 @@ static void
 advance(struct idem_timer *timer)
 {
 	struct idem_admin_task *task = CONTAINER_OF(timer, struct idem_admin_task, timer);
+	uint64_t extra_ms = idem_store_get_extra_ms(task->store, get_step_ms(task));
 
+	if (task->pending != IDEM_TASK_IDLE && extra_ms > 0) {
+		set_timer(task, extra_ms);
+		return;
+	}
 	cancel(task);
 	if (task->answer.status != 0)
 		task->done(task);

@@ -45,7 +45,9 @@ postgres_server_connect(struct postgres_server *server, const char *uri, uint64_
 		return false;
 	if (idem_postgres_uri_parse(&parsed, uri, server->why, sizeof server->why) != IDEM_OK)
 		return false;
-	idem_postgres_reach(&parsed, timeout_ms, &reached);
+	idem_postgres_reach(&parsed, timeout_ms,
+	                    parsed.connect_timeout_ms > 0 ? parsed.connect_timeout_ms : PROGRAM_OPENING_MS,
+	                    &reached);
 	idem_postgres_uri_free(&parsed);
 	server->connection = reached.conn;
 	server->rival = reached.rival;

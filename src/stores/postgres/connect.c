@@ -52,7 +52,7 @@ struct race {
 struct attempt {
 	struct idem_offload *offload;
 	struct postgres_uri uri; /* a copy: the thread may outlive the store */
-	uint64_t timeout_ms;
+	uint64_t timeout_ms, patience_ms;
 	PGconn *before;
 	struct reached reached;
 	void (*then)(void *data, struct reached *reached);
@@ -339,29 +339,33 @@ cut(struct race *race, size_t part)
 
 /* Takes the settings over. */
 static struct race *
-new_race(const char *conninfo, PQconninfoOption *settings, uint64_t timeout_ms)
+new_race(const struct postgres_uri *uri, PQconninfoOption *settings, uint64_t timeout_ms,
+         uint64_t patience_ms)
 {
 	size_t count = count_hosts(settings);
 	struct race *race = calloc(1, sizeof *race + count * sizeof *race->hosts);
 	const char *address = idem_postgres_find_setting(settings, "hostaddr")->val;
 	pthread_condattr_t monotonic;
 
-	if (race == NULL || (race->conninfo = strdup(conninfo)) == NULL) {
+	if (race == NULL || (race->conninfo = strdup(uri->conninfo)) == NULL) {
 		PQconninfoFree(settings);
 		free(race);
 		return NULL;
 	}
-	race->conninfo_len = strlen(conninfo);
+	race->conninfo_len = strlen(uri->conninfo);
 	race->settings = settings;
 	race->timeout_ms = timeout_ms;
 	race->count = count;
 	race->users = 1;
 	for (size_t i = 0; i < count; i++)
-		race->hosts[i].login = (struct login){.conninfo = race->conninfo,
-		                                      .password = race->password,
-		                                      .has_address = address != NULL && address[0] != '\0',
-		                                      .only_host = count == 1,
-		                                      .timeout_ms = timeout_ms};
+		race->hosts[i].login =
+			(struct login){.conninfo = race->conninfo,
+		                       .password = race->password,
+		                       .has_address = address != NULL && address[0] != '\0',
+		                       .only_host = count == 1,
+		                       .timeout_ms = timeout_ms,
+		                       .address_ms = idem_postgres_uri_get_address_ms(uri),
+		                       .patient_until_ms = idem_postgres_read_clock_ms() + patience_ms};
 	for (size_t i = 0; i < PARTS && count > 1; i++)
 		cut(race, i);
 	/* These cannot fail with glibc. */
@@ -374,14 +378,20 @@ new_race(const char *conninfo, PQconninfoOption *settings, uint64_t timeout_ms)
 }
 
 static void
-reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloaded, struct reached *ret)
+reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, uint64_t patience_ms, bool is_offloaded,
+           struct reached *ret)
 {
 	PQconninfoOption *settings;
 	struct race *race;
 
 	*ret = (struct reached){0};
+	if (uri->has_bad_connect_timeout) {
+		(void)snprintf(ret->why, sizeof ret->why,
+		               "connect_timeout must be a whole number of seconds");
+		return;
+	}
 	settings = read_settings(uri->conninfo, ret->why, sizeof ret->why);
-	race = settings != NULL ? new_race(uri->conninfo, settings, timeout_ms) : NULL;
+	race = settings != NULL ? new_race(uri, settings, timeout_ms, patience_ms) : NULL;
 	if (race == NULL)
 		return; /* it is said why */
 	if (uri->password_file[0] != '\0' &&
@@ -407,9 +417,10 @@ reach_best(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloade
 }
 
 static void
-reach(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloaded, struct reached *ret)
+reach(const struct postgres_uri *uri, uint64_t timeout_ms, uint64_t patience_ms, bool is_offloaded,
+      struct reached *ret)
 {
-	reach_best(uri, timeout_ms, is_offloaded, ret);
+	reach_best(uri, timeout_ms, patience_ms, is_offloaded, ret);
 	/* libpq and the server quote the host, the role and the database. */
 	if (ret->conn == NULL && idem_address_is_ambiguous(uri->conninfo))
 		(void)snprintf(ret->why, sizeof ret->why, "%s",
@@ -418,9 +429,10 @@ reach(const struct postgres_uri *uri, uint64_t timeout_ms, bool is_offloaded, st
 }
 
 void
-idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret)
+idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, uint64_t patience_ms,
+                    struct reached *ret)
 {
-	reach(uri, timeout_ms, false, ret);
+	reach(uri, timeout_ms, patience_ms, false, ret);
 }
 
 bool
@@ -439,7 +451,7 @@ work(void *data)
 	/* A loop on another thread can still start attempts during exit(3). */
 	idem_offload_stop_if_exiting();
 	end_before(attempt->before);
-	reach(&attempt->uri, attempt->timeout_ms, true, &attempt->reached);
+	reach(&attempt->uri, attempt->timeout_ms, attempt->patience_ms, true, &attempt->reached);
 }
 
 static void
@@ -474,7 +486,7 @@ static const struct idem_offload_ops connect_ops = {work, done, discard};
 
 int
 idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGconn *before,
-                      void (*then)(void *data, struct reached *reached), void *data)
+                      uint64_t patience_ms, void (*then)(void *data, struct reached *reached), void *data)
 {
 	struct attempt *attempt = calloc(1, sizeof *attempt);
 	int rc = IDEM_E_NOMEM;
@@ -490,6 +502,7 @@ idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGco
 	}
 	attempt->uri.conninfo_len = strlen(attempt->uri.conninfo);
 	attempt->timeout_ms = shared->core.options.timeout_ms;
+	attempt->patience_ms = patience_ms;
 	attempt->before = before;
 	attempt->then = then;
 	attempt->data = data;

@@ -17,9 +17,6 @@
 #include "../../base/clock.h"
 #include "internal.h"
 
-/* The default of connect_timeout, and its minimum. */
-#define CONNECT_TIMEOUT_S 2
-
 const char *const idem_postgres_parts[PARTS] = {"host", "hostaddr", "port"};
 
 uint64_t
@@ -206,49 +203,27 @@ start_at_other_address(const struct login *login, const char *session_attrs, PGc
 	return conn;
 }
 
-/* Returns NULL, or why it cannot be read.  There is always a limit, because a login occupies a thread. */
-static const char *
-read_timeout(PGconn *conn, uint64_t *ret_ms)
-{
-	PQconninfoOption *settings = PQconninfo(conn);
-	const char *text =
-		settings != NULL ? idem_postgres_find_setting(settings, "connect_timeout")->val : NULL;
-	const char *failure = "out of memory";
-
-	if (text != NULL) {
-		char *end;
-		long long seconds = strtoll(text, &end, 10);
-
-		if (seconds > INT_MAX || (seconds > 0 && end[strspn(end, " \t")] != '\0')) {
-			failure = "connect_timeout must be a whole number of seconds";
-		} else {
-			*ret_ms =
-				(uint64_t)(seconds > CONNECT_TIMEOUT_S ? seconds : CONNECT_TIMEOUT_S) * 1000;
-			failure = NULL;
-		}
-	}
-	PQconninfoFree(settings);
-	return failure;
-}
-
-/* Runs until the login has succeeded or failed.  False: an address has used up its time. */
+/*
+ * Runs until the login has succeeded or failed.  need is what libpq waits for.  False: an address has used up
+ * its time.
+ */
 static bool
-take_steps(PGconn *conn, uint64_t timeout_ms)
+take_steps(PGconn *conn, PostgresPollingStatusType *need, uint64_t timeout_ms)
 {
-	PostgresPollingStatusType need = PGRES_POLLING_WRITING;
 	char address[NI_MAXHOST], previous[NI_MAXHOST] = "";
 	uint64_t until_ms = 0;
 
-	while (PQstatus(conn) != CONNECTION_BAD && need != PGRES_POLLING_OK && need != PGRES_POLLING_FAILED) {
+	while (PQstatus(conn) != CONNECTION_BAD && *need != PGRES_POLLING_OK &&
+	       *need != PGRES_POLLING_FAILED) {
 		(void)snprintf(address, sizeof address, "%s %s %s", PQhostaddr(conn), PQport(conn),
 		               PQhost(conn));
 		if (strcmp(address, previous) != 0) {
 			memcpy(previous, address, sizeof previous);
 			until_ms = idem_postgres_read_clock_ms() + timeout_ms;
 		}
-		if (!idem_postgres_await(conn, need == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
+		if (!idem_postgres_await(conn, *need == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
 			return false;
-		need = PQconnectPoll(conn);
+		*need = PQconnectPoll(conn);
 	}
 	return true;
 }
@@ -256,24 +231,30 @@ take_steps(PGconn *conn, uint64_t timeout_ms)
 PGconn *
 idem_postgres_dial(const struct login *login, const char *session_attrs, char *why, size_t cap)
 {
+	PostgresPollingStatusType need = PGRES_POLLING_WRITING;
 	PGconn *conn = start(login, session_attrs);
-	uint64_t timeout_ms = 0;
-	const char *failure = PQstatus(conn) != CONNECTION_BAD ? read_timeout(conn, &timeout_ms) : NULL;
+	uint64_t timeout_ms = login->address_ms;
+	bool is_late = false;
 
-	while (failure == NULL && !take_steps(conn, timeout_ms)) {
+	while (!is_late && !take_steps(conn, &need, timeout_ms)) {
 		PGconn *next = start_at_other_address(login, session_attrs, conn);
+		uint64_t now_ms = idem_postgres_read_clock_ms();
 
-		if (next == NULL) {
-			failure = "timeout expired";
-		} else {
+		if (next != NULL) {
 			PQfinish(conn);
 			conn = next;
+			need = PGRES_POLLING_WRITING;
+		} else if (now_ms < login->patient_until_ms) {
+			timeout_ms = login->patient_until_ms - now_ms; /* its server may be waking */
+		} else {
+			is_late = true;
 		}
 	}
 	if (PQstatus(conn) != CONNECTION_OK)
 		idem_postgres_explain_connection(conn, why, cap);
 	/* libpq has already written "connection to server ... failed:". */
-	if (failure != NULL)
-		(void)snprintf(why + strlen(why), cap - strlen(why), " %s", failure);
+	if (is_late)
+		(void)snprintf(why + strlen(why), cap - strlen(why),
+		               " timeout expired: if the server is slow to wake, raise connect_timeout");
 	return conn;
 }

@@ -110,7 +110,9 @@ struct login {
 	const char *password;     /* overrides the URI, unless it is empty */
 	bool has_address;         /* the URI sets hostaddr */
 	bool only_host;
-	uint64_t timeout_ms;
+	uint64_t timeout_ms;       /* for a statement */
+	uint64_t address_ms;       /* for the login at one address */
+	uint64_t patient_until_ms; /* until then, the last address and the statements may take longer */
 };
 
 /* Logs in at one host, and identifies its server.  It blocks, and its thread must be busy (offload.h). */
@@ -132,8 +134,12 @@ uint64_t idem_postgres_read_clock_ms(void);
 
 /* ---- connect ---- */
 
-/* Connects to the writable host that was promoted last.  It blocks. */
-void idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, struct reached *ret);
+/*
+ * Connects to the writable host that was promoted last.  It blocks.  A silent host is given up no sooner than
+ * after patience_ms.
+ */
+void idem_postgres_reach(const struct postgres_uri *uri, uint64_t timeout_ms, uint64_t patience_ms,
+                         struct reached *ret);
 
 struct attempt;
 
@@ -143,7 +149,8 @@ struct attempt;
  * connection.  Returns IDEM_OK, IDEM_E_NOMEM or IDEM_E_SYSTEM.
  */
 int idem_postgres_connect(struct attempt **ret, struct postgres_shared *shared, PGconn *before,
-                          void (*then)(void *data, struct reached *reached), void *data) IDEM_MUST_CHECK;
+                          uint64_t patience_ms, void (*then)(void *data, struct reached *reached),
+                          void *data) IDEM_MUST_CHECK;
 void idem_postgres_connect_cancel(struct attempt *attempt);
 
 /* ---- survey ---- */

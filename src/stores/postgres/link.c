@@ -272,7 +272,7 @@ idem_postgres_link_connect_now(struct link *link)
 {
 	struct reached reached;
 
-	idem_postgres_reach(&link->shared->uri, link->shared->core.options.timeout_ms, &reached);
+	idem_postgres_reach(&link->shared->uri, link->shared->core.options.timeout_ms, 0, &reached);
 	link->conn = reached.conn;
 	link->base.state = CONNECTION_GREETING; /* so that closing the link frees conn */
 	return link->conn != NULL && begin_watching(link) && PQsetnonblocking(link->conn, 1) == 0;
@@ -285,12 +285,19 @@ dial(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 	PGconn *before = link->conn;
+	uint64_t patience_ms = idem_connection_get_patience_ms(connection);
+	uint64_t login_ms = connection->user->trouble == TROUBLE_SERVER
+	                            ? patience_ms
+	                            : idem_postgres_uri_get_address_ms(&link->shared->uri);
 
+	/* Calls wait only for the store's last connection.  So any other is not overdue during its login. */
+	idem_connection_arm(connection, login_ms + connection->core->options.timeout_ms);
 	link->conn = NULL;
 	link->clock_known = false;
 	link->started_us = 0;
 	link->is_suspect = false;
-	if (idem_postgres_connect(&link->attempt, link->shared, before, handle_connect, link) == IDEM_OK)
+	if (idem_postgres_connect(&link->attempt, link->shared, before, patience_ms, handle_connect, link) ==
+	    IDEM_OK)
 		return;
 	link->base.server[0] = '\0';
 	idem_postgres_fail(link, "cannot connect: out of memory, file descriptors or threads");

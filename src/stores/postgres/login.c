@@ -153,6 +153,8 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	}
 	*ret = (struct reached){.unheard = true};
 	until_ms = idem_postgres_read_clock_ms() + login->timeout_ms;
+	if (until_ms < login->patient_until_ms) /* a pooler accepts the login before its server is awake */
+		until_ms = login->patient_until_ms;
 	if (PQstatus(conn) != CONNECTION_OK) {
 		memcpy(ret->why, why, sizeof why);
 		ret->refused = was_refused(login, conn);

@@ -68,6 +68,7 @@ reopen(struct postgres_store *store)
 	    idem_postgres_count_connections(store, CONNECTION_CLOSED) < store->shared.uri.connections)
 		return;
 	first->user = &pool_user;
+	idem_server_store_begin_opening(&store->shared.core);
 	idem_connection_open(first);
 }
 

@@ -23,8 +23,8 @@ begin_check(struct idem_timer *timer)
 {
 	struct postgres_store *store = CONTAINER_OF(timer, struct postgres_store, primary_check.timer);
 
-	if (idem_postgres_connect(&store->primary_check.attempt, &store->shared, NULL, finish_check, store) !=
-	    IDEM_OK)
+	if (idem_postgres_connect(&store->primary_check.attempt, &store->shared, NULL, 0, finish_check,
+	                          store) != IDEM_OK)
 		idem_postgres_primary_check_update(store, true, false);
 }
 

@@ -123,7 +123,7 @@ idem_postgres_recheck(struct server_store *core)
 
 	if (idem_postgres_count_connections(store, CONNECTION_UP) == 0)
 		idem_server_store_finish_recheck(core, NULL);
-	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, handle_connect,
+	else if (idem_postgres_connect(&store->recheck.attempt, &store->shared, NULL, 0, handle_connect,
 	                               store) != IDEM_OK)
 		idem_server_store_finish_recheck(core, "out of memory, file descriptors or threads");
 }

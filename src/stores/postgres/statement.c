@@ -74,7 +74,8 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 	}
 	link->current = ended;
 	link->warned = false;
-	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
+	idem_connection_arm(&link->base,
+	                    idem_connection_get_step_ms(&link->base, link->shared->core.options.timeout_ms));
 	return IDEM_OK;
 }
 

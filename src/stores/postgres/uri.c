@@ -209,6 +209,19 @@ is_part_of_password(const struct parse *parse, const PQconninfoOption *option)
 	return strcmp(option->keyword, "port") == 0 && value[strspn(value, "0123456789, ")] != '\0';
 }
 
+/* To libpq, 0 or less means no limit.  Here it means the default, because a login occupies a thread. */
+static void
+take_connect_timeout(struct postgres_uri *uri, const char *text)
+{
+	char *end;
+	long long seconds = strtoll(text, &end, 10);
+
+	uri->has_bad_connect_timeout = seconds > INT_MAX || (seconds > 0 && end[strspn(end, " \t")] != '\0');
+	if (seconds > 0 && !uri->has_bad_connect_timeout)
+		uri->connect_timeout_ms =
+			seconds * 1000 > CONNECT_TIMEOUT_MS ? (uint64_t)seconds * 1000 : CONNECT_TIMEOUT_MS;
+}
+
 static int
 check_conninfo(const struct parse *parse)
 {
@@ -229,6 +242,8 @@ check_conninfo(const struct parse *parse)
 			rc = wrong(parse, "two passwords", "give either a password or password_file");
 		else if (is_part_of_password(parse, option))
 			rc = wrong(parse, "invalid host or port", HOW_TO_WRITE_URI);
+		else if (strcmp(option->keyword, "connect_timeout") == 0 && option->val != NULL)
+			take_connect_timeout(parse->uri, option->val);
 		else
 			rc = take_file(parse, option);
 	}
@@ -237,6 +252,12 @@ check_conninfo(const struct parse *parse)
 }
 
 /* ---- the whole ---- */
+
+uint64_t
+idem_postgres_uri_get_address_ms(const struct postgres_uri *uri)
+{
+	return uri->connect_timeout_ms > 0 ? uri->connect_timeout_ms : CONNECT_TIMEOUT_MS;
+}
 
 int
 idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, size_t cap)

@@ -9,6 +9,9 @@
 /* PostgreSQL's own limit to a name. */
 #define SCHEMA_MAX 63
 
+/* The default of connect_timeout for an address that is not the last, and its minimum. */
+#define CONNECT_TIMEOUT_MS 2000
+
 #define HOW_TO_WRITE_URI                                                                                     \
 	"write postgres://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE, and \"%\" as %25, \"@\" as %40, "   \
 	"\"/\" as %2F, \"?\" as %3F, \"&\" as %26 and \":\" as %3A within these"
@@ -18,6 +21,8 @@ struct postgres_uri {
 	size_t conninfo_len; /* of its memory: our own options were taken out of it */
 	char schema[SCHEMA_MAX + 1];
 	unsigned connections;
+	uint64_t connect_timeout_ms;  /* 0: not given */
+	bool has_bad_connect_timeout; /* each attempt to connect reports that */
 	char password_file[PATH_MAX]; /* "": there is none */
 };
 
@@ -25,5 +30,7 @@ struct postgres_uri {
 int idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why,
                             size_t cap) IDEM_MUST_CHECK;
 void idem_postgres_uri_free(struct postgres_uri *uri);
+/* Returns the time for the login at one address. */
+uint64_t idem_postgres_uri_get_address_ms(const struct postgres_uri *uri);
 
 #endif

@@ -118,6 +118,7 @@ open_store(struct server_store *core, char *why, size_t cap)
 	int rc = check(core->options.uri, core->options.timeout_ms, &store->shared.uri, &store->shared.tls,
 	               why, cap);
 
+	core->opening.limit_ms = store->shared.uri.connect_timeout_ms;
 	store->shared.greet = idem_redis_greet;
 	idem_redis_route_init(&store->topology, &store->shared, &node_user);
 	if (rc == IDEM_OK)

@@ -44,6 +44,7 @@ enum redis_option {
 	REDIS_SENTINEL_PASSWORD_FILE,
 	REDIS_SERVER_NAME,
 	REDIS_VERIFY,
+	REDIS_CONNECT_TIMEOUT,
 	REDIS_OPTIONS
 };
 
@@ -65,6 +66,7 @@ static const struct uri_option redis_options[REDIS_OPTIONS + 1] = {
 	[REDIS_SENTINEL_PASSWORD_FILE] = {URI_OPTION("sentinel_password_file")},
 	[REDIS_SERVER_NAME] = {URI_OPTION("server_name")},
 	[REDIS_VERIFY] = {URI_OPTION("verify"), .is_common_word = true},
+	[REDIS_CONNECT_TIMEOUT] = {URI_OPTION("connect_timeout"), .is_common_word = true},
 };
 
 #endif

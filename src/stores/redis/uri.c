@@ -14,6 +14,7 @@
 #define DEFAULT_SENTINEL_PORT 26379
 #define WAIT_REPLICAS_MAX 100
 #define WAIT_MS_MAX 60000
+#define CONNECT_TIMEOUT_MAX_S 3600
 
 /* Where we are, and where to complain. */
 struct parse {
@@ -278,6 +279,17 @@ take_connections(struct parse *parse, const char *value)
 }
 
 static int
+take_connect_timeout(struct parse *parse, const char *value)
+{
+	uint64_t seconds;
+
+	if (!number(value, strlen(value), CONNECT_TIMEOUT_MAX_S, &seconds))
+		return wrong(parse, "invalid connect_timeout", "give a whole number of seconds, up to 3600");
+	parse->uri->connect_timeout_ms = seconds * 1000;
+	return IDEM_OK;
+}
+
+static int
 take_prefix(struct parse *parse, const char *value)
 {
 	if (*value == '\0' || strlen(value) > PREFIX_MAX)
@@ -379,6 +391,7 @@ take_option(struct parse *parse, char *text)
 		[REDIS_SENTINEL_PASSWORD_FILE] = {.text = &uri->sentinel_login.password_file},
 		[REDIS_SERVER_NAME] = {.text = &uri->server_name},
 		[REDIS_VERIFY] = {.take = take_verify},
+		[REDIS_CONNECT_TIMEOUT] = {.take = take_connect_timeout},
 	};
 	size_t i;
 

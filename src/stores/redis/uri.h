@@ -37,6 +37,7 @@ struct redis_uri {
 	unsigned wait_replicas;
 	uint64_t wait_ms;
 	unsigned connections;
+	uint64_t connect_timeout_ms; /* 0: not given */
 	bool refuses_before_eviction;
 	enum batch_option batch;
 	const char *ca, *cert, *key, *server_name;

@@ -63,6 +63,7 @@ take_turn(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, turn);
 
+	idem_server_store_postpone_calls(core);
 	core->protocol->take_turn(core);
 }
 
@@ -163,6 +164,7 @@ expire_calls(struct idem_timer *timer)
 	uint64_t now_ms = idem_server_store_read_clock_ms(core);
 	struct call *call;
 
+	idem_server_store_postpone_calls(core);
 	while ((call = find_next_due(core)) != NULL && call->until_ms <= now_ms) {
 		if (call->waiting)
 			idem_server_store_finish(call, IDEM_E_UNAVAILABLE);

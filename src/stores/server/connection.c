@@ -40,9 +40,11 @@ idem_connection_mark_up(struct connection *connection)
 	report_count_change(core, 1, connection->broke);
 	connection->broke = false;
 	connection->user->up(connection);
-	if (connection->user->trouble == TROUBLE_SERVER)
+	if (connection->user->trouble == TROUBLE_SERVER) {
+		idem_server_store_end_opening(core);
 		idem_recovered(&core->reporter, TROUBLE_SERVER, "%s: the store works again",
 		               connection->server);
+	}
 	idem_server_store_schedule_turn(core);
 }
 
@@ -170,7 +172,6 @@ handle_timer(struct idem_timer *timer)
 	}
 	connection->state = CONNECTION_DIALING;
 	connection->dialed_ms = idem_server_store_read_clock_ms(connection->core);
-	idem_connection_arm(connection, connection->core->options.timeout_ms);
 	connection->ops->dial(connection);
 }
 

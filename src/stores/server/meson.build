@@ -4,6 +4,7 @@ server_sources = files(
   'connection.c',
   'follow.c',
   'index.c',
+  'opening.c',
   'password.c',
   'recheck.c',
   'resolve.c',

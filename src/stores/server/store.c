@@ -28,6 +28,7 @@ idem_server_store_open(const struct protocol *protocol, const struct server_stor
 	core->used_ms = idem_server_store_read_clock_ms(core);
 	idem_server_store_calls_init(core);
 	idem_index_init(core);
+	idem_server_store_begin_opening(core);
 	rc = protocol->open(core, why, cap);
 	core->options.uri = NULL;
 	if (rc != IDEM_OK) {

@@ -8,6 +8,7 @@
  *   condition.c   tells the hosting program of lost keys
  *   recheck.c     checks each minute that a new connection reaches the same server
  *   index.c       keeps the index of doubts up to date
+ *   opening.c     gives the first connection its own time
  *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  keeps the state of a connection, and tries again when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
@@ -28,6 +29,7 @@
 #include <idem/store.h>
 
 #include "../../base/container.h"
+#include "../opening.h"
 #include "../report.h"
 #include "../rules.h"
 #include "index.h"
@@ -49,6 +51,13 @@
 /* The size of "host:port", including the NUL. */
 #define SERVER_NAME_MAX 272
 #define WATCHERS_BUCKETS 256
+/*
+ * A store is opening for at most this long, unless its URI sets connect_timeout.  A program waits for a
+ * server that wakes from zero.  A gateway would meanwhile fill its connections with waiting clients, after
+ * every reload.
+ */
+#define PROGRAM_OPENING_MS 10000
+#define GATEWAY_OPENING_MS 2000
 
 /* Reports are rate-limited by these kinds (../report.h).  A protocol numbers its own from TROUBLE_OWN on. */
 enum {
@@ -96,6 +105,11 @@ struct server_store {
 		unsigned failures;  /* in a row */
 		bool found_another; /* the latest check has reported another server */
 	} recheck;
+	struct {
+		uint64_t limit_ms; /* the protocol sets it to the URI's connect_timeout, if there is one */
+		uint64_t began_ms;
+		uint64_t ended_ms; /* UINT64_MAX until a connection works */
+	} opening;
 	bool retired; /* see retire.h */
 	struct doubt_index index;
 	struct reporter reporter;
@@ -161,9 +175,10 @@ void idem_server_store_scan_cancel(struct idem_store *store, struct idem_scan *s
 #define SERVER_STORE_OPS(kind)                                                                               \
 	{                                                                                                    \
 		.name = (kind), .cas = idem_server_store_cas, .cancel = idem_server_store_cancel,            \
-		.release = idem_release_payload, .watch = idem_server_store_watch,                           \
-		.unwatch = idem_server_store_unwatch, .close = idem_server_store_close,                      \
-		.scan = idem_server_store_scan, .scan_cancel = idem_server_store_scan_cancel                 \
+		.release = idem_release_payload, .prefetch = idem_store_skip_prefetch,                       \
+		.watch = idem_server_store_watch, .unwatch = idem_server_store_unwatch,                      \
+		.close = idem_server_store_close, .scan = idem_server_store_scan,                            \
+		.scan_cancel = idem_server_store_scan_cancel                                                 \
 	}
 
 static inline uint64_t
@@ -185,6 +200,26 @@ idem_server_store_disarm(const struct server_store *core, struct idem_timer *tim
 {
 	core->options.loop->ops->timer_stop(core->options.loop, timer);
 }
+
+/* ---- opening: see ../opening.h ---- */
+
+/* Returns when the latest opening has ended, or when it will end at the latest. */
+static inline uint64_t
+idem_server_store_get_opening_end_ms(const struct server_store *core)
+{
+	uint64_t default_ms = core->index.role >= INDEX_GATEWAY ? GATEWAY_OPENING_MS : PROGRAM_OPENING_MS;
+	uint64_t until_ms =
+		core->opening.began_ms + (core->opening.limit_ms > 0 ? core->opening.limit_ms : default_ms);
+
+	return core->opening.ended_ms < until_ms ? core->opening.ended_ms : until_ms;
+}
+
+/* The protocol must end an opening before it sends a call, unless a connection comes up, which ends it too.
+ */
+void idem_server_store_begin_opening(struct server_store *core);
+void idem_server_store_end_opening(struct server_store *core);
+/* Moves the deadlines of the calls that have waited for the opening.  Only this folder uses it. */
+void idem_server_store_postpone_calls(struct server_store *core);
 
 /* ---- conditions ---- */
 
@@ -298,8 +333,8 @@ struct connection {
 /* The protocol makes and uses a connection through these functions. */
 struct connection_ops {
 	/*
-	 * Begins an attempt, which must end in idem_connection_mark_up() or idem_connection_fail().  The
-	 * timer is already set to timeout_ms.
+	 * Begins an attempt, which must end in idem_connection_mark_up() or idem_connection_fail().  It
+	 * must set the timer.
 	 */
 	void (*dial)(struct connection *connection);
 	/* Is called when the socket is ready for what idem_connection_set_events() has asked. */
@@ -354,6 +389,10 @@ bool idem_connection_predates_recheck(const struct connection *connection);
 void idem_connection_unfollow(struct connection *connection);
 /* Counts a slow attempt as an outage from now on, and calls down().  The attempt continues. */
 void idem_connection_mark_overdue(struct connection *connection, const char *why);
+/* Returns how much longer an attempt may take because the store is opening.  It is 0 in an outage. */
+uint64_t idem_connection_get_patience_ms(const struct connection *connection);
+/* Returns the limit for one step of an attempt: usual_ms, or that patience if it is longer. */
+uint64_t idem_connection_get_step_ms(const struct connection *connection, uint64_t usual_ms);
 /* Sets the timer for time_is_over().  Call it only between dial() and drop(). */
 void idem_connection_arm(struct connection *connection, uint64_t after_ms);
 /*

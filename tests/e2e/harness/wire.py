@@ -15,6 +15,10 @@ class Wire:
     def __init__(self, port, delay=0.0):
         self.to = port
         self.delay = delay
+        self.is_awake = threading.Event()  # while it is clear, everything that is said waits
+        self.is_awake.set()
+        self.clients = []
+        self.forgotten = set()
         self.left = None  # how many bytes the server may still say, before its connection breaks
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=128)
         self.port = self.listener.getsockname()[1]
@@ -26,6 +30,10 @@ class Wire:
         except OSError:
             pass
         self.listener.close()
+
+    def forget_connections(self):
+        """As a NAT gateway does: from now on, all that is said on today's connections is lost, and neither side is told."""
+        self.forgotten.update(self.clients)
 
     def _accept(self):
         while True:
@@ -39,13 +47,14 @@ class Wire:
                 return
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.clients.append(client)
             self._pass_on(client, server, False)
             self._pass_on(server, client, True)
 
     def _pass_on(self, source, target, is_answer):
         late = queue.SimpleQueue()
         threading.Thread(target=self._hear, args=(source, late), daemon=True).start()
-        threading.Thread(target=self._say, args=(target, late, is_answer), daemon=True).start()
+        threading.Thread(target=self._say, args=(target, late, is_answer, target if is_answer else source), daemon=True).start()
 
     def _hear(self, source, late):
         data = b"more"
@@ -56,12 +65,15 @@ class Wire:
                 data = b""
             late.put((time.monotonic() + self.delay, data))
 
-    def _say(self, target, late, is_answer):
+    def _say(self, target, late, is_answer, client):
         while True:
             due, data = late.get()
             wait = due - time.monotonic()
             if wait > 0:
                 time.sleep(wait)
+            self.is_awake.wait()
+            if client in self.forgotten:
+                return
             if is_answer and self.left is not None:
                 data = data[:self.left]
                 self.left -= len(data)

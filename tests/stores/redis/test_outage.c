@@ -194,8 +194,9 @@ TEST(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent)
 	redis_server_start_sentinel(&sentinel, &scene.world.redis, 1);
 	redis_server_signal(&sentinel, SIGSTOP);
 	redis_server_signal(&scene.world.redis, SIGSTOP);
-	scene.world.timeout_ms = 5 * TIMEOUT_MS;
-	(void)snprintf(uri, sizeof uri, "redis+sentinel://127.0.0.1:%u/shop", sentinel.port);
+	scene.world.timeout_ms = 3000;
+	(void)snprintf(uri, sizeof uri, "redis+sentinel://127.0.0.1:%u/shop?connect_timeout=1",
+	               sentinel.port);
 	scene_open_uri(&scene, uri);
 	request = scene_key(&scene);
 	io.id = request.id;
@@ -206,9 +207,9 @@ TEST(a_claim_that_waited_for_longer_than_the_timeout_is_not_sent)
 	                              .retain_ms = TTL_MS};
 	answered = false;
 	assert_int_equal(scene.actor.store->ops->cas(scene.actor.store, &io), IDEM_PENDING);
-	scene_run(&scene, 4 * TIMEOUT_MS);
+	scene_run(&scene, 2200);
 	redis_server_signal(&sentinel, SIGCONT);
-	scene_run(&scene, 4 * TIMEOUT_MS);
+	scene_run(&scene, 2200);
 	assert_false(answered);
 	redis_server_signal(&scene.world.redis, SIGCONT);
 	assert_ok(idem_poll_loop_run(scene.actor.loop, &answered, 10000));
@@ -532,9 +533,10 @@ of_a_stranger_it_is_said(const char *words, const char *sentence)
 	assert_int_equal(getsockname(stranger.listener.fd, (struct sockaddr *)&address, &len), 0);
 	assert_ok(loop->ops->fd_watch(loop, &stranger.listener, IDEM_READABLE));
 	scene.world.timeout_ms = TIMEOUT_MS;
-	(void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%u?connections=1", ntohs(address.sin_port));
+	(void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%u?connections=1&connect_timeout=1",
+	               ntohs(address.sin_port));
 	scene_open_uri(&scene, uri);
-	assert_int_equal(scene_claim_in_time(&scene, 2 * TIMEOUT_MS), IDEM_E_UNAVAILABLE);
+	assert_int_equal(scene_claim_in_time(&scene, 1000 + 2 * TIMEOUT_MS), IDEM_E_UNAVAILABLE);
 	scene_assert_reported(&scene, sentence);
 	assert_ok(loop->ops->fd_watch(loop, &stranger.listener, 0));
 	(void)close(stranger.listener.fd);

@@ -233,8 +233,8 @@ TEST(a_server_that_stops_in_the_handshake_holds_nobody_for_long)
 	begin(&scene, "server", "no");
 	redis_server_signal(&scene.world.redis, SIGSTOP);
 	began_ms = scene_now_ms(&scene);
-	assert_refused(&scene, "127.0.0.1", "?ca=FILES/ca.crt", "no TLS in time");
-	assert_true(scene_now_ms(&scene) - began_ms < 2 * TIMEOUT_MS);
+	assert_refused(&scene, "127.0.0.1", "?ca=FILES/ca.crt&connect_timeout=1", "no TLS in time");
+	assert_true(scene_now_ms(&scene) - began_ms < 1000 + 2 * TIMEOUT_MS);
 	redis_server_signal(&scene.world.redis, SIGCONT);
 	assert_works(&scene, "127.0.0.1", "?ca=FILES/ca.crt");
 	scene_free(&scene);

@@ -66,7 +66,7 @@ finish_connect(struct link *link)
 		idem_redis_log_in(link);
 		return;
 	}
-	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
+	idem_connection_arm(&link->base, idem_redis_get_step_ms(link, link->shared->core.options.timeout_ms));
 	if (idem_redis_stream_secure(&link->stream, &link->shared->tls, link->address.host) != IDEM_OK)
 		idem_connection_fail(&link->base, "out of memory");
 	else
@@ -95,11 +95,13 @@ connect_next(struct link *link)
 	                            ? link->shared->core.options.timeout_ms
 	                            : CONNECT_MS;
 
-	idem_connection_arm(&link->base, limit_ms);
 	while (link->next != NULL) {
 		struct addrinfo *found = link->next;
 
 		link->next = found->ai_next;
+		/* Only the last address gets more time, so a silent one does not hide the next. */
+		idem_connection_arm(&link->base,
+		                    link->next != NULL ? limit_ms : idem_redis_get_step_ms(link, limit_ms));
 		if (begin_connect(link, found->ai_addr, found->ai_addrlen) == IDEM_OK)
 			return;
 	}
@@ -140,6 +142,7 @@ dial(struct connection *connection)
 	struct link *link = (struct link *)connection;
 	struct addrinfo *found;
 
+	idem_connection_arm(connection, idem_redis_get_step_ms(link, connection->core->options.timeout_ms));
 	if (link->address.port == 0) {
 		connect_path(link);
 		return;

@@ -143,7 +143,7 @@ idem_redis_log_in(struct link *link)
 	const struct login *login = get_login(link);
 
 	link->base.state = CONNECTION_GREETING;
-	idem_connection_arm(&link->base, link->shared->core.options.timeout_ms);
+	idem_connection_arm(&link->base, idem_redis_get_step_ms(link, link->shared->core.options.timeout_ms));
 	if (!idem_redis_wire_open(link) || (login->password_file != NULL && !start_reading(link, login)))
 		idem_connection_fail(&link->base, "out of memory");
 	else if (login->password_file == NULL)

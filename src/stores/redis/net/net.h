@@ -157,6 +157,8 @@ idem_redis_make_word(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
+/* Returns the limit for a step that usually has usual_ms.  It is longer while the store is opening. */
+uint64_t idem_redis_get_step_ms(const struct link *link, uint64_t usual_ms);
 /* Prepares a connected stream for commands.  False: out of memory. */
 bool idem_redis_wire_open(struct link *link);
 /* Frees the buffers, and calls replied() with NULL for each pending command. */

@@ -88,6 +88,15 @@ idem_redis_wire_close(struct link *link)
 
 /* ---- commands out ---- */
 
+/* One of several Sentinels gets no more time, because the next one may answer. */
+uint64_t
+idem_redis_get_step_ms(const struct link *link, uint64_t usual_ms)
+{
+	if (link->kind == LINK_FOR_SENTINEL && link->shared->uri.count > 1)
+		return usual_ms;
+	return idem_connection_get_step_ms(&link->base, usual_ms);
+}
+
 /* Sets the timer to the deadline of the oldest command, or stops it if there is none. */
 static void
 update_timeout(struct link *link)
@@ -102,7 +111,7 @@ update_timeout(struct link *link)
 	}
 	now = idem_server_store_read_clock_ms(link->base.core);
 	until = link->first->since_ms + link->shared->core.options.timeout_ms + link->shared->uri.wait_ms;
-	idem_connection_arm(&link->base, until > now ? until - now : 0);
+	idem_connection_arm(&link->base, idem_redis_get_step_ms(link, until > now ? until - now : 0));
 }
 
 static bool
