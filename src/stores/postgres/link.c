@@ -343,11 +343,30 @@ is_busy(const struct connection *connection)
 	return ((const struct link *)connection)->current != NULL;
 }
 
+static void
+ignore_answer(struct link *link, enum ending ending, const PGresult *result)
+{
+	(void)link;
+	(void)ending;
+	(void)result;
+}
+
+/* A statement that is running serves as well.  If none can be sent, the link fails by itself. */
+static void
+ping(struct connection *connection)
+{
+	struct link *link = (struct link *)connection;
+
+	if (idem_postgres_link_is_free(link))
+		(void)(idem_postgres_send(link, ignore_answer, "SELECT 1", 0, NULL) == IDEM_OK);
+}
+
 static const struct connection_ops ops = {.dial = dial,
                                           .ready = idem_postgres_handle_ready,
                                           .time_is_over = handle_timeout,
                                           .drop = drop,
-                                          .is_busy = is_busy};
+                                          .is_busy = is_busy,
+                                          .ping = ping};
 
 void
 idem_postgres_link_init(struct link *link, struct postgres_shared *shared, const struct connection_user *user,

@@ -260,6 +260,7 @@ give_work(struct link *link)
 	struct batch *batch = link->base.user_data;
 	struct postgres_store *store = batch->store;
 
+	idem_server_store_end_opening(&store->shared.core);
 	/* These come first: they are seldom due, and a busy store would otherwise never send them. */
 	idem_postgres_recheck_if_suspect(link);
 	if (idem_postgres_link_is_free(link))
@@ -297,6 +298,15 @@ idem_postgres_retire(struct server_store *core)
 	idem_server_store_arm(core, &((struct postgres_store *)core)->idle, 0);
 	if (core->recheck.timer.armed)
 		idem_server_store_arm(core, &core->recheck.timer, RETIRED_IDLE_MS);
+}
+
+void
+idem_postgres_thaw(struct server_store *core)
+{
+	struct postgres_store *store = (struct postgres_store *)core;
+
+	for (size_t i = 0; i < store->shared.uri.connections; i++)
+		idem_connection_thaw(&store->batches[i].link.base);
 }
 
 void

@@ -82,6 +82,7 @@ static const struct protocol protocol = {
 	.open = open_store,
 	.close = close_store,
 	.retire = idem_postgres_retire,
+	.thaw = idem_postgres_thaw,
 	.start = idem_postgres_start,
 	.start_page = idem_postgres_start,
 	.take_turn = idem_postgres_take_turn,

@@ -151,6 +151,16 @@ start_swap(struct call *call)
 }
 
 static void
+thaw(struct server_store *core)
+{
+	struct redis_store *store = (struct redis_store *)core;
+
+	for (struct node *node = store->topology.nodes; node != NULL; node = node->next)
+		for (size_t i = 0; i < store->shared.uri.connections; i++)
+			idem_connection_thaw(&node->links[i].base);
+}
+
+static void
 start_recheck(struct server_store *core)
 {
 	struct redis_store *store = (struct redis_store *)core;
@@ -183,6 +193,7 @@ static const struct protocol protocol = {
 		      "user " REDIS_INDEX_RIGHTS,
 	.open = open_store,
 	.close = close_store,
+	.thaw = thaw,
 	.start = start_swap,
 	.start_page = idem_redis_page_start,
 	.page_cancelled = idem_redis_page_cancel,

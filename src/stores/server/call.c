@@ -189,6 +189,7 @@ start_call(struct server_store *core, const struct call *asked, void **ret_call)
 
 	if (call == NULL)
 		return IDEM_E_NOMEM;
+	idem_server_store_notice_thaw(core);
 	*call = *asked;
 	memset(call + 1, 0, size - sizeof *call);
 	call->core = core;

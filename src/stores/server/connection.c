@@ -166,6 +166,9 @@ handle_timer(struct idem_timer *timer)
 {
 	struct connection *connection = CONTAINER_OF(timer, struct connection, timer);
 
+	idem_server_store_notice_thaw(connection->core);
+	if (timer->armed)
+		return; /* the thaw has given it new time */
 	if (connection->state != CONNECTION_WAITING) {
 		connection->ops->time_is_over(connection);
 		return;
@@ -201,4 +204,29 @@ idem_connection_close(struct connection *connection)
 		return;
 	idem_server_store_disarm(connection->core, &connection->timer);
 	(void)drop_socket(connection, CONNECTION_CLOSED);
+}
+
+/*
+ * A server that was down before the freeze gets a new attempt, but no opening: each thaw would make a request
+ * wait for it again.  The pause after a refused login goes on.
+ */
+void
+idem_connection_thaw(struct connection *connection)
+{
+	bool was_idle;
+
+	if (connection->state == CONNECTION_CLOSED || connection->refused_ms > 0)
+		return;
+	if (!connection->tried)
+		idem_server_store_begin_opening(connection->core);
+	if (connection->state != CONNECTION_UP) {
+		if (connection->state != CONNECTION_WAITING)
+			idem_connection_close(connection);
+		idem_connection_open(connection);
+		return;
+	}
+	was_idle = !connection->ops->is_busy(connection);
+	connection->ops->ping(connection);
+	if (was_idle) /* a ping needs less time than a call, and a request may be waiting */
+		idem_connection_arm(connection, (connection->core->options.timeout_ms + 1) / 2);
 }

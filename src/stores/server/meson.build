@@ -9,5 +9,6 @@ server_sources = files(
   'recheck.c',
   'resolve.c',
   'store.c',
+  'thaw.c',
   'watch.c',
 )

@@ -36,6 +36,7 @@ idem_server_store_open(const struct protocol *protocol, const struct server_stor
 		return rc;
 	}
 	idem_server_store_finish_recheck(core, NULL);
+	idem_server_store_watch_clocks(core);
 	*ret_store = &core->base;
 	return IDEM_OK;
 }
@@ -50,6 +51,7 @@ idem_server_store_close(struct idem_store *store)
 	idem_index_close(core);
 	core->protocol->close(core);
 	idem_server_store_disarm(core, &core->recheck.timer);
+	idem_server_store_disarm(core, &core->awake.timer);
 	idem_server_store_free_watchers(core);
 	free(core);
 }

@@ -9,6 +9,7 @@
  *   recheck.c     checks each minute that a new connection reaches the same server
  *   index.c       keeps the index of doubts up to date
  *   opening.c     gives the first connection its own time
+ *   thaw.c        notices that the process was frozen
  *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  keeps the state of a connection, and tries again when it fails
  *   follow.c      moves a connection when its host's name resolves to another address
@@ -110,6 +111,10 @@ struct server_store {
 		uint64_t began_ms;
 		uint64_t ended_ms; /* UINT64_MAX until a connection works */
 	} opening;
+	struct {
+		struct idem_timer timer;
+		uint64_t at_ms, unix_ms; /* when the process was last seen running, by both clocks */
+	} awake;
 	bool retired; /* see retire.h */
 	struct doubt_index index;
 	struct reporter reporter;
@@ -133,6 +138,9 @@ struct protocol {
 	void (*close)(struct server_store *core);
 	/* Optional.  Is called when retired has been set, and must only start timers. */
 	void (*retire)(struct server_store *core);
+	/* Is called when the process was frozen, and passes each connection for calls to
+	 * idem_connection_thaw(). */
+	void (*thaw)(struct server_store *core);
 	/*
 	 * These send or queue a new compare-and-swap, or a page of a scan, and must not answer it.  They
 	 * return IDEM_PENDING, or an error if nothing was sent.
@@ -214,12 +222,24 @@ idem_server_store_get_opening_end_ms(const struct server_store *core)
 	return core->opening.ended_ms < until_ms ? core->opening.ended_ms : until_ms;
 }
 
+static inline bool
+idem_server_store_is_opening(const struct server_store *core)
+{
+	return idem_server_store_read_clock_ms(core) < idem_server_store_get_opening_end_ms(core);
+}
+
 /* The protocol must end an opening before it sends a call, unless a connection comes up, which ends it too.
  */
 void idem_server_store_begin_opening(struct server_store *core);
 void idem_server_store_end_opening(struct server_store *core);
 /* Moves the deadlines of the calls that have waited for the opening.  Only this folder uses it. */
 void idem_server_store_postpone_calls(struct server_store *core);
+
+/* ---- a frozen process: only this folder uses these ---- */
+
+void idem_server_store_watch_clocks(struct server_store *core);
+/* Calls the protocol's thaw() if the process was frozen.  It answers no call. */
+void idem_server_store_notice_thaw(struct server_store *core);
 
 /* ---- conditions ---- */
 
@@ -345,6 +365,11 @@ struct connection_ops {
 	void (*drop)(struct connection *connection);
 	/* Returns true if drop() would lose a call.  A leaving connection waits until it is false. */
 	bool (*is_busy)(const struct connection *connection);
+	/*
+	 * Asks a connection that is up for a sign of life, which ends the opening.  No call may be sent
+	 * before that. It calls no callback.
+	 */
+	void (*ping)(struct connection *connection);
 };
 
 /* Describes what a connection is used for.  The callbacks may close the connection. */
@@ -372,6 +397,8 @@ void idem_connection_back_off(struct connection *connection, const char *why);
 void idem_connection_postpone(struct connection *connection, uint64_t pause_ms);
 /* Replaces a connection that is up, at once and without an outage.  Calls drop(), then down(). */
 void idem_connection_renew(struct connection *connection);
+/* Checks a connection after a freeze, or begins its attempt again.  It answers no call. */
+void idem_connection_thaw(struct connection *connection);
 /*
  * Resolves host every RESOLVE_MS while the connection stays up.  When the peer of watch.fd is no longer among
  * its addresses, sets leaving, and renews the connection as soon as it is not busy.  host may be an address,

@@ -212,11 +212,39 @@ is_busy(const struct connection *connection)
 	return link->pending > 0;
 }
 
+/* An error is a sign of life, too. */
+static void
+handle_pong(struct command *command, const redisReply *reply)
+{
+	struct link *link = CONTAINER_OF(command, struct link, ping);
+
+	link->awaits_pong = false;
+	if (reply == NULL)
+		return;
+	idem_server_store_end_opening(link->base.core);
+	idem_server_store_schedule_turn(link->base.core);
+}
+
+static void
+send_ping(struct connection *connection)
+{
+	static const struct idem_bytes word = {"PING", 4};
+	struct link *link = (struct link *)connection;
+
+	if (link->awaits_pong)
+		return;
+	link->ping.replied = handle_pong;
+	link->awaits_pong = idem_redis_send(link, &link->ping, 1, &word) == IDEM_OK;
+	if (!link->awaits_pong) /* without memory, the link goes unchecked */
+		idem_server_store_end_opening(connection->core);
+}
+
 static const struct connection_ops ops = {.dial = dial,
                                           .ready = handle_ready,
                                           .time_is_over = handle_timeout,
                                           .drop = drop,
-                                          .is_busy = is_busy};
+                                          .is_busy = is_busy,
+                                          .ping = send_ping};
 
 void
 idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,

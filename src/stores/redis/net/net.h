@@ -118,7 +118,9 @@ struct link {
 	struct swap *leaders[LEADERS];
 	struct draft *drafts; /* the open batches, in the order in which they will be sent */
 	uint64_t received_ms;
-	bool listens; /* all input goes to pushed() */
+	struct command ping;
+	bool awaits_pong; /* after a freeze: it takes no swap meanwhile */
+	bool listens;     /* all input goes to pushed() */
 	bool clock_known;
 	int64_t clock_ms;             /* the server's clock minus the loop's */
 	struct idem_offload *reading; /* of the password file, under way */

@@ -568,7 +568,7 @@ idem_redis_page_start(struct call *call)
 	page->first.page = page;
 	/* An idle gateway reads the index every few seconds, and the first lookup would double the cost. */
 	if (page->mode == SCAN_DOUBTS && call->core->index.state == INDEX_COMPLETE &&
-	    read_index(page) == IDEM_OK)
+	    !idem_server_store_is_opening(call->core) && read_index(page) == IDEM_OK)
 		return IDEM_PENDING;
 	return start_script_lookup(page->store, &page->first, finish_first_lookup);
 }

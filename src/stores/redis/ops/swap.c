@@ -190,7 +190,7 @@ dispatch(struct swap *swap)
 	if (swap->base.again++ > AGAIN_MAX ||
 	    idem_server_store_read_clock_ms(swap->base.core) > swap->base.until_ms)
 		return IDEM_E_UNAVAILABLE;
-	if (link != NULL) {
+	if (link != NULL && !link->awaits_pong) {
 		swap->was_subscribed =
 			idem_redis_hints_is_subscribed(&swap->store->topology.hints, &swap->base.io->id);
 		swap->waits = idem_server_store_find_watchers(swap->base.core, &swap->base.io->id) != NULL;

@@ -86,6 +86,8 @@ estimate_load(const struct link *link)
 	static const size_t few = 64, few_bytes = 65536;
 	bool waits = link->shared->uri.wait_replicas > 0;
 
+	if (link->awaits_pong)
+		return SIZE_MAX;
 	return (waits ? link->pending : link->pending / few) + (link->out_len - link->out_sent) / few_bytes;
 }
 
