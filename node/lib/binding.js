@@ -91,7 +91,7 @@ function withReservation(addon) {
 }
 
 /** @param {string} uri */
-const isPostgres = (uri) => /^postgres(ql)?:/.test(uri);
+const isPostgres = (uri) => /^(postgres|postgis|postgresql(\+\w+)?):/.test(uri);
 
 /** @type {(uri: string) => Binding} */
 function choose(uri) {

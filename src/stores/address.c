@@ -7,6 +7,7 @@
 
 #include "../base/ascii.h"
 #include "options.h"
+#include "postgres/syntax.h"
 
 /* Pointers into the text; NULL if it has no such part. */
 struct parts {
@@ -82,6 +83,15 @@ find_path(const char *text, const char *colon)
 	return NULL;
 }
 
+static bool
+is_postgres(const char *text, const char *body)
+{
+	for (const char *const *scheme = postgres_schemes; *scheme != NULL; scheme++)
+		if (idem_text_ends_with(text, body, *scheme))
+			return true;
+	return false;
+}
+
 static struct parts
 split(const char *text)
 {
@@ -102,8 +112,7 @@ split(const char *text)
 		parts.password = colon + 1;
 	else if (path != NULL || text[0] == '/')
 		parts.at = NULL;
-	else if (parts.is_url && !idem_text_ends_with(text, parts.body, "postgres://") &&
-	         !idem_text_ends_with(text, parts.body, "postgresql://") &&
+	else if (parts.is_url && !is_postgres(text, parts.body) &&
 	         strstr(parts.at, "?password_file=") == NULL && strstr(parts.at, "&password_file=") == NULL)
 		parts.password = parts.body; /* redis-cli takes redis://PASSWORD@HOST */
 	/* USER@HOST:PASSWORD, HOST@USER:PASSWORD */

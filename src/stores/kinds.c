@@ -251,6 +251,7 @@ const struct store_kind idem_kinds[] = {
 		.schemes = postgres_schemes,
 		.usual_schemes = 1,
 		.options = postgres_options,
+		.synonyms = idem_postgres_synonyms,
 		.uri_usage = "\"postgres://USER@HOST:PORT/DATABASE\"",
 		.has_default_server = true,
 		.on_server = true,
@@ -265,6 +266,7 @@ const struct store_kind idem_kinds[] = {
 		.schemes = redis_schemes,
 		.usual_schemes = REDIS_USUAL_SCHEMES,
 		.options = redis_options,
+		.synonyms = idem_redis_synonyms,
 		.uri_usage = "\"redis://HOST:PORT/DATABASE\", \"redis+sentinel://HOST,HOST/NAME\", "
 			     "\"redis+cluster://HOST,HOST\" or \"unix:PATH\"",
 		.on_server = true,

@@ -5,6 +5,7 @@
 #include <idem/loop.h>
 #include <idem/store.h>
 
+#include "synonyms.h"
 #include "uri.h"
 
 /* What a host gives a store besides its URI.  The members are those of the stores' public options. */
@@ -26,12 +27,13 @@ struct store_kind {
 	const char *name; /* as in the status JSON, and in idem_store_ops */
 
 	/* Its URI. */
-	const char *const *schemes;       /* ends with NULL */
-	size_t usual_schemes;             /* the number of schemes that messages list */
-	const struct uri_option *options; /* besides the common ones */
-	const char *uri_usage;            /* the forms of the URI, for messages */
-	const char *option_cure;          /* a local store's message for a wrong option */
-	bool has_default_server;          /* the address may be empty */
+	const char *const *schemes;         /* ends with NULL */
+	size_t usual_schemes;               /* the number of schemes that messages list */
+	const struct uri_option *options;   /* besides the common ones */
+	const struct uri_synonym *synonyms; /* of a store on a server */
+	const char *uri_usage;              /* the forms of the URI, for messages */
+	const char *option_cure;            /* a local store's message for a wrong option */
+	bool has_default_server;            /* the address may be empty */
 
 	/* The limits and the default of the option "size", if the kind has it. */
 	size_t min_size, max_size, default_size;

@@ -211,6 +211,24 @@ take_option(struct store_uri *uri, const char *text, size_t len, struct uri_faul
 	return rc;
 }
 
+/* Takes an option of another client under Idem's name for it, or drops it. */
+static int
+take_synonym(struct store_uri *uri, const struct uri_synonym *row, const char *text, size_t len,
+             struct uri_fault *ret_fault)
+{
+	size_t value_at = strcspn(text, "=") + 1;
+	bool keeps_value;
+
+	if (row->to == NULL)
+		return IDEM_OK;
+	keeps_value = row->to[strlen(row->to) - 1] == '=';
+	if (pass_on(uri, row->to, strlen(row->to)) != URI_FAULT_NONE ||
+	    (keeps_value && !join(&uri->address, as_bytes(uri->address), "",
+	                          (struct idem_bytes){text + value_at, len - value_at})))
+		return refuse(uri->kind, URI_FAULT_NO_MEMORY, "", 0, ret_fault);
+	return IDEM_OK;
+}
+
 /* ---- the whole ---- */
 
 /* Tells whether len bytes between the scheme and "?" can be an address of this kind of store. */
@@ -239,8 +257,11 @@ take_all(struct store_uri *uri, const char *text, struct uri_fault *ret_fault)
 		return refuse(kind, URI_FAULT_NO_MEMORY, "", 0, ret_fault);
 	while (rc == IDEM_OK && text[at++] != '\0') {
 		size_t len = strcspn(text + at, "&");
+		const struct uri_synonym *synonym =
+			kind->on_server ? idem_synonym_find(kind->synonyms, text, text + at) : NULL;
 
-		rc = take_option(uri, text + at, len, ret_fault);
+		rc = synonym != NULL ? take_synonym(uri, synonym, text + at, len, ret_fault)
+		                     : take_option(uri, text + at, len, ret_fault);
 		at += len;
 		if (uri->key_file != NULL && uri->key_file_at == 0)
 			uri->key_file_at = at - strlen(uri->key_file);

@@ -7,7 +7,19 @@
 
 #include "../options.h"
 
-static const char *const postgres_schemes[] = {"postgres://", "postgresql://", NULL};
+/* libpq knows the first two.  The others are SQLAlchemy's and Django's. */
+static const char *const postgres_schemes[] = {
+	"postgres://",
+	"postgresql://",
+	"postgresql+asyncpg://",
+	"postgresql+pg8000://",
+	"postgresql+psycopg://",
+	"postgresql+psycopg_async://",
+	"postgresql+psycopg2://",
+	"postgresql+psycopg2cffi://",
+	"postgis://",
+	NULL,
+};
 
 enum postgres_option { POSTGRES_CONNECTIONS, POSTGRES_PASSWORD_FILE, POSTGRES_SCHEMA, POSTGRES_OWN_OPTIONS };
 

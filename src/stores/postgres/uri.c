@@ -264,18 +264,20 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 {
 	struct parse parse = {.uri = uri, .why = why, .cap = cap};
 	const char *mistake = idem_address_mistake(postgres_options, text);
+	const char *scheme = idem_scheme_find(postgres_schemes, text);
 	char *query;
 	int rc = IDEM_OK;
 
 	*uri = (struct postgres_uri){.schema = "idem", .connections = 2};
-	if (idem_scheme_find(postgres_schemes, text) == NULL)
+	if (scheme == NULL)
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
 		return wrong(&parse, "an error", mistake);
-	uri->conninfo_len = strlen(text);
-	uri->conninfo = strdup(text);
+	uri->conninfo_len = strlen(postgres_schemes[0]) + strlen(text + strlen(scheme));
+	uri->conninfo = malloc(uri->conninfo_len + 1);
 	if (uri->conninfo == NULL)
 		return IDEM_E_NOMEM;
+	(void)stpcpy(stpcpy(uri->conninfo, postgres_schemes[0]), text + strlen(scheme));
 	query = strchr(uri->conninfo, '?');
 	if (query != NULL)
 		rc = take_options(&parse, query + 1);

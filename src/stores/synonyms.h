@@ -1,0 +1,21 @@
+/* Translates the options that other clients of a server put into its URL, so an application's own URL works.
+ */
+#ifndef IDEM_STORES_SYNONYMS_H
+#define IDEM_STORES_SYNONYMS_H
+
+#include <idem/types.h>
+
+/* from and beside are "NAME=VALUE", or "NAME=" for any value.  The first row that fits applies. */
+struct uri_synonym {
+	const char *from;   /* NULL ends the list */
+	const char *to;     /* "NAME=" keeps the value; NULL drops the option */
+	const char *beside; /* if it is set, the row applies only if the URI has this option too */
+};
+
+extern const struct uri_synonym idem_postgres_synonyms[], idem_redis_synonyms[];
+
+/* Returns the row for one NAME=VALUE of the URI, or NULL. */
+const struct uri_synonym *idem_synonym_find(const struct uri_synonym *rows, const char *uri,
+                                            const char *option);
+
+#endif
