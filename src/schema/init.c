@@ -64,13 +64,28 @@ may_do_without(const struct postgres_server *server, const struct init_options *
 	return strcmp(server->sqlstate, NO_PRIVILEGE) == 0 && (server->extras & needed) == needed;
 }
 
+/* Finds the schema's name.  SQL that changes an existing schema needs the server to say what schema=public
+ * means. */
+static bool
+find_schema(struct postgres_server *server, const struct init_options *options)
+{
+	if (!postgres_server_schema(server, options->uri->address))
+		return false;
+	if (!server->names_public || wanted_extras(options) == 0)
+		return true;
+	if (!postgres_server_connect(server, options->uri->address, options->timeout_ms))
+		return false;
+	postgres_server_close(server);
+	return true;
+}
+
 static int
 print_schema(const struct init_options *options)
 {
 	struct postgres_server server;
 	char *sql;
 
-	if (!postgres_server_schema(&server, options->uri->address)) {
+	if (!find_schema(&server, options)) {
 		say(options, "%s", server.why);
 		return INIT_FAILED;
 	}

@@ -29,9 +29,27 @@ postgres_server_schema(struct postgres_server *server, const char *uri)
 	rc = idem_postgres_uri_parse(&parsed, uri, server->why, sizeof server->why);
 	if (rc != IDEM_OK)
 		return server->why[0] != '\0' ? false : fail(server, idem_strerror(rc));
-	(void)snprintf(server->schema, sizeof server->schema, "%s", parsed.schema);
+	(void)snprintf(server->schema, sizeof server->schema, "%s",
+	               parsed.names_public ? "idem" : parsed.schema);
+	server->names_public = parsed.names_public;
 	server->connections = parsed.connections;
 	idem_postgres_uri_free(&parsed);
+	return true;
+}
+
+/* Closes the connection if it fails. */
+static bool
+resolve_public(struct postgres_server *server)
+{
+	PGresult *result = postgres_server_ask(server, ASK_SCHEMA);
+
+	if (result == NULL) {
+		postgres_server_close(server);
+		return false;
+	}
+	if (PQntuples(result) == 1 && strcmp(PQgetvalue(result, 0, 0), "public") == 0)
+		(void)snprintf(server->schema, sizeof server->schema, "public");
+	PQclear(result);
 	return true;
 }
 
@@ -52,7 +70,9 @@ postgres_server_connect(struct postgres_server *server, const char *uri, uint64_
 	server->connection = reached.conn;
 	server->rival = reached.rival;
 	server->has_identity = reached.lineage.timeline > 0;
-	return reached.conn != NULL ? true : fail(server, reached.why);
+	if (reached.conn == NULL)
+		return fail(server, reached.why);
+	return server->names_public ? resolve_public(server) : true;
 }
 
 void

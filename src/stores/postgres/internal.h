@@ -237,6 +237,7 @@ struct postgres_shared {
 	struct lineage newest;               /* the newest primary so far; older ones are refused */
 	char newest_server[SERVER_NAME_MAX]; /* the address of that primary */
 	struct survey survey;
+	bool has_worked;         /* a link has been up, so uri.schema can no longer change */
 	unsigned schema_version; /* as the last batch found it, or 0 before the first answer */
 };
 

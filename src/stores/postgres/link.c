@@ -92,8 +92,9 @@ check_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 	return true;
 }
 
-static void
-handle_greeting(struct link *link, enum ending ending, const PGresult *result)
+/* Fails the link unless its statement was done.  Returns true if it has failed. */
+static bool
+fail_unless_done(struct link *link, enum ending ending, const PGresult *result)
 {
 	char why[WHY_MAX];
 
@@ -101,15 +102,57 @@ handle_greeting(struct link *link, enum ending ending, const PGresult *result)
 		/* The connection may still be open, if libpq had no memory for the answer. */
 		idem_postgres_fail(link,
 		                   result != NULL ? PQresultErrorMessage(result) : "no response to greet()");
-		return;
-	}
-	if (ending == ENDED_REFUSED)
+	} else if (ending == ENDED_REFUSED) {
 		idem_postgres_explain(link->shared, result, why, sizeof why);
-	if (ending == ENDED_REFUSED || !check_greeting(link, result, why, sizeof why)) {
 		idem_postgres_fail(link, why);
+	}
+	return ending != ENDED_DONE;
+}
+
+static void
+handle_greeting(struct link *link, enum ending ending, const PGresult *result)
+{
+	char why[WHY_MAX];
+
+	if (fail_unless_done(link, ending, result))
+		return;
+	if (check_greeting(link, result, why, sizeof why))
+		link->greeted(link);
+	else
+		idem_postgres_fail(link, why);
+}
+
+static void
+greet(struct link *link)
+{
+	if (idem_postgres_send(link, handle_greeting, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
+		idem_postgres_fail(link, "out of memory");
+}
+
+/* Takes the meaning of schema=public.  A store that has worked never changes over: the other schema lacks its
+ * keys. */
+static void
+handle_schema(struct link *link, enum ending ending, const PGresult *result)
+{
+	char *schema = link->shared->uri.schema;
+
+	if (fail_unless_done(link, ending, result))
+		return;
+	if (PQntuples(result) != 1 || PQnfields(result) != 1) {
+		idem_postgres_fail(link, "the catalog returned an invalid result");
 		return;
 	}
-	link->greeted(link);
+	if (link->shared->has_worked && !is_text(result, 0, schema)) {
+		idem_report(&link->shared->core.reporter, TROUBLE_SCHEMA,
+		            "%s: schema=public has meant \"%s\" so far, but Idem's tables were created in "
+		            "\"public\" or "
+		            "removed from it: undo that, or name the schema with the keys in the URI",
+		            link->base.server, schema);
+		idem_postgres_fail(link, "schema=public has changed its meaning");
+		return;
+	}
+	(void)snprintf(schema, SCHEMA_MAX + 1, "%s", is_text(result, 0, "public") ? "public" : "idem");
+	greet(link);
 }
 
 /* Reports a change of the system identifier, which only a primary and its standbys share. */
@@ -137,6 +180,7 @@ idem_postgres_link_mark_up(struct link *link)
 		memcpy(link->shared->newest_server, link->base.server, SERVER_NAME_MAX);
 	}
 	link->limit_waited_ms = 0;
+	link->shared->has_worked = true;
 	if (link->by_name)
 		idem_connection_follow(&link->base, PQhost(link->conn));
 	idem_connection_mark_up(&link->base);
@@ -262,8 +306,11 @@ handle_connect(void *data, struct reached *reached)
 	}
 	(void)PQsetNoticeReceiver(made, handle_notice, link);
 	link->base.state = CONNECTION_GREETING;
-	if (PQsetnonblocking(made, 1) != 0 ||
-	    idem_postgres_send(link, handle_greeting, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
+	if (PQsetnonblocking(made, 1) != 0)
+		idem_postgres_fail(link, "out of memory");
+	else if (!link->shared->uri.names_public)
+		greet(link);
+	else if (idem_postgres_send(link, handle_schema, ASK_SCHEMA, 0, NULL) != IDEM_OK)
 		idem_postgres_fail(link, "out of memory");
 }
 
@@ -353,7 +400,7 @@ ignore_answer(struct link *link, enum ending ending, const PGresult *result)
 
 /* A statement that is running serves as well.  If none can be sent, the link fails by itself. */
 static void
-ping(struct connection *connection)
+send_ping(struct connection *connection)
 {
 	struct link *link = (struct link *)connection;
 
@@ -366,7 +413,7 @@ static const struct connection_ops ops = {.dial = dial,
                                           .time_is_over = handle_timeout,
                                           .drop = drop,
                                           .is_busy = is_busy,
-                                          .ping = ping};
+                                          .ping = send_ping};
 
 void
 idem_postgres_link_init(struct link *link, struct postgres_shared *shared, const struct connection_user *user,

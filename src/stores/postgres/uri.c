@@ -64,6 +64,7 @@ take_schema(struct parse *parse, const char *value, size_t len)
 		             "use 1 to 63 lowercase letters, digits or \"_\", and do not start with a digit");
 	memcpy(parse->uri->schema, value, len);
 	parse->uri->schema[len] = '\0';
+	parse->uri->names_public = strcmp(parse->uri->schema, "public") == 0;
 	return IDEM_OK;
 }
 
@@ -264,7 +265,7 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 {
 	struct parse parse = {.uri = uri, .why = why, .cap = cap};
 	const char *mistake = idem_address_mistake(postgres_options, text);
-	const char *scheme = idem_scheme_find(postgres_schemes, text);
+	const char *scheme = idem_scheme_find(postgres_schemes, text), *known;
 	char *query;
 	int rc = IDEM_OK;
 
@@ -273,11 +274,13 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
 		return wrong(&parse, "an error", mistake);
-	uri->conninfo_len = strlen(postgres_schemes[0]) + strlen(text + strlen(scheme));
+	known = strncmp(text, "postgres:", strlen("postgres:")) == 0 ? scheme
+	                                                             : "postgresql://"; /* to libpq */
+	uri->conninfo_len = strlen(known) + strlen(text + strlen(scheme));
 	uri->conninfo = malloc(uri->conninfo_len + 1);
 	if (uri->conninfo == NULL)
 		return IDEM_E_NOMEM;
-	(void)stpcpy(stpcpy(uri->conninfo, postgres_schemes[0]), text + strlen(scheme));
+	(void)stpcpy(stpcpy(uri->conninfo, known), text + strlen(scheme));
 	query = strchr(uri->conninfo, '?');
 	if (query != NULL)
 		rc = take_options(&parse, query + 1);
