@@ -2,6 +2,7 @@
 "use strict";
 const { join } = require("node:path");
 const { checkFiles, loadAddon } = require("./addons");
+const { listAuthorities } = require("./authorities");
 
 /**
  * Gets the driver's messages, a report of the store, or null if messages were lost. Never called from inside send().
@@ -90,6 +91,17 @@ function withReservation(addon) {
   return Object.setPrototypeOf(own, addon);
 }
 
+/** @type {(addon: any, usesTls: boolean) => Binding} The addon's open() and init() also take the authorities to trust. */
+function withAuthorities(addon, usesTls) {
+  const list = () => (usesTls ? listAuthorities().join("\n") : "");
+  /** @type {Pick<Binding, "open" | "init">} */
+  const own = {
+    open: (...words) => addon.open(...words, list()),
+    init: (...words) => addon.init(...words, list()),
+  };
+  return Object.setPrototypeOf(own, addon);
+}
+
 /** @param {string} uri */
 const isPostgres = (uri) => /^(postgres|postgis|postgresql(\+\w+)?):/.test(uri);
 
@@ -105,11 +117,11 @@ function choose(uri) {
   if (addon.lacksLocks && uri.startsWith("memory:")) return loadWasm(uri, NO_LOCKS);
   if (addon.lacksLocks && uri.startsWith("lmdb:"))
     throw new Error(`LMDB does not work here, because ${NO_LOCKS.cause}: ${NO_LOCKS.fix}.`);
-  if (uri.startsWith("lmdb:")) return withReservation(addon);
-  if (!isPostgres(uri)) return addon;
+  if (uri.startsWith("lmdb:")) return withReservation(withAuthorities(addon, false));
+  if (!isPostgres(uri)) return withAuthorities(addon, /^(rediss|valkeys)\b/.test(uri));
 
   const withLibpq = loadAddon("idem-postgres");
-  if (!("cause" in withLibpq)) return withLibpq;
+  if (!("cause" in withLibpq)) return withAuthorities(withLibpq, true);
   if (withLibpq.cause.includes("has no addon")) return loadWasm(uri, withLibpq);
   return loadWasm(uri, { ...withLibpq, cause: `${withLibpq.cause}. ${NEEDS_LIBPQ}` });
 }

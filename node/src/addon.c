@@ -29,6 +29,7 @@ struct engine {
 	/* Opening, which blocks, in Node's pool of threads. */
 	napi_async_work work;
 	char *uri;
+	struct host_trust trust;
 	const char *kind;
 	bool encrypted;
 	int status;
@@ -144,6 +145,7 @@ open_store(napi_env env, void *data)
 	engine->encrypted = uri.key_file != NULL;
 	options.store_timeout_ms = uri.timeout_ms;
 	idem_uri_free(&uri);
+	idem_host_trust = engine->trust;
 	engine->status = idem_open(engine->uri, &options, &engine->idem, engine->why, sizeof engine->why);
 	if (engine->status != IDEM_OK)
 		return;
@@ -251,7 +253,7 @@ finish_opening(napi_env env, napi_status status, void *data)
 static napi_value
 js_open(napi_env env, napi_callback_info info)
 {
-	napi_value args[2], name, promise;
+	napi_value args[3], name, promise;
 	struct engine *engine = malloc(sizeof *engine);
 
 	if (engine == NULL)
@@ -260,8 +262,8 @@ js_open(napi_env env, napi_callback_info info)
 	                          .drain_poll.fire = poll_drain,
 	                          .stop.run = stop_channel,
 	                          .users = 1};
-	if (!OK(napi_get_cb_info(env, info, &(size_t){2}, args, NULL, NULL)) ||
-	    !copy_text(env, args[0], &engine->uri) ||
+	if (!OK(napi_get_cb_info(env, info, &(size_t){3}, args, NULL, NULL)) ||
+	    !copy_text(env, args[0], &engine->uri) || !read_trust(env, args[2], &engine->trust) ||
 	    !OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) ||
 	    !OK(napi_create_threadsafe_function(env, args[1], NULL, name, 0, 1, engine, drop_user, engine,
 	                                        unpack, &engine->receive))) {

@@ -6,6 +6,8 @@
 #include <node_api.h>
 #include <stdlib.h>
 
+#include "../../src/stores/server/trust.h"
+
 #define OK(call) ((call) == napi_ok)
 
 static inline napi_value
@@ -28,6 +30,9 @@ copy_text(napi_env env, napi_value string, char **ret_text)
 
 /* init.c */
 napi_value js_init(napi_env env, napi_callback_info info);
+
+/* trust.c.  authorities is a string of PEM certificates.  If it is empty, *ret_trust stays as it is. */
+bool read_trust(napi_env env, napi_value authorities, struct host_trust *ret_trust);
 
 /* summary.c */
 napi_value js_begin_summary(napi_env env, napi_callback_info info);

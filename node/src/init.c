@@ -6,6 +6,7 @@
 
 struct init_work {
 	struct schema_task task;
+	struct host_trust trust;
 	napi_async_work work;
 	napi_deferred deferred;
 };
@@ -16,6 +17,7 @@ run(napi_env env, void *data)
 	struct init_work *init = data;
 
 	(void)env;
+	idem_host_trust = init->trust;
 	run_schema_task(&init->task);
 }
 
@@ -47,14 +49,15 @@ napi_value
 js_init(napi_env env, napi_callback_info info)
 {
 	struct init_work *init = calloc(1, sizeof *init);
-	napi_value args[4], name, promise;
+	napi_value args[5], name, promise;
 
 	if (init == NULL)
 		return fail(env);
-	if (OK(napi_get_cb_info(env, info, &(size_t){4}, args, NULL, NULL)) &&
+	if (OK(napi_get_cb_info(env, info, &(size_t){5}, args, NULL, NULL)) &&
 	    copy_text(env, args[0], &init->task.uri) && copy_text(env, args[1], &init->task.role) &&
 	    OK(napi_get_value_bool(env, args[2], &init->task.print)) &&
 	    OK(napi_get_value_bool(env, args[3], &init->task.upgrade)) &&
+	    read_trust(env, args[4], &init->trust) &&
 	    OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) &&
 	    OK(napi_create_promise(env, &init->deferred, &promise)) &&
 	    OK(napi_create_async_work(env, NULL, name, run, finish, init, &init->work)) &&

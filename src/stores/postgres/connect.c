@@ -337,6 +337,30 @@ cut(struct race *race, size_t part)
 	}
 }
 
+static bool
+has_setting(const PQconninfoOption *settings, const char *name, const char *value)
+{
+	const char *found = idem_postgres_find_setting(settings, name)->val;
+
+	return strcmp(found != NULL ? found : "", value) == 0;
+}
+
+/*
+ * Returns the file of the host's authorities if it applies, or NULL.  Anybody can get a certificate from a
+ * public authority, so it never applies to verify-ca.  libpq 15 does not know "system", and leaves its
+ * default mode.
+ */
+static const char *
+choose_authorities(const struct host_trust *trust, const PQconninfoOption *settings)
+{
+	bool checks_name = has_setting(settings, "sslmode", "verify-full");
+
+	if (has_setting(settings, "sslrootcert", "system"))
+		return checks_name || has_setting(settings, "sslmode", "prefer") ? trust->file : NULL;
+	return checks_name && has_setting(settings, "sslrootcert", "") && !trust->has_libpq_file ? trust->file
+	                                                                                         : NULL;
+}
+
 /* Takes the settings over. */
 static struct race *
 new_race(const struct postgres_uri *uri, PQconninfoOption *settings, uint64_t timeout_ms,
@@ -361,6 +385,8 @@ new_race(const struct postgres_uri *uri, PQconninfoOption *settings, uint64_t ti
 		race->hosts[i].login =
 			(struct login){.conninfo = race->conninfo,
 		                       .password = race->password,
+		                       .authorities = choose_authorities(&uri->trust, settings),
+		                       .may_trust_system = has_setting(settings, "sslrootcert", "system"),
 		                       .has_address = address != NULL && address[0] != '\0',
 		                       .only_host = count == 1,
 		                       .timeout_ms = timeout_ms,

@@ -170,6 +170,8 @@ start(const struct login *login, const char *session_attrs)
 	                                   {"port", login->parts[PART_PORT]},
 	                                   {"password", login->password},
 	                                   {"target_session_attrs", session_attrs},
+	                                   {"sslrootcert", login->authorities},
+	                                   {"sslmode", login->authorities != NULL ? "verify-full" : NULL},
 	                                   {"client_encoding", "UTF8"},
 	                                   {NULL, NULL}};
 	const char *names[sizeof settings / sizeof *settings], *values[sizeof settings / sizeof *settings];

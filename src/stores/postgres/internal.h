@@ -108,6 +108,8 @@ struct login {
 	const char *conninfo;
 	const char *parts[PARTS]; /* each overrides the URI, unless it is NULL */
 	const char *password;     /* overrides the URI, unless it is empty */
+	const char *authorities;  /* if not NULL, this file and verify-full override the URI */
+	bool may_trust_system;    /* the URI has sslrootcert=system, so that is tried next */
 	bool has_address;         /* the URI sets hostaddr */
 	bool only_host;
 	uint64_t timeout_ms;       /* for a statement */

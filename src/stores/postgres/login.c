@@ -136,11 +136,37 @@ is_set(PGconn *conn, const char *name, const char *value)
 	return is;
 }
 
+/*
+ * Dials with the authorities of the host's language, and then with the system's: libpq takes only one source.
+ * If neither has the server's, or libpq 15 looks for a file named "system", the first failure is the one to
+ * report.
+ */
+static PGconn *
+dial(const struct login *login, const char *session_attrs, char *why, size_t cap)
+{
+	PGconn *conn = idem_postgres_dial(login, session_attrs, why, cap), *second;
+	struct login with_system = *login;
+	char second_why[WHY_MAX] = "";
+
+	if (PQstatus(conn) == CONNECTION_OK || login->authorities == NULL || !login->may_trust_system ||
+	    strstr(why, "certificate verify failed") == NULL)
+		return conn;
+	with_system.authorities = "system";
+	second = idem_postgres_dial(&with_system, session_attrs, second_why, sizeof second_why);
+	if (strstr(second_why, "certificate") != NULL) {
+		PQfinish(second);
+		return conn;
+	}
+	PQfinish(conn);
+	(void)snprintf(why, cap, "%s", second_why);
+	return second;
+}
+
 void
 idem_postgres_login(const struct login *login, struct reached *ret)
 {
 	char why[WHY_MAX] = "";
-	PGconn *conn = idem_postgres_dial(login, NULL, why, sizeof why);
+	PGconn *conn = dial(login, NULL, why, sizeof why);
 	bool must_write = is_set(conn, "target_session_attrs", "read-write") ||
 	                  is_set(conn, "target_session_attrs", "primary");
 	struct facts facts = {0};
@@ -149,7 +175,7 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	/* libpq believes what it is told at login, and a pooler repeats that long after a promotion. */
 	if (PQstatus(conn) != CONNECTION_OK && seems_read_only(conn)) {
 		PQfinish(conn);
-		conn = idem_postgres_dial(login, "any", why, sizeof why);
+		conn = dial(login, "any", why, sizeof why);
 	}
 	*ret = (struct reached){.unheard = true};
 	until_ms = idem_postgres_read_clock_ms() + login->timeout_ms;

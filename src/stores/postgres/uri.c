@@ -269,7 +269,7 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 	char *query;
 	int rc = IDEM_OK;
 
-	*uri = (struct postgres_uri){.schema = "idem", .connections = 2};
+	*uri = (struct postgres_uri){.schema = "idem", .connections = 2, .trust = idem_host_trust};
 	if (scheme == NULL)
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)

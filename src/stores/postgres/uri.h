@@ -5,6 +5,7 @@
 #include <limits.h>
 
 #include "../server/store.h"
+#include "../server/trust.h"
 
 /* PostgreSQL's own limit to a name. */
 #define SCHEMA_MAX 63
@@ -33,6 +34,7 @@ struct postgres_uri {
 	char schema[SCHEMA_MAX + 1];
 	bool names_public; /* so the schema depends on the server: see ASK_SCHEMA */
 	unsigned connections;
+	struct host_trust trust;
 	uint64_t connect_timeout_ms;  /* 0: not given */
 	bool has_bad_connect_timeout; /* each attempt to connect reports that */
 	char password_file[PATH_MAX]; /* "": there is none */

@@ -10,5 +10,6 @@ server_sources = files(
   'resolve.c',
   'store.c',
   'thaw.c',
+  'trust.c',
   'watch.c',
 )

@@ -3,6 +3,7 @@
  * files follow from the bottom up, and each uses only those before it.
  *
  *   password.c    reads a password from a file
+ *   trust.c       holds the certificate authorities of the host's language
  *   resolve.c     resolves a host's name without blocking
  *   watch.c       finds the watches that wait for a cell
  *   condition.c   tells the hosting program of lost keys

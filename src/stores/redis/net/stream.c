@@ -10,6 +10,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
+#include "../../server/trust.h"
 #include "net.h"
 
 /* Keepalive detects a dead peer after about 30 seconds, even on an idle connection. */
@@ -121,7 +122,9 @@ load_certificates(SSL_CTX *tls, const struct redis_uri *uri, char *why, size_t c
 	if (uri->ca != NULL)
 		fine = SSL_CTX_load_verify_locations(tls, uri->ca, NULL);
 	else if (uri->verify != VERIFY_NONE)
-		fine = SSL_CTX_set_default_verify_paths(tls);
+		fine = SSL_CTX_set_default_verify_paths(tls) == 1 &&
+		       (idem_host_trust.file == NULL ||
+		        SSL_CTX_load_verify_locations(tls, idem_host_trust.file, NULL) == 1);
 	if (fine != 1)
 		return idem_say(why, cap, IDEM_E_INVALID, "cannot use the certificates in ca=%s: %s",
 		                uri->ca != NULL ? uri->ca : "(the system's)", describe_tls_error());
