@@ -80,7 +80,7 @@ struct idem_guard_env {
 
 	/*
 	 * How long a store operation may take, repetitions included; > 0.  One that is still unanswered then
-	 * fails with IDEM_E_INDOUBT.
+	 * fails with IDEM_E_INDOUBT.  While a Redis or PostgreSQL store is opening, this time has not begun.
 	 */
 	uint64_t store_timeout_ms;
 

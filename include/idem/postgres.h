@@ -55,10 +55,10 @@ struct idem_postgres_options {
 	 *   schema=NAME     the schema's name; the default is "idem"
 	 *
 	 * The store contacts all hosts in parallel, and uses the writable one that was promoted last.  Unless
-	 * the URI sets them, target_session_attrs is read-write, connect_timeout is 2, and tcp_user_timeout
-	 * is the store's timeout.  Connections follow a host name when its address changes.  They also follow
-	 * a proxy that begins to lead to another server, which a brief connection checks each minute.  After
-	 * a refused password, the pause between attempts doubles from 1 to 30 seconds.
+	 * the URI sets them, target_session_attrs is read-write, connect_timeout is 2 for each address, and
+	 * tcp_user_timeout is the store's timeout.  Connections follow a host name when its address changes.
+	 * They also follow a proxy that begins to lead to another server, which a brief connection checks
+	 * each minute.  After a refused password, the pause between attempts doubles from 1 to 30 seconds.
 	 *
 	 * The options timeout and key_file are refused here: for those, open the store with idem/open.h.
 	 * The URI is read only during the call.
@@ -92,6 +92,8 @@ struct idem_postgres_options {
 /*
  * Opens a store.  The server need not be reachable: the store connects and reconnects in the background.
  * Without a connection, cas() ends with IDEM_E_UNAVAILABLE, but it waits for the first attempt to connect.
+ * That attempt may take 10 seconds, or the URI's connect_timeout, and timeout_ms begins after it.  The same
+ * holds when the process has been frozen for two seconds, and its connections no longer answer.
  *
  * Returns IDEM_OK; IDEM_E_INVALID if there is no loop or the URI is invalid; or IDEM_E_NOMEM.  The shared
  * library loads a plugin for PostgreSQL.  It returns IDEM_E_UNAVAILABLE if that is not installed, and

@@ -62,7 +62,8 @@ struct idem_redis_options {
 	 *   wait_replicas=N,MS    a write is acknowledged once N replicas have it, and is in doubt after
 	 *                         MS milliseconds; MS must be below the timeout
 	 *   connections=N         1 to 16 for each open store and server; the default is 2
-	 *   evicting=warn|refuse  unless the policy is known to be noeviction, "refuse" refuses new keys
+	 *   connect_timeout=N     the seconds for which calls wait for the first connection; the default is
+	 * 10 evicting=warn|refuse  unless the policy is known to be noeviction, "refuse" refuses new keys
 	 *                         from 90 % of maxmemory on, or if INFO does not show the memory
 	 *   batch=auto|on|off     "off" never puts several keys into one script.  "auto", the default, does
 	 *                         where that is shown to be safe.  "on" also trusts that the server's default
@@ -110,6 +111,8 @@ struct idem_redis_options {
 /*
  * Opens a store.  The server need not be reachable: the store connects and reconnects in the background.
  * Without a connection, cas() ends with IDEM_E_UNAVAILABLE, but it waits for the first attempt to connect.
+ * That attempt may take connect_timeout, and timeout_ms begins after it.  The same holds when the process has
+ * been frozen for two seconds, and its connections no longer answer.
  *
  * Returns IDEM_OK; IDEM_E_INVALID if there is no loop, the URI is invalid, or a file that it names cannot be
  * used; IDEM_E_NOMEM; IDEM_E_RANDOM; or IDEM_E_SYSTEM if no descriptor is left.  The shared library loads a

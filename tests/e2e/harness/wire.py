@@ -17,6 +17,7 @@ class Wire:
         self.delay = delay
         self.is_awake = threading.Event()  # while it is clear, everything that is said waits
         self.is_awake.set()
+        self.waking = None
         self.clients = []
         self.forgotten = set()
         self.left = None  # how many bytes the server may still say, before its connection breaks
@@ -30,6 +31,11 @@ class Wire:
         except OSError:
             pass
         self.listener.close()
+
+    def sleep(self, seconds):
+        """As a server that wakes from zero: it is silent until so long after the next connection has come."""
+        self.is_awake.clear()
+        self.waking = threading.Timer(seconds, self.is_awake.set)
 
     def forget_connections(self):
         """As a NAT gateway does: from now on, all that is said on today's connections is lost, and neither side is told."""
@@ -48,6 +54,9 @@ class Wire:
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.clients.append(client)
+            if self.waking is not None:
+                self.waking.start()
+                self.waking = None
             self._pass_on(client, server, False)
             self._pass_on(server, client, True)
 
