@@ -10,7 +10,7 @@
 #include "../counters/counters.h"
 #include "../../src/stores/doubts.h"
 #include "../../src/stores/open.h"
-#include "../../src/stores/opening.h"
+#include "../../src/stores/on_server.h"
 
 
 /* Why a store cannot be used, in one sentence. */

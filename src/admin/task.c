@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "../base/container.h"
-#include "../stores/opening.h"
+#include "../stores/on_server.h"
 #include "resolve.h"
 
 /* A listing answers after this time with what it has. */

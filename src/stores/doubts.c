@@ -5,21 +5,8 @@
 
 #include <idem/encryption.h>
 
-#include "kinds.h"
 #include "lmdb/gateway.h"
 #include "server/store.h"
-
-/* A server's store may be in a plugin, so this file uses only its data.  Returns NULL for other stores. */
-static struct server_store *
-find_server_store(struct idem_store *store)
-{
-	struct idem_store *inner = idem_store_unwrap(store);
-
-	for (const struct store_kind *kind = idem_kinds; kind->name != NULL; kind++)
-		if (kind->on_server && strcmp(kind->name, inner->ops->name) == 0)
-			return (struct server_store *)inner;
-	return NULL;
-}
 
 void
 idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan)
@@ -32,7 +19,7 @@ idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan)
 const char *
 idem_doubt_index_advice(struct idem_store *store)
 {
-	const struct server_store *core = find_server_store(store);
+	const struct server_store *core = idem_store_find_server(store);
 
 	if (core == NULL ||
 	    (core->index.state == INDEX_COMPLETE && !core->index.missed && !core->index.sent_missed))
@@ -48,7 +35,7 @@ idem_doubt_index_advice(struct idem_store *store)
 bool
 idem_doubt_index_is_denied(struct idem_store *store)
 {
-	const struct server_store *core = find_server_store(store);
+	const struct server_store *core = idem_store_find_server(store);
 
 	return core != NULL && core->index.state == INDEX_DENIED;
 }
@@ -56,7 +43,7 @@ idem_doubt_index_is_denied(struct idem_store *store)
 void
 idem_doubt_index_set_role(struct idem_store *store, enum index_role role)
 {
-	struct server_store *core = find_server_store(store);
+	struct server_store *core = idem_store_find_server(store);
 
 	if (role >= INDEX_GATEWAY)
 		idem_lmdb_serve_gateway(idem_store_unwrap(store));

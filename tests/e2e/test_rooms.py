@@ -73,7 +73,7 @@ def test_no_room_uses_one_above_it(folder, order):
 @pytest.mark.parametrize("layers", [["base"], ["formats", "base"], ["engine", "formats", "base"]], ids=lambda layers: layers[0])
 def test_the_lowest_layers_of_the_library_use_none_above_them(layers):
     allowed = {"engine/guard.c": {"stores/encryption/store.c"},  # an encrypted store hands out no claims
-               "engine/guard_op.c": {"stores/opening.h", "stores/opening.c"}}  # the timeout begins when the store is open
+               "engine/guard_op.c": {"stores/on_server.h", "stores/on_server.c"}}  # the timeout begins when the store is open
     assert {room(other) for file, used in uses("src").items() if room(file) == layers[0] for other in used - allowed.get(file, set())} == set(layers)
 
 

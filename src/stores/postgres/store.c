@@ -48,6 +48,7 @@ open_store(struct server_store *core, char *why, size_t cap)
 	idem_postgres_hints_init(&store->hints, store);
 	if (rc != IDEM_OK)
 		return rc;
+	core->schema = store->shared.uri.schema;
 	core->opening.limit_ms = store->shared.uri.connect_timeout_ms;
 	idem_postgres_pool_open(store);
 	idem_postgres_sweep_init(&store->sweep, store);

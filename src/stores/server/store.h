@@ -31,7 +31,7 @@
 #include <idem/store.h>
 
 #include "../../base/container.h"
-#include "../opening.h"
+#include "../on_server.h"
 #include "../report.h"
 #include "../rules.h"
 #include "index.h"
@@ -116,7 +116,8 @@ struct server_store {
 		struct idem_timer timer;
 		uint64_t at_ms, unix_ms; /* when the process was last seen running, by both clocks */
 	} awake;
-	bool retired; /* see retire.h */
+	const char *schema; /* the name of its SQL schema, or NULL */
+	bool retired;       /* see retire.h */
 	struct doubt_index index;
 	struct reporter reporter;
 	void (*observe)(void *data, enum idem_condition condition, uint64_t value); /* may be NULL */
@@ -210,7 +211,7 @@ idem_server_store_disarm(const struct server_store *core, struct idem_timer *tim
 	core->options.loop->ops->timer_stop(core->options.loop, timer);
 }
 
-/* ---- opening: see ../opening.h ---- */
+/* ---- opening: see ../on_server.h ---- */
 
 /* Returns when the latest opening has ended, or when it will end at the latest. */
 static inline uint64_t
