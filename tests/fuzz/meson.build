@@ -35,6 +35,8 @@ fuzzers = {
   'contract': [],
   'doctor': [],
   'doctor_redis': [],
+  'engine_json': [],
+  'engine_libpq': [],
   'envelope': [],
   'form': [],
   'gzip': [],
