@@ -1,20 +1,15 @@
 """Services behind the Node package, which `make npm` has built. Their programs are in tests/node/app."""
 import fcntl
 import functools
-import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 import zlib
 
-from . import level
-from .client import Http1
+from .application import Application
 from .gateway import BUILD, ROOT
-from .ports import free_port
-from .wait import wait_until
 
 APP = pathlib.Path(ROOT, "tests/node/app")
 PAGES = ("../README", "node", "nextjs", "frameworks", "node-operate", "jobs", "bullmq", "transactions")
@@ -57,54 +52,21 @@ def run_node(*words, timeout=300, for_sweep=False, **environment):
     return done.stdout
 
 
-class NodeService:
-    """config: see service.js."""
+# What the hosts' table means by these options.
+CALLBACKS = {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })",
+             "outcome": "({ status }) => (status === 500 ? 'unknown' : undefined)"}
+
+
+class NodeService(Application):
+    """config: see service.js. The form "wasm" is Express without the addon."""
 
     def __init__(self, directory, form, uri, program="service.js", environment=(), **config):
-        self.directory, self.port = pathlib.Path(tempfile.mkdtemp(dir=directory)), free_port()
-        self.config = {"form": form, "uri": uri, "port": self.port, "options": {}, "routes": {}, **config}
-        self.config["options"] = {**level.settings(), **self.config["options"]}
-        self.program, self.environment, self.process = APP / program, dict(environment), None
+        super().__init__(directory, form, uri, {**(WASM if form == "wasm" else {}), **dict(environment)}, **config)
+        self.program = APP / program
 
-    def start(self):
-        (self.directory / "log").unlink(missing_ok=True)
-        with open(self.directory / "log", "ab") as log:
-            self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "node", self.program, json.dumps(self.config)], cwd=self.directory,
-                                            env={**find_modules(self.config["form"] in SWEEP_FORMS), **self.environment}, stdout=log, stderr=log)
-        wait_until(lambda: self.said().count("ready\n") == self.config.get("workers", 1) or self.process.poll() is not None, 120, "the service")
-        assert self.process.poll() is None, self.said()
-        return self
+    @staticmethod
+    def spell(options):
+        return {re.sub("_(.)", lambda match: match[1].upper(), name): CALLBACKS.get(name, value) for name, value in options.items()}
 
-    def stop(self):
-        self.process.kill()
-        self.process.wait()
-
-    def said(self):
-        return (self.directory / "log").read_text(errors="replace")
-
-    def noted(self, name):
-        """The whole lines of "ledger", "ended", "outer", "stopping", "events" or "warnings"."""
-        path = self.directory / name
-        return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
-
-    def warnings(self):
-        return {warning["code"] for warning in self.noted("warnings")}
-
-    def count(self):
-        return len(self.noted("ledger"))
-
-    def open(self):
-        (self.directory / "gate").touch()
-
-    def forget(self):
-        for name in ("gate", "ledger", "ended", "outer", "events", "warnings"):
-            (self.directory / name).unlink(missing_ok=True)
-
-    def send(self, target, key, caller="alice", headers=(), **more):
-        client = Http1(self.port, timeout=60)
-        client.send(target, key, headers=[("Authorization", caller), ("Content-Type", "application/json"), *headers], **more)
-        return client
-
-    def post(self, *what, **more):
-        with self.send(*what, **more) as client:
-            return client.read()
+    def prepare(self):
+        return ["node", self.program], find_modules(self.config["form"] in SWEEP_FORMS)

@@ -1,4 +1,4 @@
-"""One table of scenarios for the nginx module, the libmicrohttpd adapter and the Node package, alone and on one shared store."""
+"""One table of scenarios for the nginx module, the libmicrohttpd adapter and each language's package, alone and on one shared store."""
 import dataclasses
 import gzip
 import itertools
@@ -9,10 +9,11 @@ import uuid
 import pytest
 
 from harness import level
+from harness.application import Application
 from harness.client import Http1, request
 from harness.embedded import Service
 from harness.idem import Store, uri
-from harness.node import SWEEP_FORMS, WASM, NodeService
+from harness.languages import LANGUAGES, find_language, list_forms
 from harness.outcomes import describe
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
@@ -38,20 +39,20 @@ PROFILES = {
     "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
     "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
 }
-NODE_PROFILES = {
-    "strict": {"hideHeaders": ["X-Secret"], "maxResponse": "1k"},
-    "lax": {"required": False, "inDoubt": "retry", "docsUrl": DOCS, "conflictStatus": 429, "retryAfter": "2500ms"},
-    "own lists": {"outcome": "({ status }) => (status === 500 ? 'unknown' : undefined)"},
+# For the packages of all languages, with the driver's names.
+PACKAGE_PROFILES = {
+    "strict": {"hide_headers": ["X-Secret"], "max_response": "1k"},
+    "lax": {"required": False, "in_doubt": "retry", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
+    "own lists": {"outcome": True},
     "no level": {},
     "level 0.4": {"defaults": "0.4"},
     "level 0.5": {"defaults": "0.5"},
-    "ask": {"ask": "({ headers }) => ({ status: +headers['x-status'], headers: { 'Idempotency-Outcome': headers['x-word'] ?? '' }, body: 'found' })"},
-    "ignore": {"contract": "draft", "fingerprintBody": "json", "ignore": ["/sign"]},
+    "ask": {"ask": True},
+    "ask strictly": {"ask": True, "ask_proof": "strict"},
+    "ignore": {"contract": "draft", "fingerprint_body": "json", "ignore": ["/sign"]},
     "late": {"timeout": "100ms"},
 }
-NODE_PROFILES["ask strictly"] = {**NODE_PROFILES["ask"], "askProof": "strict"}
-NODE_FORMS = {"memory": ["express4", "wasm"], "lmdb": ["fastify"], "redis": ["route"], "postgres": ["express5"]}[STORE]
-OTHER_FORMS = ["fetch", "hono", "koa"]  # before the sweep, only over the memory store
+FIRST_FORMS, OTHER_FORMS = list_forms(STORE)
 LEVELS = ("level 0.4", "level 0.5")
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
 OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
@@ -76,14 +77,14 @@ class Step:
 class Scenario:
     """script is the query, which both backends obey. The first step goes to one host, and the rest to the other.
 
-    only names the hosts that behave so, if the others do not. but names the forms of Node that do not.
+    only names the hosts that behave so, if the others do not. but names the forms of packages that do not.
     """
     name: str
     script: str
     steps: list
     executions: int
     profile: str | tuple = "strict"
-    only: str = "module adapter node"
+    only: str = "module adapter package"
     but: tuple = ()
     level: str = None  # the harness's, if the scenario holds only there
 
@@ -177,13 +178,13 @@ SCENARIOS = [
     Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
     Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
     Scenario("a lookup must say that it has found the execution", "status=504",
-             [Step("504"), asks(DOUBT, 200), asks("201 replayed", 201, "executed")], 1, "ask strictly", "module node"),
+             [Step("504"), asks(DOUBT, 200), asks("201 replayed", 201, "executed")], 1, "ask strictly", "module package"),
     Scenario("after a 500 the retry asks", "status=500",
-             [Step("500"), asks("500", 404, "not-executed"), asks("201 replayed", 201, "executed")], 2, "ask strictly", "module node"),
-    Scenario("a 500 that says that it was executed is replayed", f"status=500&{says('executed')}", [Step("500"), Step("500 replayed")], 1, "ask strictly", "module node"),
+             [Step("500"), asks("500", 404, "not-executed"), asks("201 replayed", 201, "executed")], 2, "ask strictly", "module package"),
+    Scenario("a 500 that says that it was executed is replayed", f"status=500&{says('executed')}", [Step("500"), Step("500 replayed")], 1, "ask strictly", "module package"),
     Scenario("a lookup that fails invites a retry", "status=504",
              [Step("504"), *(dataclasses.replace(asks(f"{ours} outcome-unknown", theirs, "unknown"), fields={"Retry-After": "1"})
-                             for theirs, ours in ((500, 502), (503, 502), (429, 502), (504, 504), (409, 409)))], 1, "ask strictly", "module node"),
+                             for theirs, ours in ((500, 502), (503, 502), (429, 502), (504, 504), (409, 409)))], 1, "ask strictly", "module package"),
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
 
     Scenario("a form's field can be ignored", "status=201",
@@ -216,28 +217,28 @@ SCENARIOS = [
     Scenario("a refusal names a key's two lines, unless a Request has joined them", "status=201",
              [Step("400 key-invalid", headers=(ALICE, ("Idempotency-Key", "2")), detail="more than once")], 0, but=("fetch", "hono")),
     Scenario("a ledger's outage keeps the doubt", "status=504",
-             [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module node"),
+             [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module package"),
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
     Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module", level="off"),
     Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module", level="0.5"),
     *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", only, level=at)
-      for status in (404, 500) for only, at in (("adapter", None), ("node", "off"))),
-    *(Scenario(f"Node takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "node", level="0.5")
+      for status in (404, 500) for only, at in (("adapter", None), ("package", "off"))),
+    *(Scenario(f"a package takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "package", level="0.5")
       for status in (404, 500)),
     Scenario("a late response is recorded; the adapter has no timeout", "status=201&gate=1&text=late",
-             [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module node"),
+             [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module package"),
     Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, LEVELS, "module"),
-    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, LEVELS, "adapter node"),
+    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, LEVELS, "adapter package"),
     Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, LEVELS, "module"),
-    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), resumes("1", None)], 1, "level 0.4", "node"),
-    Scenario("Node refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, LEVELS, "node"),
+    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), resumes("1", None)], 1, "level 0.4", "package"),
+    Scenario("a package refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, LEVELS, "package"),
     Scenario("the others give them one scope", "status=201", [Step("201", headers=()), Step("201 replayed", headers=())], 1, "level 0.4", "module adapter"),
-    Scenario("Node replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, LEVELS, "node"),
+    Scenario("a package replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, LEVELS, "package"),
     Scenario("the others replay it", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": "sid=1"})], 1, "level 0.4", "module adapter"),
     Scenario("the adapter has the statuses of 0.1", "status=503", [Step("503")] * 2, 2, "no level", "adapter"),
     Scenario("the module passes a 408 on", "status=408", [Step("408"), Step(DOUBT)], 1, "no level", "module"),
-    Scenario("Node replaces a 408, as at level 0.4", "status=408", [Step("504 outcome-unknown")], 1, "no level", "node"),
-    Scenario("Node resumes, as at level 0.4", STREAM, [Step("200"), resumes("1", EVENTS[1])], 1, "no level", "node"),
+    Scenario("a package replaces a 408, as at level 0.4", "status=408", [Step("504 outcome-unknown")], 1, "no level", "package"),
+    Scenario("a package resumes, as at level 0.4", STREAM, [Step("200"), resumes("1", EVENTS[1])], 1, "no level", "package"),
     Scenario("the others replay a whole stream", STREAM, [Step("200"), resumes("1", None)], 1, "no level", "module adapter"),
 ]
 
@@ -255,13 +256,13 @@ class Hosts:
 
     def shut(self):
         self.tally.gates.clear()
-        if isinstance(self.adapter, NodeService):
+        if isinstance(self.adapter, Application):
             (self.adapter.directory / "gate").unlink()
 
 
 @pytest.fixture
 def hosts(guarded, tally, tmp_path):
-    """With a form, the Node package takes the adapter's place."""
+    """With a form, a language's package takes the adapter's place."""
     services = []
 
     def start(directives="", server="", form=None, rules=1, **settings):
@@ -269,8 +270,8 @@ def hosts(guarded, tally, tmp_path):
         gateway = guarded("idempotency_wait 0; proxy_http_version 1.1;" + directives, server + ledger)
         store = "memory:" if STORE == "memory" else uri(gateway)
         if form:
-            services.append(NodeService(tmp_path, form, store + ("&timeout=10s" if "?" in store else ""), options={"wait": 0, **settings},
-                                        environment=WASM if form == "wasm" else {}))
+            application = LANGUAGES[find_language(form)].application
+            services.append(application(tmp_path, form, store + ("&timeout=10s" if "?" in store else ""), options={"wait": 0, **settings}))
         else:
             services.append(Service(tmp_path, "threads", store, wait_ms=0, **({"rules": rules} if rules else {}), **settings))
         return Hosts(gateway, services[-1].start(), tally)
@@ -280,13 +281,16 @@ def hosts(guarded, tally, tmp_path):
         service.stop()
 
 
-def with_node(*forms, in_sweep=()):
+def with_packages(*forms, in_sweep=()):
     return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms),
                                             *(pytest.param(form, marks=pytest.mark.sweep) for form in in_sweep)])
 
 
 def start_profile(hosts, profile, form):
-    return hosts(PROFILES[profile][0], form=form, **(NODE_PROFILES[profile] if form else PROFILES[profile][1]))
+    directives, settings = PROFILES[profile]
+    if form:
+        settings = LANGUAGES[find_language(form)].application.spell(PACKAGE_PROFILES[profile])
+    return hosts(directives, form=form, **settings)
 
 
 def play(scenario, hosts, pair):
@@ -309,10 +313,10 @@ def play(scenario, hosts, pair):
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("profile", [pytest.param(name, marks=pytest.mark.level("off" if name == "no level" else level.DEFAULT)) for name in PROFILES])
-@with_node(*NODE_FORMS, *OTHER_FORMS * (STORE == "memory"), in_sweep=SWEEP_FORMS + OTHER_FORMS * (STORE != "memory") + ["wasm"] * (STORE in ("redis", "postgres")))
+@with_packages(*FIRST_FORMS, in_sweep=OTHER_FORMS)
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
-    kinds = {"module": "module", "adapter": "node" if form else "adapter"}
+    kinds = {"module": "module", "adapter": "package" if form else "adapter"}
     results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS for pair in PAIRS
                if scenario.fits(profile, form) and all(kinds[host] in scenario.only for host in pair)}
     wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
@@ -333,7 +337,7 @@ def test_only_some_fields_of_a_form_can_count(hosts):
 
 @SHARED
 @pytest.mark.parametrize("mode", ["raw", "json"])
-@with_node("express5")
+@with_packages("express5")
 def test_a_form_that_was_recorded_whole_is_replayed(hosts, guarded, form, mode):
     """With "json", the record is the one that 0.6 makes in spite of ignore=."""
     both = start_profile(hosts, "ignore", form)
@@ -347,7 +351,7 @@ def test_a_form_that_was_recorded_whole_is_replayed(hosts, guarded, form, mode):
 
 @pytest.mark.each_store
 @pytest.mark.parametrize("first, second", PAIRS)
-@with_node(NODE_FORMS[0])
+@with_packages(FIRST_FORMS[0])
 def test_a_duplicate_is_told_when_to_come_again(hosts, key, first, second, form):
     both = start_profile(hosts, "lax", form)
     with Http1(getattr(both, first).port) as client:
@@ -360,7 +364,7 @@ def test_a_duplicate_is_told_when_to_come_again(hosts, key, first, second, form)
 
 
 @SHARED
-@with_node("express5")
+@with_packages("express5")
 def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_plants_a_record(hosts, tmp_path, form):
     signer = Signer("HS256")
     both = hosts(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};", form=form)
@@ -443,7 +447,7 @@ def test_the_node_package_replays_no_session_that_a_gateway_has_recorded(hosts, 
 
 @SHARED
 @pytest.mark.parametrize("length", [10, 2000], ids=["with its body", "without its body"])
-@with_node("express5")
+@with_packages("express5")
 def test_the_adapter_shows_nothing_of_a_record_whose_route_it_cannot_follow(hosts, tally, key, length, form):
     inner = f"location /inner {{ internal; auth_request /admit; proxy_pass http://127.0.0.1:{tally.port}; }}"
     both = hosts("idempotency_max_response 1k;", inner + "location = /admit { if ($http_x_ticket) { return 204; } return 403; }", form)
@@ -467,7 +471,7 @@ def test_the_adapter_leaves_out_what_is_not_meant_for_its_clients(hosts, key):
 
 
 @SHARED
-@with_node("express5")
+@with_packages("express5")
 def test_both_hosts_record_the_same_causes(hosts, form):
     both = hosts(form=form)
     for host, (script, cause) in itertools.product((both.module, both.adapter), [("status=503", "status-503"), (says("unknown"), "backend-said")]):
@@ -487,7 +491,7 @@ def test_behind_a_parser_the_node_package_compares_the_bytes_that_were_sent(host
 
 
 @SHARED
-@with_node("express5")
+@with_packages("express5")
 def test_a_switch_to_json_hides_no_record(hosts, key, form):
     both = hosts(form=form, **({"fingerprintBody": "json"} if form else {"json": 1}))
     assert [request(host, "/a", key, headers=[ALICE]).replayed for host in (both.module, both.adapter)] == [False, True]
