@@ -124,7 +124,7 @@ enum output_type {
  * that its language trusts, and answers with IN_READY or IN_ENDED.  OUT_SECURE then shakes hands on a socket.
  * If there are names, the certificate must have one of them, each of which may be an address.
  *
- * A login has one host and port.  Unless that is a Unix socket, "hostaddr" has the address.  The engine has
+ * A login has at most one host and port.  Unless that is a Unix socket, "hostaddr" has the address.  The engine has
  * read the variables, tries other addresses, limits the time, and asks whether the server can be written to.
  * If reach_ms is not 0, other addresses wait: fail with "ETIMEDOUT" unless TCP has connected by then.
  *

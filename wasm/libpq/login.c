@@ -132,7 +132,7 @@ choose_value(const PGconn *conn, const PQconninfoOption *option)
 		return conn->target->host;
 	if (strcmp(option->keyword, "hostaddr") == 0)
 		return conn->target->address;
-	if (strcmp(option->keyword, "port") == 0)
+	if (strcmp(option->keyword, "port") == 0 && option->val != NULL) /* or a service file may have it */
 		return conn->target->port;
 	if (option->val == NULL || !options_suit_driver(option->keyword))
 		return "";

@@ -297,6 +297,13 @@ find_variable(const char *name)
 	return (struct idem_bytes){0};
 }
 
+static bool
+uses_service(const PQconninfoOption *options)
+{
+	return options_suit_driver("service") &&
+	       (options_get(options, "service")[0] != '\0' || find_variable("PGSERVICE").len > 0);
+}
+
 static void
 read_variables(struct reading *reading)
 {
@@ -323,7 +330,9 @@ options_gather(const char *const *names, const char *const *values, char *why, s
 			read_uri(&reading, values[i]);
 		else
 			set_option(&reading, names[i], idem_bytes_of(values[i]), false);
-	read_variables(&reading);
+	/* A service file precedes the variables, and only the driver reads it. */
+	if (!uses_service(reading.options))
+		read_variables(&reading);
 	(void)snprintf(why, cap, "%s", reading.why);
 	return reading.options;
 }

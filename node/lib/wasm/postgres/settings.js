@@ -7,6 +7,7 @@ const { join } = require("node:path");
 /** @typedef {Record<string, string>} Settings */
 
 const IS_WINDOWS = process.platform === "win32";
+const DEFAULT_PORT = "5432";
 const TLS_VERSIONS = ["TLSv1.2", "TLSv1.3"];
 
 /** @type {Record<string, { values?: string[], valid?: RegExp }>} The options of libpq that a login honours. */
@@ -56,6 +57,7 @@ function completeSettings(settings) {
     throw new Error("sslrootcert=system needs sslmode=verify-full");
   settings.ssl_min_protocol_version ||= TLS_VERSIONS[0];
   settings.ssl_max_protocol_version ||= TLS_VERSIONS[1];
+  settings.port ||= DEFAULT_PORT;
   settings.user ||= userInfo().username;
   settings.dbname ||= settings.user;
 }
