@@ -2,7 +2,7 @@
 "use strict";
 const { OutgoingMessage } = require("node:http");
 const { toName, toScope } = require("./names");
-const { IdemError, warn } = require("./report");
+const { IdemError, warn, warnByRow } = require("./report");
 const { applyWhole, getHeaders } = require("./response");
 const { toResponse } = require("./result");
 const { COMMAND, REPLY } = require("./wire");
@@ -17,7 +17,12 @@ async function call(engine, command, write) {
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed");
   /** @type {import("./wire").Reply} */
   const { type, status, body } = await new Promise((receive) => {
-    const { channel, number } = engine.add({ receive, withdraw() {} });
+    const { unopened, lostBefore } = engine.settings.standIns;
+    const { channel, number } = engine.add({
+      receive,
+      withdraw() {},
+      findStandIn: (wasOpen) => (wasOpen ? lostBefore : unopened),
+    });
     channel.send(command, number, write);
   });
   if (type === REPLY.FAIL)
@@ -39,9 +44,9 @@ function request(engine, method, path, { query = {}, etag = "", body } = {}) {
   });
 }
 
-/** @param {unknown} scope */
-function spellScope(scope) {
-  const text = Buffer.from(toScope("scope", scope).name).toString();
+/** @type {(rules: import("./rules").Rules, scope: unknown) => string} */
+function spellScope(rules, scope) {
+  const text = rules.joinName("scope", toScope(rules, "scope", scope).name, true).toString();
   if (text === "") throw new TypeError("idem: the scope names nobody");
   return text;
 }
@@ -50,7 +55,7 @@ function spellScope(scope) {
 async function* listKeys(engine, filter = {}) {
   /** @type {Record<string, unknown>} */
   const query = { ...filter };
-  if ("scope" in filter) query.scope = spellScope(filter.scope);
+  if ("scope" in filter) query.scope = spellScope(engine.settings.rules, filter.scope);
   do {
     const { keys, next, warning } = await request(engine, "GET", "keys", { query });
     if (warning) warn(engine.settings, "store", `About this listing: ${warning}`);
@@ -61,12 +66,13 @@ async function* listKeys(engine, filter = {}) {
 
 /** @type {(engine: Engine, name: any) => Promise<Key | undefined>} */
 async function getKey(engine, name) {
+  const { rules } = engine.settings;
   try {
     if (typeof name === "string" && ID.test(name)) return await request(engine, "GET", `keys/${name}`);
-    const key = toName("key", name?.key);
+    const key = toName(rules, "key", name?.key);
     if (key === "") throw new TypeError("idem: name a key by its id of 64 digits, or by its scope and key");
-    const parts = name.step === undefined ? { key } : { parts: [key, toName("step", name.step)] };
-    return await request(engine, "POST", "keys/lookup", { body: { scope: spellScope(name.scope), ...parts } });
+    const parts = name.step === undefined ? { key } : { parts: [key, toName(rules, "step", name.step)] };
+    return await request(engine, "POST", "keys/lookup", { body: { scope: spellScope(rules, name.scope), ...parts } });
   } catch (error) {
     if (error instanceof IdemError && error.code === "no-such-key") return undefined;
     throw error;
@@ -95,14 +101,12 @@ async function resolveKey(engine, key, answer, query) {
   const { id, etag } = key;
   const body = answer === "not-executed" ? undefined : await spellResponse(engine, answer);
   await request(engine, body ? "PUT" : "DELETE", `keys/${id}`, { query, etag, body });
-  warn(engine.settings, "resolved", `resolve() has ${body ? "recorded a response for" : "released"} the key ${id}.`, {
-    id,
-  });
+  warnByRow(engine.settings, "RESOLVED", { subject: id, detail: body ? "recorded a response for" : "released", id });
 }
 
 /** @type {(engine: Engine) => Promise<import("..").Stats>} */
 async function getStats(engine) {
-  const store = { kind: engine.kind, up: !engine.isClosed };
+  const store = { kind: engine.settings.storeKind, up: !engine.isClosed };
   /** @param {Error} error */
   const noteFailure = ({ message }) => Object.assign(store, { up: false, error: message });
   let more;

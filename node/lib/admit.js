@@ -45,8 +45,11 @@ function mergeHead(res, reply, earlier) {
     const [name, value] = fields.slice(i - (i % 2));
     return /^set-cookie$/i.test(name) ? `cookie ${value.split("=")[0]}` : name.toLowerCase();
   };
-  const fresh = listFields(getHeaders(res), earlier)
-    .map((_, i, all) => nameAt(all, i))
+  /** @type {(fields: string[], i: number) => string} */
+  const lineAt = (fields, i) => `${nameAt(fields, i)}: ${fields[i | 1]}`;
+  const old = listFields(earlier).map((_, i, all) => lineAt(all, i));
+  const fresh = listFields(getHeaders(res))
+    .flatMap((_, i, all) => (old.includes(lineAt(all, i)) ? [] : nameAt(all, i)))
     .filter((name) => !ABOUT_BODY.test(name));
   if (!("stream" in res)) res.statusMessage = "";
   applyReply(res, { ...reply, fields: reply.fields.filter((_, i, all) => !fresh.includes(nameAt(all, i))) });

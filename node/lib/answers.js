@@ -53,7 +53,7 @@ function applyAnswer(reply, { status = reply.status, headers = {}, body }) {
   const bytes = own === undefined ? JSON.stringify(problem) : applyReturned(message, { status, body: own }).body;
   if (typeof bytes !== "string" && !isUint8Array(bytes)) throw new TypeError("idem: an answer cannot be a stream");
   setHeaders(message, headers);
-  return { ...reply, status, fields: listFields(getHeaders(message), new Map()), body: Buffer.from(bytes) };
+  return { ...reply, status, fields: listFields(getHeaders(message)), body: Buffer.from(bytes) };
 }
 
 /** @type {(settings: import("./options").Settings, reply: Reply) => Reply} The reply has the code of a problem. */

@@ -2,54 +2,20 @@
 "use strict";
 const { setImmediate } = require("node:timers");
 const { choose } = require("./binding");
-const { RESULTS } = require("./counters");
-const { publishWarning, warn } = require("./report");
-const { EMPTY, REPLY, Reader, Writer } = require("./wire");
+const { publishWarning, warn, warnByRow } = require("./report");
+const { REPLY, Reader, Writer } = require("./wire");
 
 const OUTBOX_BYTES = 64 * 1024;
 // So many commands go at once, so that the store works on them while JavaScript reads more requests.
 const BATCH = 32;
-/** @type {Omit<import("./wire").Reply, "number">} */
-const FAILURE = {
-  type: REPLY.FAIL,
-  attempt: 0,
-  outcome: undefined,
-  status: 0,
-  isRepeat: false,
-  kind: 0,
-  result: 0,
-  id: "",
-  code: "",
-  reason: "",
-  fields: [],
-  coding: "",
-  body: EMPTY,
-};
-// What a driver answers while its store is down. A store that cannot be opened has no driver.
-/** @type {Omit<import("./wire").Reply, "number">} */
-const UNAVAILABLE = {
-  ...FAILURE,
-  type: REPLY.REPLACE,
-  status: 503,
-  result: RESULTS.indexOf("store_error"),
-  code: "store-unavailable",
-  fields: ["Content-Type", "application/problem+json", "Content-Language", "en", "Retry-After", "1"],
-  body: Buffer.from(
-    JSON.stringify({
-      type: "urn:idem:problem:store-unavailable",
-      title: "Idempotency cannot be guaranteed at the moment",
-      status: 503,
-      detail:
-        "This attempt was not executed, because the store of keys cannot be opened. The service's log says why. " +
-        "Retry later with the same key.",
-      code: "store-unavailable",
-    }),
-  ),
-};
-// As IDEM_REPORT_NEW_STORE: a report with these words is no fault.
-const NEW_STORE = "there was no store, so a new, empty one was made";
 
-/** @typedef {{ receive(reply: import("./wire").Reply): void, withdraw(): void, giveUp?(): void }} Receiver */
+/**
+ * @typedef {object} Receiver
+ * @property {(reply: import("./wire").Reply) => void} receive
+ * @property {() => void} withdraw
+ * @property {() => void} [giveUp]
+ * @property {(wasOpen: boolean) => import("./wire").Reply} findStandIn Returns its last reply if there is no driver.
+ */
 /** @typedef {{ noteEnd(): void }} Owner Is told of the end of each of its exchanges. */
 
 /** @type {Set<Channel>} */
@@ -59,7 +25,6 @@ const stopAll = () => running.forEach((channel) => channel.stop());
 class Channel {
   /** @type {import("./binding").Binding | undefined} */
   binding;
-  isEncrypted = false;
   /** What the store has last said about a trouble. */
   lastReport = "";
   /** The number of engines that use it. */
@@ -90,7 +55,7 @@ class Channel {
     this.opened.catch((error) => {
       this.hasEnded = true;
       if (this.#active > 0) warn(this.settings, "store", `Requests and jobs are refused. ${error.message}`);
-      this.#answerAll(UNAVAILABLE);
+      this.#answerAll(false);
     });
   }
 
@@ -99,7 +64,7 @@ class Channel {
     if (typeof uri !== "string") throw uri;
     try {
       this.binding = choose(uri);
-      ({ handle: this.#handle, encrypted: this.isEncrypted } = await this.binding.open(uri, this.#receive));
+      this.#handle = (await this.binding.open(uri, this.#receive)).handle;
     } catch (error) {
       failToOpen(/** @type {Error} */ (error));
     }
@@ -107,19 +72,14 @@ class Channel {
     if (running.add(this).size === 1) process.on("exit", stopAll);
     this.#keepNodeRunning(this.#active > 0);
     this.flush();
-    this.#warnOfLimits(uri);
+    this.#warnOfLimits();
   }
 
-  /** @param {string} uri */
-  #warnOfLimits(uri) {
+  #warnOfLimits() {
     const whyWasm = this.binding?.whyWasm;
     if (whyWasm)
       warn(this.settings, "wasm", `Idem runs as WebAssembly, which needs more CPU than the addon, because ${whyWasm}.`);
-    if (!uri.startsWith("memory:")) return;
-    const message =
-      "A memory: store belongs to one process. Another process or worker thread, or a restart, executes a retry again. " +
-      "In production, use LMDB, Redis or PostgreSQL.";
-    warn(this.settings, "memory-store", message);
+    if (this.settings.storeKind === "memory") warnByRow(this.settings, "MEMORY_STORE");
   }
 
   /** @param {boolean} keepsAlive */
@@ -196,9 +156,10 @@ class Channel {
 
   /** @param {string} sentence */
   #report(sentence) {
-    if (sentence.includes(NEW_STORE)) return;
-    this.lastReport = sentence.replace(/\bidem init\b(?! STORE --)/, "npx idem-middleware init");
-    warn(this.settings, "store", this.lastReport);
+    const message = this.settings.rules.wordReport(sentence);
+    if (!message) return;
+    this.lastReport = message;
+    warn(this.settings, "store", message);
   }
 
   /** @param {import("./wire").Reply} reply */
@@ -229,7 +190,7 @@ class Channel {
   abandon() {
     this.stop();
     this.#whenAbandoned();
-    this.#answerAll(FAILURE);
+    this.#answerAll(true);
   }
 
   /** @param {Owner} owner Its exchanges end, and the keys of its running handlers are left in doubt. */
@@ -238,9 +199,10 @@ class Channel {
       if (this.#owners[number] === owner) exchange?.giveUp?.();
   }
 
-  /** @param {Omit<import("./wire").Reply, "number">} reply */
-  #answerAll(reply) {
-    this.#exchanges.forEach((_, number) => this.#dispatch({ ...reply, number }));
+  /** @param {boolean} wasOpen */
+  #answerAll(wasOpen) {
+    for (const [number, exchange] of this.#exchanges.entries())
+      if (exchange) this.#dispatch({ ...exchange.findStandIn(wasOpen), number });
   }
 
   #takeHandle() {

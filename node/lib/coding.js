@@ -1,10 +1,12 @@
-// Decodes a compressed record for a client that does not accept its coding.
+// Decodes a compressed record for a client that does not accept its coding, and a request's body for a contract.
 "use strict";
 const { promisify } = require("node:util");
 const zlib = require("node:zlib");
-const { warn } = require("./report");
+const { warnByRow } = require("./report");
 
 const DECODED_MAX = 32 * 1024 * 1024; // as IDEM_HTTP_DECODED_MAX
+const UNPACKED_MAX = 1024 * 1024; // as IDEM_ROUTE_JSON_MAX
+const unzip = promisify(zlib.unzip);
 const DECODERS = new Map([
   ["gzip", zlib.gunzip],
   ["deflate", zlib.inflate],
@@ -29,10 +31,20 @@ async function decode(settings, reply) {
   try {
     return { ...reply, body: await decodeBody(reply.coding, reply.body) };
   } catch (error) {
-    const message = "A replay keeps a coding that its client does not accept. Put compression before the guard.";
-    warn(settings, "not-decoded", message, { id: reply.id, error });
+    warnByRow(settings, "NOT_DECODED", { id: reply.id, error });
     return { ...reply, fields: [...reply.fields, "Content-Encoding", reply.coding] };
   }
 }
 
-module.exports = { decode, decodeBody };
+/**
+ * Returns undefined if the body is not compressed, is damaged or is too long. Its own bytes count then.
+ * @type {(coding: string | undefined, body: import("./exchange").Identity["body"]) => Promise<Buffer | undefined>}
+ */
+async function unpack(coding, body) {
+  if (!coding || /^identity$/i.test(coding) || !Array.isArray(body)) return undefined;
+  const packed = Buffer.concat(body.map((chunk) => (typeof chunk === "string" ? Buffer.from(chunk) : chunk)));
+  if (packed.length > UNPACKED_MAX) return undefined;
+  return unzip(packed, { maxOutputLength: UNPACKED_MAX }).catch(() => undefined);
+}
+
+module.exports = { decode, decodeBody, unpack };

@@ -3,12 +3,11 @@
 const { AsyncResource } = require("node:async_hooks");
 const cluster = require("node:cluster");
 const { clearTimeout, setTimeout } = require("node:timers");
-const { isPostgres } = require("./binding");
 const { expectBodies, startTapping } = require("./body");
 const { Channel } = require("./channel");
 const { Counters } = require("./counters");
 const { addUser, removeUser } = require("./lifetime");
-const { IdemError, warn } = require("./report");
+const { IdemError, refuse, warnByRow } = require("./report");
 const { expectVisitors, forgetVisitors } = require("./visitor");
 
 /** @typedef {import("./options").Settings} Settings */
@@ -19,48 +18,40 @@ const shared = new Map();
 /** @type {(uri: string | Error, settings: Settings) => Channel} A store must not keep its first request's context. */
 const openChannel = AsyncResource.bind((uri, settings) => new Channel(uri, settings));
 
-/** @param {string} uri */
-function findKind(uri) {
-  return isPostgres(uri) ? "postgres" : (/^(memory|lmdb):/.exec(uri)?.[1] ?? (uri && "redis"));
-}
-
 function mayHaveReplicas() {
   const { KUBERNETES_SERVICE_HOST, NODE_ENV } = process.env;
   return Boolean(KUBERNETES_SERVICE_HOST || NODE_ENV === "production" || Reflect.get(cluster, "isWorker"));
 }
 
+/** @type {(faults: Settings["faults"]) => string} Tells why the store may not be opened, if so. */
+const findFault = ({ store, replicas }) => store || (mayHaveReplicas() ? replicas : "");
+
 class Engine {
   counters = new Counters();
-  hasTransactions = false;
   /** @type {Map<string, string>} The source of the work, by the ids of recent jobs. */
   recentWork = new Map();
   /** @type {Channel | undefined} */
   #channel;
-  #needsSharedStore;
+  /** @type {Settings["faults"]} Those of all routes. */
+  #faults;
   #active = 0;
   /** @type {Promise<void> | undefined} */
   #closing;
   #isOverdue = false;
   #whenIdle = () => {};
   #uri;
-  #hasKeyFile;
 
   /**
    * @param {string} uri It is empty if none was given.
-   * @param {import("./binding").Binding} binding It checks options and summarizes bodies, which needs no store.
+   * @param {import("./binding").Binding} binding It summarizes bodies, which needs no store.
    * @param {Settings} settings
    * @param {boolean} isLazy For createIdem(): the store is opened whenever it is needed, and is shared.
    */
   constructor(uri, binding, settings, isLazy) {
-    const query = new URLSearchParams(uri.slice(uri.lastIndexOf("?")));
-    this.binding = binding;
     this.settings = settings;
-    this.kind = findKind(uri);
-    this.schema = query.get("schema") ?? "idem";
     this.#uri = uri;
-    this.#hasKeyFile = query.has("key_file");
     this.isLazy = isLazy;
-    this.#needsSharedStore = settings.refusesLocalStore;
+    this.#faults = { ...settings.faults, transaction: "" };
     addUser();
     startTapping(binding);
     expectBodies(settings);
@@ -69,27 +60,9 @@ class Engine {
 
   // ---- what the store must offer ----
 
-  /** @param {boolean} needsSharedStore */
-  #findFault(needsSharedStore) {
-    if (!this.#uri) {
-      return new TypeError(
-        "idem: the option store is empty, as it is when IDEM_STORE_URI is not set. " +
-          'Set it to a URI such as "redis://localhost", or to "memory:" in development.',
-      );
-    }
-    if (needsSharedStore && this.kind === "memory" && mayHaveReplicas()) {
-      return new TypeError(
-        "idem: in production, in a cluster or under Kubernetes, each process would have its own memory: store and " +
-          'execute each key again. Use LMDB, Redis or PostgreSQL, or set the option localStore to "allow".',
-      );
-    }
-    return undefined;
-  }
-
-  /** Throws if a transaction cannot write this store's records. */
-  requireTransactions() {
-    if (this.#uri && (this.kind !== "postgres" || this.#hasKeyFile || this.#channel?.isEncrypted))
-      throw new TypeError("idem: the option transaction needs a PostgreSQL store without key_file");
+  /** Throws if a route's transactions cannot write this store's records. */
+  refuseUnfitRoutes() {
+    refuse(this.#faults.transaction);
   }
 
   /**
@@ -98,13 +71,10 @@ class Engine {
    * @param {Settings} settings
    */
   addRoute(settings) {
-    if (this.#channel?.hasEnded === false) {
-      const fault = this.#findFault(settings.refusesLocalStore);
-      if (fault) throw fault;
-      if (settings.options.transaction) this.requireTransactions();
-    }
-    this.hasTransactions ||= Boolean(settings.options.transaction);
-    this.#needsSharedStore ||= settings.refusesLocalStore;
+    const { faults } = settings;
+    if (this.#channel?.hasEnded === false) refuse(findFault(faults) || faults.transaction);
+    this.#faults.replicas ||= faults.replicas;
+    this.#faults.transaction ||= faults.transaction;
     if (this.#closing) return;
     expectBodies(settings);
     expectVisitors(this, settings);
@@ -124,10 +94,11 @@ class Engine {
   connect() {
     this.refuseIfClosed();
     if (this.#channel && !this.#channel.hasEnded) return this.#channel;
-    const fault = this.#findFault(this.#needsSharedStore);
+    const fault = findFault(this.#faults);
     const mayShare = this.isLazy && !fault;
     let channel = mayShare ? shared.get(this.#uri) : undefined;
-    if (!channel || channel.hasEnded) channel = openChannel(fault ?? this.#uri, this.settings);
+    if (!channel || channel.hasEnded)
+      channel = openChannel(fault ? new TypeError(`idem: ${fault}`) : this.#uri, this.settings);
     if (mayShare) shared.set(this.#uri, channel);
     channel.settings = this.settings;
     channel.users++;
@@ -175,11 +146,7 @@ class Engine {
   /** @param {number} timeoutMs After it, the keys of running handlers are left in doubt. */
   closeWithin(timeoutMs) {
     const timer = setTimeout(() => {
-      const message =
-        `close() has reached its timeout with ${this.counters.requestsInFlight} requests or jobs unfinished. ` +
-        'Find the keys that are left in doubt with "npx idem-middleware list --state in_doubt". ' +
-        "Give close() more time than your slowest handler needs.";
-      warn(this.settings, "closed-early", message);
+      warnByRow(this.settings, "CLOSED_EARLY", { subject: String(this.counters.requestsInFlight) });
       this.#isOverdue = true;
       if (this.#channel && this.#channel.users > 1) this.#channel.giveUp(this);
       else this.#channel?.abandon();

@@ -1,8 +1,8 @@
 // The conversation with the driver about one request or job. src/host/driver.h draws its stages.
 "use strict";
 const { changeAnswer } = require("./answers");
-const { publishResult, warn } = require("./report");
-const { COMMAND, REPLY } = require("./wire");
+const { publishResult, refuse, warn, warnByRow } = require("./report");
+const { COMMAND, PIECE, REPLY } = require("./wire");
 
 /** @typedef {import("./wire").Bytes} Bytes */
 /** @typedef {import("./wire").Reply} Reply */
@@ -16,51 +16,84 @@ const { COMMAND, REPLY } = require("./wire");
  * @property {string} user The names from the application's login.
  * @property {Bytes[] | { summary: Buffer, start?: Buffer }} body
  * @property {string | undefined} key This and the next two are what the options have computed, if anything.
- * @property {string | undefined} operation
+ * @property {Bytes | undefined} operation
  * @property {string | undefined} label
+ * @property {string} [peer] This and the next are for a contract.
+ * @property {Buffer} [unpacked]
  */
 
 /**
- * @typedef {ResponseRecording | { kind: number, body: Bytes | undefined }} Recording The second is a job's.
+ * @typedef {ResponseRecording | JobRecording} Recording
  *
  * @typedef {object} ResponseRecording
  * @property {number} status 0: there is no response.
  * @property {string} reason
  * @property {import("./wire").Fields} fields
+ * @property {import("./wire").Fields} earlier Those of them that the response had before the handler.
  * @property {Bytes | undefined} body Undefined: it is not kept.
- * @property {boolean} whole
+ * @property {number} size Of all that was written.
+ * @property {boolean} hasEnded
  * @property {boolean} [isForeign] The status is that of another API's error.
  * @property {string} outcome The one that the user has chosen, or "".
+ *
+ * @typedef {object} JobRecording
+ * @property {boolean} isBytes
+ * @property {Bytes | undefined} body Undefined: it is not kept.
+ * @property {boolean} [isDenied] The work has called notExecuted().
+ * @property {boolean} [isHarmless]
+ * @property {string[]} [errorNames] If it has thrown.
  */
 
 /** @typedef {(attempt: import("..").Attempt) => Promise<Recording | "not-executed" | undefined>} Ask */
 
 /** @type {Recording} */
-const NO_RESPONSE = { status: 0, reason: "", fields: [], body: undefined, whole: false, outcome: "" };
+const NO_RESPONSE = {
+  status: 0,
+  reason: "",
+  fields: [],
+  earlier: [],
+  body: undefined,
+  size: 0,
+  hasEnded: false,
+  outcome: "",
+};
+// A longer body goes to the driver chunk by chunk, so that it is never copied as a whole.
+const WHOLE_MAX = 1024 * 1024;
 
-/** @type {(out: import("./wire").Writer, scope: import("./names").Scope) => void} */
-function writeScope(out, { name, trust }) {
-  out.bytes(name).number(typeof name === "string");
-  out.number(trust);
-}
+/** @type {(body: Identity["body"]) => boolean} */
+const needsPieces = (body) =>
+  Array.isArray(body) && body.length > 1 && body.reduce((size, chunk) => size + chunk.length, 0) > WHOLE_MAX;
 
 /** @type {(out: import("./wire").Writer, settings: import("./options").Settings, identity: Identity) => void} */
 function writeRequest(out, { route, encoded }, identity) {
-  const { line, key, operation, label, user, scope, formerScope, fields, body } = identity;
+  const { line, key, operation, label, user, scope, formerScope, peer, fields, body, unpacked } = identity;
   const start = out.number(route).bytes(encoded).open();
-  out.bytes(line).bytes(key).bytes(operation).bytes(label).bytes(user);
-  writeScope(out, scope);
-  writeScope(out, formerScope);
-  out.fields(fields).close(start);
-  out.number("summary" in body);
-  for (const chunk of "summary" in body ? [body.summary] : body) out.raw(chunk);
+  out.bytes(line).name(key).name(operation).bytes(label).bytes(user);
+  out.name(scope.name).number(scope.trust).name(formerScope.name).number(formerScope.trust);
+  out.bytes(peer).fields(fields).close(start);
+  if ("summary" in body)
+    return void out
+      .number(PIECE.SUMMARY)
+      .bytes(unpacked)
+      .bytes(body.summary)
+      .raw(body.start ?? "");
+  if (needsPieces(body)) return void out.number(PIECE.MORE);
+  out.number(PIECE.LAST).bytes(unpacked);
+  for (const chunk of body) out.raw(chunk);
 }
 
-/** @type {(out: import("./wire").Writer, recording: Recording) => void} */
-function writeRecording(out, recording) {
-  if ("kind" in recording) return void out.number(recording.kind).bytes(recording.body);
-  const { status, whole, isForeign = false, outcome, reason, body, fields } = recording;
-  out.number(status).number(whole).number(isForeign).bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields);
+/** @type {(out: import("./wire").Writer, recording: JobRecording) => void} */
+function writeResult(out, { isBytes, body, isDenied = false, isHarmless = false, errorNames }) {
+  out.number(errorNames !== undefined);
+  out.number(isDenied).number(isHarmless).number(isBytes).bytes(body);
+  for (const name of errorNames ?? []) out.bytes(name);
+}
+
+/** @type {(out: import("./wire").Writer, recording: ResponseRecording) => void} */
+function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome, reason, body, fields, earlier }) {
+  out.number(status).number(hasEnded).number(isForeign);
+  out.number(size).number(size / 2 ** 32);
+  out.bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields).fields(earlier);
 }
 
 /**
@@ -103,7 +136,7 @@ class Exchange {
    * @param {unknown} request For events.
    */
   constructor(engine, settings, identity, request) {
-    if (settings.options.transaction) engine.requireTransactions();
+    refuse(settings.faults.transaction);
     this.#engine = engine;
     this.#settings = settings;
     this.#request = request;
@@ -115,6 +148,14 @@ class Exchange {
       throw error;
     }
     engine.counters.requestsInFlight++;
+    if (needsPieces(identity.body)) this.#sendPieces(/** @type {Bytes[]} */ (identity.body));
+  }
+
+  /** @param {Bytes[]} chunks */
+  #sendPieces(chunks) {
+    for (const chunk of chunks)
+      if (chunk.length > 0) this.#send(COMMAND.BODY, (out) => out.number(PIECE.MORE).bytes(undefined).raw(chunk));
+    this.#send(COMMAND.BODY, (out) => out.number(PIECE.LAST).bytes(undefined));
   }
 
   /**
@@ -130,8 +171,9 @@ class Exchange {
   /** @param {Recording} recording */
   #respond(recording) {
     try {
-      const command = "kind" in recording ? COMMAND.RESULT : COMMAND.RESPOND;
-      this.#send(command, (out) => writeRecording(out, recording), recording.body !== undefined);
+      const mayThrow = recording.body !== undefined;
+      if ("isBytes" in recording) this.#send(COMMAND.RESULT, (out) => writeResult(out, recording), mayThrow);
+      else this.#send(COMMAND.RESPOND, (out) => writeResponse(out, recording), mayThrow);
     } catch (error) {
       warn(
         this.#settings,
@@ -151,6 +193,13 @@ class Exchange {
     if (reply.type >= REPLY.PASS) this.#last = reply;
     if (reply.type !== REPLY.LATE && reply.type !== REPLY.CLOSE) this.#wake?.(reply);
     else if (this.stage === "executing") this.onTimeout?.(reply);
+  }
+
+  /** @param {boolean} wasOpen */
+  findStandIn(wasOpen) {
+    const { unopened, lostBefore, lostAfter } = this.#settings.standIns;
+    if (!wasOpen) return unopened;
+    return this.stage === "claiming" || this.stage === "withdrawn" ? lostBefore : lostAfter;
   }
 
   /** @returns {Reply | Promise<Reply>} */
@@ -185,9 +234,7 @@ class Exchange {
    * @param {Reply} reply
    */
   async #ask(ask, { id, attempt }) {
-    const answer = await ask({ id, attempt }).catch((error) =>
-      warn(this.#settings, "ask-failed", "ask() failed, so the key stays in doubt.", { id, error }),
-    );
+    const answer = await ask({ id, attempt }).catch((error) => warnByRow(this.#settings, "ASK_THREW", { id, error }));
     if (answer === "not-executed") this.#send(COMMAND.RETRY);
     else this.#respond(answer ?? NO_RESPONSE);
   }

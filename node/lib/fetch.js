@@ -35,9 +35,10 @@ function describe({ method, url, headers }) {
   return { method, url: pathname + search, headers: { host, ...Object.fromEntries(headers) } };
 }
 
-/** @type {(request: Request, framework: Framework, limit: number) => Promise<Uint8Array[]>} It leaves the body to the handler. */
-async function readBody(request, framework, limit) {
-  if (Number(request.headers.get("content-length")) > limit) throw tooLarge(limit);
+/** @type {(request: Request, framework: Framework, settings: Settings) => Promise<Uint8Array[]>} It leaves the body to the handler. */
+async function readBody(request, framework, settings) {
+  const limit = settings.maxBody;
+  if (Number(request.headers.get("content-length")) > limit) throw tooLarge(settings);
   const known = await framework.findBody?.();
   if (known === undefined && request.bodyUsed) {
     throw new IdemError(
@@ -50,7 +51,7 @@ async function readBody(request, framework, limit) {
   let size = 0;
   for (let part = await reader?.read(); part?.value; part = await reader?.read()) {
     size += part.value.length;
-    if (exceeds(limit, size, chunks.push(part.value))) throw tooLarge(limit);
+    if (exceeds(limit, size, chunks.push(part.value))) throw tooLarge(settings);
   }
   return chunks;
 }
@@ -150,7 +151,6 @@ async function follow(engine, exchange, settings, request, framework) {
   if (verdict.type === REPLY.PASS && verdict.reason === "keyless")
     return passKeyless(engine, settings, request, framework);
   if (verdict.type === REPLY.PASS) return (await framework.run(tellHandler(request))).response;
-  if (verdict.type !== REPLY.REPLACE) return toResponse({ ...verdict, status: 503 }, framework.earlier);
   return toResponse(verdict.coding ? await decode(settings, verdict) : verdict, framework.earlier);
 }
 
@@ -161,7 +161,7 @@ async function guardFetch(engine, settings, request, framework) {
   const key = await findKey(settings, req, framework);
   if (key === undefined && passesKeyless(settings, req)) return passKeyless(engine, settings, request, framework);
   try {
-    const found = await identify(settings, req, framework, key, (_req, limit) => readBody(request, framework, limit));
+    const found = await identify(settings, req, framework, key, () => readBody(request, framework, settings));
     const identity = /** @type {import("./exchange").Identity} */ (found);
     identity.fields = listRequestFields(settings, req, key);
     const exchange = new Exchange(engine, settings, identity, framework.args[0]);

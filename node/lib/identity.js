@@ -1,7 +1,7 @@
 // Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
 "use strict";
 const { OutgoingMessage } = require("node:http");
-const { completeIdentity } = require("./contract");
+const { unpack } = require("./coding");
 const { noteKeyless } = require("./exchange");
 const { NO_SCOPE, findUser, toName, toScope } = require("./names");
 const { addOrigin } = require("./options");
@@ -26,7 +26,7 @@ const isThenable = (value) => typeof value?.then === "function";
 const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
 
 /** @type {(settings: Settings, req: Request) => boolean} Tells whether a request without a key needs no verdict. */
-const passesKeyless = (settings, req) => !settings.contract && (!settings.required || isOptional(settings, req));
+const passesKeyless = (settings, req) => settings.keylessMethods.includes(req.method ?? "");
 
 /** @type {(req: Request, view: View) => string} */
 const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUrl ?? req.url}`;
@@ -59,9 +59,9 @@ function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
  * @param {View} view
  * @returns {string | undefined | Promise<string | undefined>}
  */
-function findKey({ options, keyHeader }, req, { args }) {
+function findKey({ options, keyHeader, rules }, req, { args }) {
   if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
-  const toKey = (/** @type {unknown} */ value) => toName("the result of key()", value) || undefined;
+  const toKey = (/** @type {unknown} */ value) => toName(rules, "the result of key()", value) || undefined;
   const key = options.key(...args);
   return isThenable(key) ? Promise.resolve(key).then(toKey) : toKey(key);
 }
@@ -72,12 +72,12 @@ function findKey({ options, keyHeader }, req, { args }) {
  * @param {Request} req
  * @param {View} view
  * @param {string | undefined} key
- * @param {(req: any, limit: number) => ReturnType<typeof import("./body").readBody>} readBody
+ * @param {(req: any, settings: Settings) => ReturnType<typeof import("./body").readBody>} readBody
  * @returns {Promise<import("./exchange").Identity | undefined>} Undefined: the client has left.
  */
 async function identify(settings, req, view, key, readBody) {
   const { args } = view;
-  const { options, contract } = settings;
+  const { options, contract, rules } = settings;
   /** @type {import("./exchange").Identity} */
   const identity = {
     line: "",
@@ -89,32 +89,40 @@ async function identify(settings, req, view, key, readBody) {
     key: typeof options.key === "function" ? key : undefined,
     operation: undefined,
     label: undefined,
+    peer: undefined,
+    unpacked: undefined,
   };
   if (key === undefined && !contract) return identity;
-  const scope = options.scope?.(...args);
-  identity.scope = toScope("the result of scope()", isThenable(scope) ? await scope : scope);
-  const hasScope = identity.scope.name.length > 0;
-  if (!hasScope && !contract) return identity;
-  if (hasScope && settings.needsOrigin)
-    addOrigin(settings, digestOrigin(options.scope, identity.scope.name, view, req.headers));
+  if (options.scope) {
+    const scope = options.scope(...args);
+    identity.scope = toScope(rules, "the result of scope()", isThenable(scope) ? await scope : scope);
+  }
+  const { name = "" } = identity.scope;
+  if (name.length === 0 && !contract) return identity;
+  if (name.length > 0 && settings.needsOrigin)
+    addOrigin(settings, digestOrigin(options.scope, rules.joinName("scope", name, true), view, req.headers));
   if (contract?.isForForms || (settings.needsUser && (!identity.scope.trust || options.formerScope)))
     identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {
-    identity.formerScope = toScope("the result of formerScope()", await options.formerScope(...args));
+    identity.formerScope = toScope(rules, "the result of formerScope()", await options.formerScope(...args));
   }
   if (options.label) identity.label = String((await options.label(...args)) ?? "");
   const line = formatLine(req, view);
   identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
   if (options.fingerprint) {
-    identity.operation = await options.fingerprint(...args);
-    if (typeof identity.operation !== "string")
-      throw new TypeError("idem: the option fingerprint must return a string");
+    const operation = await options.fingerprint(...args);
+    if (typeof operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
+    identity.operation = Buffer.from(operation); // It is no name, so it may hold any word.
   }
-  let body = /** @type {any} */ (readBody(req, settings.maxBody));
+  let body = /** @type {any} */ (readBody(req, settings));
   if (isThenable(body)) body = await body;
   if (!body) return undefined;
   identity.body = body;
-  return contract ? completeIdentity(settings, req, identity) : identity;
+  if (contract) {
+    identity.unpacked = await unpack(req.headers["content-encoding"], body);
+    identity.peer = Reflect.get(req, "socket")?.remoteAddress;
+  }
+  return identity;
 }
 
 /**
@@ -131,9 +139,10 @@ async function ask(settings, request, attempt) {
   const message = new OutgoingMessage();
   const { status, body } = await applyWhole(message, answer);
   const headers = getHeaders(message);
-  const kept = Buffer.byteLength(body) <= settings.maxResponse ? body : undefined;
+  const size = Buffer.byteLength(body);
+  const kept = size <= settings.maxResponse ? body : undefined;
   const outcome = chooseOutcome(settings, { status, headers }, kept);
-  return { status, reason: "", fields: listFields(headers, new Map()), body: kept, whole: true, outcome };
+  return { status, reason: "", fields: listFields(headers), earlier: [], body: kept, size, hasEnded: true, outcome };
 }
 
 /** @type {(engine: import("./engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */

@@ -7,7 +7,7 @@ const { noteArrival } = require("./body");
 const { Engine } = require("./engine");
 const { noteError, noteReturn } = require("./errors");
 const { getReplyHeaders } = require("./fastify");
-const { configureJob, inherit } = require("./options");
+const { addLayer, readTimeout, toLayer } = require("./options");
 const { IdemError, makeStandIn, warn } = require("./report");
 const { getState } = require("./state");
 const { makeAppRequire } = require("./versions");
@@ -131,8 +131,8 @@ function makeInterceptor(controller, own) {
     constructor(guards) {
       if (!(guards?.engine instanceof Engine)) return;
       const { engine, configure } = guards;
-      const options = inherit(engine.settings.options, metadata.getMetadata(OPTIONS, controller) || undefined);
-      this.#guard = { engine, settings: configure(own, { ...engine.settings, options }) };
+      const outer = addLayer(engine.settings, toLayer(metadata.getMetadata(OPTIONS, controller) || undefined));
+      this.#guard = { engine, settings: configure(own, outer) };
     }
 
     #requireGuard() {
@@ -187,7 +187,7 @@ function Idempotent(options = {}) {
 /**
  * @typedef {object} Guards
  * @property {import("./engine").Engine} engine
- * @property {(options?: Options, outer?: Settings) => Settings} configure
+ * @property {(options?: Options, outer?: import("./options").Outer) => Settings} configure
  */
 
 /**
@@ -215,7 +215,7 @@ function makeModule(Idem, createIdem, getGuards) {
       };
       const wrap = (/** @type {any} */ idem) => {
         const { engine, configure } = getGuards(idem);
-        configureJob(engine.binding, { timeout }); // so that a wrong one stops the start
+        readTimeout(engine.settings, timeout); // so that a wrong one stops the start
         return {
           engine,
           configure,

@@ -6,13 +6,13 @@ const { Exchange, NO_RESPONSE } = require("./exchange");
 const { addUser, removeUser } = require("./lifetime");
 const { NO_SCOPE, toName, toScope } = require("./names");
 const { holdRequest, isInNext, isNavigation } = require("./next");
-const { configureJob, inherit } = require("./options");
-const { IdemError, warn } = require("./report");
+const { configureJob, toLayer } = require("./options");
+const { IdemError, refuse, warn, warnByRow } = require("./report");
 const {
   decodeResult,
   isForm,
+  listErrorNames,
   listForm,
-  nameError,
   readResult,
   serialize,
   toRecording,
@@ -20,54 +20,49 @@ const {
 } = require("./result");
 const { joinState } = require("./transaction");
 const { releaseIfUnsent } = require("./unsent");
-const { JOB, REPLY } = require("./wire");
+const { ANSWER, REPLY, toObject } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {import("./wire").Reply} Reply */
 /** @typedef {import("..").Job<any> & { transaction?: unknown, codec?: import("./result").Codec }} Job */
 /** @typedef {(run: import("..").Run, tx?: any) => unknown} Work */
 
-const SHARED = ["ttl", "lease", "wait", "maxBody", "maxResponse", "silence", "notExecuted", "firstResult"];
-// Of the store's options, jobs inherit none that could run them twice.
-const INHERITED = [...SHARED, "defaults", "trust", "conflictStatus", "requestIds", "doubtCaller"];
-const ONLY_FOR_JOBS = ["step", "retryOn", "retryUnsent", "codec"];
-const OPTIONS = [...SHARED, "timeout", "inDoubt", "ask", "storeError", "transaction", ...ONLY_FOR_JOBS];
-const RELEASE = { kind: JOB.NOT_EXECUTED, body: undefined };
+const OF_ROUTES_TOO = [
+  "ttl",
+  "lease",
+  "wait",
+  "maxBody",
+  "maxResponse",
+  "silence",
+  "timeout",
+  "inDoubt",
+  "ask",
+  "storeError",
+  "transaction",
+  "contract",
+];
+const OPTIONS = [...OF_ROUTES_TOO, "notExecuted", "firstResult", "step", "retryOn", "retryUnsent", "codec"];
 
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 const RECENT_MAX = 4096;
 
 let hasNamedIdleRetry = false;
 
-/** @type {(own: string | undefined, inherited: string | undefined) => void} */
-function checkContract(own, inherited) {
-  const named = own ?? inherited ?? "off";
-  if (named === "off") return;
-  const cure = own
-    ? "Guard the route with that contract instead of calling once()."
-    : 'It comes from the options that all guards share, so give the job contract: "off".';
-  throw new TypeError(`idem: a job cannot have the contract "${named}". ${cure}`);
-}
-
 /** @type {(engine: import("./engine").Engine, job: Job) => Settings} */
 function configure(engine, job) {
   const { scope, key, step, label, input, retryOn, retryUnsent = false, transaction, codec, contract, ...own } = job;
-  checkContract(contract, engine.settings.options.contract);
   if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
     throw new TypeError("idem: the option codec needs the functions encode and decode");
   if (isAsyncFunction(codec?.encode)) throw new TypeError("idem: a codec's function encode must not be async");
   if (retryOn !== undefined && typeof retryOn !== "function")
     throw new TypeError("idem: the option retryOn must be a function of the error");
   if (typeof retryUnsent !== "boolean") throw new TypeError("idem: the option retryUnsent must be true or false");
-  if (transaction !== undefined) {
-    if (Object(transaction) !== transaction)
-      throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
-    engine.requireTransactions();
-  }
-  const inherited = Object.fromEntries(INHERITED.map((name) => [name, Reflect.get(engine.settings.options, name)]));
-  inherited.fingerprintBody = isUint8Array(input) ? "raw" : "json";
-  const options = /** @type {any} */ ({ ...own, transaction: transaction && true });
-  return configureJob(engine.binding, inherit(inherited, options, OPTIONS));
+  if (transaction !== undefined && Object(transaction) !== transaction)
+    throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
+  const options = /** @type {any} */ ({ ...own, contract: contract ?? undefined, transaction: transaction && true });
+  const settings = configureJob(engine.settings, toLayer(options, OPTIONS), isUint8Array(input));
+  refuse(settings.faults.transaction);
+  return settings;
 }
 
 /** @type {(job: Job, settings: Settings) => void} Jobs have no start, so the first such job warns. */
@@ -82,13 +77,14 @@ function nameIdleRetry({ transaction, retryOn, retryUnsent }, settings) {
 
 /** @type {(job: Job, settings: Settings) => import("./exchange").Identity} */
 function identify({ scope, key, step, input, label }, settings) {
+  const { rules } = settings;
   const identity = {
     line: "",
-    key: toName("key", key),
-    scope: toScope("scope", scope),
+    key: toName(rules, "key", key),
+    scope: toScope(rules, "scope", scope),
     formerScope: NO_SCOPE,
     user: "",
-    operation: step === undefined ? undefined : toName("step", step),
+    operation: step === undefined ? undefined : toName(rules, "step", step),
     label: label?.toString(),
     body: [serialize(input)],
     fields: [],
@@ -98,7 +94,7 @@ function identify({ scope, key, step, input, label }, settings) {
   if (identity.scope.name.length === 0)
     throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
   if (Buffer.byteLength(identity.body[0]) > settings.maxBody)
-    throw new RangeError("idem: a job's input exceeds maxBody: pass its hash instead");
+    throw new RangeError(`idem: ${settings.standIns.tooLarge.body}`);
   return identity;
 }
 
@@ -114,7 +110,7 @@ async function ask(job, settings, attempt) {
 
 /** @type {(engine: import("./engine").Engine, settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
 function compareWork({ recentWork }, settings, { type, id }, work) {
-  if (!id) return;
+  if (!id || type === REPLY.FAIL) return;
   const source = `${work.name} ${work}`;
   if (type === REPLY.REPLACE && (recentWork.get(id) ?? source) !== source) {
     const message =
@@ -132,9 +128,11 @@ function loadHelper() {
 
 /**
  * Makes work that commits together with its record.
- * @type {(job: Job, schema: string, settings: Settings, claim: string, work: Work) => Work}
+ * @type {(job: Job, settings: Settings, verdict: Reply, work: Work) => Work}
  */
-function addTransaction({ transaction: db, codec }, schema, settings, claim, work) {
+function addTransaction({ transaction: db, codec }, settings, verdict, work) {
+  const claim = verdict.body.toString();
+  const { schema } = toObject(verdict.fields);
   return async (run) => {
     const { finish, hasEnded, inTransaction } = loadHelper();
     let result;
@@ -160,11 +158,11 @@ function addTransaction({ transaction: db, codec }, schema, settings, claim, wor
 }
 
 /** @type {(job: Job, settings: Settings, error: unknown) => Promise<boolean>} */
-async function isHarmless({ transaction, retryOn }, settings, error) {
+async function askRetryOn({ retryOn }, settings, error) {
   try {
-    return transaction !== undefined || (await retryOn?.(error)) === true;
+    return (await retryOn?.(error)) === true;
   } catch (failure) {
-    warn(settings, "retry-on-failed", "retryOn() failed, so the key is in doubt.", { error: failure });
+    warnByRow(settings, "RETRY_ON_FAILED", { error: failure });
     return false;
   }
 }
@@ -175,16 +173,16 @@ function hideNavigation(job) {
   return retryOn ? { ...job, retryOn: (error) => !isNavigation(error) && retryOn(error) } : job;
 }
 
-/** @type {(job: Job, settings: Settings, error: any) => Promise<import("./exchange").Recording>} */
-async function judgeError(job, settings, error) {
-  if (job.transaction && isNavigation(error)) {
+/** @type {(job: Job, settings: Settings, error: any, isDenied: boolean) => Promise<import("./exchange").JobRecording>} */
+async function describeError(job, settings, error, isDenied) {
+  if (job.transaction && !isDenied && isNavigation(error)) {
     const message = "redirect() or notFound() has rolled back a job's transaction. Call it after once() has returned.";
     warn(settings, "wrong-form", message);
   }
-  if (await isHarmless(job, settings, error)) return RELEASE;
+  const isHarmless = !isDenied && !job.transaction && (await askRetryOn(job, settings, error));
   // A digest is no valid JSON, so readResult() can tell it from every result.
-  if (isNavigation(error)) return { kind: JOB.JSON, body: error.digest };
-  return { kind: JOB.THREW, body: nameError(error) };
+  const body = isNavigation(error) ? error.digest : undefined;
+  return { isBytes: false, body, isDenied, isHarmless, errorNames: listErrorNames(error) };
 }
 
 /**
@@ -194,32 +192,29 @@ async function judgeError(job, settings, error) {
  * @param {Reply} verdict
  * @param {Work} work
  * @param {(recording: import("./exchange").Recording) => void} settle
+ * @returns {Promise<{ result: unknown, isBytes: boolean, body: import("./wire").Bytes | undefined }>}
  */
 async function execute(job, settings, { id, attempt }, work, settle) {
   let isDenied = false;
   /** @type {import("./exchange").Recording} */
   let recording = NO_RESPONSE;
-  let result;
   try {
-    result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
-    if (isDenied) {
-      const isKept = settings.keepsResults || job.transaction;
-      const effect = isKept ? "Its result is recorded. To release its key, throw." : "Its next delivery runs it again.";
-      warn(settings, "result-after-release", `A job called notExecuted() and then succeeded. ${effect}`, { id });
-      if (!isKept) {
-        recording = RELEASE;
-        return result;
-      }
-    }
-    recording = toRecording(result, settings, job.codec);
+    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    const { isBytes, body } = toRecording(result, settings, job.codec);
+    recording = { isBytes, body, isDenied };
+    return { result, isBytes, body };
   } catch (error) {
-    recording = isDenied ? RELEASE : await judgeError(job, settings, error);
+    recording = await describeError(job, settings, error, isDenied);
     throw error;
   } finally {
     settle(recording);
   }
-  const { kind, body } = recording;
-  return settings.returnsRecord && body !== undefined ? decodeResult(kind, body, job.codec) : result;
+}
+
+/** @type {(job: Job, settings: Settings, done: Awaited<ReturnType<typeof execute>>, reply: Reply) => unknown} */
+function chooseResult({ codec }, settings, { result, isBytes, body }, { outcome }) {
+  const isAsRecorded = settings.returnsRecord && body !== undefined && outcome !== "not-executed";
+  return isAsRecorded ? decodeResult(isBytes, body, codec) : result;
 }
 
 /** @type {(engine: import("./engine").Engine, job: Job, work: Work) => Promise<any>} */
@@ -229,20 +224,18 @@ async function runJob(engine, job, work) {
   const settings = configure(engine, job);
   nameIdleRetry(job, settings);
   const identity = identify(isForm(job.input) ? { ...job, input: await listForm(job.input) } : job, settings);
-  const label = identity.label ?? [identity.key, identity.operation].join(" ").trimEnd();
   if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
 
   const exchange = new Exchange(engine, settings, identity, job);
   const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
-  if (verdict.type === REPLY.FAIL)
-    throw new IdemError("store-unavailable", "Idem was closed or has run out of memory, so the job was not executed");
   compareWork(engine, settings, verdict, work);
-  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, label, job.codec);
-  if (job.transaction) work = addTransaction(job, engine.schema, settings, verdict.body.toString(), work);
+  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, settings, job.codec);
+  if (job.transaction) work = addTransaction(job, settings, verdict, work);
   if (job.retryUnsent) work = releaseIfUnsent(work);
   // Programs that use Idem.open() may rely on retryOn to release the key of a redirect.
   if (engine.isLazy) job = hideNavigation(job);
-  if (verdict.type === REPLY.PASS) return execute(job, settings, verdict, work, () => {});
+  if (verdict.type === REPLY.PASS)
+    return chooseResult(job, settings, await execute(job, settings, verdict, work, () => {}), verdict);
 
   // The engine's own timeout would also count the time for which other jobs keep this one from starting.
   const timer = setTimeout(() => exchange.settle(NO_RESPONSE), settings.timeout);
@@ -255,12 +248,11 @@ async function runJob(engine, job, work) {
   working.catch(() => {}); // It is thrown below, once the key is settled.
   const reply = await exchange.end();
   clearTimeout(timer);
-  // A commit can succeed although its answer is lost.
-  if (job.transaction && reply.type === REPLY.REPLACE && !reply.code) return readResult(reply, label, job.codec);
-  if (job.transaction && reply.type === REPLY.FAIL)
-    throw new IdemError("in-progress", "the job has exceeded its timeout, or Idem was closed. Deliver it again.");
-  if (endedInTime) await working;
-  return reply.type === REPLY.RELEASE ? working : readResult(reply, label, job.codec);
+  // A driver that was lost has not heard of the work's error.
+  if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
+  return reply.answer === ANSWER.OWN
+    ? chooseResult(job, settings, await working, reply)
+    : readResult(reply, settings, job.codec);
 }
 
 /** @type {typeof runJob} */

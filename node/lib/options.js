@@ -1,31 +1,36 @@
-// Gives options to the driver by name, which checks them and adds their defaults. index.d.ts describes each.
+// Gives layers of options to the driver, which merges and checks them, and adds their defaults. index.d.ts describes each.
 "use strict";
 const { ANSWERS } = require("./answers");
-const { inheritWithContract, prepareContract } = require("./contract");
 const { digestSource } = require("./sources");
-const { FUNCTION, Reader, Writer } = require("./wire");
+const { USE } = require("./wire");
 
 /** @typedef {import("..").Options} Options */
 
+/** @typedef {{ options: Options, fields: import("./wire").Fields }} Layer */
+/** @typedef {{ rules: import("./rules").Rules, layers: Layer[] }} Outer What a route or a job inherits from. */
+
 /**
- * A route's options as they were given, and those of the driver's settings that JavaScript needs.
- * @typedef {Resolved & { options: Options }} Settings
+ * A route's options that count, and those of the driver's settings that JavaScript needs.
+ * @typedef {Outer & Resolved & { options: Options }} Settings
  *
  * @typedef {object} Resolved
  * @property {number} route Requests with the same number share their warnings.
  * @property {Buffer} encoded
- * @property {import("./contract").Contract | undefined} contract With one, the driver finds the key.
- * @property {[string, string][]} idle The options that have no effect here, each with its warning.
+ * @property {{ isForForms: boolean, needsVisitorCookie: boolean } | undefined} contract With one, the driver finds the key.
+ * @property {string[]} idle The warnings about the last layer's options that have no effect.
+ * @property {import("./rules").Checked["standIns"]} standIns
+ * @property {string} storeKind
+ * @property {Record<"store" | "replicas" | "transaction", string>} faults Why the store does not fit, or "".
+ * @property {string} unreadableResult
  * @property {string[]} methods
- * @property {string[]} optionalMethods Those of them whose requests need no key.
- * @property {boolean} required
+ * @property {string[]} optionalMethods Those of them whose requests are not expected to have a key.
+ * @property {string[]} keylessMethods Those of them whose requests need no exchange without a key.
  * @property {string} keyHeader In lower case.
+ * @property {boolean} needsScope
  * @property {boolean} streams
  * @property {boolean} needsUser
  * @property {boolean} needsOrigin Until addOrigin() is called.
  * @property {boolean} watchesErrors
- * @property {boolean} refusesLocalStore
- * @property {boolean} keepsResults Of a job, also after notExecuted().
  * @property {boolean} returnsRecord To the first caller of a job, too.
  * @property {number} lease In milliseconds, like the timeout.
  * @property {number} timeout
@@ -114,120 +119,93 @@ const TYPES = {
 /** The driver's name for each option. */
 const NAMES = new Map(Object.keys(TYPES).map((name) => [name, name.replace(/[A-Z]/g, "_$&").toLowerCase()]));
 NAMES.set("key", "key_header");
+const COMPUTED_KEY = "computed_key";
+const OPTIONS = new Map([...NAMES].map(([option, name]) => [name, option])).set(COMPUTED_KEY, "key");
 
 // An arrow function that returns a fixed string, or a list of those.
 const CONSTANT_FUNCTION = /^[\w\s(),]*=>([\s[\],]|"[^"\\]*"|'[^'\\]*'|`[^`$\\]*`)+$/;
 
 const JOB_CACHE_MAX = 256;
-/** @type {Map<string, Resolved>} Each job has options of its own, which are mostly the same. */
-const jobCache = new Map();
+/** @type {WeakMap<Outer, Map<string, Settings>>} Each job has options of its own, which are mostly the same. */
+const jobCaches = new WeakMap();
 let routes = 0;
 
+/** @type {(type: Type, value: unknown) => string} */
+function spell(type, value) {
+  if (type === TEXT) return typeof value === "string" || typeof value === "number" ? String(value) : "";
+  if (Array.isArray(value)) return value.join(" ");
+  if (typeof value === "string") return value;
+  return value ? "on" : "off";
+}
+
 /**
- * Returns the outer options, changed by the inner ones.
- * @param {Options} outer
+ * Checks the types of options, and lists their names and values as the driver spells them.
  * @param {Options} options
  * @param {string[]} allowed
- * @returns {Options}
+ * @returns {Layer}
  */
-function merge(outer, options = {}, allowed = Object.keys(TYPES)) {
+function toLayer(options = {}, allowed = Object.keys(TYPES)) {
   if (typeof options !== "object" || options === null) throw new TypeError("idem: the options must be an object");
-  const { inDoubt, ask, transaction } = options;
-  if ((ask && (inDoubt || transaction)) || (transaction && inDoubt === "reject")) {
-    throw new TypeError("idem: inDoubt, ask and transaction each decide about keys in doubt: set only one of them");
-  }
-  const merged = { ...outer };
-  if (inDoubt || ask || transaction) merged.inDoubt = merged.ask = merged.transaction = undefined;
+  const fields = [];
   for (const [name, value] of Object.entries(options)) {
     if (!allowed.includes(name)) {
       throw new TypeError(`idem: there is no option "${name}" here; the options are ${allowed.join(", ")}`);
     }
     if (value === undefined) continue;
-    const { accepts, expected } = TYPES[/** @type {keyof Options} */ (name)];
-    if (!accepts(value)) throw new TypeError(`idem: the option ${name} must be ${expected}`);
-    Object.assign(merged, { [name]: value });
-  }
-  if (outer.silence && options.silence) merged.silence = [...outer.silence, ...options.silence];
-  if (outer.answers && options.answers) merged.answers = { ...outer.answers, ...options.answers };
-  return merged;
-}
-
-/** @type {typeof merge} A contract among the inner options also replaces outer ones. */
-function inherit(outer, options, allowed) {
-  return inheritWithContract(outer, options, (base) => merge(base, options, allowed));
-}
-
-/**
- * Lists the names and values of the options, as the driver spells them.
- * @param {Options} options
- * @param {string} [origin] The result of digestOrigin().
- */
-function spell(options, origin = "") {
-  const fields = [];
-  if (options.scope) {
-    const digests = [options.scope, options.key, options.fingerprint].map(digestSource);
-    fields.push("sources", [...digests, origin].join(" ").trimEnd());
-  }
-  if (options.formerScope) fields.push("former_scope", "on");
-  if (options.ask) fields.push("ask", "on");
-  if (typeof options.key === "function") fields.push("computed_key", "on");
-  for (const [name, value] of Object.entries(options)) {
     const type = TYPES[/** @type {keyof Options} */ (name)];
-    if (value === undefined || type === ANSWERS || (type !== TEXT && typeof value === "function")) continue;
-    fields.push(String(NAMES.get(name)));
-    if (type === FLAG) fields.push(value ? "on" : "off");
-    else if (type !== TEXT && Array.isArray(value)) fields.push(value.join(" "));
-    else fields.push(typeof value === "string" || typeof value === "number" ? String(value) : "");
+    if (!type.accepts(value)) throw new TypeError(`idem: the option ${name} must be ${type.expected}`);
+    const isComputedKey = name === "key" && typeof value === "function";
+    fields.push(isComputedKey ? COMPUTED_KEY : String(NAMES.get(name)), spell(type, value));
   }
-  // A constant is no credential, however long it is.
-  if ([options.scope, options.formerScope ?? options.scope].every((scope) => CONSTANT_FUNCTION.test(String(scope)))) {
-    fields.push("new_credential", "execute");
-  }
-  return fields;
+  return { options: { ...options }, fields };
 }
 
-/** @type {(isJob: boolean, fields: import("./wire").Fields) => Buffer} */
-function encode(isJob, fields) {
-  const out = new Writer(128).number(isJob).fields(fields);
-  return out.buffer.subarray(0, out.length);
+/** @type {(outer: Outer, layer: Layer) => Outer} */
+const addLayer = ({ rules, layers }, layer) => ({ rules, layers: [...layers, layer] });
+
+/** @type {(layers: Layer[], counting: import("./rules").Checked["counting"]) => Options} */
+function gatherOptions(layers, counting) {
+  /** @type {any} */
+  const options = {};
+  for (const { name, layer } of counting) {
+    const option = String(OPTIONS.get(name));
+    const value = Reflect.get(layers[layer].options, option);
+    if (option === "silence") options.silence = [...(options.silence ?? []), ...value];
+    else if (option === "answers") options.answers = { ...options.answers, ...value };
+    else options[option] = value;
+  }
+  return options;
 }
 
-/**
- * @param {import("./binding").Binding} binding
- * @param {boolean} isJob
- * @param {import("./wire").Fields} fields
- * @returns {Resolved}
- */
-function resolve(binding, isJob, fields) {
-  const encoded = encode(isJob, fields);
-  const result = new Reader(binding.compute(new Writer(4).number(FUNCTION.CHECK).raw(encoded).written));
-  const fault = result.text();
-  if (fault) {
-    const wrong = result.text();
-    throw new TypeError(`idem: the option ${Object.keys(TYPES).find((name) => NAMES.get(name) === wrong)} ${fault}`);
-  }
-  /** @type {Record<string, string>} */
-  const values = {};
-  while (result.hasMore) values[result.text()] = result.text();
-  const methods = values.methods.split(" ");
+/** @type {(use: number, outer: Outer) => Settings} */
+function resolve(use, { rules, layers }) {
+  const { encoded, values, methods, counting, idle, standIns } = rules.check(
+    use,
+    layers.map(({ fields }) => fields),
+  );
+  const isForForms = values.double_submit === "on";
+  const needsVisitorCookie = isForForms && values.visitor_cookie === "on";
   return {
+    rules,
+    layers,
+    options: gatherOptions(layers, counting),
     route: routes++ >>> 0,
     encoded,
-    contract: prepareContract(values),
-    idle: [...NAMES].flatMap(([option, name]) => {
-      const message = values[`idle ${name}`];
-      return message ? [[option, message.replace("%s", option)]] : [];
-    }),
-    methods: methods.filter((word) => word !== "optional"),
-    optionalMethods: methods.includes("optional") ? methods.slice(methods.indexOf("optional") + 1) : [],
-    required: values.required === "on",
+    contract: values.has_contract === "on" ? { isForForms, needsVisitorCookie } : undefined,
+    idle,
+    standIns,
+    storeKind: values.store,
+    faults: { store: values.store_fault, replicas: values.replica_fault, transaction: values.transaction_fault },
+    unreadableResult: values.unreadable_result,
+    methods: methods.map(({ name }) => name),
+    optionalMethods: methods.filter(({ isOptional }) => isOptional).map(({ name }) => name),
+    keylessMethods: methods.filter(({ needsExchange }) => !needsExchange).map(({ name }) => name),
     keyHeader: values.key_header.toLowerCase(),
+    needsScope: values.needs_scope === "on",
     streams: values.stream === "on",
     needsUser: values.sent_scope === "unverified",
     needsOrigin: values.store_checks === "on",
     watchesErrors: values.foreign_errors === "record",
-    refusesLocalStore: values.local_store === "refuse",
-    keepsResults: values.not_executed === "if-thrown",
     returnsRecord: values.first_result === "recorded",
     lease: Number(values.lease),
     timeout: Number(values.timeout),
@@ -236,25 +214,50 @@ function resolve(binding, isJob, fields) {
   };
 }
 
-/** @type {(binding: import("./binding").Binding, options: Options) => Settings} */
-function configureRoute(binding, options) {
-  return { ...resolve(binding, false, spell(options)), options };
+/**
+ * Adds to a route what only JavaScript can tell about the functions that count.
+ * @param {Settings} settings
+ * @param {string} origin The result of digestOrigin(), or "".
+ */
+function describeFunctions(settings, origin) {
+  const { scope, formerScope = scope, key, fingerprint } = settings.options;
+  if (!scope) return;
+  const fields = ["sources", [...[scope, key, fingerprint].map(digestSource), origin].join(" ").trimEnd()];
+  // A constant is no credential, however long it is.
+  if ([scope, formerScope].every((each) => CONSTANT_FUNCTION.test(String(each))))
+    fields.push("new_credential", "execute");
+  settings.encoded = settings.rules.check(USE.REQUESTS, [
+    ...settings.layers.map((layer) => layer.fields),
+    fields,
+  ]).encoded;
 }
 
-/** @type {(binding: import("./binding").Binding, options: Options) => Settings} */
-function configureJob(binding, options) {
-  const fields = spell(options);
-  const key = JSON.stringify(fields);
-  const resolved = jobCache.get(key) ?? resolve(binding, true, fields);
-  if (jobCache.size === JOB_CACHE_MAX) jobCache.clear();
-  jobCache.set(key, resolved);
-  return { ...resolved, options };
+/** @type {(outer: Outer, own: Layer) => Settings} */
+function configureRoute(outer, own) {
+  const settings = resolve(USE.REQUESTS, addLayer(outer, own));
+  describeFunctions(settings, "");
+  return settings;
 }
+
+/** @type {(outer: Outer, own: Layer, hasBytes?: boolean) => Settings} Jobs share the result, so it has none of their functions. */
+function configureJob(outer, own, hasBytes = false) {
+  const cache = jobCaches.get(outer) ?? new Map();
+  const key = JSON.stringify([hasBytes, own.fields]);
+  if (cache.has(key)) return cache.get(key);
+  const layer = { fields: own.fields, options: { silence: own.options.silence } };
+  const settings = resolve(hasBytes ? USE.JOBS_OF_BYTES : USE.JOBS, addLayer(outer, layer));
+  if (cache.size === JOB_CACHE_MAX) cache.clear();
+  jobCaches.set(outer, cache.set(key, settings));
+  return settings;
+}
+
+/** @type {(outer: Outer, timeout: Options["timeout"]) => number} Returns it in milliseconds. */
+const readTimeout = ({ rules }, timeout) => resolve(USE.JOBS, { rules, layers: [toLayer({ timeout })] }).timeout;
 
 /** @type {(settings: Settings, origin: string) => void} Completes a route's settings at its first request. */
 function addOrigin(settings, origin) {
   settings.needsOrigin = false;
-  settings.encoded = encode(false, spell(settings.options, origin));
+  describeFunctions(settings, origin);
 }
 
-module.exports = { addOrigin, configureJob, configureRoute, inherit };
+module.exports = { addLayer, addOrigin, configureJob, configureRoute, readTimeout, toLayer };

@@ -76,7 +76,7 @@ function publishWarning(event, isRepeat) {
 }
 
 /**
- * Gives a warning that does not come from the driver. Its code needs a row in src/warnings/warnings.def.
+ * Gives a warning in words that are only for Node. Its code needs a row in src/warnings/warnings.def.
  * @param {import("./options").Settings} settings
  * @param {import("..").WarningCode} code
  * @param {string} message
@@ -84,6 +84,22 @@ function publishWarning(event, isRepeat) {
  */
 function warn({ options }, code, message, about) {
   if (!options.silence?.includes(code)) publishWarning({ code, message, ...about }, false);
+}
+
+/**
+ * Gives a warning in the words of its row in src/warnings/warnings.def.
+ * @param {import("./options").Settings} settings
+ * @param {string} row Its name.
+ * @param {{ subject?: string, detail?: string, id?: string, error?: unknown }} [particulars]
+ */
+function warnByRow(settings, row, { subject = "", detail = "", ...about } = {}) {
+  const { code, message } = settings.rules.wordWarning(row, subject, detail);
+  warn(settings, code, message, about);
+}
+
+/** @param {string} fault Of the options, or "". */
+function refuse(fault) {
+  if (fault) throw new TypeError(`idem: ${fault}`);
 }
 
 /**
@@ -115,11 +131,21 @@ function publishResult({ type, code, id, attempt, outcome, status }, executed, r
     result,
     code: code || undefined,
     outcome,
-    status: status || undefined,
+    status: (type !== REPLY.FAIL && status) || undefined,
     id: id || undefined,
     attempt,
     request,
   });
 }
 
-module.exports = { IdemError, makeStandIn, nameMissingLevel, publishResult, publishWarning, toError, warn };
+module.exports = {
+  IdemError,
+  makeStandIn,
+  nameMissingLevel,
+  publishResult,
+  publishWarning,
+  refuse,
+  toError,
+  warn,
+  warnByRow,
+};

@@ -3,7 +3,7 @@
 const { OutgoingMessage, STATUS_CODES } = require("node:http");
 const { isDeepStrictEqual } = require("node:util");
 const { isUint8Array } = require("node:util").types;
-const { warn } = require("./report");
+const { warnByRow } = require("./report");
 const { OUTCOMES } = require("./wire");
 
 /** @typedef {import("node:http").ServerResponse} Response */
@@ -97,22 +97,14 @@ function mergeHeaders(res, headers) {
     res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
 }
 
-/**
- * Lists the fields for the engine. Middleware before the guard sets its own again for a replay, so those are left out.
- * @param {Headers} headers
- * @param {Headers} earlier
- */
-function listFields(headers, earlier) {
+/** @param {Headers} headers */
+function listFields(headers) {
   /** @type {string[]} */
   const fields = [];
   // This form needs no iterators.
-  headers.forEach(({ 0: name, 1: value }, lower) => {
-    const before = lower === "content-type" ? undefined : earlier.get(lower)?.[1];
-    if (before !== undefined && String(before) === String(value)) return;
-    if (before === undefined && !Array.isArray(value)) return void fields.push(name, String(value));
-    for (const line of toList(value)) {
-      if (lower !== "set-cookie" || !toList(before).includes(line)) fields.push(name, String(line));
-    }
+  headers.forEach(({ 0: name, 1: value }) => {
+    if (Array.isArray(value)) for (const line of value) fields.push(name, String(line));
+    else fields.push(name, String(value));
   });
   return fields;
 }
@@ -205,7 +197,7 @@ function formatReply(reply, earlier) {
   const message = /** @type {Response} */ (new OutgoingMessage());
   resetHeaders(message, earlier);
   applyReply(message.setHeader("Connection", "close"), reply);
-  const lines = listFields(getHeaders(message), new Map())
+  const lines = listFields(getHeaders(message))
     .map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`))
     .join("");
   return Buffer.concat([
@@ -231,9 +223,36 @@ function chooseOutcome(settings, { status, headers }, body) {
       throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
     return outcome ?? "";
   } catch (error) {
-    warn(settings, "outcome-invalid", "The option outcome failed, so the key is in doubt.", { error });
+    warnByRow(settings, "OUTCOME_THREW", { error });
     return "unknown";
   }
+}
+
+/**
+ * Describes a handler's response to the driver, which judges it.
+ * @param {import("./options").Settings} settings
+ * @param {Head} head
+ * @param {Headers} earlier
+ * @param {Pick<import("./exchange").ResponseRecording, "body" | "size" | "hasEnded" | "isForeign">} end
+ * @returns {import("./exchange").ResponseRecording}
+ */
+function describeResponse(settings, head, earlier, { body, size, hasEnded, isForeign }) {
+  const { status, reason, headers } = head;
+  // The option is promised whole responses.
+  const asksOption =
+    hasEnded && settings.options.outcome && !(hasBody(status) && size < Number(headers.get("content-length")?.[1]));
+  const outcome = asksOption ? chooseOutcome(settings, head, body) : "";
+  return {
+    status,
+    reason,
+    fields: listFields(headers),
+    earlier: listFields(earlier),
+    body,
+    size,
+    hasEnded,
+    isForeign,
+    outcome,
+  };
 }
 
 module.exports = {
@@ -242,6 +261,7 @@ module.exports = {
   applyWhole,
   checkStatus,
   chooseOutcome,
+  describeResponse,
   formatReply,
   getHeaders,
   hasBody,

@@ -3,8 +3,8 @@
 const { createHash } = require("node:crypto");
 const { isUint8Array } = require("node:util").types;
 const { isNavigation } = require("./next");
-const { IdemError, warn } = require("./report");
-const { JOB, REPLY } = require("./wire");
+const { IdemError, warn, warnByRow } = require("./report");
+const { ANSWER, toObject } = require("./wire");
 
 /** @typedef {import("./options").Settings} Settings */
 /** @typedef {import("./wire").Bytes} Bytes */
@@ -64,7 +64,7 @@ function warnOfClass(settings, value) {
   warn(settings, "result-class", message);
 }
 
-/** @type {(result: unknown, settings: Settings, codec?: Codec) => { kind: number, body: Bytes }} */
+/** @type {(result: unknown, settings: Settings, codec?: Codec) => { isBytes: boolean, body: Bytes }} */
 function encodeResult(original, settings, codec) {
   const { maxResponse } = settings;
   const result = codec ? codec.encode(original) : original;
@@ -74,88 +74,66 @@ function encodeResult(original, settings, codec) {
     return value;
   });
   if (Buffer.byteLength(body) > maxResponse) throw new RangeError("idem: the job's result exceeds maxResponse");
-  return { kind: isUint8Array(result) ? JOB.BYTES : JOB.JSON, body };
+  return { isBytes: isUint8Array(result), body };
 }
 
-/** @type {(kind: number, body: Bytes) => unknown} */
-function parseResult(kind, body) {
-  if (kind === JOB.BYTES) return Buffer.from(body);
+/** @type {(isBytes: boolean, body: Bytes) => unknown} */
+function parseResult(isBytes, body) {
+  if (isBytes) return Buffer.from(body);
   return body.length > 0 ? JSON.parse(body.toString()) : undefined;
 }
 
 /** @type {(stored: unknown, codec?: Codec) => unknown} */
 const restore = (stored, codec) => (codec ? codec.decode(stored) : stored);
 
-/** @type {(kind: number, body: Bytes, codec?: Codec) => unknown} */
-const decodeResult = (kind, body, codec) => restore(parseResult(kind, body), codec);
+/** @type {(isBytes: boolean, body: Bytes, codec?: Codec) => unknown} */
+const decodeResult = (isBytes, body, codec) => restore(parseResult(isBytes, body), codec);
 
 /** @type {(result: unknown, settings: Settings, codec?: Codec) => import("..").Response} For a record that is written past the driver. */
 function toResponse(result, settings, codec) {
-  const { kind, body } = encodeResult(result, settings, codec);
-  const type = kind === JOB.BYTES ? "application/octet-stream" : "application/json";
-  return { status: 200, headers: { "Content-Type": type }, body };
+  const { isBytes, body } = encodeResult(result, settings, codec);
+  return { ...settings.rules.describeRecord(isBytes), body };
 }
 
 /**
  * The work is done, so a result that cannot be kept must still be recorded as done.
- * @type {(result: unknown, settings: Settings, codec?: Codec) => { kind: number, body: Bytes | undefined }}
+ * @type {(result: unknown, settings: Settings, codec?: Codec) => { isBytes: boolean, body: Bytes | undefined }}
  */
 function toRecording(result, settings, codec) {
   try {
     return encodeResult(result, settings, codec);
   } catch (error) {
-    warn(
-      settings,
-      "result-not-kept",
-      "The result of a job cannot be kept, so its duplicates get response-not-kept. Return less, as JSON or a Buffer.",
-      { error },
-    );
-    return { kind: isUint8Array(result) ? JOB.BYTES : JOB.JSON, body: undefined };
+    warnByRow(settings, "RESULT_NOT_KEPT", { error });
+    return { isBytes: isUint8Array(result), body: undefined };
   }
 }
 
 /**
- * Returns the code of an error, or else its class. Its message is never stored, because that can hold secrets.
+ * Lists the code of an error, and its class. Its message is never stored, because that can hold secrets.
  * @param {any} error
  */
-function nameError(error) {
+function listErrorNames(error) {
   const names = [error?.code, error?.cause?.code, error?.name !== "Error" && error?.name, error?.constructor?.name];
-  return String(
-    names.find((name) => ["string", "number"].includes(typeof name) && /^[\w./-]{1,47}$/.test(name)) ?? "Error",
-  );
+  return names.filter((name) => typeof name === "string" || typeof name === "number").map(String);
 }
 
-/**
- * @param {import("./wire").Reply} reply
- * @param {string} label
- * @param {Codec} [codec]
- */
-function readResult({ type, id, code, status, kind, reason, body }, label, codec) {
-  /** @type {(name: import("..").ErrorCode, text: string) => IdemError} */
-  const explain = (name, text) =>
-    Object.assign(new IdemError(name, id ? `${text} The key's id is ${id}.` : text), { id: id || undefined });
-  if (type === REPLY.FAIL)
-    throw explain("outcome-unknown", "The job has exceeded its timeout, or Idem was closed or has run out of memory.");
-  if (code && reason) {
-    const text =
-      `The job ${JSON.stringify(label)} threw ${reason} earlier, and may have had an effect. ` +
-      'Check that, and run "npx idem-middleware resolve". If that error means that nothing was done, accept it in retryOn.';
-    throw Object.assign(explain(code, text), { thrown: reason });
+/** @type {(reply: import("./wire").Reply, settings: Settings, codec?: Codec) => unknown} For any answer but the job's own. */
+function readResult({ answer, id, fields, body }, settings, codec) {
+  /** @type {(code: any, text: string, thrown?: string) => IdemError} */
+  const explain = (code, text, thrown) => Object.assign(new IdemError(code, text), { id: id || undefined, thrown });
+  if (answer === ANSWER.ERROR) {
+    const { code, thrown } = toObject(fields);
+    throw explain(code, body.toString(), thrown);
   }
-  if (code) throw explain(code, JSON.parse(body.toString()).detail);
-  if (kind === JOB.FAILED) throw explain("job-failed", `The job's key was resolved with the status ${status}.`);
   let stored;
   try {
-    stored = parseResult(kind, body);
+    stored = parseResult(answer === ANSWER.BYTES, body);
   } catch {
     const digest = body.toString();
     if (isNavigation({ digest })) throw Object.assign(new Error(digest.split(";")[0]), { digest });
-    throw explain(
-      "response-not-kept",
-      'The job is done, but its record is not JSON. Correct it with "npx idem-middleware resolve --result FILE --replace".',
-    );
+    throw explain("response-not-kept", `${settings.unreadableResult} The key's id is ${id}.`);
   }
   return restore(stored, codec);
 }
 
-module.exports = { decodeResult, isForm, listForm, nameError, readResult, serialize, toRecording, toResponse };
+module.exports = { decodeResult, isForm, listErrorNames, listForm, readResult, serialize, toRecording, toResponse };

@@ -2,12 +2,11 @@
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { getState } = require("./state");
-const { FUNCTION, Writer } = require("./wire");
 
 /** @typedef {import("./response").Response} Response */
 
 const arrivals = channel("http.server.request.start");
-/** @type {Set<{ binding: import("./binding").Binding }>} The open engines that have such a route. */
+/** @type {Set<{ settings: import("./options").Settings }>} The open engines that have such a route. */
 const engines = new Set();
 let skipsWrites = false;
 
@@ -31,13 +30,9 @@ function listResponseFields(res, given) {
 
 /** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns "" if the response gets none. */
 function makeCookie(req, hasTls, status, fields) {
-  const visit = new Writer(1024).number(FUNCTION.VISITOR_COOKIE).number(status).number(hasTls);
-  visit
-    .bytes(String(req.originalUrl ?? req.url))
-    .fields(req.rawHeaders)
-    .fields(fields);
   const [engine] = engines;
-  return engine?.binding.compute(visit.written).toString() ?? "";
+  const target = String(req.originalUrl ?? req.url);
+  return engine?.settings.rules.makeVisitorCookie(status, hasTls, target, req.rawHeaders, fields) ?? "";
 }
 
 /** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */
@@ -83,14 +78,14 @@ function watchResponse({ request, response }) {
   };
 }
 
-/** @type {(engine: { binding: import("./binding").Binding }, settings: import("./options").Settings) => void} */
+/** @type {(engine: { settings: import("./options").Settings }, settings: import("./options").Settings) => void} */
 function expectVisitors(engine, settings) {
   if (!settings.contract?.needsVisitorCookie) return;
   if (engines.size === 0) arrivals.subscribe(watchResponse);
   engines.add(engine);
 }
 
-/** @param {{ binding: import("./binding").Binding }} engine */
+/** @param {{ settings: import("./options").Settings }} engine */
 function forgetVisitors(engine) {
   if (!engines.delete(engine) || engines.size > 0) return;
   arrivals.unsubscribe(watchResponse);

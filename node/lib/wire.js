@@ -13,9 +13,14 @@ const COMMAND = {
   RESULT: 18,
   ADMIN: 19,
   STATS: 20,
+  BODY: 21,
 };
-const FUNCTION = { CHECK: 0, VISITOR_COOKIE: 1 };
-const JOB = { JSON: 0, BYTES: 1, NOT_EXECUTED: 2, FAILED: 3, THREW: 4 };
+const FUNCTION = { CHECK: 0, VISITOR_COOKIE: 1, NAME: 2, RECORD: 3, WARNING: 4, REPORT: 5 };
+const LANGUAGE = 0;
+const USE = { REQUESTS: 0, JOBS: 1, JOBS_OF_BYTES: 2 };
+const NAME = { NONE: 0, TEXT: 1, BYTES: 2, LIST: 3 };
+const PIECE = { LAST: 0, MORE: 1, SUMMARY: 2 };
+const ANSWER = { NONE: 0, OWN: 1, JSON: 2, BYTES: 3, ERROR: 4 };
 const REPLY = { WARN: 0, ASK: 1, EXECUTE: 2, LATE: 3, CLOSE: 4, PASS: 5, RELEASE: 6, REPLACE: 7, FAIL: 8 };
 /** @type {(import("..").Outcome | undefined)[]} */
 const OUTCOMES = [undefined, "executed", "refused", "not-executed", "unknown"];
@@ -26,6 +31,7 @@ const SHORT_TEXT = 32;
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
+/** @typedef {Bytes | Bytes[]} Name A scope, a key or a step. It is empty if it names nobody. */
 /** @typedef {string[]} Fields Names and values in turn. */
 
 /**
@@ -36,7 +42,7 @@ const EMPTY = Buffer.alloc(0);
  * @property {import("..").Outcome | undefined} outcome
  * @property {number} status
  * @property {boolean} isRepeat
- * @property {number} kind Of a job's result.
+ * @property {number} answer For the caller of a job.
  * @property {number} result Of the last reply, for counters.js; otherwise 0.
  * @property {string} id
  * @property {import("..").ProblemCode | ""} code
@@ -48,6 +54,9 @@ const EMPTY = Buffer.alloc(0);
 
 /** @type {(buffer: Buffer) => DataView} It reads and writes numbers faster than a Buffer does. */
 const toView = (buffer) => new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
+
+/** @type {(fields: Fields) => Record<string, string>} */
+const toObject = (fields) => Object.fromEntries(fields.flatMap((name, i) => (i % 2 ? [] : [[name, fields[i + 1]]])));
 
 class Writer {
   length = 0;
@@ -132,10 +141,23 @@ class Writer {
   }
 
   /**
+   * @param {Name | undefined} name
+   * @returns {this}
+   */
+  name(name) {
+    if (name === undefined) return this.number(NAME.NONE);
+    if (!Array.isArray(name)) return this.number(typeof name === "string" ? NAME.TEXT : NAME.BYTES).bytes(name);
+    this.number(NAME.LIST).number(name.length);
+    for (const part of name) this.name(part);
+    return this;
+  }
+
+  /**
    * @param {Fields} fields
    * @returns {this}
    */
   fields(fields) {
+    if (fields.length === 0) return this.number(0);
     const text = fields.join("");
     // Only a program can make such a header. Latin-1 would drop bits of it, and so make different values equal.
     if (BEYOND_LATIN1.test(text)) {
@@ -171,6 +193,10 @@ class Reader {
     return this.#view.getUint32(this.#at - 4, true);
   }
 
+  flag() {
+    return this.number() !== 0;
+  }
+
   text(length = this.number()) {
     return length === 0 ? "" : this.#buffer.toString("latin1", this.#at, (this.#at += length));
   }
@@ -201,8 +227,8 @@ class Reader {
       attempt: this.number(),
       outcome: OUTCOMES[this.number()],
       status: this.number(),
-      isRepeat: this.number() === 1,
-      kind: this.number(),
+      isRepeat: this.flag(),
+      answer: this.number(),
       result: this.number(),
       id: this.text(),
       code: /** @type {Reply["code"]} */ (this.text()),
@@ -214,4 +240,4 @@ class Reader {
   }
 }
 
-module.exports = { COMMAND, EMPTY, FUNCTION, JOB, OUTCOMES, REPLY, Reader, Writer };
+module.exports = { ANSWER, COMMAND, EMPTY, FUNCTION, LANGUAGE, OUTCOMES, PIECE, REPLY, USE, Reader, Writer, toObject };

@@ -106,19 +106,30 @@ word_for_file(enum idem_warning warning)
 	return json_string(words.cure);
 }
 
+static json_t *
+spell_for_node(const char *text)
+{
+	char spelled[IDEM_MESSAGE_SIZE];
+
+	if (text == NULL)
+		return NULL;
+	idem_language_spell(IDEM_LANGUAGE_NODE, text, spelled, sizeof spelled);
+	return json_string(spelled);
+}
+
 /* A text that is not set is left out. */
 static void
 print_warnings(void)
 {
 	for (const struct idem_warning_row *row = idem_warnings; row < idem_warnings + IDEM_WARN_COUNT; row++)
 		print_row("warnings",
-		          json_pack("{ss ss ss ss sb ss ss* ss* ss* ss* ss* ss* ss* ss* ss* so*}", "name",
+		          json_pack("{ss ss ss ss sb ss ss* ss* so* ss* ss* ss* so* ss* ss* so*}", "name",
 		                    row->name, "code", row->code, "harm", idem_harm_names[row->harm],
 		                    "cured_by", row->cured_by, "is_listed", row->is_listed, "level",
 		                    IDEM_NEWEST_LEVEL, "node_code", row->node_code, "lead", row->lead,
-		                    "cause", row->cause, "subject", row->subject, "detail", row->detail,
-		                    "gateway", row->gateway, "node", row->node, "adapter", row->adapter,
-		                    "embedded", row->embedded, "file",
+		                    "cause", spell_for_node(row->cause), "subject", row->subject, "detail",
+		                    row->detail, "gateway", row->gateway, "node", spell_for_node(row->node),
+		                    "adapter", row->adapter, "embedded", row->embedded, "file",
 		                    word_for_file((enum idem_warning)(row - idem_warnings))));
 }
 

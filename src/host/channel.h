@@ -1,27 +1,90 @@
 /*
- * The driver behind messages, for bindings of other languages.  It knows no language and no threads, so
- * Node's addon and its WebAssembly module share it.  A channel belongs to the thread of its driver's loop.
+ * The driver behind messages, for the packages of other languages.  This file draws all that they send and
+ * get.  driver.h draws the order of commands and replies, and has their numbers.
  *
- * wire.h describes numbers, bytes and fields.  A message from the binding is its type, the number that the
- * binding has chosen for its exchange, and the rest as bytes.  The types are those of enum idem_command, and
- * five more.  operator.h describes ADMIN and STATS.  Of the others, only these have a rest:
+ * A package converts its language's values, reads bodies, calls handlers and writes responses.  Each rule on
+ * which stored data or a second execution depends is on this side, and no package repeats one.
  *
- *   BEGIN    route, the head as bytes, is_summary, and the body or its summary up to the end
- *   KEYLESS  route, the response's status, the request's line and fields; it has no exchange
- *   RESPOND  status, is_whole, is_foreign, the outcome's word, reason, body, fields
- *   RESULT   enum idem_job_result, and the result as bytes; it stands for a job's RESPOND
+ * VALUES
  *
- *   route    a number, and the options as bytes.  Requests with the same of both share their detectors.
- *   options  a number that is 1 for a job, and fields with the names and values of settings.def
- *   head     line, key, operation, label, user, the scope and the former one, fields
- *   scope    bytes, is_text, enum idem_trust_setting
+ *   number  32 bits, little-endian.  A flag or a member of an enum is a number.
+ *   bytes   a length and so many bytes.  The length 0xffffffff stands for none.
+ *   fields  a count of pairs, the length of each name and each value, and then all their bytes
+ *   name    a scope, a key or a step: enum idem_name_form, and then what that form has
+ *   message its type, the number of its exchange, and its rest as bytes
  *
- * With a contract, four more values precede the body or its summary: has_default_scope, the unpacked body,
- * the start of a summarized one, and the peer.  contract.h describes them.
+ * Below, a value without a type is bytes.  Values that are missing at the end count as 0 or empty.
  *
- * A reply is a message too.  Its rest is the attempt, outcome, status, is_repeat, enum idem_job_result, enum
- * idem_result, the key's id, code, reason, fields, coding and body.  The status of EXECUTE is 0, or the least
- * one that a transaction must not commit.  Its reason is empty, or the value of IDEM_ROLLBACK_FIELD.
+ * OPTIONS
+ *
+ * IDEM_FUNCTION_CHECK turns options into a route.  They come in layers, the outermost first, such as the
+ * package's defaults, the store's options and a guard's own.  The last layer of a job is that job's own.
+ *
+ * A layer is fields with the names and values of settings.def.  A flag is "on" or "off", a list has spaces
+ * between its words, and "silence" lists codes of warnings.  An option that stays in the language has the
+ * value "on": scope, former_scope, computed_key, fingerprint, label, answers, outcome and ask.
+ *
+ * MESSAGES TO THE DRIVER
+ *
+ * The package chooses any number for an exchange.  It may use that number again after the last reply.
+ *
+ *   BEGIN    route, head as bytes, piece
+ *   BODY     piece; one follows each piece with IDEM_PIECE_MORE
+ *   RESPOND  the response of a handler or of ask(); an empty rest says that there is none
+ *              status        number
+ *              has_ended     flag: the handler has ended it, and nothing suggests that it was cut off
+ *              is_foreign    flag: its status comes from the error of another API
+ *              size          of all the body that was written, as a low and a high number
+ *              outcome       the word that the option outcome has chosen, or empty
+ *              phrase        of the status line, or empty
+ *              body          none if it exceeds max_response
+ *              fields        all that it has
+ *              earlier       fields: those that it had before the handler was called
+ *   RESULT   stands for RESPOND in a job
+ *              has_thrown    flag
+ *              is_denied     flag: the work has said that it was not executed
+ *              is_harmless   flag: the program says that this error has had no effect
+ *              is_bytes      flag: otherwise the value is JSON, or empty
+ *              value         none if it cannot be encoded.  An error has one only if it stands for a success.
+ *              names         of the error, each as bytes up to the end, the best first; never its message
+ *   KEYLESS  route, status as a number, line, fields.  It tells of a request that has passed for lack of a
+ *            key, and has no exchange.  The line is empty if the option label counts.
+ *   ADMIN    method, path, query and If-Match of a request to the admin API, each as bytes that end with a
+ *            NUL, and its body up to the end.  The reply is a REPLACE with a status and JSON, or FAIL.
+ *   STATS    nothing.  The reply is as for ADMIN.
+ *
+ * The other members of enum idem_command have no rest.
+ *
+ *   route    a number, and the bytes that CHECK gave.  Requests with the same of both share their detectors.
+ *   head     line          the method, a space and the target as it was sent; empty for a job
+ *            key           name: what the program has computed, or NONE
+ *            operation     name: the result of the option fingerprint as BYTES, a job's step, or NONE
+ *            label         none for the usual one
+ *            user          what a login has left in the request: lines of ids, a tab, and lines of other
+ * names scope         name, and enum idem_trust_setting.  NONE if no option scope counts. former scope
+ * likewise peer          the connection's address as text, if the route has a contract fields        of the
+ * request piece    enum idem_piece; the unpacked body, or none; with SUMMARY, that summary; and bytes of the
+ * body up to the end.  The body is as it was sent, and a job's is its input.  Only the last piece of a route
+ * with a contract needs the unpacked body: for gzip or deflate, if both sizes are up to 1 MB.
+ *
+ * REPLIES
+ *
+ * The type of a reply is an enum idem_reply_type.  All have the same rest:
+ *
+ *   attempt, enum idem_judgement, status, is_repeat, enum idem_job_answer, enum idem_result, all as numbers;
+ *   the key's id, code, reason, fields, coding, body
+ *
+ *   WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
+ *   EXECUTE  The body is the claim for a transaction, or empty.  With a claim, the status is 0 or the least
+ * one that must not be committed, the reason is empty or the value of Idempotency-Rollback, and the field
+ * "schema" names the SQL schema to write to. PASS     It has that field too.  With the reason "keyless", send
+ * KEYLESS when the status is known, unless the method is optional. RELEASE  Send the handler's response with
+ * these fields, and without its Idempotency-Outcome and Idempotent-Replayed. REPLACE  A whole answer, as are
+ * LATE and FAIL: send its status, fields and body.  The reason is empty, or the status, a space and a phrase.
+ * With a coding, decode the body, or else add Content-Encoding. FAIL     With the code "name-invalid", the
+ * program has a mistake: give it the body as an error.
+ *
+ * After any last reply but PASS, a job needs only its enum idem_job_answer.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H
@@ -29,17 +92,111 @@
 #include "driver.h"
 #include "wire.h"
 
+/* The types from 32 on are free for what surrounds a channel. */
 enum {
 	IDEM_MESSAGE_BEGIN = 16,
 	IDEM_MESSAGE_KEYLESS,
 	IDEM_MESSAGE_RESULT,
 	IDEM_MESSAGE_ADMIN,
-	IDEM_MESSAGE_STATS
+	IDEM_MESSAGE_STATS,
+	IDEM_MESSAGE_BODY,
 };
+
+/* An empty name names nobody, and so does a list with an empty part.  Send a missing value as an empty text.
+ */
+enum idem_name_form {
+	IDEM_NAME_NONE,
+	IDEM_NAME_TEXT,  /* bytes in UTF-8, which are refused if they were formatted from a missing value */
+	IDEM_NAME_BYTES, /* bytes, which count as they are */
+	IDEM_NAME_LIST,  /* a count, and so many names of the two forms above */
+};
+
+enum idem_piece {
+	IDEM_PIECE_LAST,
+	IDEM_PIECE_MORE,    /* the driver holds at most 1 MB of a body */
+	IDEM_PIECE_SUMMARY, /* the only piece, from Node's addon: a struct idem_body_summary, and the body's
+	                       start */
+};
+
+/* What the caller of a job gets. */
+enum idem_job_answer {
+	IDEM_ANSWER_NONE,
+	IDEM_ANSWER_OWN,   /* what its work has returned or thrown */
+	IDEM_ANSWER_JSON,  /* the body, which is empty for no value */
+	IDEM_ANSWER_BYTES, /* the body */
+	IDEM_ANSWER_ERROR, /* the body is its message, and the fields are its "code" and perhaps what was
+	                      "thrown" */
+};
+
+enum idem_use {
+	IDEM_USE_REQUESTS,
+	IDEM_USE_JOBS,
+	IDEM_USE_JOBS_OF_BYTES, /* whose input is not JSON */
+};
+
+/* What a package can have computed without a store.  Each takes an enum idem_language first. */
+enum idem_function {
+	/*
+	 * Takes enum idem_use, the store's URI, the count of layers, and the layers.  It writes what is wrong
+	 * with an option.  If that is empty, these follow:
+	 *
+	 *   route     for BEGIN and KEYLESS
+	 *   values    fields: every setting, with times in milliseconds and sizes in bytes, and those listed
+	 * below methods   a count; for each guarded method its name, and the flags needs_exchange and
+	 * is_optional. Without the first, a request that lacks a key passes at once.  Send KEYLESS for it,
+	 * unless its method is optional. counting  a count; for each option that counts its name, and the
+	 * index of its layer.  "silence" and "answers" can count from several layers. idle      a count; for
+	 * each option of the last layer that has no effect, its warning option-ignored replies   four
+	 * messages that stand in for a driver's: the store cannot be opened; the driver was lost before
+	 * EXECUTE; it was lost after EXECUTE; the body exceeds max_body
+	 *
+	 * The further values are:
+	 *
+	 *   has_contract, needs_scope  "on" or "off"
+	 *   store                      its kind, or empty if the URI has none
+	 *   store_fault                why no store may be opened, or empty
+	 *   replica_fault              likewise, if the program seems to run in several processes
+	 *   transaction_fault          why the option transaction cannot work with this store, or empty
+	 *   unreadable_result          the message of response-not-kept for a job's record that is not JSON
+	 *
+	 * max_response is the most that any request of the route can keep.
+	 */
+	IDEM_FUNCTION_CHECK,
+
+	/*
+	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  It
+	 * writes the result of idem_http_make_visitor_cookie() up to the end, which may be nothing.
+	 */
+	IDEM_FUNCTION_VISITOR_COOKIE,
+
+	/*
+	 * Takes the flag is_scope, what a message calls the name, and the name.  It writes what is wrong with
+	 * it, and the bytes that BEGIN would make of it.  The admin API looks keys up by those.
+	 */
+	IDEM_FUNCTION_NAME,
+
+	/*
+	 * Takes the flag is_bytes.  It writes the status and the fields of a job's record, for a transaction
+	 * and for the admin API.  The record's body is the value.
+	 */
+	IDEM_FUNCTION_RECORD,
+
+	/* Takes the name of a row of warnings.def, a subject and a detail.  It writes a code and a message.
+	 */
+	IDEM_FUNCTION_WARNING,
+
+	/* Takes a store's report.  It writes the message of the warning "store", which is empty for no fault.
+	 */
+	IDEM_FUNCTION_REPORT,
+};
+
+/* in has an enum idem_function, and then what that takes.  Any thread.  Input that makes no sense fails out.
+ */
+void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
 #define IDEM_CHANNEL_ROUTES 4096 /* are remembered */
 
-/* Its owner zeroes it, and sets the first two members. */
+/* It belongs to the thread of its driver's loop.  Its owner zeroes it, and sets the first two members. */
 struct idem_channel {
 	struct idem_driver *driver;
 
@@ -49,36 +206,16 @@ struct idem_channel {
 	 */
 	void (*deliver)(struct idem_channel *channel, void *bytes, size_t len);
 
-	/* Is set by idem_operator_start(), and takes its messages. */
+	/* Is set by idem_operator_start(), and takes ADMIN and STATS. */
 	void (*operate)(struct idem_channel *channel, uint32_t type, uint32_t number, struct idem_bytes rest);
 
 	struct channel_route *routes[IDEM_CHANNEL_ROUTES];
-	struct channel_exchange **exchanges; /* by their numbers */
-	size_t capacity;
+	struct channel_exchange **buckets; /* the exchanges, by the low bits of their numbers */
+	size_t bucket_count, exchange_count;
 	struct idem_writer inbox, outbox;
 	size_t obeyed; /* bytes of the inbox */
 	struct idem_timer resume, overdue, flush;
 };
-
-/* What a binding can have computed without a store. */
-enum idem_function {
-	/*
-	 * Takes options.  It writes why one is wrong and then its name, or an empty text and then the name
-	 * and value of every setting, each as bytes.  A contract adds contract_sets, which lists its
-	 * directives, and the flag for_events.  max_response is the most that any request of the route can
-	 * keep.
-	 */
-	IDEM_FUNCTION_CHECK,
-
-	/*
-	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  It
-	 * writes the result of idem_http_make_visitor_cookie(), which may be nothing.
-	 */
-	IDEM_FUNCTION_VISITOR_COOKIE,
-};
-
-/* in has an enum idem_function, and then what that takes.  Any thread.  An unknown function fails out. */
-void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
 /* Acts on whole messages.  It keeps no pointer to them. */
 void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);

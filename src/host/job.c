@@ -52,6 +52,30 @@ idem_job_record(enum idem_job_result kind, struct idem_bytes result)
 	                               .body = result};
 }
 
+/* A transaction has rolled back after every error, and has committed its record with every result. */
+struct idem_recording
+idem_job_judge(struct idem_exchange *exchange, const struct idem_job_ending *ending)
+{
+	const struct idem_route *route = exchange->route;
+	bool has_transaction = idem_job_has_transaction(route), releases = false;
+
+	if (ending->has_thrown) {
+		releases = ending->is_denied || ending->is_harmless || has_transaction;
+	} else if (ending->is_denied) {
+		releases = !route->settings.keeps_results && !has_transaction;
+		idem_exchange_warn(exchange,
+		                   releases ? IDEM_WARN_RESULT_RELEASED : IDEM_WARN_RESULT_AFTER_RELEASE,
+		                   NULL);
+	}
+	if (releases)
+		return idem_job_record(IDEM_JOB_NOT_EXECUTED, (struct idem_bytes){0});
+	if (ending->has_thrown && ending->value.data == NULL)
+		return idem_job_record(IDEM_JOB_THREW, ending->error);
+	if (ending->value.len > route->settings.max_response)
+		idem_exchange_warn(exchange, IDEM_WARN_RESULT_NOT_KEPT, NULL);
+	return idem_job_record(ending->kind, ending->value);
+}
+
 enum idem_job_result
 idem_job_read_record(const struct idem_reply *reply)
 {

@@ -61,11 +61,15 @@ skip_audit(struct idem_admin_task *task, bool confirmed)
 	(void)confirmed;
 }
 
-/* Returns a text in the task's own copy of its message, which the parser may change. */
+/* Returns a text in the task's own copy of its message, which the parser may change.  A NUL ends that copy.
+ */
 static char *
 read_text(struct operator_task *task, struct idem_bytes *in)
 {
-	return task->message + ((const char *)idem_wire_read_bytes(in).data - task->message);
+	struct idem_bytes text = idem_wire_read_bytes(in);
+	const char *start = text.len > 0 ? text.data : (const char *)in->data + in->len;
+
+	return task->message + (start - task->message);
 }
 
 static void

@@ -1,12 +1,4 @@
-/*
- * A channel that also serves operators.  It needs src/admin/, which the shared library lacks.
- *
- *   ADMIN  the method, path, query and If-Match of a request to the admin API, each as bytes that end with
- *          a NUL, and its body up to the end
- *   STATS  nothing
- *
- * The reply is a REPLACE with a status and a body of JSON, or FAIL for lack of memory.
- */
+/* A channel that also takes ADMIN and STATS.  It needs src/admin/, which the shared library lacks. */
 #ifndef IDEM_HOST_OPERATOR_H
 #define IDEM_HOST_OPERATOR_H
 

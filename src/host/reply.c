@@ -118,6 +118,8 @@ idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type, st
 		return;
 	}
 	reply.body.data = json;
+	reply.detail =
+		problem.detail.len > 0 ? problem.detail : idem_bytes_of(idem_problem_detail(problem.code));
 	send_answer(exchange, reply, &answer);
 	free(json);
 }

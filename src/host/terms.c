@@ -347,7 +347,7 @@ can_honour(const struct contract *contract)
 static bool
 refuse(struct idem_option_fault *fault, const char *name, const char *why)
 {
-	fault->name = idem_bytes_of(name);
+	(void)snprintf(fault->name, sizeof fault->name, "%s", name);
 	(void)snprintf(fault->why, sizeof fault->why, "%s", why);
 	return false;
 }

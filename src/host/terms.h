@@ -64,7 +64,7 @@ struct idem_terms {
 
 /* Completes the sentence "The option NAME ...". */
 struct idem_option_fault {
-	struct idem_bytes name;
+	char name[IDEM_OPTION_NAME_SIZE];
 	char why[IDEM_EXPECTED_SIZE];
 };
 

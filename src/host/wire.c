@@ -1,4 +1,4 @@
-/* Reads and writes the values of messages. */
+/* The values of messages, as bytes. */
 #include "wire.h"
 
 #include "../base/bytes.h"
@@ -23,6 +23,14 @@ idem_wire_read_bytes(struct idem_bytes *in)
 	uint32_t len = idem_wire_read_number(in);
 
 	return len != IDEM_WIRE_NONE ? idem_bytes_take(in, len) : (struct idem_bytes){0};
+}
+
+struct idem_bytes
+idem_wire_read_text(struct idem_bytes *in)
+{
+	struct idem_bytes bytes = idem_wire_read_bytes(in);
+
+	return bytes.data != NULL ? bytes : idem_bytes_of("");
 }
 
 struct idem_field *
@@ -87,6 +95,20 @@ idem_wire_write_fields(struct idem_writer *out, struct idem_fields fields)
 }
 
 size_t
+idem_wire_begin_list(struct idem_writer *out)
+{
+	idem_wire_write_number(out, 0);
+	return out->len;
+}
+
+void
+idem_wire_end_list(struct idem_writer *out, size_t start, size_t count)
+{
+	if (!out->failed)
+		memcpy(out->bytes + start - sizeof(uint32_t), &(uint32_t){(uint32_t)count}, sizeof(uint32_t));
+}
+
+size_t
 idem_wire_begin_message(struct idem_writer *out, uint32_t type, uint32_t number)
 {
 	const uint32_t head[] = {type, number, 0};
@@ -98,8 +120,5 @@ idem_wire_begin_message(struct idem_writer *out, uint32_t type, uint32_t number)
 void
 idem_wire_end_message(struct idem_writer *out, size_t start)
 {
-	uint32_t len = (uint32_t)(out->len - start);
-
-	if (!out->failed)
-		memcpy(out->bytes + start - sizeof len, &len, sizeof len);
+	idem_wire_end_list(out, start, out->len - start);
 }

@@ -29,7 +29,7 @@ static const char about_route[] = "A route can execute a request twice: ";
 /* A new scope hides the records of the old one. */
 #define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
 #define FILE_FORMER ", and keep the old value as \"former-caller\" for one ttl"
-#define NODE_FORMER " Keep the old function as formerScope for one ttl."
+#define NODE_FORMER " Keep the old function as {option_former_scope} for one ttl."
 #define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
 
 const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT] = {
@@ -168,13 +168,16 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
 		{"{level}", .value = idem_bytes_of(IDEM_NEWEST_LEVEL)},
 		{0},
 	};
+	const char *cause = choose_text(host, row->file.cause, row->cause), *cure = get_cure(row, host);
+	char spelled[sizeof ret_wording->cure];
 
-	ret_wording->code = get_code(row, host);
+	ret_wording->code = about->language == IDEM_LANGUAGE_NODE ? get_code(row, host) : row->code;
 	ret_wording->lead = or_else(row->lead, "");
 	ret_wording->is_about_scope = row->lead == about_scope;
-	fill_in(choose_text(host, row->file.cause, row->cause), host, list, ret_wording->cause,
-	        sizeof ret_wording->cause);
-	fill_in(get_cure(row, host), host, list, ret_wording->cure, sizeof ret_wording->cure);
+	idem_language_spell(about->language, or_else(cause, ""), spelled, sizeof spelled);
+	fill_in(spelled, host, list, ret_wording->cause, sizeof ret_wording->cause);
+	idem_language_spell(about->language, or_else(cure, ""), spelled, sizeof spelled);
+	fill_in(spelled, host, list, ret_wording->cure, sizeof ret_wording->cure);
 	fill_in(row->option, host, list, ret_wording->option, sizeof ret_wording->option);
 	ret_wording->joint = ret_wording->cure[0] != '\0' ? or_else(row->joint, "; ") : "";
 }
@@ -185,6 +188,13 @@ idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_by
 {
 	idem_warning_word_at(warning, host, &(struct idem_particulars){.subject = subject, .detail = detail},
 	                     ret_wording);
+}
+
+void
+idem_warning_compose(const struct idem_wording *wording, char ret_message[IDEM_MESSAGE_SIZE])
+{
+	(void)snprintf(ret_message, IDEM_MESSAGE_SIZE, "%s%.640s%s%.512s", wording->lead, wording->cause,
+	               wording->cure[0] != '\0' ? ". " : "", wording->cure);
 }
 
 void

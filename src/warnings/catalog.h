@@ -3,6 +3,7 @@
 #define IDEM_WARNINGS_CATALOG_H
 
 #include "../http/defaults.h"
+#include "language.h"
 
 enum idem_warning {
 #define WARNING(name, ...) IDEM_WARN_##name,
@@ -56,7 +57,10 @@ struct idem_warning_row {
 	const char *subject, *detail; /* for a reader who lacks the real ones */
 	const char *option; /* of "idem serve", as "NAME VALUE", with capitals for what the user fills in */
 
-	/* A host without a cure never gives the warning.  embedded is for both Node and the adapter. */
+	/*
+	 * A host without a cure never gives the warning.  node is for the packages of all languages, and
+	 * embedded also for the adapter.  Their texts can have the phrases of language.h.
+	 */
 	const char *gateway, *node, *adapter, *embedded;
 
 	/*
@@ -91,6 +95,7 @@ struct idem_warning_set {
 /* What fills a row's placeholders.  Each may be empty. */
 struct idem_particulars {
 	struct idem_bytes subject, detail, location;
+	enum idem_language language; /* of a package */
 };
 
 /* A warning as one host gives it. */
@@ -112,6 +117,10 @@ void idem_warning_word_at(enum idem_warning warning, enum idem_host host,
                           const struct idem_particulars *about, struct idem_wording *ret_wording);
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);
+
+/* Writes a warning as the sentences of a host inside a process.  They leave room for a route's name. */
+#define IDEM_MESSAGE_SIZE 1536
+void idem_warning_compose(const struct idem_wording *wording, char ret_message[IDEM_MESSAGE_SIZE]);
 
 /* Writes how a message names a location of a server, or a route of idem.conf.  It is cut to fit. */
 #define IDEM_ROUTE_NAME_SIZE 2048

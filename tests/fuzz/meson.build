@@ -29,6 +29,7 @@ fuzz_deps += [declare_dependency(link_with: parsers)] + (fuzzing ? [] : [tokens_
 # Each name has the sources that it needs beside fuzz_NAME.c.
 fuzzers = {
   'admin': [],
+  'channel': [],
   'check': [],
   'claim': [],
   'content': [],

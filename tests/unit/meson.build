@@ -1,6 +1,7 @@
 unit_tests = {
   'key': ['test_key.c'],
   'address': ['test_address.c'],
+  'channel': ['test_channel.c'],
   'claim': ['test_claim.c'],
   'fingerprint': ['test_fingerprint.c'],
   'canonical': ['test_canonical.c'],

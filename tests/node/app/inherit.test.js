@@ -3,11 +3,11 @@
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { mock, test } = require("node:test");
-
-// The other modules must find these spies when they are loaded.
-const options = require("idem-middleware/lib/options");
-const spies = { job: mock.method(options, "configureJob"), route: mock.method(options, "configureRoute") };
 const { createIdem } = require("idem-middleware");
+const { Rules } = require("idem-middleware/lib/rules");
+
+const check = mock.method(Rules.prototype, "check");
+const LAYER_OF_CREATE_IDEM = 1;
 
 const words = (text) => text.trim().split(/\s+/);
 const callback = () => undefined;
@@ -40,12 +40,14 @@ const NOT_OF_CONTRACTS = {
   "stripe-webhooks": NOT_OF_WEBHOOKS,
 };
 
-async function listInherited(kind, use) {
+async function listInherited(use) {
   const inherited = [];
   for (const [name, value] of Object.entries(VALUES)) {
-    const idem = createIdem({ store: "memory:", silence: ["memory-store"], scope: () => "", ...NEEDS[name], [name]: value });
+    const idem = createIdem({ store: "memory:", silence: ["memory-store"], scope: callback, ...NEEDS[name], [name]: value });
     await use(idem);
-    if (spies[kind].mock.calls.at(-1).arguments[1][name] === value) inherited.push(name);
+    const spelled = name === "key" ? "computed_key" : name.replace(/[A-Z]/g, "_$&").toLowerCase();
+    const { counting } = check.mock.calls.at(-1).result;
+    if (counting.some((each) => each.name === spelled && each.layer === LAYER_OF_CREATE_IDEM)) inherited.push(name);
     await idem.close();
   }
   return inherited;
@@ -59,14 +61,14 @@ test("every option and every contract is listed here", () => {
 });
 
 test("a job inherits what its type says, and nothing that could run it twice", async () => {
-  const inherited = await listInherited("job", (idem) => idem.once({ scope: "orders", key: 1, contract: "off" }, callback));
+  const inherited = await listInherited((idem) => idem.once({ scope: "orders", key: 1, contract: "off" }, callback));
   const said = /A job inherits (.*) from/.exec(readFileSync(require.resolve("idem-middleware/index.d.ts"), "utf8"))[1];
   assert.deepEqual([inherited.sort(), said.split(/, | (?:\(.*\) )?and /).sort()], [OF_JOBS.sort(), OF_JOBS]);
 });
 
 for (const [contract, left] of Object.entries(NOT_OF_CONTRACTS)) {
   test(`${contract} inherits all other options`, async () => {
-    const inherited = await listInherited("route", (idem) => idem.guard({ contract }));
+    const inherited = await listInherited((idem) => idem.guard({ contract }));
     assert.deepEqual(Object.keys(VALUES).filter((name) => !inherited.includes(name)).sort(), words(`${NOT_OF_ANY_CONTRACT} ${left}`).sort());
   });
 }

@@ -1,0 +1,133 @@
+/* Decides what the caller of a job gets for the last reply, and words its errors. */
+#include <stdio.h>
+
+#include "../exchange.h"
+#include "parts.h"
+
+static void
+write_text(struct job_answer *answer, const char *text)
+{
+	idem_wire_write_raw(&answer->message, text, strlen(text));
+}
+
+static void
+begin_error(struct job_answer *answer, const char *code, const char *text)
+{
+	answer->kind = IDEM_ANSWER_ERROR;
+	answer->fields[answer->field_count++] =
+		(struct idem_field){idem_bytes_of("code"), idem_bytes_of(code)};
+	write_text(answer, text);
+}
+
+/* Writes text for use between quotes, so that a label cannot forge a line of a log. */
+static void
+write_quoted(struct job_answer *answer, struct idem_bytes text)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		const uint8_t byte = ((const uint8_t *)text.data)[i];
+		char shown[8];
+
+		if (byte < ' ')
+			(void)snprintf(shown, sizeof shown, "\\u%04x", byte);
+		else
+			(void)snprintf(shown, sizeof shown, "%s%c", byte == '"' || byte == '\\' ? "\\" : "",
+			               byte);
+		write_text(answer, shown);
+	}
+}
+
+static void
+explain_throw(const struct channel_exchange *exchange, const struct idem_reply *reply,
+              struct job_answer *answer)
+{
+	char advice[256];
+
+	begin_error(answer, reply->code, "The job \"");
+	answer->fields[answer->field_count++] = (struct idem_field){idem_bytes_of("thrown"), reply->reason};
+	write_quoted(answer, exchange->label.data != NULL ? exchange->label : exchange->key.bytes);
+	if (exchange->label.data == NULL && exchange->operation.bytes.len > 0) {
+		write_text(answer, " ");
+		write_quoted(answer, exchange->operation.bytes);
+	}
+	write_text(answer, "\" threw ");
+	idem_wire_write_raw(&answer->message, reply->reason.data, reply->reason.len);
+	idem_language_spell(
+		exchange->base.route->language,
+		" earlier, and may have had an effect. Check that, and run \"{command} resolve\". If that "
+		"error means that nothing was done, {mark_harmless}.",
+		advice, sizeof advice);
+	write_text(answer, advice);
+}
+
+/* The usual details of the first two are about headers. */
+static void
+explain_problem(const struct idem_reply *reply, struct job_answer *answer)
+{
+	begin_error(answer, reply->code, "");
+	if (strcmp(reply->code, idem_problem_name(IDEM_PROBLEM_KEY_MISSING)) == 0)
+		write_text(answer, "A job needs a key, such as the id of the message.");
+	else if (strcmp(reply->code, idem_problem_name(IDEM_PROBLEM_SCOPE_MISSING)) == 0)
+		write_text(answer, "A job needs a scope, such as the name of the queue.");
+	else
+		idem_wire_write_raw(&answer->message, reply->detail.data, reply->detail.len);
+}
+
+static void
+explain_failure(const struct channel_exchange *exchange, struct job_answer *answer)
+{
+	if (!exchange->base.evidence.sent)
+		begin_error(answer, "store-unavailable",
+		            "Idem was closed or has run out of memory, so the job was not executed.");
+	else if (idem_job_has_transaction(exchange->base.route))
+		begin_error(answer, "in-progress",
+		            "The job has exceeded its timeout, or Idem was closed. Deliver it again.");
+	else
+		begin_error(answer, "outcome-unknown",
+		            "The job has exceeded its timeout, or Idem was closed or has run out of memory.");
+}
+
+static void
+read_record(const struct idem_reply *reply, struct job_answer *answer)
+{
+	enum idem_job_result kind = idem_job_read_record(reply);
+	char text[64];
+
+	answer->kind = kind == IDEM_JOB_BYTES ? IDEM_ANSWER_BYTES : IDEM_ANSWER_JSON;
+	if (kind != IDEM_JOB_FAILED)
+		return;
+	(void)snprintf(text, sizeof text, "The job's key was resolved with the status %u.", reply->status);
+	begin_error(answer, "job-failed", text);
+}
+
+/* A commit can succeed although its answer is lost, so a transaction's error yields to what the store says.
+ */
+static bool
+keeps_own_error(const struct channel_exchange *exchange, const struct idem_reply *reply)
+{
+	return exchange->has_thrown &&
+	       (!idem_job_has_transaction(exchange->base.route) || reply->code != NULL);
+}
+
+struct job_answer
+idem_channel_answer_job(const struct channel_exchange *exchange, const struct idem_reply *reply,
+                        const char *id)
+{
+	struct job_answer answer = {0};
+
+	if (reply->type == IDEM_REPLY_RELEASE || keeps_own_error(exchange, reply))
+		answer.kind = IDEM_ANSWER_OWN;
+	else if (reply->code != NULL && reply->reason.len > 0)
+		explain_throw(exchange, reply, &answer);
+	else if (reply->code != NULL)
+		explain_problem(reply, &answer);
+	else if (reply->type == IDEM_REPLY_FAIL)
+		explain_failure(exchange, &answer);
+	else
+		read_record(reply, &answer);
+	if (answer.kind == IDEM_ANSWER_ERROR && id[0] != '\0') {
+		write_text(&answer, " The key's id is ");
+		write_text(&answer, id);
+		write_text(&answer, ".");
+	}
+	return answer;
+}

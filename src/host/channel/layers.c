@@ -1,0 +1,251 @@
+/*
+ * Decides which of a program's options count.  An inner layer overrides the outer ones.  As in a gateway, a
+ * contract overrides outer options too, and the options beside it or further in override the contract.
+ */
+#include <stdio.h>
+
+#include "../../base/grow.h"
+#include "parts.h"
+
+#define OPTIONS_MAX 4096 /* in all layers */
+
+/* Each list has a space after each name. */
+#define SHARED_WITH_JOBS "ttl lease wait max_body max_response silence not_executed first_result "
+
+/* Of the outer options, a job inherits none that could run it twice. */
+static const char inherited_by_jobs[] =
+	SHARED_WITH_JOBS "defaults trust conflict_status request_ids doubt_caller ";
+static const char of_jobs[] = SHARED_WITH_JOBS "timeout in_doubt ask store_error transaction contract ";
+
+static const char only_in_language[] = "scope fingerprint label answers outcome ";
+static const char adding_up[] = "silence answers ";
+static const char about_key[] = "key_header computed_key ";
+static const char about_doubts[] = "in_doubt ask transaction ";
+static const char about_users[] = "scope former_scope label trust "; /* an event has no user */
+static const char about_sender[] = "event_id ignore ";
+static const char about_forms[] = "window edits ";
+
+/* The options that decide the same as a contract's directive, besides the one with its name. */
+static const struct {
+	const char *directive, *options;
+} rivals[] = {{"answer", "answers "}, {"in_doubt", "ask "}, {"key", about_key}, {"retryable", "outcome "}};
+
+static bool
+is_listed(const char *list, struct idem_bytes name)
+{
+	for (struct idem_bytes rest = idem_bytes_of(list); rest.len > 0;)
+		if (idem_bytes_equal(idem_bytes_split(&rest, ' '), name))
+			return true;
+	return false;
+}
+
+static int
+read_layers(struct idem_bytes in, struct layers *layers, char why[IDEM_MESSAGE_SIZE])
+{
+	size_t capacity = 0;
+
+	layers->count = idem_wire_read_number(&in);
+	for (uint32_t layer = 0; layer < layers->count && in.len > 0; layer++) {
+		struct idem_fields fields = {0};
+		struct idem_field *array = idem_wire_read_fields(&in, &fields);
+		struct option *all = array != NULL
+		                             ? idem_grow(layers->options, &capacity,
+		                                         layers->option_count + fields.count, sizeof *all)
+		                             : NULL;
+
+		for (size_t i = 0; all != NULL && i < fields.count; i++)
+			all[layers->option_count++] =
+				(struct option){array[i].name, array[i].value, layer, true};
+		free(array);
+		if (all == NULL)
+			return IDEM_E_NOMEM;
+		layers->options = all;
+	}
+	if (layers->option_count <= OPTIONS_MAX)
+		return IDEM_OK;
+	(void)snprintf(why, IDEM_MESSAGE_SIZE, "a route has more than %d options: nest fewer guards",
+	               OPTIONS_MAX);
+	return IDEM_E_INVALID;
+}
+
+/* ---- inner options ---- */
+
+static bool
+decides_doubts(const struct option *option)
+{
+	return is_listed(about_doubts, option->name) && !idem_bytes_is(option->value, "off");
+}
+
+/* A transaction retries doubts itself. */
+static bool
+is_retry(const struct option *option)
+{
+	return idem_bytes_is(option->name, "transaction") || idem_bytes_is(option->value, "retry");
+}
+
+static bool
+contradicts(const struct option *later, const struct option *option)
+{
+	return later->layer == option->layer && !idem_bytes_equal(later->name, option->name) &&
+	       decides_doubts(later) && decides_doubts(option) && !(is_retry(later) && is_retry(option));
+}
+
+static bool
+overrides(const struct option *later, const struct option *option)
+{
+	if (idem_bytes_equal(later->name, option->name))
+		return !is_listed(adding_up, option->name);
+	if (is_listed(about_key, option->name))
+		return is_listed(about_key, later->name);
+	return later->layer > option->layer && is_listed(about_doubts, option->name) && decides_doubts(later);
+}
+
+static int
+apply_inner_options(struct layers *layers, char why[IDEM_MESSAGE_SIZE])
+{
+	for (size_t i = 0; i < layers->option_count; i++) {
+		struct option *option = &layers->options[i];
+
+		for (size_t later = i + 1; later < layers->option_count; later++) {
+			if (contradicts(&layers->options[later], option)) {
+				idem_language_spell(
+					layers->language,
+					"{option_in_doubt}, ask and transaction each decide about keys in "
+					"doubt: set only one of them",
+					why, IDEM_MESSAGE_SIZE);
+				return IDEM_E_INVALID;
+			}
+			if (overrides(&layers->options[later], option))
+				option->counts = false;
+		}
+	}
+	return IDEM_OK;
+}
+
+/* ---- contracts ---- */
+
+static const struct option *
+find_contract(const struct layers *layers)
+{
+	for (size_t i = 0; i < layers->option_count; i++)
+		if (layers->options[i].counts && idem_bytes_is(layers->options[i].name, "contract"))
+			return &layers->options[i];
+	return NULL;
+}
+
+static void
+drop_outer(struct layers *layers, uint32_t layer, const char *list)
+{
+	for (size_t i = 0; i < layers->option_count && layers->options[i].layer < layer; i++)
+		if (is_listed(list, layers->options[i].name))
+			layers->options[i].counts = false;
+}
+
+/* A wrong name is left to the check of the route. */
+static int
+apply_contract(struct layers *layers, const struct option *contract)
+{
+	char directives[IDEM_EXPECTED_SIZE] = "";
+	struct idem_option_fault fault;
+	struct idem_settings settings;
+	struct idem_terms *terms;
+	int rc;
+
+	idem_settings_init(&settings, IDEM_HOST_NODE);
+	settings.contract = contract->value;
+	rc = idem_terms_read(&settings, &fault, &terms);
+	if (rc != IDEM_OK)
+		return rc == IDEM_E_INVALID ? IDEM_OK : rc;
+	if (terms != NULL)
+		idem_terms_list_directives(terms, directives);
+	drop_outer(layers, contract->layer, directives);
+	for (size_t i = 0; i < sizeof rivals / sizeof *rivals; i++)
+		if (is_listed(directives, idem_bytes_of(rivals[i].directive)))
+			drop_outer(layers, contract->layer, rivals[i].options);
+	if (terms != NULL && terms->event_space.len > 0)
+		drop_outer(layers, contract->layer, about_users);
+	if (settings.stops_double_submits != true)
+		drop_outer(layers, contract->layer, about_forms);
+	drop_outer(layers, contract->layer, about_sender);
+	idem_terms_free(terms);
+	return IDEM_OK;
+}
+
+/* ---- jobs ---- */
+
+static int
+refuse_contract(const struct layers *layers, const struct option *contract, char why[IDEM_MESSAGE_SIZE])
+{
+	(void)snprintf(why, IDEM_MESSAGE_SIZE, "a job cannot have the contract \"%.*s\". %s",
+	               (int)contract->value.len, (const char *)contract->value.data,
+	               contract->layer + 1 == layers->count
+	                       ? "Guard the route with that contract instead of calling once()."
+	                       : "It comes from the options that all guards share, so give the job contract: "
+	                         "\"off\".");
+	return IDEM_E_INVALID;
+}
+
+static int
+select_for_job(struct layers *layers, char why[IDEM_MESSAGE_SIZE])
+{
+	char name[IDEM_OPTION_NAME_SIZE];
+
+	for (size_t i = 0; i < layers->option_count; i++) {
+		struct option *option = &layers->options[i];
+
+		if (option->layer + 1 < layers->count) {
+			option->counts &= is_listed(inherited_by_jobs, option->name);
+		} else if (!is_listed(of_jobs, option->name)) {
+			idem_language_spell_option(layers->language, option->name, name);
+			(void)snprintf(why, IDEM_MESSAGE_SIZE, "a job has no option \"%s\": remove it", name);
+			return IDEM_E_INVALID;
+		}
+	}
+	return IDEM_OK;
+}
+
+/* ---- the route ---- */
+
+static int
+write_route(const struct layers *layers, struct idem_writer *route)
+{
+	struct idem_field *fields = malloc((layers->option_count + 1) * sizeof *fields);
+	size_t count = 0;
+
+	if (fields == NULL)
+		return IDEM_E_NOMEM;
+	for (size_t i = 0; i < layers->option_count; i++)
+		if (layers->options[i].counts && !is_listed(only_in_language, layers->options[i].name))
+			fields[count++] =
+				(struct idem_field){layers->options[i].name, layers->options[i].value};
+	if (layers->use != IDEM_USE_REQUESTS) /* stored fingerprints depend on it */
+		fields[count++] =
+			(struct idem_field){idem_bytes_of("fingerprint_body"),
+		                            idem_bytes_of(layers->use == IDEM_USE_JOBS ? "json" : "raw")};
+	idem_wire_write_number(route, layers->language);
+	idem_wire_write_number(route, layers->use != IDEM_USE_REQUESTS);
+	idem_wire_write_fields(route, (struct idem_fields){fields, count});
+	free(fields);
+	return route->failed ? IDEM_E_NOMEM : IDEM_OK;
+}
+
+int
+idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struct idem_writer *route,
+                          char why[IDEM_MESSAGE_SIZE])
+{
+	const struct option *contract;
+	int rc = read_layers(in, layers, why);
+
+	if (rc == IDEM_OK)
+		rc = apply_inner_options(layers, why);
+	if (rc != IDEM_OK)
+		return rc;
+	contract = find_contract(layers);
+	if (layers->use == IDEM_USE_REQUESTS)
+		rc = contract != NULL ? apply_contract(layers, contract) : IDEM_OK;
+	else if (contract != NULL && !idem_bytes_is(contract->value, "off"))
+		rc = refuse_contract(layers, contract, why);
+	else
+		rc = select_for_job(layers, why);
+	return rc == IDEM_OK ? write_route(layers, route) : rc;
+}

@@ -1,0 +1,254 @@
+/*
+ * Makes the bytes of scopes and keys, on which stored ids depend.  It refuses a text that was formatted from
+ * a missing value, because different callers would share that text.
+ */
+#include <stdio.h>
+
+#include "parts.h"
+
+/* ---- missing values ---- */
+
+static bool
+is_alphanumeric(char c)
+{
+	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+}
+
+static bool
+is_one_of(char c, const char *list)
+{
+	return c != '\0' && strchr(list, c) != NULL;
+}
+
+static bool
+is_in_mailbox(char c)
+{
+	return is_alphanumeric(c) || is_one_of(c, "_.+-");
+}
+
+/* Removes the start from the text, if it has it.  start may be NULL. */
+static bool
+skip(struct idem_bytes *text, const char *start)
+{
+	struct idem_bytes rest = *text;
+
+	if (start == NULL || text->len == 0 || *(const char *)text->data != *start ||
+	    !idem_bytes_is(idem_bytes_take(&rest, strlen(start)), start))
+		return false;
+	*text = rest;
+	return true;
+}
+
+/* The end of a text counts as a line feed. */
+static char
+get_first(struct idem_bytes text)
+{
+	return text.len > 0 ? *(const char *)text.data : '\n';
+}
+
+/* Returns the length of the e-mail address that begins the text, up to its last dot, or 0. */
+static size_t
+measure_address(struct idem_bytes bytes)
+{
+	const char *text = bytes.data;
+	size_t at = 0, len = 0;
+
+	while (at < bytes.len && is_in_mailbox(text[at]))
+		at++;
+	if (at == 0 || at == bytes.len || text[at] != '@')
+		return 0;
+	for (size_t label = ++at; at < bytes.len; at++) {
+		if (text[at] == '.' && at > label)
+			len = label = at + 1;
+		else if (!is_alphanumeric(text[at]) && text[at] != '-' && (uint8_t)text[at] < 0x80)
+			break;
+	}
+	return len;
+}
+
+/* Returns the length of a start such as the "undefined-l" of "undefined-labs", or 0. */
+static size_t
+measure_proper_name(const struct idem_language_row *row, struct idem_bytes text)
+{
+	for (const char *const *word = row->missing_words; *word != NULL; word++) {
+		struct idem_bytes rest = text;
+
+		if (skip(&rest, *word) && skip(&rest, "-") && get_first(rest) >= 'a' &&
+		    get_first(rest) <= 'z')
+			return text.len - rest.len + 1;
+	}
+	return 0;
+}
+
+/* Returns the word for a missing value that begins the text, or NULL.  before precedes the text. */
+static const char *
+match_missing(const struct idem_language_row *row, char before, struct idem_bytes text)
+{
+	static const char separators[] = ":/|\n";
+
+	if (is_alphanumeric(before))
+		return NULL;
+	for (const char *const *word = row->missing_words; *word != NULL; word++) {
+		struct idem_bytes rest = text;
+
+		if (skip(&rest, *word) && !is_alphanumeric(get_first(rest)))
+			return *word;
+	}
+	if (is_one_of(before, separators) && skip(&text, row->missing_part) &&
+	    is_one_of(get_first(text), separators))
+		return row->missing_part;
+	return NULL;
+}
+
+/* Returns the first word for a missing value, or NULL.  In a proper name or an e-mail address it may be
+ * meant. */
+static const char *
+find_missing(const struct idem_language_row *row, struct idem_bytes text)
+{
+	const char *start = text.data;
+
+	while (text.len > 0) {
+		const char *at = text.data;
+		char before = at > start ? at[-1] : '\n';
+		size_t meant = at == start ? measure_proper_name(row, text) : 0;
+		const char *word;
+
+		if (meant == 0 && !is_in_mailbox(before))
+			meant = measure_address(text);
+		if (meant > 0) { /* it also covers a word that follows directly */
+			(void)idem_bytes_take(&text, meant + 1);
+			continue;
+		}
+		word = match_missing(row, before, text);
+		if (word != NULL)
+			return word;
+		(void)idem_bytes_take(&text, 1);
+	}
+	return NULL;
+}
+
+static bool
+has_object(const struct idem_language_row *row, struct idem_bytes text)
+{
+	for (; text.len > 0; (void)idem_bytes_take(&text, 1)) {
+		struct idem_bytes rest = text;
+		size_t len = 0;
+
+		if (!skip(&rest, row->object_start))
+			continue;
+		while (is_alphanumeric(get_first(rest)) || get_first(rest) == '_')
+			len += idem_bytes_take(&rest, 1).len;
+		if (len > 0 && skip(&rest, row->object_end))
+			return true;
+	}
+	return false;
+}
+
+/* Tells whether the text is nothing but a missing value, or the credential that a client makes of one. */
+static bool
+names_nobody(const struct name_rules *rules, struct idem_bytes text)
+{
+	static const char *const schemes[] = {"Bearer ", "bearer ", "Token ", "token "};
+	const struct idem_language_row *row = &idem_languages[rules->language];
+
+	for (size_t i = 0; rules->is_scope && i < sizeof schemes / sizeof *schemes; i++) {
+		if (!skip(&text, schemes[i]))
+			continue;
+		if (idem_bytes_is(text, "undefined") || idem_bytes_is(text, "null")) /* from a browser */
+			return true;
+		break;
+	}
+	for (const char *const *word = row->missing_words; *word != NULL; word++)
+		if (idem_bytes_is(text, *word))
+			return true;
+	return row->missing_part != NULL && idem_bytes_is(text, row->missing_part);
+}
+
+/* ---- parts ---- */
+
+/* Reads a name that is no list.  lead precedes its name in a message.  False: it is refused. */
+static bool
+read_part(struct idem_bytes *in, uint32_t form, const struct name_rules *rules, const char *lead,
+          struct idem_bytes *ret_part, char why[NAME_FAULT_SIZE])
+{
+	const struct idem_language_row *row = &idem_languages[rules->language];
+	struct idem_bytes part = idem_wire_read_bytes(in);
+	const char *what = rules->what.len > 0 ? rules->what.data : "", *word;
+	int what_len = rules->what.len < 64 ? (int)rules->what.len : 64;
+
+	if (part.len == 0 || (form != IDEM_NAME_BYTES && names_nobody(rules, part))) {
+		*ret_part = idem_bytes_of("");
+		return true;
+	}
+	if (form != IDEM_NAME_BYTES && has_object(row, part)) {
+		(void)snprintf(why, NAME_FAULT_SIZE,
+		               "%s%.*s must be a well-formed string or a safe integer, and no object", lead,
+		               what_len, what);
+		return false;
+	}
+	word = form != IDEM_NAME_BYTES ? find_missing(row, part) : NULL;
+	if (word != NULL) {
+		(void)snprintf(
+			why, NAME_FAULT_SIZE,
+			"%s%.*s contains \"%s\", so a part seems to be missing. If the word is meant, pass a "
+			"scope as %s, or a key's hash",
+			lead, what_len, what, word, row->bytes);
+		return false;
+	}
+	*ret_part = part;
+	return true;
+}
+
+/* Puts a backslash before each separator and each backslash. */
+static void
+write_escaped(struct idem_writer *out, struct idem_bytes part, char separator)
+{
+	const char *text = part.data;
+	size_t written = 0;
+
+	for (size_t i = 0; i < part.len; i++) {
+		if (text[i] != separator && text[i] != '\\')
+			continue;
+		idem_wire_write_raw(out, text + written, i - written);
+		idem_wire_write_raw(out, "\\", 1);
+		written = i;
+	}
+	idem_wire_write_raw(out, text + written, part.len - written);
+}
+
+static int
+read_list(struct idem_bytes *in, const struct name_rules *rules, struct name *name, char why[NAME_FAULT_SIZE])
+{
+	const char separator = rules->is_scope ? '\n' : ':'; /* a key has no control characters */
+	uint32_t left = idem_wire_read_number(in);
+	bool is_complete = left > 0;
+
+	for (; left > 0 && in->len > 0; left--) {
+		uint32_t form = idem_wire_read_number(in);
+		struct idem_bytes part;
+
+		if (!read_part(in, form, rules, "a part of ", &part, why))
+			return IDEM_E_INVALID;
+		is_complete &= part.len > 0;
+		write_escaped(&name->joined, part, separator);
+		if (left > 1)
+			idem_wire_write_raw(&name->joined, &separator, 1);
+	}
+	name->bytes = is_complete && left == 0 ? (struct idem_bytes){name->joined.bytes, name->joined.len}
+	                                       : idem_bytes_of("");
+	return name->joined.failed ? IDEM_E_NOMEM : IDEM_OK;
+}
+
+int
+idem_channel_read_name(struct idem_bytes *in, const struct name_rules *rules, struct name *name,
+                       char why[NAME_FAULT_SIZE])
+{
+	uint32_t form = idem_wire_read_number(in);
+
+	if (form == IDEM_NAME_NONE)
+		return IDEM_OK;
+	if (form == IDEM_NAME_LIST)
+		return read_list(in, rules, name, why);
+	name->is_text = form != IDEM_NAME_BYTES;
+	return read_part(in, form, rules, "", &name->bytes, why) ? IDEM_OK : IDEM_E_INVALID;
+}

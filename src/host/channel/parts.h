@@ -1,0 +1,146 @@
+/* What the files of a channel share.  Each uses only those listed before it. */
+#ifndef IDEM_HOST_CHANNEL_PARTS_H
+#define IDEM_HOST_CHANNEL_PARTS_H
+
+#include <stdlib.h>
+
+#include "../../base/bytes.h"
+#include "../../base/container.h"
+#include "../channel.h"
+#include "../terms.h"
+
+/* ---- names.c ---- */
+
+struct name_rules {
+	enum idem_language language;
+	struct idem_bytes what; /* a message calls it */
+	bool is_scope;
+};
+
+struct name {
+	struct idem_bytes
+		bytes; /* without data for NONE; otherwise they point into the message, or to joined */
+	bool is_text;
+	struct idem_writer joined; /* of a list; the caller frees its bytes in any case */
+};
+
+#define NAME_FAULT_SIZE 320
+
+/* Reads into a zeroed name.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a sentence in why. */
+int idem_channel_read_name(struct idem_bytes *in, const struct name_rules *rules, struct name *name,
+                           char why[NAME_FAULT_SIZE]) IDEM_MUST_CHECK;
+
+/* ---- routes.c ---- */
+
+/* The bytes of a route are its language, a flag for jobs, and fields with the settings that count. */
+struct channel_route {
+	struct idem_route base;
+	struct idem_settings given; /* with those of its contract, and without defaults */
+	size_t users;               /* its exchanges, and the channel while it remembers the route */
+	size_t len;
+	unsigned char bytes[];
+};
+
+/* The result has one user, and no callbacks yet.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a fault. */
+int idem_channel_create_route(struct idem_driver *driver, struct idem_bytes bytes,
+                              struct idem_option_fault *fault,
+                              struct channel_route **ret_route) IDEM_MUST_CHECK;
+
+/* Removes a user.  Accepts NULL. */
+void idem_channel_drop_route(struct channel_route *route);
+
+bool idem_channel_is_for_jobs(struct idem_bytes route);
+
+/* ---- layers.c ---- */
+
+struct option {
+	struct idem_bytes name, value;
+	uint32_t layer;
+	bool counts;
+};
+
+struct layers {
+	enum idem_language language;
+	enum idem_use use;
+	uint32_t count;
+	struct option *options; /* of all layers, in order; the caller frees them in any case */
+	size_t option_count;
+};
+
+/*
+ * Reads the layers, decides which options count, and writes the bytes of their route.  The first two members
+ * are given.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a sentence in why.
+ */
+int idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struct idem_writer *route,
+                              char why[IDEM_MESSAGE_SIZE]) IDEM_MUST_CHECK;
+
+/* ---- table.c ---- */
+
+struct channel_exchange {
+	struct idem_exchange base;
+	struct idem_channel *channel;
+	struct idem_writer *stand_ins; /* gets the replies of one without a channel */
+	struct channel_exchange *next; /* in its bucket */
+	uint32_t number;
+
+	struct name key, operation, scope, former_scope;
+	struct idem_bytes label, peer;
+	struct idem_field *fields;
+
+	/* Of a body that comes in pieces. */
+	struct idem_writer start;
+	struct idem_body *hashing; /* once it is longer than the start */
+
+	bool is_job;
+	bool has_thrown; /* its work, in time */
+	unsigned char head[];
+};
+
+struct channel_exchange *idem_channel_find(const struct idem_channel *channel, uint32_t number);
+
+/* False: out of memory. */
+bool idem_channel_add(struct channel_exchange *exchange) IDEM_MUST_CHECK;
+void idem_channel_remove(struct channel_exchange *exchange);
+
+/* ---- job_answers.c ---- */
+
+/* A job's last reply, as its caller gets it. */
+struct job_answer {
+	enum idem_job_answer kind;
+	struct idem_field fields[2]; /* this and the next are of an error */
+	size_t field_count;
+	struct idem_writer message; /* the caller frees its bytes */
+};
+
+/* id is the key's, or empty. */
+struct job_answer idem_channel_answer_job(const struct channel_exchange *exchange,
+                                          const struct idem_reply *reply, const char *id);
+
+/* ---- replies.c ---- */
+
+void idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange *exchange,
+                              struct idem_reply reply);
+
+/* The callback of a route.  The reply leaves in the next turn of the loop. */
+void idem_channel_send_reply(struct idem_exchange *base, const struct idem_reply *reply);
+
+/* ---- requests.c ---- */
+
+/* These three take the rest of their message. */
+void idem_channel_begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in);
+void idem_channel_take_piece(struct channel_exchange *exchange, struct idem_bytes in);
+void idem_channel_note_keyless(struct idem_channel *channel, struct idem_bytes in);
+
+void idem_channel_free_exchange(struct idem_exchange *base);
+
+/* ---- responses.c ---- */
+
+/* These take the rest of RESPOND and of RESULT. */
+void idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes in);
+void idem_channel_take_result(struct channel_exchange *exchange, struct idem_bytes in);
+
+/* ---- check.c ---- */
+
+void idem_channel_check(enum idem_language language, struct idem_bytes in, struct idem_writer *out);
+
+#endif

@@ -1,0 +1,105 @@
+/* Turns the driver's replies into messages. */
+#include "parts.h"
+
+static enum idem_result
+find_result(const struct idem_exchange *exchange, const struct idem_reply *reply)
+{
+	if (reply->type < IDEM_REPLY_PASS)
+		return IDEM_RESULT_NONE;
+	if (reply->code != NULL)
+		return reply->result;
+	if (exchange->outcome != IDEM_JUDGED_NONE)
+		return idem_result_of_outcome(exchange->outcome);
+	if (reply->type == IDEM_REPLY_PASS)
+		return IDEM_RESULT_BYPASS;
+	return reply->type == IDEM_REPLY_REPLACE ? IDEM_RESULT_REPLAYED : IDEM_RESULT_NONE;
+}
+
+static void
+write_message(struct idem_writer *out, const struct channel_exchange *exchange,
+              const struct idem_reply *reply, enum idem_job_answer answer, const char *id)
+{
+	const struct idem_exchange *base = &exchange->base;
+	const uint32_t numbers[] = {base->guard != NULL ? idem_guard_attempt(base->guard) : 0,
+	                            base->outcome,
+	                            reply->status,
+	                            reply->is_repeat,
+	                            answer,
+	                            find_result(base, reply)};
+	size_t start = idem_wire_begin_message(out, reply->type, exchange->number);
+
+	idem_wire_write_raw(out, numbers, sizeof numbers);
+	idem_wire_write_bytes(out, idem_bytes_of(id));
+	idem_wire_write_bytes(out, idem_bytes_of(reply->code));
+	idem_wire_write_bytes(out, reply->reason);
+	idem_wire_write_fields(out, reply->fields);
+	idem_wire_write_bytes(out, reply->coding);
+	idem_wire_write_bytes(out, reply->body);
+	idem_wire_end_message(out, start);
+}
+
+void
+idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange *exchange,
+                         struct idem_reply reply)
+{
+	const struct idem_exchange *base = &exchange->base;
+	char id[IDEM_ID_TEXT_LEN] = "", schema[IDEM_SCHEMA_NAME_SIZE];
+	struct job_answer answer = {0};
+	struct idem_field field;
+
+	if (base->guard != NULL)
+		idem_id_text(idem_guard_found_id(base->guard), id);
+	if (reply.type == IDEM_REPLY_FAIL && reply.status == 0)
+		reply.status = base->evidence.sent ? 502 : 503;
+	if ((reply.type == IDEM_REPLY_EXECUTE || reply.type == IDEM_REPLY_PASS) &&
+	    base->route->settings.sends_claim) {
+		idem_driver_name_schema(base->route->driver, schema);
+		field = (struct idem_field){idem_bytes_of("schema"), idem_bytes_of(schema)};
+		reply.fields = (struct idem_fields){&field, 1};
+	}
+	if (exchange->is_job && reply.type > IDEM_REPLY_PASS)
+		answer = idem_channel_answer_job(exchange, &reply, id);
+	if (answer.kind == IDEM_ANSWER_ERROR) {
+		reply.fields = (struct idem_fields){answer.fields, answer.field_count};
+		reply.body = (struct idem_bytes){answer.message.bytes, answer.message.len};
+		out->failed |= answer.message.failed;
+	}
+	write_message(out, exchange, &reply, answer.kind, id);
+	free(answer.message.bytes);
+}
+
+static void
+flush(struct idem_timer *timer)
+{
+	struct idem_channel *channel = CONTAINER_OF(timer, struct idem_channel, flush);
+	struct idem_writer out = channel->outbox;
+
+	channel->outbox = (struct idem_writer){0};
+	if (out.failed) {
+		free(out.bytes);
+		out.bytes = NULL;
+	}
+	channel->deliver(channel, out.bytes, out.len);
+}
+
+void
+idem_channel_send_reply(struct idem_exchange *base, const struct idem_reply *reply)
+{
+	const struct channel_exchange *exchange = CONTAINER_OF(base, struct channel_exchange, base);
+	struct idem_channel *channel = exchange->channel;
+	struct idem_loop *loop = channel->driver->env->loop;
+
+	idem_channel_write_reply(&channel->outbox, exchange, *reply);
+	if (!channel->flush.armed) {
+		channel->flush.fire = flush;
+		loop->ops->timer_start(loop, &channel->flush, 0);
+	}
+}
+
+void
+idem_channel_reply(struct idem_channel *channel, uint32_t number, const struct idem_reply *reply)
+{
+	struct channel_exchange empty = {.channel = channel, .number = number};
+
+	idem_channel_send_reply(&empty.base, reply);
+}

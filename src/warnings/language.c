@@ -1,0 +1,117 @@
+/* The table of languages, and the texts that it fills in. */
+#include "language.h"
+
+#include <stdio.h>
+
+#include "../base/bytes.h"
+
+#define OPTION_PREFIX "option_"
+
+const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
+	[IDEM_LANGUAGE_NODE] =
+		{
+			.has_camel_case = true,
+			.missing_words = {"undefined"},
+			.missing_part = "null",
+			.object_start = "[object ",
+			.object_end = "]",
+			.command = "npx idem-middleware",
+			.bytes = "a Buffer",
+			.helper = "idem-transaction",
+			.name_caller = "the option scope, as { verified: id } or { unverified: id }",
+			.return_user = "Let the option scope return { verified: id }",
+			.mark_harmless = "accept it in retryOn",
+			.mark_own = "give it the property expose, as http-errors does",
+			.replicated = "in production, in a cluster or under Kubernetes",
+		},
+	[IDEM_LANGUAGE_PYTHON] =
+		{
+			.missing_words = {"None", "AnonymousUser"},
+			.object_start = " object at ",
+			.object_end = ">",
+			.command = "python -m idem_middleware",
+			.bytes = "bytes",
+			.helper = "the guard's transaction",
+			.name_caller = "the option user or scope",
+			.return_user = "Let the option user return the id",
+			.mark_harmless = "list it in retry_on",
+			.mark_own = "raise it outside the handling of that API's error",
+			.replicated = "with several workers or under Kubernetes",
+		},
+	[IDEM_LANGUAGE_GO] =
+		{
+			.missing_words = {"<nil>"},
+			.command = "idem",
+			.bytes = "a []byte",
+			.helper = "ExactlyOnce",
+			.name_caller = "the option User or Scope",
+			.return_user = "Let the option User return the id",
+			.mark_harmless = "wrap ErrNotExecuted in it",
+			.mark_own = "send \"Idempotency-Outcome: not-executed\" with its response",
+			.replicated = "under Kubernetes",
+		},
+};
+
+void
+idem_language_spell_option(enum idem_language language, struct idem_bytes name,
+                           char ret_name[IDEM_OPTION_NAME_SIZE])
+{
+	const char *text;
+	size_t len = 0;
+
+	if (idem_bytes_is(name, "key_header") || idem_bytes_is(name, "computed_key"))
+		name = idem_bytes_of("key");
+	text = name.data;
+	for (size_t i = 0; i < name.len && len < IDEM_OPTION_NAME_SIZE - 1; i++) {
+		bool begins_word =
+			text[i] == '_' && i + 1 < name.len && text[i + 1] >= 'a' && text[i + 1] <= 'z';
+
+		if (begins_word && idem_languages[language].has_camel_case)
+			ret_name[len++] = (char)(text[++i] - 'a' + 'A');
+		else
+			ret_name[len++] = text[i];
+	}
+	ret_name[len] = '\0';
+}
+
+/* Returns what the name in braces stands for, or NULL. */
+static const char *
+find_phrase(enum idem_language language, struct idem_bytes name, char buf[IDEM_OPTION_NAME_SIZE])
+{
+	const struct idem_language_row *row = &idem_languages[language];
+	const char *const phrases[][2] = {
+		{"command", row->command},         {"bytes", row->bytes},
+		{"helper", row->helper},           {"name_caller", row->name_caller},
+		{"return_user", row->return_user}, {"mark_harmless", row->mark_harmless},
+		{"mark_own", row->mark_own},       {"replicated", row->replicated},
+	};
+
+	for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++)
+		if (idem_bytes_is(name, phrases[i][0]))
+			return phrases[i][1];
+	if (!idem_bytes_is(idem_bytes_take(&name, strlen(OPTION_PREFIX)), OPTION_PREFIX))
+		return NULL;
+	idem_language_spell_option(language, name, buf);
+	return buf;
+}
+
+void
+idem_language_spell(enum idem_language language, const char *text, char *buf, size_t size)
+{
+	size_t len = 0;
+
+	buf[0] = '\0';
+	while (*text != '\0' && len < size) {
+		size_t taken = 1 + strcspn(text + 1, "{}");
+		char option[IDEM_OPTION_NAME_SIZE];
+		const char *phrase = NULL;
+
+		if (text[0] == '{' && text[taken] == '}')
+			phrase = find_phrase(language, (struct idem_bytes){text + 1, taken - 1}, option);
+		if (phrase != NULL)
+			len += (size_t)snprintf(buf + len, size - len, "%s", phrase);
+		else
+			len += (size_t)snprintf(buf + len, size - len, "%.*s", (int)taken, text);
+		text += taken + (phrase != NULL);
+	}
+}

@@ -1,0 +1,48 @@
+/* The languages that have a package, and how each spells what Idem tells its programmers. */
+#ifndef IDEM_WARNINGS_LANGUAGE_H
+#define IDEM_WARNINGS_LANGUAGE_H
+
+#include <idem/types.h>
+
+enum idem_language {
+	IDEM_LANGUAGE_NODE,
+	IDEM_LANGUAGE_PYTHON,
+	IDEM_LANGUAGE_GO,
+	IDEM_LANGUAGE_COUNT,
+};
+
+struct idem_language_row {
+	bool has_camel_case; /* in the names of its options */
+
+	/* What formatting makes of a missing value. */
+	const char *missing_words[3]; /* the list ends with NULL */
+	const char *missing_part;     /* one that is also common in names such as "dev-null", or NULL */
+
+	/* What formatting makes of an object: the start, a word, and the end.  The start may be NULL. */
+	const char *object_start, *object_end;
+
+	/* A text has each of these as its name in braces. */
+	const char *command;       /* that lists and resolves keys */
+	const char *bytes;         /* the type of bytes */
+	const char *helper;        /* what commits a response in the handler's transaction */
+	const char *name_caller;   /* completes "Name the caller with" */
+	const char *return_user;   /* begins a sentence: have the id that a login has checked as the scope */
+	const char *mark_harmless; /* what to do with a job's error that has had no effect */
+	const char *mark_own;      /* what to do with an error whose status is the application's own */
+	const char *replicated;    /* where the package expects several processes */
+};
+
+extern const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT];
+
+/*
+ * Copies a text, and fills in the phrases above.  {option_max_body} becomes the language's name for max_body.
+ * Braces around other words stay.  The result is cut to fit.
+ */
+void idem_language_spell(enum idem_language language, const char *text, char *buf, size_t size);
+
+/* Writes the language's name for an option.  It is cut to fit. */
+#define IDEM_OPTION_NAME_SIZE 64
+void idem_language_spell_option(enum idem_language language, struct idem_bytes name,
+                                char ret_name[IDEM_OPTION_NAME_SIZE]);
+
+#endif
