@@ -20,7 +20,6 @@ host_sources = files(
   'reply.c',
   'request.c',
   'route.c',
-  'schema.c',
   'scope.c',
   'settings.c',
   'terms.c',

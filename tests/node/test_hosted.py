@@ -13,6 +13,8 @@ from harness.clock import Clock
 from harness.gateway import freeze, settle
 from harness.hosted import PASSWORD, Hosted, make_certificate
 from harness.node import WASM, run_node
+from harness.postgres import Postgres
+from jobs import consume
 
 WORKS = "it works"
 engines = pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
@@ -115,6 +117,20 @@ def test_the_urls_of_other_clients_of_redis_work(engine):
                hosted.uri("&prefx=a"): "an unknown option"}, engine)
 
 
+@engines
+@pytest.mark.parametrize("schema", ["idem", "public"])
+def test_a_transaction_records_in_the_schema_that_public_means(engine, schema, request):
+    server = Postgres()
+    request.addfinalizer(server.stop)
+    if schema == "public":
+        server.sql("DROP SCHEMA public")
+    server.need(schema)
+    assert consume(server.uri("public", "owner") + "&timeout=20s", """
+      const transaction = new (require("pg").Pool)({ connectionString: process.env.STORE });
+      return [await job("k", () => "first", { transaction }), await job("k", () => "second", { transaction })];""", **engine) == ["first", "first"]
+    assert server.cells(schema)
+
+
 # ---- trust ----
 
 def verified(hosted, **more):
@@ -175,7 +191,7 @@ def shared_directory():
 @pytest.mark.parametrize("is_dropped", [True, False], ids=["dropped", "kept"])
 def test_the_first_request_after_a_thaw_is_served(start, kind, engine, is_dropped):
     with Hosted(kind) as hosted:
-        service = start(hosted.uri(), environment=engine)
+        service = start(hosted.uri("&connections=1" * (kind == "postgres")), environment=engine)  # a second one would hide the fault
         first = service.post("/a", "before")
         assert first.status == 201
         freeze(service.process.pid)

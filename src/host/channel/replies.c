@@ -1,4 +1,5 @@
 /* Turns the driver's replies into messages. */
+#include "../../stores/on_server.h"
 #include "parts.h"
 
 static enum idem_result
@@ -43,7 +44,7 @@ idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange 
                          struct idem_reply reply)
 {
 	const struct idem_exchange *base = &exchange->base;
-	char id[IDEM_ID_TEXT_LEN] = "", schema[IDEM_SCHEMA_NAME_SIZE];
+	char id[IDEM_ID_TEXT_LEN] = "";
 	struct job_answer answer = {0};
 	struct idem_field field;
 
@@ -53,8 +54,10 @@ idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange 
 		reply.status = base->evidence.sent ? 502 : 503;
 	if ((reply.type == IDEM_REPLY_EXECUTE || reply.type == IDEM_REPLY_PASS) &&
 	    base->route->settings.sends_claim) {
-		idem_driver_name_schema(base->route->driver, schema);
-		field = (struct idem_field){idem_bytes_of("schema"), idem_bytes_of(schema)};
+		const char *schema = idem_store_get_schema(base->route->driver->env->store);
+
+		field = (struct idem_field){idem_bytes_of("schema"),
+		                            idem_bytes_of(schema != NULL ? schema : "idem")};
 		reply.fields = (struct idem_fields){&field, 1};
 	}
 	if (exchange->is_job && reply.type > IDEM_REPLY_PASS)

@@ -55,7 +55,7 @@ def test_the_command_waits_for_a_server_that_wakes_from_zero(hosted):
 
 
 def test_the_first_request_after_a_thaw_is_served(hosted, gateway_for, tally):
-    gateway = gateway_for(hosted.uri())
+    gateway = gateway_for(hosted.uri("&connections=1" * (STORE == "postgres")))  # a second one would hide the fault
     assert request(gateway, "/charges?status=201", "before").status == 201
     worker, = gateway.workers()
     freeze(worker)
