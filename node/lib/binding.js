@@ -39,13 +39,15 @@ let lmdbStores = 0;
 function loadWasm(uri, { cause, fix }) {
   if (uri.startsWith("lmdb:"))
     throw new Error(`LMDB needs the addon, but ${cause}. Use Redis, PostgreSQL or "memory:", or ${fix}.`);
-  const wasm = require("./wasm");
+  const wasm = withAuthorities(require("./wasm"), uri);
   /** @type {(error: Error) => never} */
   const addCause = (error) => {
     if (!error.message.includes("the addon")) throw error;
     throw new Error(`${error.message}. Idem runs as WebAssembly, because ${cause}.`);
   };
-  return { ...wasm, whyWasm: cause, open: (...words) => wasm.open(...words).catch(addCause) };
+  /** @type {Pick<Binding, "open" | "whyWasm">} */
+  const own = { whyWasm: cause, open: (...words) => wasm.open(...words).catch(addCause) };
+  return Object.setPrototypeOf(own, wasm);
 }
 
 /** A process must open an LMDB directory only once, and each copy of the addon knows only what it has opened itself. */
@@ -91,15 +93,15 @@ function withReservation(addon) {
   return Object.setPrototypeOf(own, addon);
 }
 
-/** @type {(addon: any, usesTls: boolean) => Binding} The addon's open() and init() also take the authorities to trust. */
-function withAuthorities(addon, usesTls) {
-  const list = () => (usesTls ? listAuthorities().join("\n") : "");
+/** @type {(engine: any, uri: string) => Binding} Each engine's open() and init() also take the authorities to trust. */
+function withAuthorities(engine, uri) {
+  const list = () => (isPostgres(uri) || /^(rediss|valkeys)\b/.test(uri) ? listAuthorities().join("\n") : "");
   /** @type {Pick<Binding, "open" | "init">} */
   const own = {
-    open: (...words) => addon.open(...words, list()),
-    init: (...words) => addon.init(...words, list()),
+    open: (...words) => engine.open(...words, list()),
+    init: (...words) => engine.init(...words, list()),
   };
-  return Object.setPrototypeOf(own, addon);
+  return Object.setPrototypeOf(own, engine);
 }
 
 /** @param {string} uri */
@@ -117,11 +119,11 @@ function choose(uri) {
   if (addon.lacksLocks && uri.startsWith("memory:")) return loadWasm(uri, NO_LOCKS);
   if (addon.lacksLocks && uri.startsWith("lmdb:"))
     throw new Error(`LMDB does not work here, because ${NO_LOCKS.cause}: ${NO_LOCKS.fix}.`);
-  if (uri.startsWith("lmdb:")) return withReservation(withAuthorities(addon, false));
-  if (!isPostgres(uri)) return withAuthorities(addon, /^(rediss|valkeys)\b/.test(uri));
+  if (uri.startsWith("lmdb:")) return withReservation(withAuthorities(addon, uri));
+  if (!isPostgres(uri)) return withAuthorities(addon, uri);
 
   const withLibpq = loadAddon("idem-postgres");
-  if (!("cause" in withLibpq)) return withAuthorities(withLibpq, true);
+  if (!("cause" in withLibpq)) return withAuthorities(withLibpq, uri);
   if (withLibpq.cause.includes("has no addon")) return loadWasm(uri, withLibpq);
   return loadWasm(uri, { ...withLibpq, cause: `${withLibpq.cause}. ${NEEDS_LIBPQ}` });
 }

@@ -22,7 +22,9 @@ const CAPTURE = Symbol("idem.capture");
 function toBytes(chunk, encoding) {
   if (isUint8Array(chunk)) return chunk;
   if (typeof chunk !== "string") throw new TypeError("idem: a response takes strings, Buffers and Uint8Arrays");
-  return typeof encoding === "string" && encoding !== "utf8" ? Buffer.from(chunk, /** @type {BufferEncoding} */ (encoding)) : chunk;
+  return typeof encoding === "string" && encoding !== "utf8"
+    ? Buffer.from(chunk, /** @type {BufferEncoding} */ (encoding))
+    : chunk;
 }
 
 /**
@@ -80,7 +82,11 @@ class Capture {
     if (typeof reason === "string") res.statusMessage = reason;
     if (headers) setHeaders(res, headers);
     this.headersSent = true;
-    this.#sink.takeHead({ status: res.statusCode, reason: "stream" in res ? "" : (res.statusMessage ?? ""), headers: getHeaders(res) });
+    this.#sink.takeHead({
+      status: res.statusCode,
+      reason: "stream" in res ? "" : (res.statusMessage ?? ""),
+      headers: getHeaders(res),
+    });
     return res;
   }
 

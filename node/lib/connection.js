@@ -24,7 +24,8 @@ class Connection {
     this.socket = socket;
     wrapMethod(socket, "destroy", (link) => (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
       const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
-      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0) return link.inner.apply(socket, args);
+      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0)
+        return link.inner.apply(socket, args);
       this.delayed ??= () => link.inner.apply(socket, args);
       if (byClient) this.#hideEnd();
       return socket;
@@ -76,7 +77,8 @@ function restoreSocket(socket) {
 function watch(req, res, watcher) {
   const { socket } = req;
   let connection = connections.get(socket);
-  if (!connection && req.httpVersionMajor === 1 && socket instanceof Socket) connections.set(socket, (connection = new Connection(socket)));
+  if (!connection && req.httpVersionMajor === 1 && socket instanceof Socket)
+    connections.set(socket, (connection = new Connection(socket)));
   if (connection) connection.watchers.push(watcher);
   else res.once("close", () => watcher.delaysClose(false));
   if (socket?.destroyed) watcher.delaysClose(false);

@@ -18,7 +18,12 @@ const executions = new WeakMap();
 
 /** @type {(reply: any) => import("./response").Headers} */
 const getReplyHeaders = (reply) =>
-  new Map(Object.entries(reply.getHeaders()).map(([name, value]) => [name, [name, Array.isArray(value) ? value.slice() : value]]));
+  new Map(
+    Object.entries(reply.getHeaders()).map(([name, value]) => [
+      name,
+      [name, Array.isArray(value) ? value.slice() : value],
+    ]),
+  );
 
 /**
  * @param {import("./engine").Engine} engine
@@ -77,36 +82,60 @@ function makePlugin(engine, configure) {
     if (findFramework([app, options])) return refuseCall(engine.settings, "idem.fastify", [app, options, ...more]);
     if (!app?.addHook) throw new TypeError("idem: register the plugin as await app.register(idem.fastify, options)");
     const settings = (app[SETTINGS] = configure(options, app[SETTINGS], true));
-    app.addHook("onRoute", /** @this {any} */ function (/** @type {any} */ route) {
-      const own = route.config?.idempotency;
-      if (own === false || this[SETTINGS] !== settings) return;
-      const chosen = configure(own === true ? {} : own, settings);
-      if (own && ![route.method].flat().some((method) => method === "HEAD" || chosen.methods.includes(method))) {
-        throw new TypeError(`idem: ${route.method} ${route.url} would not be guarded: add its method to the option methods`);
-      }
-      // Later plugins add their hooks first. Fastify passes a route twice if it has a second path.
-      this.after(() => {
-        const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
-        route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];
-        if (chosen.watchesErrors) route.onError = [route.onError ?? [], passOnError].flat();
-        if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
-      });
-      route.config = { ...route.config, [SETTINGS]: settings, [METHODS]: chosen.methods };
-    });
+    app.addHook(
+      "onRoute",
+      /** @this {any} */ function (/** @type {any} */ route) {
+        const own = route.config?.idempotency;
+        if (own === false || this[SETTINGS] !== settings) return;
+        const chosen = configure(own === true ? {} : own, settings);
+        if (own && ![route.method].flat().some((method) => method === "HEAD" || chosen.methods.includes(method))) {
+          throw new TypeError(
+            `idem: ${route.method} ${route.url} would not be guarded: add its method to the option methods`,
+          );
+        }
+        // Later plugins add their hooks first. Fastify passes a route twice if it has a second path.
+        this.after(() => {
+          const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
+          route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];
+          if (chosen.watchesErrors) route.onError = [route.onError ?? [], passOnError].flat();
+          if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
+        });
+        route.config = { ...route.config, [SETTINGS]: settings, [METHODS]: chosen.methods };
+      },
+    );
     // Unlike onRoute, this hook also reaches the routes that were added earlier.
-    app.addHook("onRequest", /** @type {Hook} */ (request, _reply, done) => {
-      const { config } = request.routeOptions;
-      const methods = config[SETTINGS] === settings ? config[METHODS] : (config.idempotency?.methods ?? settings.methods);
-      if (request.is404 || config.idempotency === false || !methods.includes(request.method)) return done();
-      if (!config[SETTINGS] && settings.optionalMethods.includes(request.method) && !(settings.keyHeader in request.headers)) return done();
-      if (config[SETTINGS] !== request.server[SETTINGS]) { // It would have no guard, or the scope of another registration.
-        return done(new IdemError("not-guarded", "this route was added before the plugin: await app.register(idem.fastify) first", 500));
-      }
-      if (!(request.raw instanceof IncomingMessage)) tap(request.raw); // Node announces neither HTTP/2 requests nor injected ones.
-      done();
-    });
+    app.addHook(
+      "onRequest",
+      /** @type {Hook} */ (request, _reply, done) => {
+        const { config } = request.routeOptions;
+        const methods =
+          config[SETTINGS] === settings ? config[METHODS] : (config.idempotency?.methods ?? settings.methods);
+        if (request.is404 || config.idempotency === false || !methods.includes(request.method)) return done();
+        if (
+          !config[SETTINGS] &&
+          settings.optionalMethods.includes(request.method) &&
+          !(settings.keyHeader in request.headers)
+        )
+          return done();
+        if (config[SETTINGS] !== request.server[SETTINGS]) {
+          // It would have no guard, or the scope of another registration.
+          return done(
+            new IdemError(
+              "not-guarded",
+              "this route was added before the plugin: await app.register(idem.fastify) first",
+              500,
+            ),
+          );
+        }
+        if (!(request.raw instanceof IncomingMessage)) tap(request.raw); // Node announces neither HTTP/2 requests nor injected ones.
+        done();
+      },
+    );
   }
-  return Object.assign(plugin, { [Symbol.for("skip-override")]: true, [Symbol.for("fastify.display-name")]: "idem-middleware" });
+  return Object.assign(plugin, {
+    [Symbol.for("skip-override")]: true,
+    [Symbol.for("fastify.display-name")]: "idem-middleware",
+  });
 }
 
 module.exports = { getReplyHeaders, makePlugin };

@@ -50,10 +50,17 @@ function compute(input) {
   return Buffer.from(result);
 }
 
-/** @type {import("./binding").Binding} */
+/** @typedef {import("./binding").Binding} Binding */
+
+/**
+ * @type {Omit<Binding, "open" | "init"> & {
+ *   open(uri: string, receive: import("./binding").Receive, authorities: string): ReturnType<Binding["open"]>,
+ *   init(uri: string, role: string, print: boolean, upgrade: boolean, authorities: string): Promise<string>,
+ * }}
+ */
 module.exports = {
   compute,
-  async open(uri, receive) {
+  async open(uri, receive, authorities) {
     if (uri.startsWith("memory:")) {
       const handle = new LocalEngine(receive);
       const opened = await handle.open(uri).catch((error) => {
@@ -62,15 +69,15 @@ module.exports = {
       });
       return { handle, ...opened };
     }
-    const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postgres") }, receive);
+    const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postg"), authorities }, receive);
     return { handle, ...(await handle.awaitOpening()) };
   },
   send: (engine, buffer, length) => engine.send(buffer.subarray(0, length)),
   ref: (engine, keepsAlive) => engine.ref(keepsAlive),
   close: (engine, graceMs) => engine.close(graceMs),
   stop: (engine) => engine.stop(),
-  init(uri, role, print, upgrade) {
-    return new WorkerEngine({ init: [uri, role, print, upgrade], needsPg: !print })
+  init(uri, role, print, upgrade, authorities) {
+    return new WorkerEngine({ init: [uri, role, print, upgrade], needsPg: !print, authorities })
       .awaitEnd()
       .then(({ isDone, output }) => (isDone ? output : Promise.reject(output)));
   },

@@ -18,7 +18,6 @@ from jobs import consume
 
 WORKS = "it works"
 engines = pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
-trusting_engines = pytest.mark.parametrize("engine", [{}], ids=["addon"])
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])
 
 USES = {
@@ -141,7 +140,7 @@ def untrusted(hosted):
     return "certificate verify failed" if hosted.kind == "postgres" else "not to be trusted"
 
 
-@trusting_engines
+@engines
 @kinds
 def test_a_server_that_node_trusts_is_trusted_unless_the_uri_names_a_file(kind, engine):
     with Hosted(kind) as hosted:
@@ -160,7 +159,7 @@ def test_a_server_that_node_trusts_is_trusted_unless_the_uri_names_a_file(kind, 
             check({verified(hosted): WORKS}, environment, before=f'tls.setDefaultCACertificates([fs.readFileSync("{hosted.certificate}")]);')
 
 
-@trusting_engines
+@engines
 def test_nodes_authorities_replace_no_check_of_libpq(engine):
     with Hosted("postgres") as hosted:
         environment = {**engine, "HOME": hosted.directory, "NODE_EXTRA_CA_CERTS": hosted.certificate}

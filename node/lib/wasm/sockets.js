@@ -5,7 +5,7 @@ const net = require("node:net");
 const tls = require("node:tls");
 const { Reader } = require("../wire");
 const { IN, OUT } = require("./messages");
-const { describeFault, makeContext, makeOptions, readDefaultAuthorities, readPem } = require("./tls");
+const { describeFault, makeContext, makeOptions, getAuthorities, readPem } = require("./tls");
 
 const KEEPALIVE = { keepAlive: true, keepAliveInitialDelay: 15_000 };
 
@@ -74,7 +74,7 @@ class Sockets {
     try {
       const [ca, cert, key] = ["ca", "cert", "key"].map((name, i) => (paths[i] ? readPem(name, paths[i]) : undefined));
       this.#trust = {
-        context: makeContext({ ca: verifies ? (ca ?? readDefaultAuthorities()) : ca, cert, key }),
+        context: makeContext({ ca: verifies ? (ca ?? getAuthorities()) : ca, cert, key }),
         verifies,
       };
       this.#tell(IN.READY, number);

@@ -18,16 +18,18 @@ function readPem(option, path) {
   }
 }
 
-/** Returns undefined for Node's own authorities. As in OpenSSL, SSL_CERT_FILE replaces them. */
-function readDefaultAuthorities() {
-  const path = process.env.SSL_CERT_FILE;
-  return path ? readPem("SSL_CERT_FILE", path) : undefined;
-}
+/** The application's, since this thread has neither its flags nor what it has given to node:tls. */
+let authorities = "";
+
+/** @param {string} text */
+const setAuthorities = (text) => void (authorities = text);
+const getAuthorities = () => authorities;
 
 /** @param {tls.SecureContextOptions} options */
 function makeContext(options) {
   try {
-    return tls.createSecureContext({ minVersion: "TLSv1.2", ...options });
+    // An empty text would stand for this thread's own authorities.
+    return tls.createSecureContext({ minVersion: "TLSv1.2", ...options, ca: options.ca || [] });
   } catch (/** @type {any} */ error) {
     throw new Error(`cannot use the certificate, key or settings for TLS: ${error.reason ?? error.message}`, {
       cause: error,
@@ -72,4 +74,4 @@ function describeFault(error, socket) {
   return { code: isDistrust ? classifyDistrust(error) : String(error.code ?? ""), words };
 }
 
-module.exports = { describeFault, makeContext, makeOptions, readDefaultAuthorities, readPem };
+module.exports = { describeFault, makeContext, makeOptions, getAuthorities, readPem, setAuthorities };

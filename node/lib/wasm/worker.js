@@ -4,11 +4,12 @@
 const { Worker, parentPort, workerData } = require("node:worker_threads");
 const { Instance } = require("./instance");
 const { loadPg } = require("./postgres/pg");
+const { setAuthorities } = require("./tls");
 
 // Beyond two timeouts of the store, closing waits half a second for its last message.
 const STOP_MARGIN_MS = 2000;
 
-/** @typedef {{ needsPg: boolean } & ({ open: string } | { init: Parameters<Instance["init"]> })} Task */
+/** @typedef {{ needsPg: boolean, authorities: string } & ({ open: string } | { init: Parameters<Instance["init"]> })} Task */
 
 /** @typedef {{ isDone: boolean, output: string }} Finished */
 
@@ -46,6 +47,7 @@ function serve(port, { idemTask: task, isOver }) {
     if (typeof message !== "number") instance.send(message);
     else instance.close(message).then(() => finish({ isDone: true, output: "" }), endThread);
   });
+  setAuthorities(task.authorities);
   if (task.needsPg) loadPg(); // Its absence fails the task, and its loading delays no request.
   if ("open" in task) {
     instance.open(task.open).then((opened) => port.postMessage(opened), endThread);

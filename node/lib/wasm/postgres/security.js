@@ -1,7 +1,7 @@
 // Decides what TLS checks of a server, by libpq's rules.
 "use strict";
 const { isIP } = require("node:net");
-const { makeContext, makeOptions, readDefaultAuthorities, readPem } = require("../tls");
+const { makeContext, makeOptions, getAuthorities, readPem } = require("../tls");
 const { findUserFile } = require("./settings");
 
 /** @type {(certificate: import("node:crypto").X509Certificate, host: string) => boolean} */
@@ -21,13 +21,13 @@ function loadSecurity(settings) {
   }
 
   const { host, sslmode, sslrootcert } = settings;
-  const ca = sslrootcert === "system" ? readDefaultAuthorities() : read("sslrootcert", "root.crt");
+  // Anybody can get a certificate from a public authority, so those count only where the name is checked.
+  const own = sslrootcert === "system" ? undefined : read("sslrootcert", "root.crt");
+  const ca = own ?? (sslmode === "verify-full" ? getAuthorities() : undefined);
   // In every mode, a root certificate is used if there is one.
-  const verifies = sslrootcert === "system" || ca !== undefined;
-  if (sslmode.startsWith("verify-") && !verifies)
-    throw new Error(
-      `sslmode=${sslmode} needs a root certificate: set sslrootcert to its file, or to "system", for which the addon needs libpq 16`,
-    );
+  const verifies = ca !== undefined;
+  if (sslmode === "verify-ca" && !verifies)
+    throw new Error("sslmode=verify-ca needs a root certificate: set sslrootcert to its file, or use verify-full");
   const cert = read("sslcert", "postgresql.crt");
   const context = makeContext({
     ca,
