@@ -3,7 +3,7 @@
 const { existsSync, readFileSync } = require("node:fs");
 const { join } = require("node:path");
 
-/** @typedef {{ cause: string, fix: string }} Failure */
+/** @typedef {{ cause: string, fix: string, isExpected?: boolean }} Failure It is expected where no addon exists. */
 
 const RELEASED_PLATFORM = /^linux-(x64|arm64)(-musl)?$/;
 const OPENSSL_SYMBOL =
@@ -61,6 +61,7 @@ function loadAddon(name) {
   if (!existsSync(join(__dirname, "../prebuilds", platform, `${name}.node`))) {
     return {
       cause: `this package has no addon for ${platform}`,
+      isExpected: !RELEASED_PLATFORM.test(platform),
       fix: RELEASED_PLATFORM.test(platform)
         ? 'install the package of a release: "make npm" builds only for its own machine'
         : "use Linux on x64 or arm64, for example in a container",

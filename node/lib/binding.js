@@ -11,7 +11,7 @@ const { listAuthorities } = require("./authorities");
 
 /**
  * @typedef {object} Binding
- * @property {string} [whyWasm]
+ * @property {string} [whyWasm] Is set if an addon could have run instead.
  * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
  * @property {(input: Buffer) => Buffer} compute Calls idem_channel_compute().
  * @property {(uri: string, receive: Receive) => Promise<{ handle: any, kind: string, encrypted: boolean }>} open
@@ -36,7 +36,7 @@ const LMDB_OWNER = Symbol.for("idem-middleware.lmdb");
 let lmdbStores = 0;
 
 /** @type {(uri: string, failure: import("./addons").Failure) => Binding} */
-function loadWasm(uri, { cause, fix }) {
+function loadWasm(uri, { cause, fix, isExpected }) {
   if (uri.startsWith("lmdb:"))
     throw new Error(`LMDB needs the addon, but ${cause}. Use Redis, PostgreSQL or "memory:", or ${fix}.`);
   const wasm = withAuthorities(require("./wasm"), uri);
@@ -46,7 +46,7 @@ function loadWasm(uri, { cause, fix }) {
     throw new Error(`${error.message}. Idem runs as WebAssembly, because ${cause}.`);
   };
   /** @type {Pick<Binding, "open" | "whyWasm">} */
-  const own = { whyWasm: cause, open: (...words) => wasm.open(...words).catch(addCause) };
+  const own = { whyWasm: isExpected ? undefined : cause, open: (...words) => wasm.open(...words).catch(addCause) };
   return Object.setPrototypeOf(own, wasm);
 }
 

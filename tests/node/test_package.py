@@ -81,7 +81,8 @@ def test_webassembly_says_why_it_runs_and_what_it_lacks(project, cause):
     before = 'Object.defineProperty(process, "platform", { value: "darwin" });' * ("darwin" in cause)
     uris = ["memory:", "lmdb:keys", f"unix:{redis().socket}?timeout=30s", f"postgres://me:s3cret@/db?host={project}"]
     (memory, lmdb, over_redis, without_pg), warnings = run(project, "node", *arguments(*uris, before=before), IDEM_ENGINE="wasm" * ("wasm" in cause))
-    assert memory == over_redis == ONCE and re.search(f"runs as WebAssembly.*{cause}", warnings) and "Experimental" not in warnings
+    assert memory == over_redis == ONCE and "Experimental" not in warnings
+    assert "WebAssembly" not in warnings if "darwin" in cause else re.search(f"runs as WebAssembly.*{cause}", warnings)
     assert "LMDB needs the addon" in lmdb and cause in lmdb
     assert "npm install pg" in without_pg and cause in without_pg and "s3cret" not in without_pg
 
