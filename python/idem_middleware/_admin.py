@@ -1,0 +1,77 @@
+"""Lists, shows and resolves keys, through the gateway's admin API in src/admin/, and makes PostgreSQL's schema."""
+
+import json
+import queue
+import re
+import urllib.parse
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ._engine.instance import Instance, describe_process
+from ._engine.messages import In, Out
+from ._errors import IdemError, TryLater, make_error
+from ._exchange import Exchange
+from ._store import Store
+from ._warnings import warn
+from ._wire import Command, Kind, frame, number, sized
+
+
+def request(store: Store, method: str, path: str, query: Mapping[str, object] | None = None, etag: str = "", body: object = None) -> Any:
+    texts = method, path, urllib.parse.urlencode({name: value for name, value in (query or {}).items() if value is not None}), etag
+    exchange = Exchange(store.connect(), store.route)
+    exchange.queue(Command.ADMIN, b"".join(sized(text.encode() + b"\0") for text in texts) + (b"" if body is None else json.dumps(body).encode()))
+    reply = exchange.wait()
+    if reply.kind == Kind.FAIL:
+        raise IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.")
+    answer = json.loads(reply.body or b"null")
+    if reply.status >= 400:
+        raise make_error(answer["code"], re.sub("See the error log.*", "See Idem's warnings.", answer["detail"]))
+    return answer
+
+
+def probe(store: Store) -> None:
+    channel = store.connect()
+    try:
+        request(store, "GET", f"keys/{'0' * 64}")
+    except IdemError as error:
+        if error.code != "no-such-key":
+            raise TryLater("store-unavailable", f"the store is not ready: {channel.last_report or error.args[1]}") from None
+
+
+def list_keys(store: Store, query: Mapping[str, object]) -> Iterator[dict[str, Any]]:
+    cursor = None
+    while True:
+        page = request(store, "GET", "keys", {**query, "cursor": cursor})
+        if page.get("warning"):
+            warn(store.route, "store", f"About this listing: {page['warning']}")
+        yield from page["keys"]
+        if not (cursor := page["next"]):
+            return
+
+
+class _SchemaTask:
+    def __init__(self) -> None:
+        self.results: queue.SimpleQueue[tuple[bool, str]] = queue.SimpleQueue()
+        self.instance = Instance(self)
+
+    def receive(self, kind: int, which: int, rest: bytes) -> None:
+        if kind in (Out.DONE, Out.FAILED):
+            self.results.put((kind == Out.DONE, rest.decode(errors="replace")))
+            self.instance.stop()
+
+    def finish_step(self) -> None:
+        pass
+
+    def end(self, error: Exception | None) -> None:
+        self.results.put((False, str(error)))
+
+
+def make_schema(uri: str, role: str, only_prints: bool, upgrades: bool) -> str:
+    task = _SchemaTask()
+    rest = describe_process(True) + sized(uri.encode()) + sized(role.encode()) + number(only_prints) + number(upgrades)
+    task.instance.start(frame(In.INIT, 0, rest))
+    is_done, report = task.results.get()
+    task.instance.join(None)
+    if not is_done:
+        raise IdemError("init-failed", report.rstrip())
+    return report

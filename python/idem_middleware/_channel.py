@@ -1,0 +1,134 @@
+"""A store in one process. It hands each reply of the driver to its exchange."""
+
+import asyncio
+import contextlib
+import itertools
+import queue
+import threading
+from collections.abc import Callable
+
+from . import _rules
+from ._engine.instance import Instance, make_opening
+from ._engine.messages import In, Out
+from ._route import Route
+from ._warnings import log, warn, warn_by_row
+from ._wire import NONE, Kind, Reply, frame, number
+
+OPENING, STOPPING = range(2)
+
+
+class Inbox:
+    """The side of an exchange that the engine's thread fills."""
+
+    __slots__ = ("future", "has_executed", "last", "on_time", "replies", "route")
+
+    def __init__(self, route: Route) -> None:
+        self.route = route
+        self.replies: queue.SimpleQueue[Reply] = queue.SimpleQueue()
+        self.future: asyncio.Future[None] | None = None
+        self.on_time: Callable[[Reply], object] | None = None  # gets LATE and CLOSE
+        self.has_executed = False
+        self.last: Reply | None = None
+
+
+def _wake_all(futures: list["asyncio.Future[None]"]) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_result(None)
+
+
+class Channel:
+    def __init__(self, uri: str, route: Route) -> None:
+        """Begins to open the store. route has the options of the Idem."""
+        self.has_ended = False
+        self.last_report = ""
+        self._route = route
+        self._inboxes: dict[int, Inbox] = {}
+        # No number returns soon, so the driver ignores a command that has crossed its last reply.
+        self._numbers = itertools.count(1)
+        self._to_wake: dict[asyncio.AbstractEventLoop, list[asyncio.Future[None]]] = {}
+        self._is_open = False
+        self._when_idle: threading.Event | None = None
+        self._instance = Instance(self)
+        self.queue, self.wake = self._instance.queue, self._instance.wake
+        self._instance.start(make_opening(uri, route.values["store"] == "postgres"))
+        if route.values["store"] == "memory":
+            warn_by_row(route, "MEMORY_STORE")
+
+    def add(self, inbox: Inbox) -> int:
+        which = next(self._numbers) & NONE
+        self._inboxes[which] = inbox
+        if self.has_ended:
+            self._stand_in(which)
+        return which
+
+    # ---- on the engine's thread ----
+
+    def receive(self, kind: int, which: int, rest: bytes) -> None:
+        if kind == Kind.WARN:
+            reply = Reply(kind, rest)
+            if not reply.is_repeat:
+                log(reply.code.decode(), reply.body.decode(errors="replace"), reply.id)
+        elif kind < Out.DONE:
+            inbox = self._inboxes.pop(which, None) if kind >= Kind.PASS else self._inboxes.get(which)
+            if inbox:
+                self._deliver(inbox, Reply(kind, rest))
+        elif kind == Out.REPORT:
+            self._report(_rules.word_report(rest))
+        elif which == STOPPING:
+            self._instance.stop()
+        elif kind == Out.DONE:
+            self._is_open = True
+        else:
+            self._report(f"cannot open the store: {rest.decode(errors='replace')}")
+            self._instance.stop()
+
+    def _report(self, message: str) -> None:
+        if message:
+            self.last_report = message
+            warn(self._route, "store", message)
+
+    def _deliver(self, inbox: Inbox, reply: Reply) -> None:
+        if reply.kind in (Kind.LATE, Kind.CLOSE):
+            if on_time := inbox.on_time:
+                with contextlib.suppress(RuntimeError):  # Its event loop is closed.
+                    on_time(reply)
+            return
+        inbox.has_executed |= reply.kind == Kind.EXECUTE
+        inbox.replies.put(reply)
+        if reply.kind >= Kind.PASS:
+            inbox.last = reply
+        if future := inbox.future:
+            self._to_wake.setdefault(future.get_loop(), []).append(future)
+
+    def finish_step(self) -> None:
+        while self._to_wake:
+            loop, futures = self._to_wake.popitem()
+            with contextlib.suppress(RuntimeError):  # It is closed.
+                loop.call_soon_threadsafe(_wake_all, futures)
+        if self._when_idle and not self._inboxes:
+            self._when_idle.set()
+
+    def _stand_in(self, which: int) -> None:
+        if inbox := self._inboxes.pop(which, None):
+            lost = inbox.route.lost_after if inbox.has_executed else inbox.route.lost_before
+            self._deliver(inbox, lost if self._is_open else inbox.route.unopened)
+
+    def end(self, error: Exception | None) -> None:
+        self.has_ended = True
+        for which in list(self._inboxes):
+            self._stand_in(which)
+        self.finish_step()
+        if error:
+            warn(self._route, "stopped", "Idem ran out of memory or crashed. The next request or job opens the store again.", error)
+
+    # ---- closing ----
+
+    def close(self, timeout_s: float) -> None:
+        """Waits so long for running exchanges, and as long again for records that the store has not taken."""
+        self._when_idle = threading.Event()
+        if self._inboxes and not self._when_idle.wait(timeout_s):
+            warn_by_row(self._route, "CLOSED_EARLY", str(len(self._inboxes)))
+        self.queue(frame(In.STOP, STOPPING, number(min(int(timeout_s * 1000), NONE))))
+        self.wake()
+        self._instance.join(None)

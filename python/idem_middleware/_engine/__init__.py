@@ -1,0 +1,1 @@
+"""Hosts the closed engine. wasm/engine.h describes it, and instance.py is the place to begin."""

@@ -1,0 +1,151 @@
+"""Runs the engine for one store, on a thread of its own.
+
+No other thread takes a step. So a busy handler lets no lease expire, and a signal's exception, which can arrive at any line
+of the main thread, cannot interrupt one.
+"""
+
+import collections
+import contextlib
+import importlib.util
+import os
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Protocol
+
+from .._wire import HEAD, Reader, encode_fields, frame, number, sized
+from .loop import Loop
+from .messages import In, Out
+from .module import OUTPUT_HEAD, Module
+from .sockets import Sockets
+from .tls import make_context
+
+if TYPE_CHECKING:
+    from .postgres import Connections
+
+# The engine's clocks stand still in a step, so a step begins no more commands after so many bytes.
+COMMAND_BYTES = 1024 * 1024
+
+
+class Listener(Protocol):
+    """Its methods are called on the engine's thread."""
+
+    def receive(self, kind: int, which: int, rest: bytes) -> None:
+        """Takes a reply of the driver, or DONE, FAILED or REPORT."""
+
+    def finish_step(self) -> None: ...
+
+    def end(self, error: Exception | None) -> None: ...
+
+
+def describe_process(needs_postgres: bool) -> bytes:
+    driver = sized(b"") * 3
+    if needs_postgres:
+        try:
+            from .postgres import describe_driver
+        except ImportError as error:
+            raise ImportError(f"idem: PostgreSQL needs psycopg 3 and libpq: run \"pip install 'psycopg[binary]'\" ({error})") from error
+        driver = describe_driver()
+    directory = b""
+    with contextlib.suppress(OSError):  # It was deleted.
+        directory = os.fsencode(os.getcwd())
+    variables = [(os.fsencode(name), os.fsencode(value)) for name, value in os.environ.items() if name.startswith("PG")]
+    identity = sized(socket.gethostname().encode()) + number(os.getpid()) + number(getattr(os, "geteuid", int)())
+    return identity + sized(directory) + encode_fields(variables) + driver
+
+
+def split_output(output: bytes) -> Iterator[tuple[int, int, bytes]]:
+    end = OUTPUT_HEAD.size
+    while end < len(output):
+        kind, which, length = HEAD.unpack_from(output, end)
+        start = end + HEAD.size
+        end = start + length
+        yield kind, which, output[start:end]
+
+
+def make_opening(uri: str, needs_postgres: bool) -> bytes:
+    return frame(In.OPEN, 0, describe_process(needs_postgres) + sized(uri.encode()))
+
+
+def check_store(uri: str, needs_postgres: bool) -> None:
+    """Raises ValueError unless the URI and its files can be used. It neither connects nor starts a thread."""
+    for kind, _, rest in split_output(Module().step([make_opening(uri, needs_postgres)])):
+        if kind == Out.FAILED:
+            raise ValueError(rest.decode(errors="replace"))
+        if kind == Out.TRUST:
+            message = Reader(rest)
+            make_context(message.read_number() != 0, *message.read_texts())
+    if "key_file=" in uri and not importlib.util.find_spec("cryptography"):
+        raise ImportError('idem: key_file needs the package cryptography: run "pip install cryptography"')
+
+
+class Instance:
+    def __init__(self, listener: Listener) -> None:
+        self._listener = listener
+        self._module = Module()
+        self._loop = Loop()
+        self._commands: collections.deque[bytes] = collections.deque()
+        self._sockets = Sockets(self._loop)
+        self._connections: Connections | None = None
+        self._is_running = True
+        self._thread = threading.Thread(target=self._run, name="idem", daemon=True)
+        # For any thread. A message gets its step at the next wake(), or sooner.
+        self.queue = self._commands.append
+        self.wake = self._loop.wake
+
+    def start(self, first_message: bytes) -> None:
+        self.queue(first_message)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Ends the thread after its current step."""
+        self._is_running = False
+
+    def join(self, seconds: float | None) -> None:
+        self._thread.join(seconds)
+
+    def _run(self) -> None:
+        failure = None
+        try:
+            while self._is_running:
+                due = self._step()
+                if self._is_running:
+                    self._loop.wait(due - time.monotonic(), self._commands.__len__)
+        except Exception as error:
+            failure = error
+        try:
+            self._sockets.close()
+            if self._connections:
+                self._connections.close()
+            self._loop.close()
+        finally:
+            del self._module
+            self._listener.end(failure)
+
+    def _step(self) -> float:
+        """Returns the time by which the next one is due."""
+        messages, self._loop.news = self._loop.news, []
+        size = 0
+        while self._commands and size < COMMAND_BYTES:
+            messages.append(self._commands.popleft())
+            size += len(messages[-1])
+        began = time.monotonic()
+        output = self._module.step(messages)
+        for kind, which, rest in split_output(output):
+            if kind < Out.CONNECT:
+                self._listener.receive(kind, which, rest)
+            elif kind < Out.LOGIN:
+                self._sockets.obey(kind, which, rest)
+            else:
+                self._find_connections().obey(kind, which, rest)
+        self._listener.finish_step()
+        wait_ms: int = OUTPUT_HEAD.unpack_from(output)[1]
+        return began + wait_ms / 1000
+
+    def _find_connections(self) -> "Connections":
+        if not self._connections:
+            from .postgres import Connections
+
+            self._connections = Connections(self._loop)
+        return self._connections

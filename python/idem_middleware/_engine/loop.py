@@ -1,0 +1,85 @@
+"""What the engine's thread waits for: its sockets, its timer, and work from other threads."""
+
+import collections
+import contextlib
+import selectors
+import socket
+import threading
+from collections.abc import Callable
+from typing import TypeVar
+
+from .._wire import frame
+
+READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
+Result = TypeVar("Result")
+
+
+class Loop:
+    """Only wake() is for other threads."""
+
+    def __init__(self) -> None:
+        self.news: list[bytes] = []
+        """Messages for the engine's next step."""
+        self._selector = selectors.DefaultSelector()
+        self._watched: dict[int, int] = {}
+        self._results: collections.deque[Callable[[], None]] = collections.deque()
+        self._is_waiting = False
+        self._bell, self._ringer = socket.socketpair()
+        self._bell.setblocking(False)
+        self._ringer.setblocking(False)
+        self.watch(self._bell.fileno(), READ, lambda _: self._bell.recv(4096))
+
+    def tell(self, kind: int, number: int, rest: bytes = b"") -> None:
+        self.news.append(frame(kind, number, rest))
+
+    def watch(self, descriptor: int, events: int, on_ready: Callable[[int], object]) -> None:
+        """Without events, it forgets the descriptor."""
+        before = self._watched.get(descriptor, 0)
+        if events == before:
+            return
+        self._watched[descriptor] = events
+        if not events:
+            del self._watched[descriptor]
+            self._selector.unregister(descriptor)
+        elif before:
+            self._selector.modify(descriptor, events, on_ready)
+        else:
+            self._selector.register(descriptor, events, on_ready)
+
+    def offload(self, work: Callable[[], Result], then: Callable[[Result | Exception], None]) -> None:
+        """Runs work that blocks on a thread of its own, and then() on the loop's."""
+
+        def run() -> None:
+            result: Result | Exception
+            try:
+                result = work()
+            except Exception as error:
+                result = error
+            self._results.append(lambda: then(result))
+            self.wake()
+
+        try:
+            threading.Thread(target=run, name="idem-offload", daemon=True).start()
+        except RuntimeError as error:  # Python is exiting, or has too many threads.
+            then(error)
+
+    def wake(self) -> None:
+        """It changes no state, so a signal's exception cannot leave it half done."""
+        if self._is_waiting:
+            with contextlib.suppress(OSError):  # The bell is full, or the loop has ended.
+                self._ringer.send(b".")
+
+    def wait(self, seconds: float, has_work: Callable[[], bool]) -> None:
+        """Waits for events, and handles them. A thread that makes has_work() true must call wake() afterwards."""
+        self._is_waiting = True
+        ready = self._selector.select(0 if self.news or self._results or has_work() else max(0, seconds))
+        self._is_waiting = False
+        for key, events in ready:
+            key.data(events)
+        while self._results:
+            self._results.popleft()()
+
+    def close(self) -> None:
+        self._selector.close()
+        self._bell.close()
+        self._ringer.close()

@@ -1,0 +1,66 @@
+"""The conversation with the driver about one request or job. src/host/driver.h draws its stages."""
+
+import asyncio
+from collections.abc import Callable
+
+from ._channel import Channel, Inbox
+from ._route import Identity, Route
+from ._wire import Command, Reply, frame
+
+
+class Exchange:
+    """Each wait can block or be asynchronous, since Django and Flask run some views in event loops of their own."""
+
+    __slots__ = ("_channel", "_inbox", "_number", "has_started")
+
+    def __init__(self, channel: Channel, route: Route) -> None:
+        self.has_started = False
+        """Set it just before the handler is called."""
+        self._channel = channel
+        self._inbox = Inbox(route)
+        self._number = channel.add(self._inbox)
+
+    def begin(self, identity: Identity, body: bytes, unpacked: bytes | None = None) -> None:
+        """A wait must follow."""
+        for message in self._inbox.route.make_beginning(self._number, identity, body, unpacked):
+            self._channel.queue(message)
+
+    def queue(self, command: int, rest: bytes = b"") -> None:
+        """A wait must follow."""
+        self._channel.queue(frame(command, self._number, rest))
+
+    def send(self, command: int, rest: bytes = b"") -> None:
+        self.queue(command, rest)
+        self._channel.wake()
+
+    def watch_time(self, on_time: Callable[[Reply], object] | None) -> None:
+        """on_time() gets LATE and CLOSE, on the engine's thread."""
+        self._inbox.on_time = on_time
+
+    def wait(self) -> Reply:
+        """Returns the next reply, or the last one again."""
+        self._channel.wake()
+        last, replies = self._inbox.last, self._inbox.replies
+        return last if last and replies.empty() else replies.get()
+
+    async def wait_async(self) -> Reply:
+        inbox, loop = self._inbox, asyncio.get_running_loop()
+        loop.call_soon(self._channel.wake)  # The commands of one turn of the loop share a step.
+        while True:
+            inbox.future = future = loop.create_future()
+            last = inbox.last
+            if not inbox.replies.empty():
+                return inbox.replies.get()
+            if last:
+                return last
+            await future
+
+    def abandon(self) -> None:
+        """Ends it without a response. Its key is released, unless the handler has started."""
+        if not self._inbox.last:
+            self.send(Command.RESPOND if self.has_started else Command.WITHDRAW)
+
+    def __del__(self) -> None:
+        """An exception that a signal has raised in a cleanup must not leave a lease renewed for ever."""
+        if hasattr(self, "_number"):
+            self.abandon()

@@ -1,0 +1,78 @@
+"""The object that an application makes once."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, overload
+
+from . import _admin
+from ._jobs import Errors, Job
+from ._options import CommonOptions, StoreOptions, make_layer
+from ._rules import Name
+from ._store import Store
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+Arguments = ParamSpec("Arguments")
+
+
+class Idem:
+    """A store of keys, and the options that its guards and jobs share. All threads and event loops may use it.
+
+    The URI and the options are checked at once. Each process connects when it first needs the store, so a server may fork.
+    """
+
+    def __init__(self, store: str, **options: "Unpack[StoreOptions]") -> None:
+        if not isinstance(store, str | None) or "\0" in (store or ""):
+            raise TypeError('idem: give Idem() the URI of a store, such as "redis://localhost"')
+        self._store = Store(store or "", make_layer(options, StoreOptions))
+
+    @overload
+    def once(
+        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
+        transaction: Literal[True] | None = None, **options: "Unpack[CommonOptions]",
+    ) -> Callable[[Callable[Arguments, Any]], Callable[Arguments, Any]]: ...
+
+    @overload
+    def once(
+        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
+        transaction: Callable[[], Any], **options: "Unpack[CommonOptions]",
+    ) -> Callable[[Callable[..., Any]], Callable[..., Any]]: ...
+
+    def once(
+        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
+        transaction: Callable[[], Any] | Literal[True] | None = None, **options: "Unpack[CommonOptions]",
+    ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+        """Decorates a function, plain or asynchronous, so that it runs once for each key. Later calls get its result.
+
+        name: separates these keys from those of other jobs. It must never change.
+        key: returns the key. It names the function's parameters that it needs, as in `lambda order: order.id`.
+        input: likewise returns what a later call must repeat. The default is all arguments.
+        retry_on: the exceptions that prove that nothing was done. After any other, the key is in doubt.
+        transaction: commits the work together with the result. True is for Django's ORM. For SQLAlchemy it is a
+            sessionmaker, and the function gets a session in its parameter `db`.
+
+        The result is stored as JSON or bytes, and the first call gets it in that form too. A call raises TryLater while
+        another has the key or the store is down, and IdemError for other refusals.
+        """
+        if not isinstance(name, str) or not name:
+            raise TypeError('idem: give once() a name first, as in @idem.once("ship", key=lambda order: order)')
+        if not callable(key):
+            raise TypeError("idem: the option key must be a function, such as lambda order: order")
+        return lambda work: Job(self._store, work, key, input, retry_on, transaction, options).wrap(name)
+
+    def ready(self) -> None:
+        """Blocks until the store has answered, or raises TryLater with the reason."""
+        _admin.probe(self._store)
+
+    def close(self, timeout: float = 30) -> None:
+        """Waits up to so many seconds for running requests and jobs, and closes this process's connections.
+
+        It also happens at exit. The next use connects again, so this empties a memory: store between tests.
+        """
+        self._store.close(timeout)
+
+
+def get_store(idem: object) -> Store:
+    if not isinstance(idem, Idem):
+        raise TypeError(f"idem: expected an Idem, as from Idem(URI), but got {type(idem).__name__}")
+    return idem._store

@@ -1,0 +1,204 @@
+"""Runs a function once for its key."""
+
+import functools
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple, TypeAlias
+
+from ._exchange import Exchange
+from ._job_transactions import Commit
+from ._options import CommonOptions, make_layer
+from ._results import OWN, Value, encode_failure, encode_success, encode_value, read_answer, to_json
+from ._route import FOR_JOBS, Identity
+from ._rules import Name, encode_name
+from ._store import Store
+from ._warnings import warn, warn_by_row
+from ._wire import Command, Kind, Reply
+
+Errors: TypeAlias = type[BaseException] | tuple[type[BaseException], ...]
+
+SESSION = "db"
+RECEIVERS = "self", "cls"
+# Python cannot interrupt a function, and a queue has time limits of its own.
+LONGEST_TIMEOUT = "1d"
+
+
+class Call(NamedTuple):
+    arguments: inspect.BoundArguments
+    identity: Identity
+    input: bytes
+
+
+def _check_work(work: object) -> None:
+    if type(work).__module__.startswith("celery.") or hasattr(work, "apply_async"):
+        raise TypeError("idem: put once() below @app.task, or the workers would run the task without it")
+    if isinstance(work, type | staticmethod | classmethod) or not callable(work):
+        raise TypeError("idem: once() takes a function, so put it directly above def")
+    if inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work):
+        raise TypeError("idem: once() cannot take a generator, whose work would follow its record: return a list")
+
+
+def _check_errors(retry_on: object) -> None:
+    if not all(isinstance(each, type) and issubclass(each, BaseException) for each in (retry_on if isinstance(retry_on, tuple) else (retry_on,))):
+        raise TypeError("idem: the option retry_on must be a class of exceptions, or a tuple of those")
+
+
+class Job:
+    def __init__(
+        self, store: Store, work: Callable[..., Any], key: Callable[..., Name] | None, input: Callable[..., object] | None, retry_on: Errors,
+        transaction: Callable[[], Any] | bool | None, options: Mapping[str, object], *, blocks: bool = False,
+    ) -> None:
+        _check_work(work)
+        _check_errors(retry_on)
+        self._store, self._work, self._retry_on = store, work, retry_on
+        self._work_name = getattr(work, "__name__", type(work).__name__)
+        self.is_async = inspect.iscoroutinefunction(work)
+        self._work_signature = self.signature = inspect.signature(work)
+        self._sessions = transaction if callable(transaction) else None
+        self._has_transaction = bool(transaction)
+        self._check_transaction(transaction)
+        self._find_key = key and self._feed("key", key)
+        self._find_input = input and self._feed("input", input)
+        layer = make_layer({"timeout": LONGEST_TIMEOUT, **options}, CommonOptions)
+        self.route = store.make_route(FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction)
+        if retry_on and transaction:
+            warn(self.route, "option-ignored", 'The option "retry_on" has no effect, because a job with a transaction runs again after every error. Remove it.')
+
+    def _check_transaction(self, transaction: object) -> None:
+        if self._sessions:
+            if SESSION not in self.signature.parameters:
+                raise TypeError(f"idem: with a transaction, {self._work_name}() needs the parameter {SESSION}, which gets the session")
+            self.signature = self.signature.replace(parameters=[each for each in self.signature.parameters.values() if each.name != SESSION])
+        elif not isinstance(transaction, bool | None):
+            raise TypeError("idem: the option transaction must be a sessionmaker of SQLAlchemy, or True for Django's ORM")
+        elif transaction and self.is_async:
+            raise TypeError("idem: Django has no transactions in asynchronous functions: use def instead of async def")
+
+    def _feed(self, option: str, function: Callable[..., Any]) -> Callable[[Mapping[str, Any]], Any]:
+        """Returns a function that calls an option with the arguments that it names."""
+        if not callable(function) or inspect.iscoroutinefunction(function):
+            raise TypeError(f"idem: the option {option} must be a plain function, such as lambda order: order")
+        known = self.signature.parameters
+        parameters = inspect.signature(function).parameters.values() if inspect.isroutine(function) or hasattr(function, "func") else None
+        if parameters is None or any(each.name not in known and each.default is each.empty for each in parameters):
+            raise TypeError(f"idem: the parameters of the option {option} must have names from {self._work_name}(): {', '.join(known)}")
+        names = [each.name for each in parameters if each.name in known]
+        return lambda arguments: function(**{name: arguments[name] for name in names})
+
+    # ---- a call ----
+
+    def prepare(self, name: str, default_key: Name, args: tuple[Any, ...], kwargs: dict[str, Any], receiver: object = None) -> Call:
+        """The input leaves out the receiver, and defaults, so that a new parameter changes no fingerprint."""
+        arguments = self.signature.bind(*args, **kwargs)
+        given = {name: value for name, value in arguments.arguments.items() if name not in RECEIVERS and (value is not receiver or value is None)}
+        arguments.apply_defaults()
+        key = self._find_key(arguments.arguments) if self._find_key else default_key
+        try:
+            data = to_json(self._find_input(arguments.arguments) if self._find_input else given).encode()
+        except (TypeError, ValueError) as error:
+            raise TypeError(f"idem: cannot compare the arguments of {self._work_name}(): {error}. Choose others with the option input.") from error
+        if len(data) > self.route.max_body:
+            read_answer(self.route, self.route.too_large)
+        return Call(arguments, Identity(b"", encode_name("the key", key), encode_name("the name", ("jobs", name)), False, b"", []), data)
+
+    def _call_work(self, call: Call, session: object = None) -> Any:
+        arguments = call.arguments
+        if session is not None:
+            arguments = inspect.BoundArguments(self._work_signature, {**arguments.arguments, SESSION: session})  # type: ignore[arg-type]
+        return self._work(*arguments.args, **arguments.kwargs)
+
+    def _keep(self, result: object) -> Value | None:
+        """The work is done, so a result that cannot be kept is still recorded as done."""
+        try:
+            return encode_value(self.route, result)
+        except Exception as error:
+            warn_by_row(self.route, "RESULT_NOT_KEPT", error=error)
+            return None
+
+    def is_harmless(self, error: BaseException) -> bool:
+        return self._has_transaction or isinstance(error, self._retry_on)
+
+    def _execute(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+        if self._sessions:
+            return None, Commit(self.route, verdict).run(self._sessions, functools.partial(self._call_work, call))
+        if self._has_transaction:
+            return None, Commit(self.route, verdict).run_in_django(functools.partial(self._call_work, call))
+        result = self._call_work(call)
+        if inspect.iscoroutine(result):
+            result.close()
+            raise TypeError(f"idem: {self._work_name}() has returned a coroutine: declare it, and its decorators, with async def")
+        return result, self._keep(result)
+
+    async def _execute_async(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+        if self._sessions:
+            return None, await Commit(self.route, verdict).run_async(self._sessions, functools.partial(self._call_work, call))
+        result = await self._call_work(call)
+        return result, self._keep(result)
+
+    def _choose_result(self, reply: Reply, result: object, value: Value | None) -> Any:
+        if reply.kind != Kind.PASS and reply.answer != OWN:
+            return read_answer(self.route, reply)
+        return value.decode() if value else result
+
+    def _settle_failure(self, exchange: Exchange, error: BaseException) -> bool:
+        """Returns whether to wait for the last reply."""
+        if not exchange.has_started:
+            exchange.abandon()
+            return False
+        exchange.send(Command.RESULT, encode_failure(error, self.is_harmless(error)))
+        return True
+
+    def _finds_commit(self, reply: Reply, error: BaseException) -> bool:
+        """A commit can succeed although its answer is lost."""
+        return self._has_transaction and reply.kind == Kind.REPLACE and reply.answer != OWN and isinstance(error, Exception)
+
+    def run(self, call: Call) -> Any:
+        exchange = Exchange(self._store.connect(), self.route)
+        try:
+            exchange.begin(call.identity, call.input)
+            verdict = exchange.wait()
+            if verdict.kind not in (Kind.EXECUTE, Kind.PASS):
+                return read_answer(self.route, verdict)
+            exchange.has_started = True
+            result, value = self._execute(call, verdict)
+            exchange.queue(Command.RESULT, encode_success(value))
+            reply = exchange.wait()
+        except BaseException as error:
+            if self._settle_failure(exchange, error) and self._finds_commit(reply := exchange.wait(), error):
+                return read_answer(self.route, reply)
+            raise
+        return self._choose_result(reply, result, value)
+
+    async def run_async(self, call: Call) -> Any:
+        exchange = Exchange(self._store.connect(), self.route)
+        try:
+            exchange.begin(call.identity, call.input)
+            verdict = await exchange.wait_async()
+            if verdict.kind not in (Kind.EXECUTE, Kind.PASS):
+                return read_answer(self.route, verdict)
+            exchange.has_started = True
+            result, value = await self._execute_async(call, verdict)
+            exchange.queue(Command.RESULT, encode_success(value))
+            reply = await exchange.wait_async()
+        except BaseException as error:
+            if self._settle_failure(exchange, error) and self._finds_commit(reply := await exchange.wait_async(), error):
+                return read_answer(self.route, reply)
+            raise
+        return self._choose_result(reply, result, value)
+
+    # ---- the decorated function ----
+
+    def imitate(self, wrapper: Callable[..., Any]) -> Callable[..., Any]:
+        """Gives a wrapper the name and the parameters of the work, except its session."""
+        functools.update_wrapper(wrapper, self._work)
+        wrapper.__signature__ = self.signature  # type: ignore[attr-defined]
+        return wrapper
+
+    def wrap(self, name: str) -> Callable[..., Any]:
+        def run(*args: Any, **kwargs: Any) -> Any:
+            return self.run(self.prepare(name, None, args, kwargs))
+
+        async def run_async(*args: Any, **kwargs: Any) -> Any:
+            return await self.run_async(self.prepare(name, None, args, kwargs))
+
+        return self.imitate(run_async if self.is_async else run)

@@ -1,0 +1,90 @@
+"""The options that the driver checks and applies. docs/python-options.md describes each."""
+
+import datetime
+import difflib
+from collections.abc import Mapping, Sequence
+from typing import Literal, TypeAlias, TypedDict
+
+from ._wire import Fields
+
+Time: TypeAlias = str | datetime.timedelta | Literal[0]
+"""Such as "8s" or "7d"."""
+Size: TypeAlias = str | int
+"""Bytes, or such as "4m"."""
+
+
+class CommonOptions(TypedDict, total=False):
+    ttl: Time
+    lease: Time
+    wait: Time
+    timeout: Time
+    max_body: Size
+    max_response: Size
+    in_doubt: Literal["reject", "retry"]
+    store_error: Literal["fail", "pass"]
+    silence: Sequence[str]
+
+
+class HttpOptions(CommonOptions, total=False):
+    methods: Sequence[str]
+    required: bool
+    fingerprint_body: Literal["raw", "json", "off"]
+    late: Time
+    linger: Time
+    stream: Literal["auto", "on"]
+    hide_headers: Sequence[str]
+    login_page: str | Sequence[str]
+    retry_after: Time
+    conflict_status: Literal[409, 429]
+    docs_url: str
+    new_credential: Literal["execute", "refuse"]
+    random_keys: Literal["uuid", "all"]
+    other_host: Literal["replay", "refuse"]
+    trust: Literal["auto", "verified", "unverified", "any"]
+    request_ids: Literal["off", "keep"]
+    doubt_caller: bool
+    visitor_cookie: bool
+    ask_proof: Literal["status", "explicit", "strict"]
+
+
+class StoreOptions(HttpOptions, total=False):
+    """Of Idem(). Guards inherit them, and jobs inherit those that cannot run them twice."""
+
+    defaults: str
+    local_store: Literal["allow", "refuse"]
+
+
+class GuardOptions(HttpOptions, total=False):
+    contract: str
+    event_id: str
+    ignore: Sequence[str]
+    window: Time
+    edits: bool
+
+
+# The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot see.
+TIMES = "ttl", "lease", "wait", "timeout", "late", "linger", "retry_after", "window"
+
+
+def _spell(name: str, value: object) -> str:
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    if isinstance(value, datetime.timedelta):
+        return f"{value // datetime.timedelta(milliseconds=1)}ms"
+    if name in TIMES and isinstance(value, int | float) and value != 0:
+        raise TypeError(f'idem: the option {name} needs a unit: write "{value}s", or a timedelta')
+    if isinstance(value, str | int):
+        return str(value)
+    if isinstance(value, list | tuple | set | frozenset) and all(isinstance(word, str) and word.split() == [word] for word in value):
+        return " ".join(value)
+    raise TypeError(f"idem: the option {name} cannot be this {type(value).__name__}")
+
+
+def make_layer(options: Mapping[str, object], known: type) -> Fields:
+    """Spells the options for the driver. known is their TypedDict."""
+    names = list(known.__annotations__)
+    for name in options.keys() - names:
+        similar = difflib.get_close_matches(name, names, 1, 0.75)
+        advice = f'Did you mean "{similar[0]}"?' if similar else f"The options are {', '.join(names)}."
+        raise TypeError(f'idem: there is no option "{name}" here. {advice}')
+    return [(name.encode(), _spell(name, value).encode()) for name, value in options.items() if value is not None]

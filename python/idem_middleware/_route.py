@@ -1,0 +1,76 @@
+"""What the driver makes of layers of options, and the messages that begin an exchange with them."""
+
+import itertools
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from . import _rules
+from ._rules import NO_NAME
+from ._wire import Command, Fields, Reader, encode_fields, frame, number, sized
+
+FOR_REQUESTS, FOR_JOBS = range(2)
+ANY_TRUST, VERIFIED = map(number, range(2))
+LAST_PIECE, MORE_PIECES = map(number, range(2))
+PIECE_BYTES: Final = 1024 * 1024
+_NO_STEP_LABEL_OR_USER: Final = NO_NAME + sized(None) + sized(b"")
+_NO_FORMER_SCOPE: Final = NO_NAME + ANY_TRUST
+
+_numbers = itertools.count()
+
+
+class Method(NamedTuple):
+    needs_exchange: bool
+    is_optional: bool
+
+
+class Identity(NamedTuple):
+    """The key and the scope are encoded names."""
+
+    line: bytes
+    key: bytes
+    scope: bytes
+    is_verified: bool
+    peer: bytes
+    fields: Fields
+
+
+class Route:
+    def __init__(self, use: int, uri: str, layers: Sequence[Fields]) -> None:
+        """Raises TypeError for a wrong option."""
+        result = Reader(_rules.ask(_rules.CHECK, number(use), sized(uri.encode()), number(len(layers)), *map(encode_fields, layers)))
+        if fault := result.read_text():
+            raise TypeError(f"idem: {fault}")
+        self.encoded = number(next(_numbers) & 0xFFFF_FFFF) + sized(result.read_bytes())
+        self.values = values = {name.decode(): value.decode() for name, value in result.read_fields()}
+        self.methods = {result.read_text(): Method(result.read_number() != 0, result.read_number() != 0) for _ in range(result.read_number())}
+        counting = [(result.read_bytes(), result.read_number()) for _ in range(result.read_number())]
+        silences = (dict(layers[layer])[name] for name, layer in counting if name == b"silence")
+        self.silenced = frozenset(b" ".join(silences).decode().split())
+        self.idle_options = [result.read_text() for _ in range(result.read_number())]
+
+        # These stand in for the driver's replies.
+        self.unopened = result.read_reply()
+        self.lost_before = result.read_reply()
+        self.lost_after = result.read_reply()
+        self.too_large = result.read_reply()
+
+        self.key_header = values["key_header"].lower().encode()
+        self.has_contract = values["has_contract"] == "on"
+        self.always_streams = values["stream"] == "on"
+        self.max_body, self.max_response = int(values["max_body"]), int(values["max_response"])
+        self.timeout_s, self.linger_s = int(values["timeout"]) / 1000, int(values["linger"]) / 1000
+
+    def refuse_fault(self, name: str) -> None:
+        if self.values[name]:
+            raise TypeError(f"idem: {self.values[name]}")
+
+    def make_beginning(self, which: int, identity: Identity, body: bytes, unpacked: bytes | None) -> list[bytes]:
+        line, key, scope, is_verified, peer, fields = identity
+        trust = VERIFIED if is_verified else ANY_TRUST
+        head = b"".join((sized(line), key, _NO_STEP_LABEL_OR_USER, scope, trust, _NO_FORMER_SCOPE, sized(peer), encode_fields(fields)))
+        kind, start, messages = int(Command.BEGIN), self.encoded + sized(head), []
+        for at in range(0, len(body) or 1, PIECE_BYTES):
+            form = LAST_PIECE + sized(unpacked) if at + PIECE_BYTES >= len(body) else MORE_PIECES + sized(None)
+            messages.append(frame(kind, which, b"".join((start, form, body[at : at + PIECE_BYTES]))))
+            kind, start = Command.BODY, b""
+        return messages

@@ -1,0 +1,68 @@
+"""Calls the driver's functions that need no open store."""
+
+import uuid
+from typing import Final, TypeAlias
+
+from ._engine.module import compute
+from ._wire import Fields, Reader, encode_fields, number, sized
+
+Part: TypeAlias = str | int | uuid.UUID | bytes | None
+Name: TypeAlias = Part | tuple[Part, ...]
+"""A user, a scope or a key. None names nobody, and so does a tuple that has a None."""
+
+CHECK, VISITOR_COOKIE, NAME, RECORD, WARNING, REPORT = range(6)
+PYTHON: Final = 1
+NO_NAME, TEXT, BYTES, LIST = map(number, range(4))
+
+
+def ask(function: int, *values: bytes) -> bytes:
+    return compute(b"".join((number(function), number(PYTHON), *values)))
+
+
+def _encode_part(what: str, part: object) -> bytes:
+    if isinstance(part, str):
+        return TEXT + sized(str.encode(part))
+    if isinstance(part, bytes):
+        return BYTES + sized(part)
+    if part is None:
+        return TEXT + sized(b"")
+    if isinstance(part, uuid.UUID):
+        return TEXT + sized(str(part).encode())
+    if isinstance(part, int) and not isinstance(part, bool):
+        return TEXT + sized(b"%d" % part)
+    raise TypeError(f"idem: {what} must be a str, an int, a UUID or a tuple of those, not {type(part).__name__}. For an object, use its id.")
+
+
+def encode_name(what: str, name: object) -> bytes:
+    if isinstance(name, tuple | list):
+        return b"".join((LIST, number(len(name)), *(_encode_part(f"a part of {what}", part) for part in name)))
+    return _encode_part(what, name)
+
+
+def join_name(what: str, name: Name, is_scope: bool) -> bytes:
+    """Returns the bytes that the driver makes of a name."""
+    result = Reader(ask(NAME, number(is_scope), sized(what.encode()), encode_name(what, name)))
+    if fault := result.read_text():
+        raise ValueError(f"idem: {fault}")
+    return result.read_bytes()
+
+
+def describe_record(is_bytes: bool) -> tuple[int, list[tuple[str, str]]]:
+    """Returns the status and the headers of a job's record."""
+    result = Reader(ask(RECORD, number(is_bytes)))
+    return result.read_number(), [(name.decode(), value.decode()) for name, value in result.read_fields()]
+
+
+def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, str]:
+    """Returns the code and the message of a row of warnings.def."""
+    result = Reader(ask(WARNING, *(sized(text.encode()) for text in (row, subject, detail))))
+    return result.read_text(), result.read_text()
+
+
+def word_report(sentence: bytes) -> str:
+    """Returns the message for a store's report, which is empty if that is no fault."""
+    return Reader(ask(REPORT, sized(sentence))).read_text()
+
+
+def make_visitor_cookie(status: int, has_tls: bool, target: bytes, request: Fields, response: Fields) -> bytes:
+    return ask(VISITOR_COOKIE, number(status), number(has_tls), sized(target), encode_fields(request), encode_fields(response))

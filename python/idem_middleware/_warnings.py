@@ -1,0 +1,33 @@
+"""Gives warnings to the logger "idem". Each record has its code in the attribute idem_code."""
+
+import logging
+import time
+
+from . import _rules
+from ._route import Route
+
+REPEAT_SECONDS = 60
+
+logger = logging.getLogger("idem")
+_recent: set[str] = set()
+_recent_since = 0.0
+
+
+def log(code: str, message: str, key_id: bytes = b"", error: BaseException | None = None) -> None:
+    about = f" The key's id is {key_id.decode()}." if key_id else ""
+    logger.warning("idem [%s]: %s%s", code, message, about, exc_info=error, extra={"idem_code": code})
+
+
+def warn(route: Route, code: str, message: str, error: BaseException | None = None) -> None:
+    """For a warning that does not come from the driver. A message is logged once in a minute."""
+    global _recent_since
+    if time.monotonic() > _recent_since + REPEAT_SECONDS:
+        _recent.clear()
+        _recent_since = time.monotonic()
+    if code not in route.silenced and message not in _recent:
+        _recent.add(message)
+        log(code, message, error=error)
+
+
+def warn_by_row(route: Route, row: str, subject: str = "", error: BaseException | None = None) -> None:
+    warn(route, *_rules.word_warning(row, subject), error)

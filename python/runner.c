@@ -1,0 +1,204 @@
+/*
+ * Runs the closed engine, which wasm2c has translated to C, as a library for ctypes.  It needs neither Python's
+ * headers nor its library, so one build serves every version.  idem_middleware/_engine/module.py loads it.
+ *
+ * Callers hold the GIL, and a lock for all instances, because wasm2c's runtime has global variables.
+ */
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine.h"
+#include "wasm-rt-impl.h"
+
+#ifdef _WIN32
+#define EXPORTED __declspec(dllexport)
+#else
+#define EXPORTED __attribute__((visibility("default")))
+#endif
+
+/* The kinds of digest in wasm/engine.h, and two more services of imports.py. */
+enum service { SHA256, SHA1, HMAC, BEGIN, ADD, END, RANDOM, READ_FILE, AES_GCM };
+
+#define KEY_LEN 32
+#define SECRETS_LEN 60 /* a key, a nonce and a tag */
+#define TAG_LEN 16
+#define OUTPUT_HEAD_LEN 8
+
+typedef struct object object;
+
+/* Functions of CPython's stable ABI. */
+struct python {
+	object *(*make_bytes)(const void *bytes, intptr_t len);
+	object *(*make_number)(size_t number);
+	object *(*call)(object *function, ...);
+	int (*read_bytes)(object *bytes, char **ret_bytes, intptr_t *ret_len);
+	void (*release)(object *value);
+};
+
+struct Z_env_instance_t {
+	Z_idem_instance_t module;
+	object *serve;
+	object *result; /* of its latest call */
+};
+
+typedef struct Z_env_instance_t instance;
+
+/* A part of an instance's memory. */
+struct span {
+	u32 at, len;
+};
+
+struct result {
+	char *bytes;
+	intptr_t len;
+};
+
+static struct python python;
+
+static u8 *
+locate(instance *self, struct span span)
+{
+	const wasm_rt_memory_t *memory = Z_idemZ_memory(&self->module);
+
+	if ((u64)span.at + span.len > memory->size)
+		wasm_rt_trap(WASM_RT_TRAP_OOB);
+	return memory->data + span.at;
+}
+
+static void
+store(instance *self, u32 at, const void *bytes, intptr_t len)
+{
+	memcpy(locate(self, (struct span){at, (u32)len}), bytes, (size_t)len);
+}
+
+/*
+ * Calls serve(service, number, a, b, c), whose result lasts until the next call.  An exception traps, and
+ * ctypes raises it afterwards.  A callback of ctypes would swallow it instead.
+ */
+static struct result
+ask(instance *self, enum service service, u32 number, struct span a, struct span b, struct span c)
+{
+	const u8 *starts[] = {locate(self, a), locate(self, b), locate(self, c)};
+	object *arguments[] = {python.make_number(service), python.make_number(number),
+	                       python.make_bytes(starts[0], a.len), python.make_bytes(starts[1], b.len),
+	                       python.make_bytes(starts[2], c.len)};
+	const size_t count = sizeof arguments / sizeof(object *);
+	struct result result;
+	size_t made = 0;
+
+	while (made < count && arguments[made] != NULL)
+		made++;
+	python.release(self->result);
+	self->result = NULL;
+	if (made == count)
+		self->result = python.call(self->serve, arguments[0], arguments[1], arguments[2], arguments[3],
+		                           arguments[4], NULL);
+	for (size_t i = 0; i < count; i++)
+		python.release(arguments[i]);
+	if (self->result == NULL || python.read_bytes(self->result, &result.bytes, &result.len) != 0)
+		wasm_rt_trap(WASM_RT_TRAP_UNREACHABLE);
+	return result;
+}
+
+/* ---- the engine's imports ---- */
+
+u32
+Z_envZ_digest(instance *self, u32 kind, u32 context, u32 data, u32 len, u32 out)
+{
+	const struct span none = {0, 0}, key = {context, KEY_LEN}, input = {data, len};
+	struct result result;
+
+	if (kind == RANDOM)
+		result = ask(self, RANDOM, len, none, none, none);
+	else
+		result = ask(self, kind, context, input, kind == HMAC ? key : none, none);
+	store(self, out, result.bytes, result.len);
+	return 1;
+}
+
+/* The result is the file's mode and its bytes, or a mode of 0 and an errno's name. */
+u32
+Z_envZ_read_file(instance *self, u32 path, u32 path_len, u32 buf, u32 cap, u32 ret_mode)
+{
+	const struct span none = {0, 0};
+	struct result result = ask(self, READ_FILE, cap, (struct span){path, path_len}, none, none);
+	intptr_t len = result.len - (intptr_t)sizeof(u32);
+	u32 mode;
+
+	memcpy(&mode, result.bytes, sizeof mode);
+	store(self, ret_mode, &mode, sizeof mode);
+	store(self, buf, result.bytes + sizeof mode, len);
+	return mode != 0 ? (u32)len : (u32)-1;
+}
+
+/* The result is the data and the tag, or nothing if the tag is wrong. */
+u32
+Z_envZ_aes_gcm(instance *self, u32 encrypts, u32 secrets, u32 aad, u32 aad_len, u32 data, u32 len)
+{
+	struct result result = ask(self, AES_GCM, encrypts, (struct span){secrets, SECRETS_LEN},
+	                           (struct span){aad, aad_len}, (struct span){data, len});
+
+	if (result.len != (intptr_t)len + TAG_LEN)
+		return 0;
+	store(self, data, result.bytes, len);
+	store(self, secrets + SECRETS_LEN - TAG_LEN, result.bytes + len, TAG_LEN);
+	return 1;
+}
+
+/* ---- for Python ---- */
+
+/* Call it once, before the others. */
+EXPORTED void
+idem_start(const struct python *functions)
+{
+	python = *functions;
+	wasm_rt_init();
+	Z_idem_init_module();
+}
+
+EXPORTED void
+idem_free(instance *self)
+{
+	python.release(self->result);
+	Z_idem_free(&self->module);
+	free(self);
+}
+
+/* serve must outlive the instance.  NULL: out of memory. */
+EXPORTED instance *
+idem_new(object *serve)
+{
+	instance *volatile self = calloc(1, sizeof *self);
+
+	if (self == NULL)
+		return NULL;
+	self->serve = serve;
+	if (wasm_rt_impl_try() != 0) {
+		idem_free(self);
+		return NULL;
+	}
+	Z_idem_instantiate(&self->module, self);
+	Z_idemZ__initialize(&self->module);
+	return self;
+}
+
+/* Returns the output with its head, as bytes.  They are empty after a trap, or without memory. */
+EXPORTED object *
+idem_step(instance *self, const void *input, u32 input_len)
+{
+	u32 at, len;
+
+	if (wasm_rt_impl_try() != 0)
+		return python.make_bytes("", 0);
+	at = Z_idemZ_reserve(&self->module, input_len);
+	if (at != 0) {
+		store(self, at, input, input_len);
+		at = Z_idemZ_step(&self->module);
+	}
+	if (at == 0)
+		return python.make_bytes("", 0);
+	memcpy(&len, locate(self, (struct span){at, sizeof len}), sizeof len);
+	len += OUTPUT_HEAD_LEN;
+	return python.make_bytes(locate(self, (struct span){at, len}), len);
+}
