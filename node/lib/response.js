@@ -97,15 +97,17 @@ function mergeHeaders(res, headers) {
     res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
 }
 
+/** @type {(fields: string[], header: [string, import("node:http").OutgoingHttpHeader]) => void} */
+function addLines(fields, { 0: name, 1: value }) {
+  if (Array.isArray(value)) for (const line of value) fields.push(name, String(line));
+  else fields.push(name, String(value));
+}
+
 /** @param {Headers} headers */
 function listFields(headers) {
   /** @type {string[]} */
   const fields = [];
-  // This form needs no iterators.
-  headers.forEach(({ 0: name, 1: value }) => {
-    if (Array.isArray(value)) for (const line of value) fields.push(name, String(line));
-    else fields.push(name, String(value));
-  });
+  headers.forEach((header) => addLines(fields, header));
   return fields;
 }
 
@@ -242,17 +244,17 @@ function describeResponse(settings, head, earlier, { body, size, hasEnded, isFor
   const asksOption =
     hasEnded && settings.options.outcome && !(hasBody(status) && size < Number(headers.get("content-length")?.[1]));
   const outcome = asksOption ? chooseOutcome(settings, head, body) : "";
-  return {
-    status,
-    reason,
-    fields: listFields(headers),
-    earlier: listFields(earlier),
-    body,
-    size,
-    hasEnded,
-    isForeign,
-    outcome,
-  };
+  /** @type {import("./exchange").ResponseRecording} */
+  const recording = { status, reason, fields: [], earlier: [], body, size, hasEnded, isForeign, outcome };
+  // This form needs no iterators.
+  headers.forEach((header, lower) => {
+    const before = earlier.get(lower);
+    // The driver would only drop such a header, and sending a dozen of them twice costs a fifth more CPU.
+    if (before?.[1] === header[1] && lower !== "content-type" && lower !== "content-length") return;
+    addLines(recording.fields, header);
+    if (before) addLines(recording.earlier, before);
+  });
+  return recording;
 }
 
 module.exports = {
