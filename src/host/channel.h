@@ -1,19 +1,26 @@
 /*
  * The driver behind messages, for the packages of other languages.  This file draws all that they send and
- * get.  driver.h draws the order of commands and replies, and has their numbers.
+ * get.  driver.h draws the stages of an exchange, which is one request or job.
  *
  * A package converts its language's values, reads bodies, calls handlers and writes responses.  Each rule on
- * which stored data or a second execution depends is on this side, and no package repeats one.
+ * which stored data or a second execution depends is on this side, and no package needs to repeat one.
  *
  * VALUES
  *
- *   number  32 bits, little-endian.  A flag or a member of an enum is a number.
- *   bytes   a length and so many bytes.  The length 0xffffffff stands for none.
- *   fields  a count of pairs, the length of each name and each value, and then all their bytes
- *   name    a scope, a key or a step: enum idem_name_form, and then what that form has
- *   message its type, the number of its exchange, and its rest as bytes
+ *   number   32 bits, little-endian.  A flag or a member of an enum is a number.
+ *   bytes    a length and so many bytes.  The length 0xffffffff stands for none.
+ *   fields   a count of pairs, the length of each name and each value, and then all their bytes
+ *   name     a scope, a key or a step: enum idem_name_form, and then what that form has
+ *   message  its type, the number of its exchange, and its rest as bytes
  *
  * Below, a value without a type is bytes.  Values that are missing at the end count as 0 or empty.
+ * The enums of other headers count from 0:
+ *
+ *   language  Node, Python, Go
+ *   trust     not stated, verified, unverified
+ *   outcome   none, executed, refused, not-executed, unknown
+ *   result    none, executed, replayed, in_progress, mismatch, missing, invalid, in_doubt, released,
+ *             not_kept, store_error, bypass
  *
  * OPTIONS
  *
@@ -26,65 +33,77 @@
  *
  * MESSAGES TO THE DRIVER
  *
- * The package chooses any number for an exchange.  It may use that number again after the last reply.
+ * The package chooses any number for an exchange, and may use it again after the last reply.  A message
+ * that has crossed a reply is ignored if it no longer fits.
  *
- *   BEGIN    route, head as bytes, piece
- *   BODY     piece; one follows each piece with IDEM_PIECE_MORE
- *   RESPOND  the response of a handler or of ask(); an empty rest says that there is none
- *              status        number
- *              has_ended     flag: the handler has ended it, and nothing suggests that it was cut off
- *              is_foreign    flag: its status comes from the error of another API
- *              size          of all the body that was written, as a low and a high number
- *              outcome       the word that the option outcome has chosen, or empty
- *              phrase        of the status line, or empty
- *              body          none if it exceeds max_response
- *              fields        all that it has
- *              earlier       fields: those that it had before the handler was called
- *   RESULT   stands for RESPOND in a job
- *              has_thrown    flag
- *              is_denied     flag: the work has said that it was not executed
- *              is_harmless   flag: the program says that this error has had no effect
- *              is_bytes      flag: otherwise the value is JSON, or empty
- *              value         none if it cannot be encoded.  An error has one only if it stands for a success.
- *              names         of the error, each as bytes up to the end, the best first; never its message
- *   KEYLESS  route, status as a number, line, fields.  It tells of a request that has passed for lack of a
- *            key, and has no exchange.  The line is empty if the option label counts.
- *   ADMIN    method, path, query and If-Match of a request to the admin API, each as bytes that end with a
- *            NUL, and its body up to the end.  The reply is a REPLACE with a status and JSON, or FAIL.
- *   STATS    nothing.  The reply is as for ADMIN.
+ *   16 BEGIN     route, head as bytes, piece
+ *   21 BODY      piece; one follows each piece with IDEM_PIECE_MORE
+ *    0 RESPOND   the response of a handler or of ask(); an empty rest says that there is none
+ *                  status       number
+ *                  has_ended    flag: the handler has ended it, and nothing suggests that it was cut off
+ *                  is_foreign   flag: its status comes from the error of another API
+ *                  size         of all the body that was written, as a low and a high number
+ *                  outcome      the word that the option outcome has chosen, or empty
+ *                  phrase       of the status line, or empty
+ *                  body         none if it exceeds max_response
+ *                  fields       all that it has
+ *                  earlier      fields: those that it had before the handler was called
+ *   18 RESULT    what the work of a job has ended with, or the value that its ask() has found
+ *                  has_thrown   flag
+ *                  is_denied    flag: the work has said that it was not executed
+ *                  is_harmless  flag: the program says that this error has had no effect
+ *                  is_bytes     flag: otherwise the value is JSON, or empty
+ *                  value        none if it cannot be encoded; an error has one only if it means success
+ *                  names        of the error, each as bytes up to the end, the best first; not its message
+ *    1 RETRY     ask() has shown that the earlier attempt was not executed
+ *    2 WITHDRAW  the handler was not called, and will not be; also for a body that has broken off
+ *    3 PROGRESS  the handler has sent more of its stream, which restarts its timeout
+ *    4 LEAVE     the client has left, so a duplicate stops waiting
+ *    5 LINGER    the handler's stream has lost its client
+ *   17 KEYLESS   route, status as a number, line, fields.  It tells of a request that has passed for lack
+ *                of a key, and has no exchange.  The line is empty if the option label counts.
+ *   19 ADMIN     method, path, query and If-Match of a request to the admin API, each as bytes that end
+ *                with a NUL, and its body up to the end.  REPLACE with a status and JSON answers, or FAIL.
+ *   20 STATS     It is answered likewise, with the waiters and the store's counters.
  *
- * The other members of enum idem_command have no rest.
- *
- *   route    a number, and the bytes that CHECK gave.  Requests with the same of both share their detectors.
- *   head     line          the method, a space and the target as it was sent; empty for a job
- *            key           name: what the program has computed, or NONE
- *            operation     name: the result of the option fingerprint as BYTES, a job's step, or NONE
- *            label         none for the usual one
- *            user          what a login has left in the request: lines of ids, a tab, and lines of other
- * names scope         name, and enum idem_trust_setting.  NONE if no option scope counts. former scope
- * likewise peer          the connection's address as text, if the route has a contract fields        of the
- * request piece    enum idem_piece; the unpacked body, or none; with SUMMARY, that summary; and bytes of the
- * body up to the end.  The body is as it was sent, and a job's is its input.  Only the last piece of a route
- * with a contract needs the unpacked body: for gzip or deflate, if both sizes are up to 1 MB.
+ *   route  a number, and the bytes that CHECK gave.  Requests with the same of both share their detectors.
+ *   head   line          the method, a space and the target as it was sent; empty for a job
+ *          key           name: what the program has computed, or NONE
+ *          operation     name: the result of the option fingerprint as BYTES, a job's step, or NONE
+ *          label         none for the usual one
+ *          user          empty, or what a login has left: lines of ids, a tab, and lines of other names
+ *          scope         name, and its trust.  NONE if no option scope counts.
+ *          former scope  likewise
+ *          peer          the connection's address as text, if the route has a contract
+ *          fields        of the request, with each line of a repeated one
+ *   piece  enum idem_piece; the unpacked body, or none; with SUMMARY, that summary; and bytes of the body
+ *          up to the end.  The body is as it was sent, and a job's is its input.  Only the last piece on a
+ *          route with a contract needs the unpacked body: for gzip or deflate, if both sizes are up to 1 MB.
  *
  * REPLIES
  *
- * The type of a reply is an enum idem_reply_type.  All have the same rest:
+ * All have the same rest.  First come the numbers attempt, outcome, status, is_repeat, enum idem_job_answer
+ * and result, which is for counters.  Then come the key's id, code, reason, fields, coding and body.
  *
- *   attempt, enum idem_judgement, status, is_repeat, enum idem_job_answer, enum idem_result, all as numbers;
- *   the key's id, code, reason, fields, coding, body
+ *   0 WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
+ *   1 ASK      Call ask(), and send RESPOND, RESULT or RETRY.
+ *   2 EXECUTE  Call the handler, and send RESPOND or RESULT.  The body is the claim for a transaction, or
+ *              empty.  With a claim, the status is 0 or the least one that must not be committed, the
+ *              reason is empty or the value of Idempotency-Rollback, and the field "schema" names the SQL
+ *              schema to write to.
+ *   3 LATE     Send this whole answer now, and still send the handler's response to the driver.
+ *   4 CLOSE    Close the stream that has lost its client.
  *
- *   WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
- *   EXECUTE  The body is the claim for a transaction, or empty.  With a claim, the status is 0 or the least
- * one that must not be committed, the reason is empty or the value of Idempotency-Rollback, and the field
- * "schema" names the SQL schema to write to. PASS     It has that field too.  With the reason "keyless", send
- * KEYLESS when the status is known, unless the method is optional. RELEASE  Send the handler's response with
- * these fields, and without its Idempotency-Outcome and Idempotent-Replayed. REPLACE  A whole answer, as are
- * LATE and FAIL: send its status, fields and body.  The reason is empty, or the status, a space and a phrase.
- * With a coding, decode the body, or else add Content-Encoding. FAIL     With the code "name-invalid", the
- * program has a mistake: give it the body as an error.
+ * The others are the last of their exchange.  After all but PASS, a job needs only its enum idem_job_answer.
  *
- * After any last reply but PASS, a job needs only its enum idem_job_answer.
+ *   5 PASS     Call the handler unguarded.  With the option transaction, it has the field "schema" too.
+ *              With the reason "keyless", send KEYLESS later, unless the method is optional.
+ *   6 RELEASE  Send the handler's response with these fields, and without its own Idempotency-Outcome and
+ *              Idempotent-Replayed.
+ *   7 REPLACE  Send this whole answer: its status, fields and body.  The reason is empty, or the status, a
+ *              space and a phrase.  With a coding, decode the body, or else add that Content-Encoding.
+ *   8 FAIL     Send this whole answer too.  With the code "name-invalid", the program has a mistake, so
+ *              give it the body as an error.
  */
 #ifndef IDEM_HOST_CHANNEL_H
 #define IDEM_HOST_CHANNEL_H
@@ -102,8 +121,7 @@ enum {
 	IDEM_MESSAGE_BODY,
 };
 
-/* An empty name names nobody, and so does a list with an empty part.  Send a missing value as an empty text.
- */
+/* An empty name names nobody, as does a list with an empty part.  A missing value is an empty text. */
 enum idem_name_form {
 	IDEM_NAME_NONE,
 	IDEM_NAME_TEXT,  /* bytes in UTF-8, which are refused if they were formatted from a missing value */
@@ -114,8 +132,7 @@ enum idem_name_form {
 enum idem_piece {
 	IDEM_PIECE_LAST,
 	IDEM_PIECE_MORE,    /* the driver holds at most 1 MB of a body */
-	IDEM_PIECE_SUMMARY, /* the only piece, from Node's addon: a struct idem_body_summary, and the body's
-	                       start */
+	IDEM_PIECE_SUMMARY, /* only from Node's addon: a struct idem_body_summary, and the body's start */
 };
 
 /* What the caller of a job gets. */
@@ -124,8 +141,7 @@ enum idem_job_answer {
 	IDEM_ANSWER_OWN,   /* what its work has returned or thrown */
 	IDEM_ANSWER_JSON,  /* the body, which is empty for no value */
 	IDEM_ANSWER_BYTES, /* the body */
-	IDEM_ANSWER_ERROR, /* the body is its message, and the fields are its "code" and perhaps what was
-	                      "thrown" */
+	IDEM_ANSWER_ERROR, /* the body is its message; the fields are "code" and perhaps "thrown" */
 };
 
 enum idem_use {
@@ -137,29 +153,30 @@ enum idem_use {
 /* What a package can have computed without a store.  Each takes an enum idem_language first. */
 enum idem_function {
 	/*
-	 * Takes enum idem_use, the store's URI, the count of layers, and the layers.  It writes what is wrong
-	 * with an option.  If that is empty, these follow:
+	 * Takes enum idem_use, the store's URI, the count of layers, and the layers.  It writes what is
+	 * wrong with an option.  If that is empty, these follow:
 	 *
 	 *   route     for BEGIN and KEYLESS
-	 *   values    fields: every setting, with times in milliseconds and sizes in bytes, and those listed
-	 * below methods   a count; for each guarded method its name, and the flags needs_exchange and
-	 * is_optional. Without the first, a request that lacks a key passes at once.  Send KEYLESS for it,
-	 * unless its method is optional. counting  a count; for each option that counts its name, and the
-	 * index of its layer.  "silence" and "answers" can count from several layers. idle      a count; for
-	 * each option of the last layer that has no effect, its warning option-ignored replies   four
-	 * messages that stand in for a driver's: the store cannot be opened; the driver was lost before
-	 * EXECUTE; it was lost after EXECUTE; the body exceeds max_body
+	 *   values    fields: every setting, with milliseconds and bytes as units, and those listed below
+	 *   methods   a count; for each guarded method its name, and the flags needs_exchange and
+	 *             is_optional.  Without the first, a request that lacks a key passes at once.  Send
+	 *             KEYLESS for it later, unless its method is optional.
+	 *   counting  a count; for each option that counts its name, and the index of its layer as a
+	 *             number.  "silence" and "answers" can count from several layers.
+	 *   idle      a count; the warning option-ignored for each idle option of the last layer
+	 *   replies   four messages that stand in for a driver's: the store cannot be opened; the driver
+	 *             was lost before EXECUTE; it was lost after EXECUTE; the body exceeds max_body
 	 *
 	 * The further values are:
 	 *
 	 *   has_contract, needs_scope  "on" or "off"
 	 *   store                      its kind, or empty if the URI has none
 	 *   store_fault                why no store may be opened, or empty
-	 *   replica_fault              likewise, if the program seems to run in several processes
+	 *   replica_fault              likewise; it applies if the program runs in several processes
 	 *   transaction_fault          why the option transaction cannot work with this store, or empty
-	 *   unreadable_result          the message of response-not-kept for a job's record that is not JSON
+	 *   unreadable_result          the message of response-not-kept for a job's record that is no JSON
 	 *
-	 * max_response is the most that any request of the route can keep.
+	 * max_response is the most that any request of the route can keep.  The package enforces max_body.
 	 */
 	IDEM_FUNCTION_CHECK,
 
@@ -181,17 +198,14 @@ enum idem_function {
 	 */
 	IDEM_FUNCTION_RECORD,
 
-	/* Takes the name of a row of warnings.def, a subject and a detail.  It writes a code and a message.
-	 */
+	/* Takes a row's name in warnings.def, a subject and a detail.  It writes a code and a message. */
 	IDEM_FUNCTION_WARNING,
 
-	/* Takes a store's report.  It writes the message of the warning "store", which is empty for no fault.
-	 */
+	/* Takes a store's report.  It writes the message of the warning "store", empty for no fault. */
 	IDEM_FUNCTION_REPORT,
 };
 
-/* in has an enum idem_function, and then what that takes.  Any thread.  Input that makes no sense fails out.
- */
+/* in has an enum idem_function, and then what that takes.  Any thread.  An unknown number fails out. */
 void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
 #define IDEM_CHANNEL_ROUTES 4096 /* are remembered */

@@ -64,6 +64,13 @@ test("a failed opening refuses the request, and is tried again", async (t) => {
   await idem.ready();
 });
 
+test("a failed opening is answered as an outage of the store is", async (t) => {
+  const idem = create(t, { store: "", scope, retryAfter: "7s", docsUrl: "https://shop.example/keys" });
+  const refusal = await idem.fetch(never)(makeRequest("k"));
+  assert.deepEqual([refusal.status, refusal.headers.get("Retry-After"), (await refusal.json()).type],
+    [503, "7", "https://shop.example/keys#store-unavailable"]);
+});
+
 test("a build can load routes with a store that requests could not use", async (t) => {
   process.env.NODE_ENV = "production";
   t.after(() => delete process.env.NODE_ENV);
