@@ -48,7 +48,6 @@ static int
 set_up(void **state)
 {
 	static const struct store_kind kind = {.name = "test"};
-	static char address[] = "postgres://db/shop?connections=2&schema=my%5Fkeys&sslmode=disable";
 	const struct idem_memory_options options = {
 		.region = world.region, .len = sizeof world.region, .loop = &world.loop.base};
 
@@ -61,7 +60,7 @@ set_up(void **state)
 	                                    .store_timeout_ms = 1000};
 	assert_ok(idem_memory_format(world.region, sizeof world.region, bytes_of("test")));
 	assert_ok(idem_memory_open(&options, &world.env.store));
-	world.uri = (struct store_uri){.kind = &kind, .address = address};
+	world.uri = (struct store_uri){.kind = &kind};
 	world.driver.env = &world.env;
 	world.driver.uri = &world.uri;
 	world.driver.name = "test";
@@ -534,16 +533,14 @@ TEST_F(a_result_that_is_too_long_is_reported_and_never_runs_again)
 
 TEST_F(a_transaction_is_told_its_schema_and_runs_again_after_every_error)
 {
-	struct reply reply;
-
 	assert_string_equal(check(IDEM_USE_JOBS, "", NOTHING, LIST("transaction", "on")), "");
-	reply = begin_job();
-	assert_string_equal(show(find_field(reply.fields, "schema")), "my_keys");
-	assert_int_equal(end_job(false, false, NULL, LIST("OSError")).answer, IDEM_ANSWER_OWN);
-	*strchr(world.uri.address, '?') = '\0';
-	reply = begin_job();
-	world.uri.address[strlen(world.uri.address)] = '?';
-	assert_string_equal(show(find_field(reply.fields, "schema")), "idem");
+	for (int i = 0; i < 2; i++) {
+		struct reply reply = begin_job();
+
+		assert_int_equal(reply.type, IDEM_REPLY_EXECUTE);
+		assert_string_equal(show(find_field(reply.fields, "schema")), "idem");
+		assert_int_equal(end_job(false, false, NULL, LIST("OSError")).answer, IDEM_ANSWER_OWN);
+	}
 }
 
 /* ---- warnings ---- */

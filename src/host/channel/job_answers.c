@@ -99,8 +99,7 @@ read_record(const struct idem_reply *reply, struct job_answer *answer)
 	begin_error(answer, "job-failed", text);
 }
 
-/* A commit can succeed although its answer is lost, so a transaction's error yields to what the store says.
- */
+/* A commit can succeed although its answer is lost, so a transaction's error yields to a record. */
 static bool
 keeps_own_error(const struct channel_exchange *exchange, const struct idem_reply *reply)
 {

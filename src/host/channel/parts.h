@@ -18,8 +18,7 @@ struct name_rules {
 };
 
 struct name {
-	struct idem_bytes
-		bytes; /* without data for NONE; otherwise they point into the message, or to joined */
+	struct idem_bytes bytes; /* in the message or in joined; without data for NONE */
 	bool is_text;
 	struct idem_writer joined; /* of a list; the caller frees its bytes in any case */
 };

@@ -54,8 +54,7 @@ is_from_middleware(struct idem_fields earlier, struct idem_fields fields, struct
 	return !IS_NAMED(field.name, "Content-Type") && have_same_lines(earlier, fields, field.name);
 }
 
-/* Returns the handler's fields as an array from malloc(3), and reduces *fields to them.  NULL: out of memory.
- */
+/* Reduces *fields to the handler's, and returns their array from malloc(3).  NULL: out of memory. */
 static struct idem_field *
 select_fields(struct idem_fields earlier, struct idem_fields *fields)
 {
