@@ -169,14 +169,15 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
 		{0},
 	};
 	const char *cause = choose_text(host, row->file.cause, row->cause), *cure = get_cure(row, host);
+	enum idem_language language = (host & IDEM_HOSTS_NODE) != 0 ? about->language : IDEM_LANGUAGE_NODE;
 	char spelled[sizeof ret_wording->cure];
 
-	ret_wording->code = about->language == IDEM_LANGUAGE_NODE ? get_code(row, host) : row->code;
+	ret_wording->code = language == IDEM_LANGUAGE_NODE ? get_code(row, host) : row->code;
 	ret_wording->lead = or_else(row->lead, "");
 	ret_wording->is_about_scope = row->lead == about_scope;
-	idem_language_spell(about->language, or_else(cause, ""), spelled, sizeof spelled);
+	idem_language_spell(language, or_else(cause, ""), spelled, sizeof spelled);
 	fill_in(spelled, host, list, ret_wording->cause, sizeof ret_wording->cause);
-	idem_language_spell(about->language, or_else(cure, ""), spelled, sizeof spelled);
+	idem_language_spell(language, or_else(cure, ""), spelled, sizeof spelled);
 	fill_in(spelled, host, list, ret_wording->cure, sizeof ret_wording->cure);
 	fill_in(row->option, host, list, ret_wording->option, sizeof ret_wording->option);
 	ret_wording->joint = ret_wording->cure[0] != '\0' ? or_else(row->joint, "; ") : "";

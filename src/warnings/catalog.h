@@ -95,7 +95,7 @@ struct idem_warning_set {
 /* What fills a row's placeholders.  Each may be empty. */
 struct idem_particulars {
 	struct idem_bytes subject, detail, location;
-	enum idem_language language; /* of a package */
+	enum idem_language language; /* of a package; other hosts need not set it */
 };
 
 /* A warning as one host gives it. */
