@@ -12,7 +12,7 @@ SHELL := scripts/env
 .SHELLFLAGS := sh -c
 # The targets share one build directory.
 .NOTPARALLEL:
-.PHONY: all build demo check test test-extra sweep sweep-stores chaos doubt lint bench bundle npm cross deb release reference install uninstall clean help
+.PHONY: all build demo check test test-extra sweep sweep-stores chaos doubt lint bench bundle npm wheel cross deb release reference install uninstall clean help
 
 all: build
 
@@ -30,6 +30,7 @@ help:
 	@echo 'make bench      measure throughput, latency and memory; BASELINE=DIR compares LMDB with another build'
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
 	@echo 'make npm        pack idem-middleware and idem-transaction for Node, in $(BUILD)/'
+	@echo 'make wheel      pack idem-middleware for Python, as a wheel and a source distribution, in $(BUILD)/'
 	@echo 'make cross      pack idem-middleware for x64 and arm64 with glibc and musl, and the bundle for arm64, in $(BUILD)/cross/'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
 	@echo 'make release    write the source tarball, the bundles, the Debian and npm packages and checksums to $(BUILD)/release/'
@@ -52,8 +53,8 @@ demo:
 	@DEMO_STORE=$(or $(STORE),lmdb) examples/demo/story $(BUILD)
 
 check test: MORE :=
-test-extra sweep-stores: MORE := extra npm
-sweep: MORE := extra npm cross deb doubt sweep
+test-extra sweep-stores: MORE := extra wasm npm wheel
+sweep: MORE := extra wasm npm wheel cross deb doubt sweep
 # With -Dtests=enabled Meson looks for the tests' libraries again, and fails without them. test.py compiles what the parts need.
 check test test-extra sweep sweep-stores:
 	@test -z '$(MORE)' || test -n '$(PARTS)' || test "$$(id -u)" = 0 || { echo 'These tests need root: run "sudo make $@".' >&2; exit 1; }
@@ -72,11 +73,11 @@ doubt:
 	@tests/doubt/run.py $(BUILD) $(ROWS)
 
 lint:
-	@$(NEED) build test npm lint
+	@$(NEED) build test wasm npm wheel lint
 	@scripts/lint
 
 bench:
-	@$(NEED) build npm bench
+	@$(NEED) build wasm npm bench
 	@$(COMPILE) all node-files
 	@node/pack $(BUILD)
 	@bench/report.py $(BUILD) $(if $(QUICK),--quick) $(if $(ANY_NODE),--any-node) $(BASELINE:%=--baseline=%)
@@ -87,12 +88,17 @@ bundle:
 	@packaging/bundle/build $(BUILD)/cli/idem $(BUILD)/packaging/ngx_http_idempotency_module.so $(BUILD)
 
 npm:
-	@$(NEED) build npm
+	@$(NEED) build wasm npm
 	@$(COMPILE) node-files
 	@node/pack $(BUILD)
 
+wheel:
+	@$(NEED) build wasm wheel
+	@$(COMPILE) python/engine.c
+	@python/pack $(BUILD)
+
 cross:
-	@$(NEED) build npm cross
+	@$(NEED) build wasm npm cross
 	@$(COMPILE) wasm/idem.wasm
 	@packaging/cross/build.py $(BUILD)
 
