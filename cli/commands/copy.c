@@ -145,8 +145,10 @@ run(struct context *context)
 	struct store_uri from = {0}, to = {0};
 	int code = EXIT_STORE;
 
-	if (client_read_uri(options.from, &from) && client_read_uri(options.to, &to))
+	if (client_read_uri(options.from, &from) && client_read_uri(options.to, &to)) {
+		from.is_hurried = to.is_hurried = context->arguments.timeout_ms != 0;
 		code = open_and_copy(&context->arguments, &from, &to);
+	}
 	idem_uri_free(&from);
 	idem_uri_free(&to);
 	return code;
@@ -170,7 +172,8 @@ const struct command command_copy = {
                      .flag = &options.transfer.running},
                     {"replace", 0, NULL, "Overwrite conflicting keys; use this only when no gateway uses TO",
                      .flag = &options.transfer.replace},
-                    {"timeout", 0, "TIME", "Wait at most TIME for a server (default: 5s)",
+                    {"timeout", 0, "TIME",
+                     "Wait at most TIME for a server (default: 5s, after 10s to connect)",
                      .take = take_timeout},
                     {"config", 0, "FILE",
                      "Copy from the store of the gateway that FILE configures, in the place of FROM",

@@ -306,7 +306,7 @@ doctor_postgres(struct findings *findings, const struct store_uri *uri, uint64_t
 	struct postgres_server server;
 	struct client client;
 
-	if (!postgres_server_connect(&server, uri->address, timeout_ms)) {
+	if (!postgres_server_connect(&server, uri, timeout_ms)) {
 		findings->unusable++;
 		found_problem(findings,
 		              "start the server or correct the URI: until then, guarded requests are refused",

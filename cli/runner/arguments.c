@@ -118,6 +118,7 @@ want_store(struct arguments *arguments, const char *how, const struct argp_state
 		idem_uri_explain(&arguments->fault, why, sizeof why);
 		argp_error(state, "%s", why);
 	}
+	store->is_hurried = arguments->timeout_ms != 0;
 	if (arguments->timeout_ms == 0)
 		arguments->timeout_ms = store->timeout_ms != 0 ? store->timeout_ms : DEFAULT_TIMEOUT_MS;
 	store->timeout_ms = arguments->timeout_ms;
@@ -165,7 +166,8 @@ static const struct argp_option store_options[] = {
          1},
 	{"config", OPTION_CONFIG, "FILE", 0,
          "Use the store of the gateway that FILE configures (default, if no store is given: ./idem.conf)", 1},
-	{"timeout", OPTION_TIMEOUT, "TIME", 0, "Wait at most TIME for a server (default: 5s)", 1},
+	{"timeout", OPTION_TIMEOUT, "TIME", 0,
+         "Wait at most TIME for a server (default: 5s, after 10s to connect)", 1},
 	{0},
 };
 

@@ -73,7 +73,7 @@ find_schema(struct postgres_server *server, const struct init_options *options)
 		return false;
 	if (!server->names_public || wanted_extras(options) == 0)
 		return true;
-	if (!postgres_server_connect(server, options->uri->address, options->timeout_ms))
+	if (!postgres_server_connect(server, options->uri, options->timeout_ms))
 		return false;
 	postgres_server_close(server);
 	return true;
@@ -319,7 +319,7 @@ init_postgres(const struct init_options *options)
 
 	if (options->print)
 		return print_schema(options);
-	if (!postgres_server_connect(&server, options->uri->address, options->timeout_ms)) {
+	if (!postgres_server_connect(&server, options->uri, options->timeout_ms)) {
 		say(options, "%s", server.why);
 		return INIT_FAILED;
 	}

@@ -54,18 +54,19 @@ resolve_public(struct postgres_server *server)
 }
 
 bool
-postgres_server_connect(struct postgres_server *server, const char *uri, uint64_t timeout_ms)
+postgres_server_connect(struct postgres_server *server, const struct store_uri *uri, uint64_t timeout_ms)
 {
 	struct postgres_uri parsed;
 	struct reached reached;
+	uint64_t patience_ms;
 
-	if (!postgres_server_schema(server, uri))
+	if (!postgres_server_schema(server, uri->address))
 		return false;
-	if (idem_postgres_uri_parse(&parsed, uri, server->why, sizeof server->why) != IDEM_OK)
+	if (idem_postgres_uri_parse(&parsed, uri->address, server->why, sizeof server->why) != IDEM_OK)
 		return false;
-	idem_postgres_reach(&parsed, timeout_ms,
-	                    parsed.connect_timeout_ms > 0 ? parsed.connect_timeout_ms : PROGRAM_OPENING_MS,
-	                    &reached);
+	patience_ms = parsed.connect_timeout_ms > 0 || uri->is_hurried ? parsed.connect_timeout_ms
+	                                                               : PROGRAM_OPENING_MS;
+	idem_postgres_reach(&parsed, timeout_ms, patience_ms, &reached);
 	idem_postgres_uri_free(&parsed);
 	server->connection = reached.conn;
 	server->rival = reached.rival;

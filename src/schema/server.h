@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "../stores/uri.h"
+
 #define POSTGRES_WHY_MAX 512
 
 /* The schema that this program makes, and the oldest that it can use. */
@@ -42,7 +44,8 @@ struct postgres_server {
 /* Only what the URI says: true if it is sensible, else why. */
 bool postgres_server_schema(struct postgres_server *server, const char *uri);
 /* False: why. */
-bool postgres_server_connect(struct postgres_server *server, const char *uri, uint64_t timeout_ms);
+bool postgres_server_connect(struct postgres_server *server, const struct store_uri *uri,
+                             uint64_t timeout_ms);
 void postgres_server_close(struct postgres_server *server);
 
 /* The answer to a statement; NULL: why.  PQclear() it. */

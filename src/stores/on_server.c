@@ -20,6 +20,15 @@ idem_store_find_server(struct idem_store *store)
 	return inner->ops->prefetch == idem_store_skip_prefetch ? (struct server_store *)inner : NULL;
 }
 
+void
+idem_store_hurry(struct idem_store *store)
+{
+	struct server_store *core = idem_store_find_server(store);
+
+	if (core != NULL && core->opening.limit_ms == 0)
+		core->opening.limit_ms = 1; /* 0 is the default */
+}
+
 const char *
 idem_store_get_schema(struct idem_store *store)
 {

@@ -4,6 +4,7 @@
 #include <idem/open.h>
 
 #include "doubts.h"
+#include "on_server.h"
 #include "report.h"
 
 int
@@ -42,6 +43,8 @@ idem_uri_open(const struct store_uri *uri, const struct store_host *host, const 
 
 	if (rc == IDEM_OK)
 		idem_doubt_index_set_role(store, INDEX_WRITER);
+	if (rc == IDEM_OK && uri->is_hurried)
+		idem_store_hurry(store);
 	if (rc == IDEM_OK && keyring != NULL)
 		rc = idem_store_encrypt(&store, &encryption);
 	if (rc == IDEM_OK)

@@ -24,6 +24,7 @@ struct store_uri {
 
 	char *key_file;      /* NULL: not given */
 	uint64_t timeout_ms; /* 0: not given */
+	bool is_hurried;     /* the timeout also limits the opening, unless the URI has connect_timeout */
 	size_t size;         /* in bytes; 0 if it is not given, but see idem_uri_size() */
 	enum idem_lmdb_sync sync;
 

@@ -54,6 +54,12 @@ def test_the_command_waits_for_a_server_that_wakes_from_zero(hosted):
         idem(command, hosted.uri("&timeout=1s"))
 
 
+def test_the_commands_timeout_also_limits_the_opening(hosted):
+    hosted.wire.sleep(8)  # the default would wait for it
+    for command in ("init", "list"):
+        idem(command, hosted.uri(), "--timeout", "300ms", code=3)
+
+
 def test_the_first_request_after_a_thaw_is_served(hosted, gateway_for, tally):
     gateway = gateway_for(hosted.uri("&connections=1" * (STORE == "postgres")))  # a second one would hide the fault
     assert request(gateway, "/charges?status=201", "before").status == 201
