@@ -20,7 +20,7 @@ OPENING, STOPPING = range(2)
 class Inbox:
     """The side of an exchange that the engine's thread fills."""
 
-    __slots__ = ("future", "has_executed", "last", "on_time", "replies", "route")
+    __slots__ = ("future", "has_executed", "last", "must_close", "on_time", "replies", "route")
 
     def __init__(self, route: Route) -> None:
         self.route = route
@@ -28,6 +28,7 @@ class Inbox:
         self.future: asyncio.Future[None] | None = None
         self.on_time: Callable[[Reply], object] | None = None  # gets LATE and CLOSE
         self.has_executed = False
+        self.must_close = False
         self.last: Reply | None = None
 
 
@@ -90,6 +91,7 @@ class Channel:
 
     def _deliver(self, inbox: Inbox, reply: Reply) -> None:
         if reply.kind in (Kind.LATE, Kind.CLOSE):
+            inbox.must_close |= reply.kind == Kind.CLOSE
             if on_time := inbox.on_time:
                 with contextlib.suppress(RuntimeError):  # Its event loop is closed.
                     on_time(reply)

@@ -33,6 +33,16 @@ class Exchange:
         self.queue(command, rest)
         self._channel.wake()
 
+    @property
+    def has_ended(self) -> bool:
+        """The last reply has come."""
+        return self._inbox.last is not None
+
+    @property
+    def must_close(self) -> bool:
+        """Its stream has gone on for long enough without a client."""
+        return self._inbox.must_close
+
     def watch_time(self, on_time: Callable[[Reply], object] | None) -> None:
         """on_time() gets LATE and CLOSE, on the engine's thread."""
         self._inbox.on_time = on_time

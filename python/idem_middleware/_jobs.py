@@ -6,12 +6,12 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
 from ._exchange import Exchange
-from ._job_transactions import Commit
 from ._options import CommonOptions, make_layer
 from ._results import OWN, Value, encode_failure, encode_success, encode_value, read_answer, to_json
 from ._route import FOR_JOBS, Identity
 from ._rules import Name, encode_name
 from ._store import Store
+from ._transactions import Commit
 from ._warnings import warn, warn_by_row
 from ._wire import Command, Kind, Reply
 
@@ -119,10 +119,13 @@ class Job:
         return self._has_transaction or isinstance(error, self._retry_on)
 
     def _execute(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+        def work(session: object = None) -> Value:
+            return encode_value(self.route, self._call_work(call, session))
+
         if self._sessions:
-            return None, Commit(self.route, verdict).run(self._sessions, functools.partial(self._call_work, call))
+            return None, Commit(verdict).run(self._sessions, work)
         if self._has_transaction:
-            return None, Commit(self.route, verdict).run_in_django(functools.partial(self._call_work, call))
+            return None, Commit(verdict).run_in_django(work)
         result = self._call_work(call)
         if inspect.iscoroutine(result):
             result.close()
@@ -130,8 +133,11 @@ class Job:
         return result, self._keep(result)
 
     async def _execute_async(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+        async def work(session: object) -> Value:
+            return encode_value(self.route, await self._call_work(call, session))
+
         if self._sessions:
-            return None, await Commit(self.route, verdict).run_async(self._sessions, functools.partial(self._call_work, call))
+            return None, await Commit(verdict).run_async(self._sessions, work)
         result = await self._call_work(call)
         return result, self._keep(result)
 

@@ -1,4 +1,5 @@
 """Exactly once for routes of FastAPI."""
+import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
@@ -26,6 +27,11 @@ def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[A
     An exception or a 5xx rolls the work back, and so does a response that Idem's route counts as not executed.
     sessions makes a Session or an AsyncSession of SQLAlchemy. The route gets it by Depends(transaction).
     """
+    return make_route_class(sessions, AlchemyGuard, functools.partial(_conclude, schema=schema))
+
+
+def make_route_class(sessions: Callable[[], Any], make_guard: Callable[[Any], AlchemyGuard], end: Callable[..., None]) -> type[APIRoute]:
+    """Is private to Idem's packages. end() takes the arguments of _conclude(), except the schema."""
     require("sessions", sessions, Callable, "a sessionmaker")
 
     class Route(APIRoute):
@@ -37,12 +43,12 @@ def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[A
                 session = getattr(db, "sync_session", db)
                 require("the result of sessions()", session, Session, "a Session or an AsyncSession")
                 async with _admitted(session.get_bind().engine.pool):
-                    guard = AlchemyGuard(session)
+                    guard = make_guard(session)
                     try:
                         if session.in_transaction():
                             await _call(db, lambda _: guard.watch(session.connection()))
                         response = await handler(request)
-                        await _call(db, _conclude, guard, request, response, await _body(response), schema)
+                        await _call(db, end, guard, request, response, await _body(response))
                         return response
                     finally:
                         guard.detach()

@@ -2,6 +2,7 @@
 import dataclasses
 
 from .node import SWEEP_FORMS, NodeService
+from .python_service import FORMS as PYTHON_FORMS, PythonService
 
 
 @dataclasses.dataclass
@@ -15,6 +16,8 @@ WITH_LMDB = ["express4", "express5", "route", "fastify", "fetch", "hono", "koa",
 LANGUAGES = {
     "node": Language(NodeService, [*WITH_LMDB, "wasm"],
                      {"memory": ["express4", "wasm", "fetch", "hono", "koa"], "lmdb": ["fastify"], "redis": ["route", "wasm"], "postgres": ["express5", "wasm"]}),
+    "python": Language(PythonService, PYTHON_FORMS,
+                       {"redis": ["fastapi", "django-oldest", "flask"], "postgres": ["fastapi-oldest", "django-asgi", "flask-oldest"]}),
 }
 
 

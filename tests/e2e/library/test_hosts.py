@@ -15,6 +15,7 @@ from harness.embedded import Service
 from harness.idem import Store, uri
 from harness.languages import LANGUAGES, find_language, list_forms
 from harness.outcomes import describe
+from harness.python_service import BLOCKING_FORMS, FORMS as PYTHON_FORMS
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
 from harness.wait import wait_until
@@ -88,9 +89,12 @@ class Scenario:
     but: tuple = ()
     level: str = None  # the harness's, if the scenario holds only there
 
-    def fits(self, profile, form):
+    def applies(self, profile, form):
         profiles = [self.profile] if isinstance(self.profile, str) else self.profile
-        return profile in profiles and form not in self.but and self.level in (None, level.current)
+        return profile in profiles and form not in self.but
+
+    def fits(self, profile, form):
+        return self.applies(profile, form) and self.level in (None, level.current)
 
 
 def told(answer, word, **more):
@@ -221,12 +225,12 @@ SCENARIOS = [
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
     Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module", level="off"),
     Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module", level="0.5"),
-    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", only, level=at)
+    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", only, PYTHON_FORMS, at)
       for status in (404, 500) for only, at in (("adapter", None), ("package", "off"))),
     *(Scenario(f"a package takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "package", level="0.5")
       for status in (404, 500)),
     Scenario("a late response is recorded; the adapter has no timeout", "status=201&gate=1&text=late",
-             [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module package"),
+             [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module package", BLOCKING_FORMS),
     Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, LEVELS, "module"),
     Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, LEVELS, "adapter package"),
     Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, LEVELS, "module"),
@@ -281,9 +285,18 @@ def hosts(guarded, tally, tmp_path):
         service.stop()
 
 
-def with_packages(*forms, in_sweep=()):
-    return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms),
-                                            *(pytest.param(form, marks=pytest.mark.sweep) for form in in_sweep)])
+def with_packages(*forms):
+    return pytest.mark.parametrize("form", [None, *(pytest.param(form, marks=pytest.mark.extra) for form in forms)])
+
+
+def list_cases():
+    """Yields each form with each profile that has a scenario for it."""
+    for form, profile in itertools.product([None, *FIRST_FORMS, *OTHER_FORMS], PROFILES):
+        marks = [pytest.mark.level("off" if profile == "no level" else level.DEFAULT)]
+        if form:
+            marks.append(pytest.mark.extra if form in FIRST_FORMS else pytest.mark.sweep)
+        if any(scenario.applies(profile, form) for scenario in SCENARIOS):
+            yield pytest.param(form, profile, marks=marks)
 
 
 def start_profile(hosts, profile, form):
@@ -312,8 +325,7 @@ def play(scenario, hosts, pair):
 
 
 @pytest.mark.each_store
-@pytest.mark.parametrize("profile", [pytest.param(name, marks=pytest.mark.level("off" if name == "no level" else level.DEFAULT)) for name in PROFILES])
-@with_packages(*FIRST_FORMS, in_sweep=OTHER_FORMS)
+@pytest.mark.parametrize("form, profile", list(list_cases()))
 def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
     kinds = {"module": "module", "adapter": "package" if form else "adapter"}

@@ -1,0 +1,191 @@
+"""What Django and Flask share: requests in the form of WSGI, and guards and streams that block their thread."""
+
+import abc
+import functools
+import re
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from typing import Any
+
+from .._store import Store
+from .._wire import Command, Fields, Kind
+from .guard import Guard
+from .recording import Recording
+from .visit import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Visit
+
+CHUNK_BYTES = 64 * 1024
+_QUOTED = re.compile(rb'"(?:[^"\\]|\\.)*"')
+
+
+def encode(text: str) -> bytes:
+    """Test clients do not keep to Latin-1."""
+    try:
+        return text.encode("latin-1")
+    except UnicodeEncodeError:
+        return text.encode()
+
+
+def decode_fields(fields: Fields) -> list[tuple[str, str]]:
+    return [(name.decode("latin-1"), value.decode("latin-1")) for name, value in fields]
+
+
+def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields:
+    fields = []
+    for variable, text in environ.items():
+        is_field = variable.startswith("HTTP_") or (variable in ("CONTENT_TYPE", "CONTENT_LENGTH") and text and f"HTTP_{variable}" not in environ)
+        if is_field and isinstance(text, str):
+            name, value = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower(), encode(text)
+            # The server has joined the lines of a header with commas. The driver notices that only if they are equal.
+            is_repeated = name == key_header and len({line.strip() for line in _QUOTED.sub(b"", value).split(b",")}) > 1
+            fields += [(name, value)] * (2 if is_repeated else 1)
+    return fields
+
+
+class Tap:
+    """A request's body. It keeps what the application reads before the guard, and gives it later what the guard has read."""
+
+    def __init__(self, source: Any, length: int | None, visit: Visit) -> None:
+        """Without a length, the source ends by itself."""
+        self._source, self._length, self._limit = source, length, visit.body_limit
+        self._kept, self._size = bytearray(), 0
+        self._position = 0  # of the application
+
+    def _take(self, data: bytes) -> bytes:
+        self._size += len(data)
+        self._position += len(data)
+        if self._size <= max(self._limit, Guard.largest_body):
+            self._kept += data
+        return data
+
+    def _give(self, end: int) -> bytes:
+        data = bytes(self._kept[self._position : end])
+        self._position += len(data)
+        return data
+
+    def _read_source(self, method: Callable[..., bytes], size: int | None) -> bytes:
+        if self._length is not None:
+            size = self._length - self._size if size is None or size < 0 else min(size, self._length - self._size)
+        return b"" if size == 0 else self._take(method() if size is None or size < 0 else method(size))
+
+    def read(self, size: int | None = -1) -> bytes:
+        if size is None or size < 0:
+            return self._give(self._size) + self._read_source(self._source.read, None)
+        return self._give(self._position + size) or self._read_source(self._source.read, size)
+
+    def readline(self, size: int | None = -1) -> bytes:
+        if self._position == self._size:
+            return self._read_source(self._source.readline, size)
+        end = self._kept.find(b"\n", self._position) + 1 or self._size
+        return self._give(end if size is None or size < 0 else min(end, self._position + size))
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.readline, b"")
+
+    def close(self) -> None:
+        """The source belongs to the server."""
+
+    def read_whole(self, limit: int) -> bytes:
+        if (self._length or 0) > limit:
+            raise BodyTooLargeError
+        position = self._position
+        try:
+            while self._size <= limit and self._read_source(self._source.read, CHUNK_BYTES):
+                pass
+        except OSError as error:
+            raise BodyCutOffError from error
+        finally:
+            self._position = position
+        if self._size > min(limit, len(self._kept)):
+            raise BodyTooLargeError
+        if self._size < (self._length or 0):  # gunicorn hands over half an upload.
+            raise BodyCutOffError
+        return bytes(self._kept)
+
+
+class BlockingVisit(Visit):
+    def __init__(self, store: Store, environ: MutableMapping[str, Any]) -> None:
+        super().__init__(store, environ["REQUEST_METHOD"].upper())
+        self.environ = environ
+
+    @abc.abstractmethod
+    def read_body(self, limit: int) -> bytes: ...
+
+    def has_outer_guard(self, needs_transaction: bool) -> bool:
+        """A guarded view may call another, as through super(). The outer guard covers both."""
+        if self.is_guarded and needs_transaction and not self.has_transaction:
+            raise TypeError("idem: a guard with a transaction lies within one without: give the option to the outer guard")
+        return self.is_guarded
+
+    def claim(self, guard: Guard, call: Callable[[Callable[..., Any]], Any]) -> None:
+        """call() calls a function from the options."""
+        if self.environ.get("wsgi.multiprocess") and ("SERVER_SOFTWARE" in self.environ or "uwsgi.version" in self.environ):
+            self.store.refuse_replicas()  # Django's test client says multiprocess too.
+        head, key = self.read_head(), guard.find_key and call(guard.find_key)
+        if not self.needs_claim(guard, head, key):
+            return
+        caller = guard.find_caller and call(guard.find_caller)
+        try:
+            exchange = self.begin(guard, head, key, caller, self.read_body(self.route.max_body))
+        except (BodyTooLargeError, BodyCutOffError) as error:
+            self.refuse_body(error)
+            return
+        while (reply := exchange.wait()).kind == Kind.ASK and guard.ask:
+            self.answer_question(exchange, functools.partial(call, guard.ask))
+        self.take_verdict(exchange, reply)
+
+    def tell_handler(self) -> None:
+        fields = dict(self.start_handler())
+        for name in HANDLER_FIELDS:
+            variable = "HTTP_" + name.decode().upper().replace("-", "_")
+            self.environ.pop(variable, None)
+            if name in fields:
+                self.environ[variable] = fields[name].decode("latin-1")
+
+
+class Stream:
+    """Passes a body on while it is recorded. If the client leaves, close() reads the rest, for as long as the option linger says."""
+
+    def __init__(self, recording: Recording, chunks: Iterator[bytes], close_source: Callable[[], object]) -> None:
+        self._recording, self._chunks, self._close_source = recording, chunks, close_source
+        self._exchange = recording.run.exchange
+        self._has_ended = False
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self
+
+    def __next__(self) -> bytes:
+        if self._has_ended:
+            raise StopIteration
+        try:
+            chunk = next(self._chunks, None)
+        except BaseException:
+            self._end(is_whole=False)
+            raise
+        if chunk is not None and not self._exchange.has_ended:
+            return self._recording.pass_on(chunk)
+        self._end(is_whole=chunk is None)
+        return self._recording.finish_stream(self._exchange.wait())
+
+    def _end(self, is_whole: bool) -> None:
+        self._has_ended = True
+        self._recording.respond(is_whole)
+        self._exchange.wait()
+
+    def close(self) -> None:
+        try:
+            if not self._has_ended:
+                self._linger()
+        finally:
+            self._close_source()
+
+    def _linger(self) -> None:
+        self._exchange.send(Command.LINGER)
+        is_whole = False
+        try:
+            for chunk in self._chunks:
+                if self._exchange.must_close or self._exchange.has_ended:
+                    break
+                self._recording.keep(chunk)
+            else:
+                is_whole = True
+        finally:
+            self._end(is_whole)

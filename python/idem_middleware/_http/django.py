@@ -1,0 +1,285 @@
+"""Django's recorder."""
+
+import asyncio
+import contextlib
+import copy
+import http.cookies
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
+from django.core.exceptions import ImproperlyConfigured
+from django.core.handlers.asgi import ASGIRequest
+from django.http import HttpRequest, HttpResponse
+
+from .._store import Store
+from .._wire import Command, Fields, Kind, Reply
+from .answers import SERVER_ERROR, Answer, complete_answer, read_answer
+from .blocking import BlockingVisit, Stream, Tap, decode_fields, encode, list_request_fields
+from .recording import ONLY_FOR_IDEM, Recording, Run
+from .visit import BodyTooLargeError, Head
+
+VISIT = "_idem_visit"
+_READING_METHODS = "GET", "HEAD", "OPTIONS"
+
+
+class DjangoVisit(BlockingVisit):
+    def __init__(self, store: Store, request: Any) -> None:
+        super().__init__(store, request.META)
+        self._request = self.view_request = request
+        self._file: Any = None
+        self._tap: Tap | None = None
+        if request._read_started:
+            return
+        if isinstance(request, ASGIRequest) and hasattr(request._stream, "seek"):
+            self._file = request._stream
+        else:  # request.body would limit uploads, and fails after request.POST.
+            length = str(request.META.get("CONTENT_LENGTH") or "")
+            self._tap = request._stream = Tap(request._stream, int(length) if length.isdecimal() else 0, self)
+
+    def read_head(self) -> Head:
+        request, meta = self._request, self.environ
+        target = encode(meta.get("RAW_URI") or meta.get("REQUEST_URI") or request.get_full_path())
+        if raw_path := getattr(request, "scope", {}).get("raw_path"):
+            query = request.scope.get("query_string")
+            target = raw_path + b"?" + query if query else raw_path
+        return Head(target, list_request_fields(meta, self.store.route.key_header), encode(meta.get("REMOTE_ADDR") or ""), request.is_secure())
+
+    def read_body(self, limit: int) -> bytes:
+        if self._tap:
+            return self._tap.read_whole(limit)
+        body: bytes | None = getattr(self._request, "_body", None)
+        if body is None and self._file is None:
+            raise ImproperlyConfigured("idem: earlier middleware has consumed the body: put Idem's first in the setting MIDDLEWARE")
+        if body is None:
+            position = self._file.tell()
+            self._file.seek(0)
+            body = self._file.read(limit + 1)
+            self._file.seek(position)
+        if len(body) > limit:
+            raise BodyTooLargeError
+        return body
+
+    def describe_response(self, response: Any) -> Answer:
+        if view := getattr(self.view_request, "parser_context", {}).get("view"):  # REST framework chooses a renderer there.
+            response = view.finalize_response(self.view_request, response)
+        if hasattr(response, "render"):
+            response = response.render()
+        return Answer(response.status_code, _list_fields(response), response.content)
+
+    def tell_handler(self) -> None:
+        super().tell_handler()
+        vars(self._request).pop("headers", None)  # It is a cached copy.
+
+
+# ---- responses ----
+
+
+class _Cookie(http.cookies.Morsel):  # type: ignore[type-arg]
+    """It is sent as it was recorded. Parsing would lose the attributes that Python does not know."""
+
+    def __init__(self, line: str) -> None:
+        super().__init__()
+        self._line = line
+        name, _, value = line.partition(";")[0].partition("=")
+        with contextlib.suppress(http.cookies.CookieError):  # Only the test client reads these.
+            self.set(name, *http.cookies.SimpleCookie().value_decode(value))
+
+    def OutputString(self, attrs: object = None) -> str:  # noqa: N802
+        return self._line
+
+
+def _list_fields(response: Any) -> Fields:
+    cookies = [(b"Set-Cookie", encode(cookie.OutputString())) for cookie in response.cookies.values()]
+    return [(encode(name), encode(value)) for name, value in response.items()] + cookies
+
+
+def _add_fields(response: Any, fields: Fields) -> None:
+    added = set()
+    for name, value in decode_fields(fields):
+        if name.lower() == "set-cookie":
+            cookie = _Cookie(value)
+            response.cookies[cookie.key if cookie.key and cookie.key not in response.cookies else value] = cookie
+        else:
+            response[name] = f"{response[name]}, {value}" if name.lower() in added else value
+            added.add(name.lower())
+
+
+def make_response(answer: Answer) -> HttpResponse:
+    response = HttpResponse(answer.body, status=answer.status, reason=answer.phrase.decode("latin-1") or None)
+    del response["Content-Type"]
+    _add_fields(response, answer.fields)
+    return response
+
+
+def _replace(response: Any, answer: Answer) -> HttpResponse:
+    replacement = make_response(answer)
+    replacement._resource_closers = response._resource_closers  # type: ignore[attr-defined]
+    return replacement
+
+
+def _hide_fields(response: Any) -> None:
+    for name in ONLY_FOR_IDEM:
+        del response[name.decode()]
+
+
+def _pass_unrecorded(visit: DjangoVisit, response: Any) -> Any:
+    if visit.answer:
+        if answer := complete_answer(visit.answer, response.status_code, _list_fields(response)):
+            return _replace(response, answer)
+        _hide_fields(response)
+    elif visit.watches_unguarded and (cookie := visit.pass_unguarded(response.status_code, _list_fields(response))):
+        _add_fields(response, [(b"Set-Cookie", cookie)])
+    return response
+
+
+def _begin_recording(run: Run, response: Any) -> Recording:
+    recording = Recording(run, response.status_code, _list_fields(response), encode(response.reason_phrase))
+    _hide_fields(response)
+    if not response.streaming:
+        recording.keep(response.content)
+        recording.respond()
+    return recording
+
+
+def _release(run: Run, response: Any, reply: Reply) -> Any:
+    if reply.kind != Kind.RELEASE:
+        return _replace(response, read_answer(run.route, reply))
+    _add_fields(response, reply.fields)
+    return response
+
+
+# ---- streams ----
+
+
+def _record_stream(recording: Recording, response: Any) -> None:
+    stream = Stream(recording, iter(copy.copy(response)), lambda: None)
+    response.streaming_content = stream
+    # Django would first close the view's generator, whose early end would look like a whole body.
+    response._resource_closers.insert(0, stream.close)
+
+
+class _AsyncStream:
+    """Reads the view's iterator in a task of its own, which Django does not cancel at a hang-up."""
+
+    def __init__(self, recording: Recording, response: Any) -> None:
+        self._recording, self._source = recording, copy.copy(response)
+        self._exchange = recording.run.exchange
+        self._chunks: asyncio.Queue[bytes | None] = asyncio.Queue(1)
+        self._has_client = True
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        reading = asyncio.ensure_future(self._read())
+        try:
+            while (chunk := await self._chunks.get()) is not None:
+                yield chunk
+            yield self._recording.finish_stream(await asyncio.shield(reading))
+        finally:
+            if not reading.done():
+                await self.linger(reading)
+
+    async def linger(self, reading: "asyncio.Future[Reply] | None" = None) -> None:
+        """Reads the rest without a client, until the driver says to close."""
+        self._has_client = False
+        if self._chunks.full():
+            self._chunks.get_nowait()
+        task, loop = reading or asyncio.ensure_future(self._read()), asyncio.get_running_loop()
+        self._exchange.watch_time(lambda reply: reply.kind == Kind.CLOSE and loop.call_soon_threadsafe(task.cancel))
+        self._exchange.send(Command.LINGER)
+        await asyncio.wait([task])
+
+    async def _read(self) -> Reply:
+        is_whole = False
+        try:
+            async with contextlib.aclosing(aiter(self._source)) as chunks:
+                async for chunk in chunks:
+                    if self._exchange.has_ended:
+                        break
+                    if self._has_client:
+                        await self._chunks.put(self._recording.pass_on(chunk))
+                    else:
+                        self._recording.keep(chunk)
+                else:
+                    is_whole = True
+        finally:
+            self._recording.respond(is_whole)
+            reply = await self._exchange.wait_async()
+            if self._has_client:
+                await self._chunks.put(None)
+        return reply
+
+
+# ---- the middleware ----
+
+
+def _record(visit: DjangoVisit, get_response: Callable[[], Any]) -> Any:
+    try:
+        response = get_response()
+        if not visit.run:
+            return _pass_unrecorded(visit, response)
+        recording = _begin_recording(visit.run, response)
+        if not response.streaming:
+            return _release(visit.run, response, visit.run.exchange.wait())
+        _record_stream(recording, response)
+        return response
+    except BaseException as error:
+        if visit.run and isinstance(error, Exception):  # The setting DEBUG_PROPAGATE_EXCEPTIONS lets it through.
+            Recording.of_answer(visit.run, SERVER_ERROR).respond()
+            visit.run.exchange.wait()
+        visit.abandon()
+        raise
+
+
+async def _record_async(visit: DjangoVisit, answering: Awaitable[Any]) -> tuple[Any, _AsyncStream | None]:
+    try:
+        response = await answering
+        if not visit.run:
+            return _pass_unrecorded(visit, response), None
+        recording = _begin_recording(visit.run, response)
+        if not response.streaming:
+            return _release(visit.run, response, await visit.run.exchange.wait_async()), None
+        response.streaming_content = stream = _AsyncStream(recording, response)
+        return response, stream
+    except BaseException as error:
+        if visit.run and isinstance(error, Exception):
+            Recording.of_answer(visit.run, SERVER_ERROR).respond()
+            await visit.run.exchange.wait_async()
+        visit.abandon()
+        raise
+
+
+async def _record_despite_hang_up(visit: DjangoVisit, answering: Awaitable[Any]) -> Any:
+    """Under ASGI, Django cancels a request when its client leaves."""
+    task = asyncio.ensure_future(_record_async(visit, answering))
+    try:
+        return (await asyncio.shield(task))[0]
+    except asyncio.CancelledError:
+        if not visit.is_guarded:
+            task.cancel()
+        response, stream = await task
+        if stream:
+            await stream.linger()
+        await sync_to_async(response.close)()
+        raise
+
+
+def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callable[[], Store]) -> Callable[[HttpRequest], Any]:
+    def arrive(request: HttpRequest) -> DjangoVisit:
+        visit = DjangoVisit(find_store(), request)
+        setattr(request, VISIT, visit)
+        return visit
+
+    def record(request: HttpRequest) -> Any:
+        visit = arrive(request)
+        if isinstance(request, ASGIRequest) and request.method not in _READING_METHODS:
+            # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
+            return async_to_sync(_record_despite_hang_up)(visit, sync_to_async(get_response)(request))
+        return _record(visit, lambda: get_response(request))
+
+    async def record_async(request: HttpRequest) -> Any:
+        visit = arrive(request)
+        if request.method in _READING_METHODS:
+            return (await _record_async(visit, get_response(request)))[0]
+        return await _record_despite_hang_up(visit, get_response(request))
+
+    return record_async if iscoroutinefunction(get_response) else record

@@ -1,0 +1,26 @@
+"""Recognizes a status that comes from another API. Its 401 or 429 does not prove that our handler has done nothing."""
+
+
+def _find_status(error: BaseException) -> object:
+    if type(error).__module__.startswith("werkzeug."):  # abort() can carry our own response.
+        return None
+    response = getattr(error, "response", None)  # requests, HTTPX, and the clients that build on them
+    if isinstance(response, dict):  # boto
+        metadata = response.get("ResponseMetadata")
+        return metadata.get("HTTPStatusCode") if isinstance(metadata, dict) else None
+    if response is not None:
+        return getattr(response, "status_code", None)
+    if hasattr(error, "request_info") or hasattr(error, "url") or hasattr(error, "uri"):  # aiohttp, urllib, Twilio
+        return getattr(error, "status", None)
+    return getattr(error, "http_status", None)  # Stripe
+
+
+def has_foreign_status(error: BaseException | None, status: int) -> bool:
+    """Looks at the error, and at those that were being handled when it was raised."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        if _find_status(error) == status:
+            return True
+        seen.add(id(error))
+        error = error.__cause__ or error.__context__
+    return False

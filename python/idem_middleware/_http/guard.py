@@ -1,0 +1,76 @@
+"""The options of a guarded route."""
+
+import contextlib
+import weakref
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, ClassVar, TypeAlias
+
+from .._options import GuardOptions, make_layer
+from .._route import FOR_REQUESTS, Route
+from .._store import RECOMMENDED, Store
+
+Option: TypeAlias = Callable[..., Any] | None
+
+NO_CALLER = (
+    "idem: give idempotent() the option user, which returns the id that your login has checked. Without it, one caller "
+    'could get the response of another. For callers without a login, use scope or contract="double-submit".'
+)
+
+
+class Guard:
+    """It checks its options at once. Its store is that of the application which a request comes through."""
+
+    # The recorder needs these before it knows the route.
+    largest_body: ClassVar[int] = 0
+    wants_visitor_cookie: ClassVar[bool] = False
+
+    def __init__(
+        self, options: Mapping[str, object], user: Option, scope: Option, key: Option, ask: Option, *, blocks: bool, default_user: Option = None
+    ) -> None:
+        for name, function in {"user": user, "scope": scope, "key": key, "ask": ask}.items():
+            if function is not None and not callable(function):
+                raise TypeError(f"idem: the option {name} must be a function, not {type(function).__name__}")
+        if user and scope:
+            raise TypeError("idem: give user or scope, not both. Either may return a tuple, such as (tenant, user).")
+        self._layer = make_layer(options, GuardOptions) + [(name, b"on") for name, given in ((b"computed_key", key), (b"ask", ask)) if given]
+        # The option ignore needs JSON, which the store's options may still choose.
+        route = Route(FOR_REQUESTS, "", [RECOMMENDED, [(b"fingerprint_body", b"json")] * ("ignore" in options), self._layer])
+        needs_scope, is_for_forms = (route.values[name] == "on" for name in ("needs_scope", "double_submit"))
+        if not scope and (needs_scope or is_for_forms):
+            user = user or default_user
+        if user or scope:
+            self._layer.append((b"scope", b"on"))
+        elif needs_scope:
+            raise TypeError(NO_CALLER)
+        self.find_caller, self.is_verified, self.find_key, self.ask = user or scope, bool(user), key, ask
+        self.reads_key_header = not key and not route.has_contract
+        self._blocks = blocks
+        self._routes: dict[tuple[Store, bool], Route] = {}
+        Guard.largest_body = max(Guard.largest_body, route.max_body)
+        Guard.wants_visitor_cookie |= is_for_forms and route.values["visitor_cookie"] == "on"
+
+    def find_route(self, store: Store, has_transaction: bool) -> Route:
+        """Raises TypeError for options that this store cannot serve."""
+        route = self._routes.get((store, has_transaction))
+        if not route:
+            route = store.make_route(FOR_REQUESTS, self._layer, blocks=self._blocks, has_transaction=has_transaction)
+            self._routes[store, has_transaction] = route
+        return route
+
+
+_bare_views: weakref.WeakSet[Callable[..., Any]] = weakref.WeakSet()
+
+
+def note_bare_view(view: Callable[..., Any]) -> None:
+    """A guard wraps this function, so no route should call it directly."""
+    with contextlib.suppress(TypeError):  # It has no weak references.
+        _bare_views.add(view)
+
+
+def refuse_bare_views(views: Iterable[Any]) -> None:
+    for view in views:
+        if any(view is each for each in _bare_views):
+            raise TypeError(
+                f"idem: a route calls {getattr(view, '__name__', 'a view')}() without its guard: put @idempotent() below the "
+                "route's decorator. A route that should stay unguarded needs a function of its own."
+            )

@@ -1,0 +1,109 @@
+"""Collects a handler's response for the driver, which judges it."""
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+
+from .._errors import IdemError
+from .._exchange import Exchange
+from .._route import Route
+from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, number, sized
+from .answers import Answer, has_body
+from .foreign import has_foreign_status
+
+ONLY_FOR_IDEM: Final = b"idempotency-outcome", b"idempotent-replayed"
+_NO_EARLIER_FIELDS: Final = encode_fields([])
+_PROGRESS_PER_TIMEOUT: Final = 100
+
+
+class Run:
+    """One execution of a handler, and what its guard has seen of it."""
+
+    def __init__(self, route: Route, exchange: Exchange, verdict: Reply | None = None, *, has_plain_transaction: bool = False) -> None:
+        self.route, self.exchange, self.verdict = route, exchange, verdict
+        self.error: BaseException | None = None
+        self.has_succeeded = False
+        """So the error of an outer layer does not say that nothing was done."""
+        self.errors_are_harmless = has_plain_transaction
+        """After a 5xx, nothing has been done. With a claim, the driver asks the database instead."""
+
+    def watch(self, call_handler: Callable[[], Any]) -> Any:
+        try:
+            return self._take_response(call_handler())
+        except Exception as error:
+            self.error = error
+            raise
+
+    async def watch_async(self, handler: Awaitable[Any]) -> Any:
+        try:
+            return self._take_response(await handler)
+        except Exception as error:
+            self.error = error
+            raise
+
+    def _take_response(self, response: Any) -> Any:
+        self.has_succeeded = getattr(response, "status_code", 500) < 400
+        return response
+
+
+class Recording:
+    def __init__(self, run: Run, status: int, fields: Fields, phrase: bytes = b"") -> None:
+        self.run, self.status, self.fields, self._phrase = run, status, fields, phrase
+        length = find_field(fields, b"content-length") or b""
+        self.length = int(length) if length.isdigit() else None
+        self.size = 0
+        self.final_byte = b""
+        """Of a stream with a Content-Length. It would tell the client that all is done, so it waits for the store."""
+        self._chunks: list[bytes] = []
+        self._progress_due = 0.0
+
+    @classmethod
+    def of_answer(cls, run: Run, answer: Answer) -> "Recording":
+        recording = cls(run, answer.status, answer.fields, answer.phrase)
+        recording.keep(answer.body)
+        return recording
+
+    def keep(self, chunk: bytes) -> None:
+        self.size += len(chunk)
+        if self.size <= self.run.route.max_response:
+            self._chunks.append(chunk)
+        else:
+            self._chunks.clear()
+
+    def note_progress(self) -> None:
+        """Restarts the handler's timeout."""
+        if time.monotonic() > self._progress_due:
+            self._progress_due = time.monotonic() + self.run.route.timeout_s / _PROGRESS_PER_TIMEOUT
+            self.run.exchange.send(Command.PROGRESS)
+
+    def pass_on(self, chunk: bytes) -> bytes:
+        """Keeps a chunk of a stream, and returns what the client may get now."""
+        self.keep(chunk)
+        self.note_progress()
+        if chunk and self.size == self.length:
+            self.final_byte = chunk[-1:]
+            return chunk[:-1]
+        return b"" if self.final_byte else chunk
+
+    def respond(self, has_ended: bool = True) -> None:
+        """A wait for the last reply must follow."""
+        run, status = self.run, self.status
+        size = self.size if has_body(status) else 0
+        body = None if size > run.route.max_response else b"".join(self._chunks) if size else b""
+        is_foreign = status >= 400 and (run.has_succeeded or has_foreign_status(run.error, status))
+        outcome = b"not-executed" if run.errors_are_harmless and status >= 500 and not run.has_succeeded else b""
+        run.error = None  # Its traceback refers to us.
+        numbers = map(number, (status, has_ended, is_foreign, size & 0xFFFF_FFFF, size >> 32))
+        texts = map(sized, (outcome, self._phrase, body))
+        run.exchange.queue(Command.RESPOND, b"".join((*numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS)))
+
+    def list_client_fields(self, added: Fields) -> Fields:
+        """added has those of RELEASE."""
+        dropped = ONLY_FOR_IDEM + tuple(name.lower() for name, _ in added if name.lower() != b"set-cookie")
+        return [field for field in self.fields if field[0].lower() not in dropped] + added
+
+    def finish_stream(self, reply: Reply) -> bytes:
+        """Takes the last reply, and returns the rest for the client. Its exception makes the server close the connection."""
+        if reply.kind != Kind.RELEASE:
+            raise IdemError(reply.code.decode() or "outcome-unknown", "a stream was cut off, because its record is missing or is another")
+        return self.final_byte

@@ -1,0 +1,156 @@
+"""One request, from its arrival to its verdict."""
+
+import abc
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from .._exchange import Exchange
+from .._route import Identity, Route
+from .._rules import NO_NAME, encode_name, make_visitor_cookie
+from .._store import Store
+from .._warnings import warn_by_row
+from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, frame, number, sized
+from .answers import BODY_CUT_OFF, UNPACKED_MAX, Answer, decompress, read_answer
+from .guard import Guard
+from .recording import Recording, Run
+
+# A gateway would send these to the handler. A client's own are dropped.
+HANDLER_FIELDS: Final = b"idempotency-attempt", b"idempotency-claim", b"idempotency-rollback"
+
+
+class BodyTooLargeError(Exception):
+    pass
+
+
+class BodyCutOffError(Exception):
+    pass
+
+
+class Head(NamedTuple):
+    """The names of the fields are in lower case."""
+
+    target: bytes
+    fields: Fields
+    peer: bytes
+    has_tls: bool
+
+
+class Visit(abc.ABC):
+    """After a guard, it has a run to record, or an answer to send, or neither if the request passes unguarded."""
+
+    route: Route
+    """Of its guard."""
+
+    def __init__(self, store: Store, method: str) -> None:
+        self.store, self.method = store, method
+        self.is_guarded = False
+        self.has_transaction = False
+        self.run: Run | None = None
+        self.answer: Answer | None = None
+        self._exchange: Exchange | None = None
+        self._is_keyless = False
+
+    @abc.abstractmethod
+    def read_head(self) -> Head: ...
+
+    @abc.abstractmethod
+    def describe_response(self, response: Any) -> Answer:
+        """Takes what the option ask has returned."""
+
+    @property
+    def body_limit(self) -> int:
+        """No guard needs more of a body."""
+        return max(Guard.largest_body, self.store.route.max_body)
+
+    # ---- at the guard, in this order ----
+
+    def enter(self, guard: Guard, has_transaction: bool) -> bool:
+        """Returns whether the guard takes requests with this method."""
+        self.route = guard.find_route(self.store, has_transaction)
+        self.is_guarded = self.method in self.route.methods
+        self.has_transaction = has_transaction
+        return self.is_guarded
+
+    def needs_claim(self, guard: Guard, head: Head, key: object) -> bool:
+        has_key = key is not None if guard.find_key else find_field(head.fields, self.route.key_header) is not None
+        self._is_keyless = not has_key and not self.route.methods[self.method].needs_exchange
+        return not self._is_keyless
+
+    def refuse_body(self, error: BodyTooLargeError | BodyCutOffError) -> None:
+        self.answer = BODY_CUT_OFF if isinstance(error, BodyCutOffError) else read_answer(self.route, self.route.too_large)
+
+    def begin(self, guard: Guard, head: Head, key: object, caller: object, body: bytes) -> Exchange:
+        route, fields = self.route, head.fields
+        if guard.find_key:
+            fields = [field for field in fields if field[0] != route.key_header]
+        identity = Identity(
+            line=b"%s %s" % (self.method.encode(), head.target),
+            key=NO_NAME if key is None else encode_name("the result of key()", key),
+            scope=encode_name(f"the result of {'user' if guard.is_verified else 'scope'}()", caller) if guard.find_caller else NO_NAME,
+            is_verified=guard.is_verified,
+            peer=head.peer if route.has_contract else b"",
+            fields=fields,
+        )
+        is_packed = route.has_contract and len(body) <= UNPACKED_MAX and find_field(fields, b"content-encoding")
+        self._exchange = exchange = Exchange(self.store.connect(), route)
+        exchange.begin(identity, body, decompress(body, UNPACKED_MAX) if is_packed else None)
+        return exchange
+
+    def answer_question(self, exchange: Exchange, find: Callable[[], object]) -> None:
+        """find() returns or raises what the option ask has."""
+        try:
+            found = find()
+            if found is None or isinstance(found, str):
+                if found not in (None, "not-executed"):
+                    raise TypeError('idem: ask() must return a response, "not-executed" or None')
+                exchange.queue(Command.RETRY if found else Command.RESPOND)
+            else:
+                Recording.of_answer(Run(self.route, exchange), self.describe_response(found)).respond()
+        except Exception as error:
+            warn_by_row(self.route, "ASK_THREW", error=error)
+            exchange.queue(Command.RESPOND)
+
+    def take_verdict(self, exchange: Exchange, verdict: Reply) -> None:
+        if verdict.kind == Kind.EXECUTE:
+            self.run = Run(self.route, exchange, verdict, has_plain_transaction=self.has_transaction and self.store.is_memory)
+        elif verdict.kind == Kind.PASS:
+            self._is_keyless = verdict.reason == b"keyless"
+        elif verdict.code == b"name-invalid":
+            raise ValueError(f"idem: {verdict.body.decode(errors='replace')}")
+        else:
+            self.answer = read_answer(self.route, verdict)
+
+    def start_handler(self) -> Fields:
+        """Returns its HANDLER_FIELDS. From now on, only its response can release the key."""
+        if not self.run or not (verdict := self.run.verdict):
+            return []
+        self.run.exchange.has_started = True
+        values = b"%d" % verdict.attempt, verdict.body, verdict.reason
+        return [field for field in zip(HANDLER_FIELDS, values, strict=True) if field[1]]
+
+    # ---- at the recorder ----
+
+    @property
+    def watches_unguarded(self) -> bool:
+        return self._is_keyless or Guard.wants_visitor_cookie
+
+    def pass_unguarded(self, status: int, fields: Fields) -> bytes:
+        """Takes the head of a response that is not recorded. Returns a Set-Cookie to add, or nothing."""
+        head = self.read_head()
+        if self._is_keyless and not self.route.methods[self.method].is_optional:
+            line = b"%s %s" % (self.method.encode(), head.target)
+            channel = self.store.connect()
+            channel.queue(frame(Command.KEYLESS, 0, self.route.encoded + number(status) + sized(line) + encode_fields(head.fields)))
+            channel.wake()
+        if not Guard.wants_visitor_cookie or self.store.route.values["visitor_cookie"] != "on":
+            return b""
+        # These tests spare most responses the call to the engine.
+        cookies = find_field(head.fields, b"cookie")
+        if find_field(fields, b"set-cookie") is None and (cookies is None or b"idem_visitor=" in cookies):
+            return b""
+        return make_visitor_cookie(status, head.has_tls, head.target, head.fields, fields)
+
+    def abandon(self) -> None:
+        """Ends it after an interruption. It does nothing after the last reply."""
+        if self._exchange:
+            self._exchange.abandon()

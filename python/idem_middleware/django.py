@@ -1,0 +1,174 @@
+"""Guards the views of Django and of REST framework, under WSGI and ASGI.
+
+settings.py needs IDEM = {"store": URI}, with any options of Idem(), and "idem_middleware.django.middleware" first in MIDDLEWARE.
+"""
+
+import functools
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.core.signals import setting_changed
+from django.db import DEFAULT_DB_ALIAS
+from django.db.transaction import atomic, set_rollback
+from django.http import HttpRequest
+from django.utils.decorators import sync_and_async_middleware
+
+from ._http.answers import make_placeholder
+from ._http.django import VISIT, DjangoVisit, make_recorder, make_response
+from ._http.guard import Guard
+from ._idem import Idem, get_store
+from ._options import GuardOptions
+from ._rules import Name
+from ._transaction._outcome import rolls_back
+from ._transaction.django import exactly_once
+from ._transactions import Commit
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["get_idem", "idempotent", "middleware"]
+
+View = TypeVar("View", bound=Callable[..., Any])
+
+_MIDDLEWARE = f"{__name__}.middleware"
+_NO_MIDDLEWARE = f'idem: put "{_MIDDLEWARE}" first in the setting MIDDLEWARE'
+# A second click must get the cookies that these set.
+_INNER_MIDDLEWARE = ".SessionMiddleware", ".MessageMiddleware", ".CsrfViewMiddleware"
+_ABOVE_LOGIN = "idem: REST framework logs the user in after this guard: put @idempotent() below @api_view, or on a method such as post()"
+
+
+@functools.cache
+def get_idem() -> Idem:
+    """Returns the Idem that the setting IDEM describes, for jobs."""
+    options = getattr(settings, "IDEM", None)
+    if not isinstance(options, dict) or "store" not in options:
+        raise ImproperlyConfigured('idem: add IDEM = {"store": "redis://localhost"} to the settings, with the URI of your store')
+    try:
+        return Idem(**options)
+    except (TypeError, ValueError) as error:
+        raise ImproperlyConfigured(f"{error} (in the setting IDEM)") from None
+
+
+def _forget_idem(setting: str, **_: object) -> None:
+    if setting == "IDEM":
+        get_idem.cache_clear()
+
+
+setting_changed.connect(_forget_idem)
+
+
+@sync_and_async_middleware
+def middleware(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequest], Any]:
+    """Records the responses of guarded views. Other requests pass."""
+    names = list(settings.MIDDLEWARE)
+    if _MIDDLEWARE in names and any(name.endswith(_INNER_MIDDLEWARE) for name in names[: names.index(_MIDDLEWARE)]):
+        raise ImproperlyConfigured(f"{_NO_MIDDLEWARE}, or a replay would lack the cookies of the middleware before it")
+    get_idem()
+    return make_recorder(get_response, lambda: get_store(get_idem()))
+
+
+def _find_user(request: Any) -> Name:
+    if not hasattr(request, "user"):
+        raise ImproperlyConfigured("idem: the request has no user: add AuthenticationMiddleware, or give idempotent() the option user")
+    user = request.user
+    if user is None or not user.is_authenticated:
+        return None
+    if getattr(user, "pk", None) is None:
+        raise TypeError(f"idem: this {type(user).__name__} has no pk: give idempotent() the option user, which returns its id")
+    return cast("Name", user.pk)
+
+
+def _check_view(view: Any, has_transaction: bool) -> None:
+    if isinstance(view, type) or not callable(view):
+        raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+    owner = getattr(getattr(view, "func", None), "__self__", None)  # through method_decorator()
+    is_dispatch = getattr(view, "__name__", "") == "dispatch" and hasattr(owner, "perform_authentication")
+    if is_dispatch or hasattr(getattr(view, "cls", None), "perform_authentication"):
+        raise TypeError(_ABOVE_LOGIN)
+    if has_transaction and iscoroutinefunction(view):
+        raise TypeError("idem: Django has no transactions in asynchronous views: use def instead of async def")
+
+
+def _find_request(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, DjangoVisit]:
+    for request in (*args[:2], kwargs.get("request")):
+        if isinstance(plain := getattr(request, "_request", request), HttpRequest):
+            if not hasattr(plain, VISIT):
+                raise ImproperlyConfigured(f"{_NO_MIDDLEWARE}. A test needs Client instead of RequestFactory, which skips all middleware.")
+            if request is plain and hasattr(args[0] if args else None, "perform_authentication"):
+                raise TypeError(_ABOVE_LOGIN)
+            return request, getattr(plain, VISIT)
+    raise TypeError("idem: idempotent() found no request among the arguments: decorate a view, or a method such as post() or create()")
+
+
+def idempotent(
+    *, user: Callable[[Any], object] | None = None, scope: Callable[[Any], object] | None = None, key: Callable[[Any], object] | None = None,
+    ask: Callable[[Any], object] | None = None, transaction: bool | str = False, **options: "Unpack[GuardOptions]",
+) -> Callable[[View], View]:
+    """Runs a view, or a method such as post(), once for each Idempotency-Key. It goes below the decorators of the login.
+
+    user: returns the id that the login has checked. The default is request.user.pk. Each user has keys of their own.
+    scope: replaces user, for a caller that no login has checked.
+    key: computes the key, in place of the header.
+    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if it cannot tell.
+    transaction: commits the view's work together with the record. It is True, or the alias of a database.
+
+    The four functions get the request.
+    """
+    if not isinstance(transaction, bool | str) or (isinstance(transaction, str) and transaction not in settings.DATABASES):
+        raise TypeError("idem: the option transaction must be True, or an alias from the setting DATABASES")
+    if _MIDDLEWARE not in settings.MIDDLEWARE:
+        raise ImproperlyConfigured(_NO_MIDDLEWARE)
+    guard = Guard(options, user, scope, key, ask, blocks=True, default_user=_find_user)
+    has_transaction = bool(transaction)
+    guard.find_route(get_store(get_idem()), has_transaction)
+
+    def claim(request: Any, visit: DjangoVisit) -> None:
+        visit.view_request = request
+        visit.claim(guard, lambda function: (async_to_sync(function) if iscoroutinefunction(function) else function)(request))
+
+    def decorate(view: View) -> View:
+        _check_view(view, has_transaction)
+
+        def guarded(*args: Any, **kwargs: Any) -> Any:
+            request, visit = _find_request(args, kwargs)
+            if visit.has_outer_guard(has_transaction):
+                return view(*args, **kwargs)
+            if visit.enter(guard, has_transaction):
+                claim(request, visit)
+                if visit.answer:
+                    return make_response(make_placeholder(visit.answer))
+                visit.tell_handler()
+            using = transaction if isinstance(transaction, str) else DEFAULT_DB_ALIAS
+            call_view = functools.partial(_wrap_transaction(view, using, request, visit) if has_transaction else view, *args, **kwargs)
+            return visit.run.watch(call_view) if visit.run else call_view()
+
+        async def guarded_async(*args: Any, **kwargs: Any) -> Any:
+            request, visit = _find_request(args, kwargs)
+            if not visit.is_guarded and visit.enter(guard, has_transaction=False):
+                await sync_to_async(claim)(request, visit)  # request.user needs a thread.
+                if visit.answer:
+                    return make_response(make_placeholder(visit.answer))
+                visit.tell_handler()
+            return await (visit.run.watch_async(view(*args, **kwargs)) if visit.run else view(*args, **kwargs))
+
+        return cast("View", functools.wraps(view)(guarded_async if iscoroutinefunction(view) else guarded))
+
+    return decorate
+
+
+def _wrap_transaction(view: Callable[..., Any], using: str, request: Any, visit: DjangoVisit) -> Callable[..., Any]:
+    commit = Commit(visit.run and visit.run.verdict)
+    if commit.claim:
+        return exactly_once(using=using, schema=commit.schema)(view)
+
+    def run_plainly(*args: Any, **kwargs: Any) -> Any:
+        with atomic(using):
+            response = view(*args, **kwargs)
+            if response.status_code >= 500 or rolls_back(request.headers, response.status_code, response.headers, b""):
+                set_rollback(True, using)
+            return response
+
+    return run_plainly

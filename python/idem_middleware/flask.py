@@ -1,0 +1,228 @@
+"""Guards the views of Flask."""
+
+import functools
+import http.client
+import itertools
+import urllib.parse
+import weakref
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from flask import Flask, Response, current_app, make_response, request
+from werkzeug.wsgi import ClosingIterator
+
+from ._http.answers import SERVER_ERROR, Answer, complete_answer, has_body, make_placeholder, read_answer
+from ._http.blocking import BlockingVisit, Stream, Tap, decode_fields, encode, list_request_fields
+from ._http.guard import Guard, note_bare_view, refuse_bare_views
+from ._http.recording import Recording, Run
+from ._http.visit import Head
+from ._idem import Idem, get_store
+from ._options import GuardOptions
+from ._rules import Name
+from ._store import Store
+from ._transaction._database import refuse_unsupported
+from ._transaction.flask import exactly_once
+from ._transactions import Commit
+from ._wire import Fields, Kind
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["idempotent", "install"]
+
+View = TypeVar("View", bound=Callable[..., Any])
+WsgiApp = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
+
+_VISIT = "idem.visit"
+_apps: weakref.WeakSet[Flask] = weakref.WeakSet()
+
+
+def install(app: Flask, idem: Idem) -> None:
+    """Lets the views of this application use @idempotent(). Call it once, before or after they are added."""
+    store = get_store(idem)
+    if not isinstance(app, Flask):
+        raise TypeError(f"idem: install() takes the Flask application, not a {type(app).__name__}")
+    if app in _apps:
+        raise TypeError("idem: install() was called twice for this application")
+    _apps.add(app)
+    add_url_rule = app.add_url_rule
+
+    def add_checked_rule(rule: str, endpoint: str | None = None, view_func: Any = None, *args: Any, **kwargs: Any) -> None:
+        _check_views([view_func], store)
+        add_url_rule(rule, endpoint, view_func, *args, **kwargs)
+
+    _check_views(list(app.view_functions.values()), store)
+    app.add_url_rule = add_checked_rule  # type: ignore[method-assign]
+    app.wsgi_app = functools.partial(_record, app.wsgi_app, store)  # type: ignore[method-assign]
+
+
+def _check_views(views: list[Any], store: Store) -> None:
+    refuse_bare_views(views)
+    for view in views:
+        if check := getattr(view, "_idem_check", None):
+            check(store)
+
+
+def idempotent(
+    *, user: Callable[[], Name] | None = None, scope: Callable[[], Name] | None = None, key: Callable[[], Name] | None = None,
+    ask: Callable[[], object] | None = None, transaction: Any = None, **options: "Unpack[GuardOptions]",
+) -> Callable[[View], View]:
+    """Runs a view once for each Idempotency-Key. It goes below the decorators of the route and the login.
+
+    user: returns the id that the login has checked. Each user has keys of their own.
+    scope: replaces user, for a caller that no login has checked.
+    key: computes the key, in place of the header.
+    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if it cannot tell.
+    transaction: a scoped session, such as db.session. The view's work in it is committed together with the record.
+    """
+    guard = Guard(options, user, scope, key, ask, blocks=True)
+    has_transaction = transaction is not None
+    if has_transaction:
+        if not hasattr(transaction, "flush"):
+            raise TypeError("idem: the option transaction must be the scoped session that the view uses, such as db.session")
+        refuse_unsupported(transaction)
+
+    def decorate(view: View) -> View:
+        if isinstance(view, type) or not callable(view):
+            raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+        note_bare_view(view)
+        for app in _apps:
+            refuse_bare_views(app.view_functions.values())
+
+        @functools.wraps(view)
+        def guarded(*args: Any, **kwargs: Any) -> Any:
+            visit = request.environ.get(_VISIT)
+            if not isinstance(visit, _Visit):
+                raise TypeError("idem: this request has not passed Idem's recorder: call install(app, idem)")
+            call_view = functools.partial(current_app.ensure_sync(view), *args, **kwargs)
+            if visit.has_outer_guard(has_transaction):
+                return call_view()
+            if visit.enter(guard, has_transaction):
+                visit.claim(guard, lambda function: current_app.ensure_sync(function)())
+                if visit.answer:
+                    status, fields, body, _ = make_placeholder(visit.answer)
+                    return Response(body, status, decode_fields(fields))
+                visit.tell_handler()
+            if has_transaction:
+                call_view = functools.partial(_run_transaction, call_view, transaction, visit)
+            return visit.run.watch(lambda: make_response(call_view())) if visit.run else call_view()
+
+        guarded._idem_check = functools.partial(guard.find_route, has_transaction=has_transaction)  # type: ignore[attr-defined]
+        return cast("View", guarded)
+
+    return decorate
+
+
+def _run_transaction(call_view: Callable[[], Any], session: Any, visit: "_Visit") -> Response:
+    commit = Commit(visit.run and visit.run.verdict)
+    if commit.claim:
+        return cast("Response", exactly_once(lambda: session, schema=commit.schema)(call_view)())
+    guard = commit.watch(session)
+    try:
+        response = make_response(call_view())
+        commit.conclude_response(session, guard, request.headers, response.status_code, response.headers, b"")
+    except BaseException:
+        session.rollback()
+        raise
+    finally:
+        guard.detach()
+    return response
+
+
+class _Visit(BlockingVisit):
+    def __init__(self, store: Store, environ: dict[str, Any]) -> None:
+        super().__init__(store, environ)
+        length = environ.get("CONTENT_LENGTH") or ""
+        # As Werkzeug decides it.
+        known = int(length) if length.isdecimal() else None if "wsgi.input_terminated" in environ else 0
+        self._tap = Tap(environ["wsgi.input"], known, self)
+        if known != 0:
+            environ["wsgi.input"] = self._tap
+
+    def read_head(self) -> Head:
+        environ = self.environ
+        target = environ.get("RAW_URI") or environ.get("REQUEST_URI")
+        if not target:
+            query = environ.get("QUERY_STRING")
+            target = urllib.parse.quote(encode(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", ""))) + (f"?{query}" if query else "")
+        fields = list_request_fields(environ, self.store.route.key_header)
+        return Head(encode(target), fields, encode(environ.get("REMOTE_ADDR") or ""), environ["wsgi.url_scheme"] == "https")
+
+    def read_body(self, limit: int) -> bytes:
+        return self._tap.read_whole(limit)
+
+    def describe_response(self, response: Any) -> Answer:
+        made = make_response(response)
+        return Answer(made.status_code, _encode_fields(made.headers.to_wsgi_list()), made.get_data())
+
+
+def _encode_fields(headers: Iterable[tuple[str, str]]) -> Fields:
+    return [(encode(name), encode(value)) for name, value in headers]
+
+
+def _refuse_write(_: bytes) -> None:
+    raise TypeError("idem: a guarded response cannot use the write() of WSGI: return its body")
+
+
+def _record(app: WsgiApp, store: Store, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
+    visit = environ[_VISIT] = _Visit(store, environ)
+    head: list[Answer] = []
+
+    def take_head(line: str, headers: list[tuple[str, str]], *error: Any) -> Any:
+        code, _, phrase = line.partition(" ")
+        head[:] = [Answer(int(code), _encode_fields(headers) if visit.is_guarded or visit.watches_unguarded else [], b"", encode(phrase))]
+        if visit.run or visit.answer:
+            return _refuse_write
+        if visit.watches_unguarded and (cookie := visit.pass_unguarded(head[0].status, head[0].fields)):
+            headers = [*headers, ("Set-Cookie", cookie.decode())]
+        return start_response(line, headers, *error)
+
+    def start(answer: Answer) -> list[bytes]:
+        phrase = answer.phrase.decode("latin-1") or http.client.responses.get(answer.status, "Unknown")
+        start_response(f"{answer.status} {phrase}", decode_fields(answer.fields))
+        return [answer.body]
+
+    try:
+        body = app(environ, take_head)
+        if not head:  # Middleware that is a generator has not called the application yet.
+            rest = iter(body)
+            body = ClosingIterator(itertools.chain([next(rest, b"")], rest), getattr(body, "close", None))
+        if visit.run:
+            return _record_response(visit.run, head[0], body, start)
+        if not visit.answer:
+            return body
+        answer = complete_answer(visit.answer, head[0].status, head[0].fields)
+        if not answer:
+            start(head[0]._replace(fields=[field for field in head[0].fields if field[0].lower() != b"idempotent-replayed"]))
+            return body
+        return ClosingIterator(start(answer), getattr(body, "close", None))
+    except Exception:
+        if visit.run:  # Flask lets it through in debug mode and in tests.
+            Recording.of_answer(visit.run, SERVER_ERROR).respond()
+            visit.run.exchange.wait()
+        visit.abandon()
+        raise
+    except BaseException:
+        visit.abandon()
+        raise
+    finally:
+        del environ[_VISIT]
+
+
+def _record_response(run: Run, head: Answer, body: Iterable[bytes], start: Callable[[Answer], list[bytes]]) -> Iterable[bytes]:
+    recording = Recording(run, head.status, head.fields, head.phrase)
+    close = getattr(body, "close", lambda: None)
+    if has_body(head.status) and (recording.length is None or recording.length > run.route.max_response):
+        start(head._replace(fields=recording.list_client_fields([])))
+        return Stream(recording, iter(body), close)
+    try:
+        content = b"".join(body)
+    except BaseException:
+        close()
+        raise
+    recording.keep(content)
+    recording.respond()
+    reply = run.exchange.wait()
+    is_released = reply.kind == Kind.RELEASE
+    answer = head._replace(fields=recording.list_client_fields(reply.fields), body=content) if is_released else read_answer(run.route, reply)
+    return ClosingIterator(start(answer), close)  # So call_on_close() follows the response.

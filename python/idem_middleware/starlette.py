@@ -1,0 +1,90 @@
+"""Guards the endpoints of Starlette. For FastAPI, use idem_middleware.fastapi."""
+
+import functools
+import inspect
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any
+
+from starlette.applications import Starlette
+from starlette.concurrency import run_in_threadpool
+from starlette.middleware.errors import ServerErrorMiddleware
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import ASGIApp
+
+from ._http.asgi import AnsweredError, Recorder, call_anyhow, find_visit, make_response
+from ._http.guard import Guard, note_bare_view, refuse_bare_views
+from ._idem import Idem, get_store
+from ._options import GuardOptions
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["idempotent", "install"]
+
+
+def install(app: Starlette, idem: Idem) -> None:
+    """Lets the routes of this application use idempotent(). Call it before or after routes and middleware are added."""
+    store = get_store(idem)
+    if not isinstance(app, Starlette):
+        raise TypeError(f"idem: install() takes the application, not a {type(app).__name__}")
+    if app.middleware_stack is not None:
+        raise TypeError("idem: call install() before the application starts, and not in its lifespan")
+    build = app.build_middleware_stack
+
+    def build_with_recorder() -> ASGIApp:
+        refuse_bare_views(getattr(route, "endpoint", None) for route in app.routes)
+        stack = build()
+        if not isinstance(stack, ServerErrorMiddleware):
+            return Recorder(stack, store)
+        stack.app = Recorder(stack.app, store)  # Tracers expect that class outermost.
+        return stack
+
+    app.build_middleware_stack = build_with_recorder  # type: ignore[method-assign]
+    app.add_exception_handler(AnsweredError, _send_placeholder)
+
+
+async def _send_placeholder(_: Request, error: Any) -> Response:
+    return make_response(error.answer)
+
+
+def idempotent(
+    *, user: Callable[[Request], object] | None = None, scope: Callable[[Request], object] | None = None,
+    key: Callable[[Request], object] | None = None, ask: Callable[[Request], object] | None = None, **options: "Unpack[GuardOptions]",
+) -> Callable[[Callable[..., Any]], Callable[..., Awaitable[Response]]]:
+    """Runs an endpoint, or a method such as post(), once for each Idempotency-Key. It goes below @requires.
+
+    user: returns the id that the login has checked. Each user has keys of their own.
+    scope: replaces user, for a caller that no login has checked.
+    key: computes the key, in place of the header.
+    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if it cannot tell.
+
+    The four functions get the request, and may be asynchronous.
+    """
+    guard = Guard(options, user, scope, key, ask, blocks=False)
+
+    def decorate(endpoint: Callable[..., Any]) -> Callable[..., Awaitable[Response]]:
+        if isinstance(endpoint, type) or not callable(endpoint):
+            raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+        note_bare_view(endpoint)
+        call_endpoint = endpoint if inspect.iscoroutinefunction(endpoint) else functools.partial(run_in_threadpool, endpoint)
+
+        @functools.wraps(endpoint)
+        async def guarded(*args: Any, **kwargs: Any) -> Response:
+            if kwargs or not args or not isinstance(request := args[-1], Request):
+                raise TypeError("idem: this decorator is for Starlette. In FastAPI, use dependencies=[idempotent()] from idem_middleware.fastapi.")
+            visit = find_visit(request)
+            if not visit.is_guarded and visit.enter(guard, has_transaction=False):  # Otherwise an outer guard covers it.
+                try:
+                    await visit.claim(guard, request, lambda function: call_anyhow(function, request))
+                except AnsweredError as answered:
+                    return make_response(answered.answer)
+            response: Response = await (visit.run.watch_async(call_endpoint(*args)) if visit.run else call_endpoint(*args))
+            if visit.run and response.background:
+                visit.later_tasks.append(response.background)
+                response.background = None
+            return response
+
+        return guarded
+
+    return decorate
