@@ -1,15 +1,16 @@
 /*
- * Runs the closed engine, which wasm2c has translated to C, as a library for ctypes.  It needs neither Python's
- * headers nor its library, so one build serves every version.  idem_middleware/_engine/module.py loads it.
+ * Runs the closed engine, which wasm2c has translated to C, as a library for ctypes.  It needs neither
+ * Python's headers nor its library, so one build serves every version.  idem_middleware/_engine/module.py
+ * loads it.
  *
- * Callers hold the GIL, and a lock for all instances, because wasm2c's runtime has global variables.
+ * Callers hold the GIL, and a lock for all instances, because a trap uses global variables.
  */
+#include <setjmp.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "engine.h"
-#include "wasm-rt-impl.h"
 
 #ifdef _WIN32
 #define EXPORTED __declspec(dllexport)
@@ -56,6 +57,39 @@ struct result {
 
 static struct python python;
 
+/* ---- what the translated code expects, beside memory.c ---- */
+
+/* It counts its nested calls here, and traps at 500.  Every entry starts at 0, also after a trap or a fork.
+ */
+uint32_t wasm_rt_call_stack_depth;
+static jmp_buf after_trap;
+
+void
+wasm_rt_trap(wasm_rt_trap_t reason)
+{
+	(void)reason;
+	longjmp(after_trap, 1);
+}
+
+bool
+wasm_rt_is_initialized(void)
+{
+	return true;
+}
+
+/* Equal types must get the same number, and wasm-opt lists each type only once. */
+uint32_t
+wasm_rt_register_func_type(uint32_t params, uint32_t results, ...)
+{
+	static uint32_t count;
+
+	(void)params;
+	(void)results;
+	return ++count;
+}
+
+/* ---- the engine's imports ---- */
+
 static u8 *
 locate(instance *self, struct span span)
 {
@@ -92,16 +126,14 @@ ask(instance *self, enum service service, u32 number, struct span a, struct span
 	python.release(self->result);
 	self->result = NULL;
 	if (made == count)
-		self->result = python.call(self->serve, arguments[0], arguments[1], arguments[2], arguments[3],
-		                           arguments[4], NULL);
+		self->result = python.call(self->serve, arguments[0], arguments[1], arguments[2],
+		                           arguments[3], arguments[4], NULL);
 	for (size_t i = 0; i < count; i++)
 		python.release(arguments[i]);
 	if (self->result == NULL || python.read_bytes(self->result, &result.bytes, &result.len) != 0)
 		wasm_rt_trap(WASM_RT_TRAP_UNREACHABLE);
 	return result;
 }
-
-/* ---- the engine's imports ---- */
 
 u32
 Z_envZ_digest(instance *self, u32 kind, u32 context, u32 data, u32 len, u32 out)
@@ -148,16 +180,23 @@ Z_envZ_aes_gcm(instance *self, u32 encrypts, u32 secrets, u32 aad, u32 aad_len, 
 
 /* ---- for Python ---- */
 
-/* Call it once, before the others. */
-EXPORTED void
+/* ctypes finds these by their names. */
+EXPORTED void idem_start(const struct python *functions);
+EXPORTED void idem_free(instance *self);
+EXPORTED instance *idem_new(object *serve);
+EXPORTED object *idem_step(instance *self, const void *input, u32 input_len);
+
+/* Call it before the others.  A second call does no harm. */
+void
 idem_start(const struct python *functions)
 {
+	if (python.call != NULL)
+		return;
 	python = *functions;
-	wasm_rt_init();
 	Z_idem_init_module();
 }
 
-EXPORTED void
+void
 idem_free(instance *self)
 {
 	python.release(self->result);
@@ -166,7 +205,7 @@ idem_free(instance *self)
 }
 
 /* serve must outlive the instance.  NULL: out of memory. */
-EXPORTED instance *
+instance *
 idem_new(object *serve)
 {
 	instance *volatile self = calloc(1, sizeof *self);
@@ -174,7 +213,8 @@ idem_new(object *serve)
 	if (self == NULL)
 		return NULL;
 	self->serve = serve;
-	if (wasm_rt_impl_try() != 0) {
+	wasm_rt_call_stack_depth = 0;
+	if (setjmp(after_trap) != 0) {
 		idem_free(self);
 		return NULL;
 	}
@@ -184,12 +224,13 @@ idem_new(object *serve)
 }
 
 /* Returns the output with its head, as bytes.  They are empty after a trap, or without memory. */
-EXPORTED object *
+object *
 idem_step(instance *self, const void *input, u32 input_len)
 {
 	u32 at, len;
 
-	if (wasm_rt_impl_try() != 0)
+	wasm_rt_call_stack_depth = 0;
+	if (setjmp(after_trap) != 0)
 		return python.make_bytes("", 0);
 	at = Z_idemZ_reserve(&self->module, input_len);
 	if (at != 0) {
