@@ -1,29 +1,25 @@
 """The Python package, and interpreters that have the frameworks. tests/python has their lists."""
-import contextlib
+import collections
 import fcntl
 import functools
+import os
 import pathlib
 import subprocess
 
 from .gateway import BUILD, ROOT
 
-HOME = pathlib.Path(BUILD, "python-tests")
-
-
-@contextlib.contextmanager
-def locked(name):
-    HOME.mkdir(exist_ok=True)
-    with open(HOME / f"{name}.lock", "wb") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
+Packed = collections.namedtuple("Packed", "source wheel")
 
 
 @functools.cache
 def pack():
-    """Does what `make wheel` does. Returns the paths of the source distribution and the wheel."""
-    with locked("package"):
-        subprocess.run(["scripts/build.py", BUILD, "python/engine.c"], cwd=ROOT, check=True)
-        return subprocess.check_output(["python/pack", BUILD], cwd=ROOT, text=True).splitlines()[-2:]
+    """Does what `make wheel` does, and returns the paths of its files."""
+    # scripts/test.py has translated the engine, and a linter may be using Ninja now.
+    if "IDEM_BUILD" not in os.environ:
+        with open(pathlib.Path(BUILD, "translation.lock"), "wb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            subprocess.run(["scripts/build.py", BUILD, "python/engine.c"], cwd=ROOT, check=True)
+    return Packed(*map(pathlib.Path, subprocess.check_output([f"{ROOT}/python/pack", BUILD], text=True).splitlines()[-2:]))
 
 
 def find_package():
@@ -32,9 +28,17 @@ def find_package():
     return str(pathlib.Path(BUILD, "python/package"))
 
 
+def install(directory, *lists):
+    subprocess.run(["scripts/venv", directory, *lists], cwd=ROOT, check=True)
+    return directory
+
+
 @functools.cache
 def find_python(which):
     """Installs the "newest" or the "oldest" frameworks once for all parts, and returns the interpreter that has them."""
-    with locked(which):
-        subprocess.run(["scripts/venv", f"tests/python/requirements-{which}.txt", HOME / which], cwd=ROOT, check=True)
-    return str(HOME / which / "bin/python")
+    return install(f"{BUILD}/python-tests/{which}", f"tests/python/requirements-{which}.txt") + "/bin/python"
+
+
+def find_mypy():
+    """That of python/lint/run."""
+    return install(f"{ROOT}/build-mypy/tools", "python/lint/requirements.txt", "tests/python/requirements-newest.txt") + "/bin/mypy"
