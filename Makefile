@@ -31,9 +31,9 @@ help:
 	@echo 'make bundle     pack the gateway with nginx and all libraries, for any Linux, in $(BUILD)/'
 	@echo 'make npm        pack idem-middleware and idem-transaction for Node, in $(BUILD)/'
 	@echo 'make wheel      pack idem-middleware for Python, as a wheel and a source distribution, in $(BUILD)/'
-	@echo 'make cross      pack idem-middleware for x64 and arm64 with glibc and musl, and the bundle for arm64, in $(BUILD)/cross/'
+	@echo 'make cross      pack idem-middleware for Node and Python on all their platforms, and the bundle for arm64, in $(BUILD)/cross/'
 	@echo 'make deb        build Debian packages in $(BUILD)/packages/'
-	@echo 'make release    write the source tarball, the bundles, the Debian and npm packages and checksums to $(BUILD)/release/'
+	@echo 'make release    write the source tarball, the bundles, the Debian, npm and Python packages and checksums to $(BUILD)/release/'
 	@echo 'make reference  generate the HTML reference of the library in $(BUILD)/reference/'
 	@echo 'make docs       update the generated parts of the reference pages in docs/'
 	@echo 'make site       build the manual as a site with search, in $(BUILD)/site/'
@@ -98,8 +98,8 @@ wheel:
 	@python/pack $(BUILD)
 
 cross:
-	@$(NEED) build wasm npm cross
-	@$(COMPILE) wasm/idem.wasm
+	@$(NEED) build wasm npm wheel cross
+	@$(COMPILE) wasm/idem.wasm python/engine.c
 	@packaging/cross/build.py $(BUILD)
 
 deb:

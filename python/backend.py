@@ -20,7 +20,7 @@ import zipfile
 from collections.abc import Mapping, Sequence
 
 PACKAGE = "idem_middleware"
-# -O2 takes much longer to compile. Without the macro, the engine would need a handler for SIGSEGV.
+# With gcc, -O2 takes much longer to compile. Without the macro, the engine would need a handler for SIGSEGV.
 FLAGS = ["-O1", "-fPIC", "-shared", "-fvisibility=hidden", "-s", "-DWASM_RT_MEMCHECK_SIGNAL_HANDLER=0"]
 
 # Contents by relative path.

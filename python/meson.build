@@ -8,7 +8,7 @@ optimized_wasm = custom_target('optimized.wasm',
 translated_engine = custom_target('engine.c',
   input: optimized_wasm,
   output: ['engine.c', 'engine.h'],
-  command: [env_program, 'wasm2c', '@INPUT@', '-n', 'idem', '-o', '@OUTPUT0@'])
+  command: [env_program, 'wasm2c', '-n', 'idem', '-o', '@OUTPUT0@', '@INPUT@'])
 
 # Only for the linters. backend.py compiles these files for the wheel.
 static_library('runner', 'memory.c', 'runner.c', translated_engine[1],

@@ -72,6 +72,8 @@ SERVE = files("serve_routes serve_traffic serve_names serve_lifecycle serve_log"
 INSTALLED = ["tests/installed", "-k", "not test_debian_ and not test_deploy_"]
 NODE_ON_DEBIAN = "tests/node/test_package_debian.py"
 NODE = ["tests/node", f"--ignore={NODE_ON_DEBIAN}"]
+PYTHON_ELSEWHERE = "tests/python/test_cross.py"
+PYTHON = ["tests/python", f"--ignore={PYTHON_ELSEWHERE}"]
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 
@@ -155,6 +157,7 @@ def test(build: str) -> Iterator[Part]:
 
 def extra(build: str) -> Iterator[Part]:
     yield Part("node", "pytest", [*NODE, *ONCE_AND_EXTRA])
+    yield Part("python", "pytest", [*PYTHON, *ONCE_AND_EXTRA])
     yield Part("helpers", "pytest", ["tests/helpers", *ONCE_AND_EXTRA])
     for store in ("memory", "lmdb", "redis", "postgres"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
@@ -177,6 +180,7 @@ def sweep(build: str) -> Iterator[Part]:
         yield Part(f"readme-{suite}", "pytest", ["tests/installed/test_debian_readme.py", "-k", suite], alone=True)
     yield Part("deploy", "pytest", ["tests/installed", "-k", "test_deploy_"], deploy(build))
     yield Part("platforms", "pytest", ["tests/platforms"], Setting(needs=[("packaging/cross/build.py", build)]), alone=True)
+    yield Part("python-platforms", "pytest", [PYTHON_ELSEWHERE], Setting(needs=[("packaging/cross/wheels.py", build)]), alone=True)
     yield Part("released", "pytest", ["tests/released"], alone=True)
     # Of connections that are cut at each byte the sanitizers see more than the tests themselves.
     yield Part("more-c", "meson", [build, "--suite=sweep", "--suite=counts", "--no-suite=cuts"], Setting(FULL))
@@ -196,6 +200,7 @@ def sweep(build: str) -> Iterator[Part]:
     yield Part("node-newest", "pytest", NODE, newest_node(build))
     yield Part("node-debian", "pytest", [NODE_ON_DEBIAN],
                Setting(needs=[("scripts/server", name, f"{build}/servers/{name}") for name in ("node-20", "node-newest")]))
+    yield Part("more-python", "pytest", [*PYTHON, *THE_REST])
     yield Part("more-helpers", "pytest", ["tests/helpers", *THE_REST])
     for store in ("redis", "postgres", "lmdb"):
         yield Part(f"million-{store}", "pytest", [*files("idem"), "-k", MILLION], store=store)

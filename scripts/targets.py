@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from parts import MESON, PACKAGED_MODULE, Command, Part, goals
 
 NODE_FILES = "node-files"
+PYTHON_ENGINE = "python/engine.c"
 # Outside of `make test`, the tests in these folders install or pack the whole build.
 INSTALLING = ("tests/installed", "tests/released")
 
@@ -45,7 +46,7 @@ class Targets:
         named = {value.removeprefix(f"{self.build}/") for value in part.setting.environment.values()}
         targets = self.of_scenarios | (named & self.known)
         if part.kind == "pytest" and part not in goals(str(self.build))["test"]:
-            targets.add(NODE_FILES)
+            targets |= {NODE_FILES, PYTHON_ENGINE}
             if any(argument.startswith(INSTALLING) for argument in part.arguments):
                 targets.add("all")
         return targets
@@ -57,5 +58,5 @@ def plan_build(build: pathlib.Path, parts: Sequence[Part]) -> list[Command]:
     targets = sorted({target for part in parts for target in known.find(part)})
     commands: list[Command] = [("scripts/build.py", str(build), *targets)] if targets else []
     if NODE_FILES in targets:
-        commands.append(("node/pack", str(build)))
+        commands += [("node/pack", str(build)), ("python/pack", str(build))]
     return commands

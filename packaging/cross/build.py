@@ -3,7 +3,8 @@
 
 Usage: build.py BUILD
 
-It writes the npm package with all four addons, and the bundle for the other architecture. BUILD must have wasm/idem.wasm.
+It writes the npm package with all four addons, the wheels, and the bundle for the other architecture.
+BUILD must have wasm/idem.wasm and python/engine.c.
 """
 import os
 import pathlib
@@ -12,6 +13,7 @@ import subprocess
 import sys
 
 from targets import ROOT, Target, addon_targets, bundle_target, make_once, quote, run, write_script
+from wheels import build_wheels
 
 MODULE = "packaging/ngx_http_idempotency_module.so"
 
@@ -63,6 +65,7 @@ def main() -> None:
     build = pathlib.Path(sys.argv[1]).resolve()
     try:
         build_npm_package(build)
+        build_wheels(build)
         build_bundle(bundle_target(build))
     except subprocess.CalledProcessError as error:
         sys.exit(f"This command failed: {quote(*error.cmd)}")

@@ -41,6 +41,12 @@ def test_the_release_has_four_addons_and_two_bundles(packages):
     assert {path.name for path in release.glob("*-linux-*")} == {f"idem-{VERSION}-linux-{machine}.tar.gz" for machine in ("x86_64", "aarch64")}
 
 
+def test_the_release_has_seven_wheels_and_their_source(packages):
+    release = packages["idem"].parent
+    assert len(list(release.glob(f"idem_middleware-{VERSION}-py3-none-*.whl"))) == 7
+    assert (release / f"idem_middleware-{VERSION}.tar.gz").exists()
+
+
 @pytest.mark.parametrize("suite", ["only a shell", "trixie"])
 def test_the_bundle_of_the_release_executes_a_charge_once(packages, base, machines, tally, tmp_path, suite):
     """Debian 13 has a newer glibc and OpenSSL than the bundle."""

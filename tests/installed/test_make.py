@@ -117,12 +117,13 @@ def test_the_installed_and_bundled_module_has_link_time_optimization(configured)
 
 
 @pytest.mark.parametrize("part, needed, needless", [
-    ("core", [TEST_MODULE, "cli/idem", "tests/calls/guarded"], [PACKAGED_MODULE, "tests/unit/test_step", "node/idem.node"]),
+    ("core", [TEST_MODULE, "cli/idem", "tests/calls/guarded"], [PACKAGED_MODULE, "tests/unit/test_step", "node/idem.node", "python/engine.c"]),
     ("conformance", ["tests/stores/test_lmdb_conformance"], [TEST_MODULE, "cli/idem", "tests/unit/test_step"]),
     ("installed", ["src/libidem0/libidem-redis.so", "examples/payments"], [PACKAGED_MODULE]),
     ("extra-installed", [PACKAGED_MODULE], []),
     ("lto-lmdb", [PACKAGED_MODULE], ["tests/unit/test_step"]),
     ("node", ["node/idem.node"], [PACKAGED_MODULE]),
+    ("python", ["python/engine.c"], [PACKAGED_MODULE]),
 ])
 def test_a_part_builds_only_what_it_needs(configured, part, needed, needless):
     commands = list_commands(configured, read_output("scripts/test.py", "--dry-run", configured, part))

@@ -3,11 +3,14 @@
  * it.  musl.py has those that differ only in their names.
  */
 #include <errno.h>
+#include <limits.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <time.h>
 
 /* The variants of _FORTIFY_SOURCE, without their checks. */
 int checked_vsnprintf(char *text, size_t cap, int flag, size_t size, const char *format,
@@ -45,7 +48,8 @@ checked_sprintf(char *text, int flag, size_t size, const char *format, ...)
 	int len;
 
 	va_start(values, format);
-	len = checked_vsnprintf(text, size, flag, size, format, values);
+	/* An unknown size is SIZE_MAX, which musl refuses. */
+	len = checked_vsnprintf(text, size < INT_MAX ? size : INT_MAX, flag, size, format, values);
 	va_end(values);
 	return len;
 }
@@ -84,6 +88,24 @@ fill_randomly(void *buffer, size_t len)
 {
 	if (getrandom(buffer, len, 0) != (ssize_t)len)
 		abort();
+}
+
+/* Python's locks need it.  The deadline is moved to the clock that musl waits on. */
+int wait_on_clock(sem_t *semaphore, clockid_t clock,
+                  const struct timespec *deadline) __asm__("sem_clockwait");
+
+int
+wait_on_clock(sem_t *semaphore, clockid_t clock, const struct timespec *deadline)
+{
+	const long second = 1000000000;
+	struct timespec now, moved;
+
+	if (clock_gettime(clock, &now) != 0 || clock_gettime(CLOCK_REALTIME, &moved) != 0)
+		return -1;
+	moved.tv_nsec += second + deadline->tv_nsec - now.tv_nsec;
+	moved.tv_sec += deadline->tv_sec - now.tv_sec - 1 + moved.tv_nsec / second;
+	moved.tv_nsec %= second;
+	return sem_timedwait(semaphore, &moved);
 }
 
 #ifdef __aarch64__

@@ -7,7 +7,7 @@ from targets import Target, Word, make_once, run
 
 # These take the same arguments as musl's function, or further ones at the end.
 RENAMED = {"fcntl64": "fcntl", "__register_atfork": "pthread_atfork", "__longjmp_chk": "siglongjmp", "__open_2": "open", "__open64_2": "open",
-           **{f"__{name}_chk": name for name in ("memcpy", "memmove", "memset", "strcpy", "strncpy", "strcat", "explicit_bzero", "read", "pread", "realpath")},
+           **{f"__{name}_chk": name for name in ("memcpy", "memmove", "memset", "strcpy", "strncpy", "strcat", "explicit_bzero", "read", "pread", "realpath", "poll")},
            **{f"__{name}": name for name in ("getauxval", "sysconf")},
            **{f"__isoc23_{name}": name for name in ("strtol", "strtoll", "strtoul", "strtoull", "sscanf", "fscanf")}}
 RETURN_ZERO = {"__cxa_thread_atexit_impl", "__cpu_indicator_init"}
