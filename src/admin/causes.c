@@ -93,7 +93,8 @@ const struct idem_cause idem_causes[] = {
          .advice =
                  {"The work of a job threw an error.",
                   "It may have had an effect before that, or something that it called may still be running.",
-                  "Give the job retryUnsent, or name the errors that have no effect in its retryOn. Or "
+                  "Name the errors that have no effect in the job's retryOn (in Python, retry_on), or in "
+                  "Node give it retryUnsent. Or "
                   "resolve its doubts, and then give it a transaction."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          .advice = {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
@@ -107,7 +108,7 @@ const struct idem_cause idem_causes[] = {
                   "The work may still be running, and a frozen process may still start it. Make sure that "
                   "the process is gone, and wait until whatever it called has finished.",
                   "Stop processes gracefully, and give them enough memory. If the store was down for longer "
-                  "than a lease, raise idempotency_lease, or in Node the option lease."},
+                  "than a lease, raise idempotency_lease, or in Node and Python the option lease."},
          .file_cure = "Stop processes gracefully, and give them enough memory. If the store was down for "
                       "longer than a lease, raise \"lease\"."},
 	{IDEM_CAUSE_ENCRYPTED, .advice = {"The cause is encrypted.", STILL_QUEUED,

@@ -370,9 +370,9 @@ idem_uri_explain(const struct uri_fault *fault, char *why, size_t cap)
 		break;
 	case URI_FAULT_SCHEME:
 		(void)snprintf(why, cap,
-		               "\"%.*s\": unknown URI scheme; use lmdb:/var/lib/idem, redis://HOST or "
-		               "postgres://HOST/DATABASE",
-		               (int)strcspn(text, ":"), text);
+		               "\"%.*s\": unknown URI scheme; use %sredis://HOST or postgres://HOST/DATABASE",
+		               (int)strcspn(text, ":"), text,
+		               idem_kind_find("lmdb:") != NULL ? "lmdb:/var/lib/idem, " : "");
 		break;
 	case URI_FAULT_ADDRESS:
 		if (kind->in_directory)

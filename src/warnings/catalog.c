@@ -29,7 +29,7 @@ static const char about_route[] = "A route can execute a request twice: ";
 /* A new scope hides the records of the old one. */
 #define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
 #define FILE_FORMER ", and keep the old value as \"former-caller\" for one ttl"
-#define NODE_FORMER " Keep the old function as {option_former_scope} for one ttl."
+#define NODE_FORMER " {keep_former}"
 #define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
 
 const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT] = {

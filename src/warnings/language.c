@@ -6,6 +6,7 @@
 #include "../base/bytes.h"
 
 #define OPTION_PREFIX "option_"
+#define NO_FORMER_SCOPE "Retries of earlier requests then run again, so change it while none are pending."
 
 const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 	[IDEM_LANGUAGE_NODE] =
@@ -23,6 +24,10 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.mark_harmless = "accept it in retryOn",
 			.mark_own = "give it the property expose, as http-errors does",
 			.replicated = "in production, in a cluster or under Kubernetes",
+			.process = "process or worker thread",
+			.stores = "LMDB, Redis or PostgreSQL",
+			.keep_former = "Keep the old function as formerScope for one ttl.",
+			.resolvers = "its command resolve or the option ask",
 		},
 	[IDEM_LANGUAGE_PYTHON] =
 		{
@@ -37,6 +42,10 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.mark_harmless = "list it in retry_on",
 			.mark_own = "raise it outside the handling of that API's error",
 			.replicated = "with several workers or under Kubernetes",
+			.process = "process",
+			.stores = "Redis or PostgreSQL",
+			.keep_former = NO_FORMER_SCOPE,
+			.resolvers = "its command resolve",
 		},
 	[IDEM_LANGUAGE_GO] =
 		{
@@ -49,6 +58,10 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.mark_harmless = "wrap ErrNotExecuted in it",
 			.mark_own = "send \"Idempotency-Outcome: not-executed\" with its response",
 			.replicated = "under Kubernetes",
+			.process = "process",
+			.stores = "Redis or PostgreSQL",
+			.keep_former = NO_FORMER_SCOPE,
+			.resolvers = "its command resolve",
 		},
 };
 
@@ -84,6 +97,8 @@ find_phrase(enum idem_language language, struct idem_bytes name, char buf[IDEM_O
 		{"helper", row->helper},           {"name_caller", row->name_caller},
 		{"return_user", row->return_user}, {"mark_harmless", row->mark_harmless},
 		{"mark_own", row->mark_own},       {"replicated", row->replicated},
+		{"process", row->process},         {"stores", row->stores},
+		{"keep_former", row->keep_former}, {"resolvers", row->resolvers},
 	};
 
 	for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++)

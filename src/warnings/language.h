@@ -30,6 +30,10 @@ struct idem_language_row {
 	const char *mark_harmless; /* what to do with a job's error that has had no effect */
 	const char *mark_own;      /* what to do with an error whose status is the application's own */
 	const char *replicated;    /* where the package expects several processes */
+	const char *process;       /* what has a memory: store of its own */
+	const char *stores;        /* those that processes can share */
+	const char *keep_former;   /* a sentence: how retries find their keys after a change of the scope */
+	const char *resolvers;     /* completes "resolve them with" */
 };
 
 extern const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT];

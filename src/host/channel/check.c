@@ -59,7 +59,7 @@ add_store(struct values *values, const struct idem_settings *settings, const cha
 		"a URI such as \"redis://localhost\", or to \"memory:\" in development.";
 	static const char private[] =
 		"{replicated}, each process would have its own memory: store and execute each key "
-		"again. Use LMDB, Redis or PostgreSQL, or set the option {option_local_store} to "
+		"again. Use {stores}, or set the option {option_local_store} to "
 		"\"allow\".";
 	static const char unwritable[] = "the option transaction needs a PostgreSQL store without key_file";
 	const struct store_kind *kind = idem_kind_find(uri);
