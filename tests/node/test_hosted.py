@@ -11,12 +11,11 @@ import pytest
 
 from harness.clock import Clock
 from harness.gateway import freeze, settle
-from harness.hosted import PASSWORD, Hosted, make_certificate
+from harness.hosted import PASSWORD, WORKS, Hosted, make_certificate
 from harness.node import WASM, run_node
 from harness.postgres import Postgres
 from jobs import consume
 
-WORKS = "it works"
 engines = pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
 kinds = pytest.mark.parametrize("kind", ["postgres", "redis"])
 
@@ -93,27 +92,10 @@ def test_a_silent_server_is_given_up_after_connect_timeout(kind, engine):
 # ---- the application's own URL ----
 
 @engines
-def test_the_urls_of_other_clients_of_postgres_work(engine):
-    with Hosted("postgres") as hosted:
-        other, url = make_certificate(hosted.directory, "other"), hosted.url
-        check({url("schema=public&pgbouncer=true&connection_limit=1&pool_timeout=0&connect_timeout=15"): WORKS,
-               url("sslmode=require&supa=base-pooler.x"): WORKS,
-               url("sslmode=require&uselibpqcompat=true"): WORKS,
-               url("sslmode=no-verify"): WORKS,
-               url("ssl=require").replace("postgres:", "postgresql+asyncpg:"): WORKS,
-               url("sslmode=require").replace("postgres:", "postgresql+psycopg:"): WORKS,
-               url(f"sslaccept=strict&sslmode=require&sslcert={hosted.certificate}"): WORKS,
-               url(f"sslaccept=strict&sslmode=require&sslcert={other}"): "certificate verify failed",
-               url("connection=2"): 'parameter: "connection"'}, {**engine, "HOME": hosted.directory})
-
-
-@engines
-def test_the_urls_of_other_clients_of_redis_work(engine):
-    with Hosted("redis") as hosted:
-        check({hosted.uri("&family=0"): WORKS,
-               hosted.url("ssl_cert_reqs=none"): WORKS,
-               hosted.url("ssl_cert_reqs=required"): "not to be trusted",
-               hosted.uri("&prefx=a"): "an unknown option"}, engine)
+@kinds
+def test_the_urls_of_other_clients_work(kind, engine):
+    with Hosted(kind) as hosted:
+        check(hosted.list_other_urls(), {**engine, "HOME": hosted.directory})
 
 
 @engines
@@ -132,31 +114,23 @@ def test_a_transaction_records_in_the_schema_that_public_means(engine, schema, r
 
 # ---- trust ----
 
-def verified(hosted, **more):
-    return hosted.url("sslmode=verify-full" if hosted.kind == "postgres" else "verify=full", **more)
-
-
-def untrusted(hosted):
-    return "certificate verify failed" if hosted.kind == "postgres" else "not to be trusted"
-
-
 @engines
 @kinds
 def test_a_server_that_node_trusts_is_trusted_unless_the_uri_names_a_file(kind, engine):
     with Hosted(kind) as hosted:
         other = make_certificate(hosted.directory, "other")
         environment = {**engine, "HOME": hosted.directory}
-        check({verified(hosted): untrusted(hosted)}, environment)
-        check({verified(hosted): WORKS,
-               verified(hosted, host="127.0.0.1"): "certificate",
-               verified(hosted) + ("&sslrootcert=" if kind == "postgres" else "&ca=") + other: untrusted(hosted)},
+        check({hosted.verified(): hosted.untrusted}, environment)
+        check({hosted.verified(): WORKS,
+               hosted.verified(host="127.0.0.1"): "certificate",
+               hosted.verified() + ("&sslrootcert=" if kind == "postgres" else "&ca=") + other: hosted.untrusted},
               {**environment, "NODE_EXTRA_CA_CERTS": hosted.certificate})
 
         digest = subprocess.check_output(["openssl", "x509", "-noout", "-hash", "-in", hosted.certificate], text=True).strip()
         os.symlink(hosted.certificate, f"{hosted.directory}/{digest}.0")
-        check({verified(hosted): WORKS}, {**environment, "SSL_CERT_DIR": hosted.directory}, flags=["--use-openssl-ca"])
+        check({hosted.verified(): WORKS}, {**environment, "SSL_CERT_DIR": hosted.directory}, flags=["--use-openssl-ca"])
         if run_node("-p", "typeof tls.setDefaultCACertificates") == "function\n":
-            check({verified(hosted): WORKS}, environment, before=f'tls.setDefaultCACertificates([fs.readFileSync("{hosted.certificate}")]);')
+            check({hosted.verified(): WORKS}, environment, before=f'tls.setDefaultCACertificates([fs.readFileSync("{hosted.certificate}")]);')
 
 
 @engines
@@ -166,14 +140,14 @@ def test_nodes_authorities_replace_no_check_of_libpq(engine):
         check({hosted.url("sslrootcert=system"): WORKS,
                hosted.url("sslaccept=strict"): WORKS,
                hosted.url("sslmode=verify-ca"): "root certificate"}, environment)
-        check({hosted.url("sslrootcert=system"): untrusted(hosted)}, {**environment, "NODE_EXTRA_CA_CERTS": ""})
-        assert "exists" in init(verified(hosted, who="owner"), environment)
+        check({hosted.url("sslrootcert=system"): hosted.untrusted}, {**environment, "NODE_EXTRA_CA_CERTS": ""})
+        assert "exists" in init(hosted.verified(who="owner"), environment)
 
         other = make_certificate(hosted.directory, "other")
-        check({verified(hosted): untrusted(hosted)}, {**environment, "PGSSLROOTCERT": other})
+        check({hosted.verified(): hosted.untrusted}, {**environment, "PGSSLROOTCERT": other})
         pathlib.Path(hosted.directory, ".postgresql").mkdir()
         shutil.copy(other, f"{hosted.directory}/.postgresql/root.crt")
-        check({verified(hosted): untrusted(hosted)}, environment)
+        check({hosted.verified(): hosted.untrusted}, environment)
 
 
 # ---- a frozen process ----

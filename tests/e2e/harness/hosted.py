@@ -10,6 +10,7 @@ from .redis import Redis
 from .wire import Wire
 
 PASSWORD = "s3cret"
+WORKS = "it works"
 
 
 def make_certificate(directory, name):
@@ -27,6 +28,7 @@ class Hosted:
         self.directory = self.ends.enter_context(tempfile.TemporaryDirectory())
         os.chmod(self.directory, 0o755)
         os.chown(self.directory, as_user().get("user", -1), -1)
+        self.untrusted = "certificate verify failed" if kind == "postgres" else "not to be trusted"
         self.certificate = make_certificate(self.directory, "server")
         if kind == "postgres":
             self.server = Postgres("ssl=on", f"ssl_cert_file={self.certificate}", f"ssl_key_file={self.certificate}.key", environment=environment)
@@ -59,3 +61,26 @@ class Hosted:
         """With the file of its certificate, and the default timeout."""
         trust = "sslmode=verify-full&sslrootcert=" if self.kind == "postgres" else "ca="
         return self.url(trust + self.certificate + more, who)
+
+    def verified(self, **more):
+        """It asks for the check of the certificate, and names no file."""
+        return self.url("sslmode=verify-full" if self.kind == "postgres" else "verify=full", **more)
+
+    def list_other_urls(self):
+        """The URLs of other clients, each with WORKS or with words of its refusal."""
+        url = self.url
+        if self.kind == "redis":
+            return {self.uri("&family=0"): WORKS,
+                    url("ssl_cert_reqs=none"): WORKS,
+                    url("ssl_cert_reqs=required"): self.untrusted,
+                    self.uri("&prefx=a"): "an unknown option"}
+        other = make_certificate(self.directory, "other")
+        return {url("schema=public&pgbouncer=true&connection_limit=1&pool_timeout=0&connect_timeout=15"): WORKS,
+                url("sslmode=require&supa=base-pooler.x"): WORKS,
+                url("sslmode=require&uselibpqcompat=true"): WORKS,
+                url("sslmode=no-verify"): WORKS,
+                url("ssl=require").replace("postgres:", "postgresql+asyncpg:"): WORKS,
+                url("sslmode=require").replace("postgres:", "postgresql+psycopg:"): WORKS,
+                url(f"sslaccept=strict&sslmode=require&sslcert={self.certificate}"): WORKS,
+                url(f"sslaccept=strict&sslmode=require&sslcert={other}"): self.untrusted,
+                url("connection=2"): 'parameter: "connection"'}
