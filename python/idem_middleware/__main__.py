@@ -9,7 +9,7 @@ import logging
 import os
 import re
 import sys
-from typing import Any
+from typing import Any, NoReturn
 
 from . import _admin
 from ._errors import IdemError
@@ -23,8 +23,14 @@ EPILOG = """The default store is $IDEM_STORE_URI, which keeps a password out of 
 Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used."""
 
 
+class Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        """A URI in the wrong place may have a password."""
+        super().error(re.sub(r"(\w:/)[^\s']+", r"\1...", message))
+
+
 def make_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser("python -m idem_middleware", description="Prepares a store, and shows and resolves its keys.", epilog=EPILOG)
+    parser = Parser("python -m idem_middleware", description="Prepares a store, and shows and resolves its keys.", epilog=EPILOG)
     parser.add_argument("--version", action="version", version=importlib.metadata.version("idem-middleware"))
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
@@ -34,7 +40,7 @@ def make_parser() -> argparse.ArgumentParser:
             command.add_argument("key", metavar="KEY", help="an id, or a key with --scope or --job")
         else:
             command.add_argument("uri", metavar="URI", nargs="?", help="the store")
-        command.add_argument("-s", "--store", metavar="URI")
+        command.add_argument("-s", "--store", metavar="URI", help="the store")
         if name != "init":
             owner = command.add_mutually_exclusive_group()
             owner.add_argument("--scope", action="append", help="the user or scope; repeat it for one of several parts")
@@ -48,9 +54,9 @@ def make_parser() -> argparse.ArgumentParser:
 
     listing = add_command("list", "list keys", takes_key=False)
     listing.add_argument("--state", choices=["running", "done", "in_doubt"])
-    listing.add_argument("--label", metavar="WORD")
-    listing.add_argument("--cause")
-    listing.add_argument("--older", metavar="TIME")
+    listing.add_argument("--label", metavar="WORD", help="only keys whose label has it")
+    listing.add_argument("--cause", help="only doubts with this cause, such as threw")
+    listing.add_argument("--older", metavar="TIME", help="only keys that have not changed for so long, such as 15m")
     listing.add_argument("--json", action="store_true", help="one object in each line")
 
     add_command("get", "show a key and its response", takes_key=True).add_argument("--json", action="store_true")
@@ -87,7 +93,7 @@ def print_row(key_id: str, state: str, age: str, cause: str, label: str) -> None
 
 
 def spell_scope(given: argparse.Namespace) -> str | None:
-    parts = ["jobs", given.job] if given.job else given.scope
+    parts = ["jobs", given.job] if given.job is not None else given.scope
     if parts is None:
         return None
     if not all(parts):
@@ -133,7 +139,7 @@ def read_response(path: str) -> tuple[int, list[tuple[str, str]], str]:
 def read_record(given: argparse.Namespace) -> dict[str, object] | None:
     if given.retry:
         return None
-    status, headers, body = (*describe_record(False), read_json(given.result)[0]) if given.result else read_response(given.response)
+    status, headers, body = (*describe_record(False), read_json(given.result)[0]) if given.response is None else read_response(given.response)
     return {"status": status, "headers": headers, "body_base64": base64.b64encode(body.encode()).decode()}
 
 

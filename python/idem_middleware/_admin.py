@@ -71,7 +71,7 @@ def make_schema(uri: str, role: str, only_prints: bool, upgrades: bool) -> str:
     rest = describe_process(True) + sized(uri.encode()) + sized(role.encode()) + number(only_prints) + number(upgrades)
     task.instance.start(frame(In.INIT, 0, rest))
     is_done, report = task.results.get()
-    task.instance.join(None)
+    task.instance.join()
     if not is_done:
         raise IdemError("init-failed", report.rstrip())
     return report

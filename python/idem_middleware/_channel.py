@@ -3,8 +3,10 @@
 import asyncio
 import contextlib
 import itertools
+import os
 import queue
 import threading
+import weakref
 from collections.abc import Callable
 
 from . import _rules
@@ -52,16 +54,21 @@ class Channel:
         self._when_idle: threading.Event | None = None
         self._instance = Instance(self)
         self.queue, self.wake = self._instance.queue, self._instance.wake
+        _channels.add(self)
         self._instance.start(make_opening(uri, route.values["store"] == "postgres"))
         if route.values["store"] == "memory":
             warn_by_row(route, "MEMORY_STORE")
 
-    def add(self, inbox: Inbox) -> int:
-        which = next(self._numbers) & NONE
+    def choose_number(self) -> int:
+        return next(self._numbers) & NONE
+
+    def add(self, which: int, inbox: Inbox) -> None:
         self._inboxes[which] = inbox
         if self.has_ended:
             self._stand_in(which)
-        return which
+
+    def forget(self, which: int) -> None:
+        self._inboxes.pop(which, None)
 
     # ---- on the engine's thread ----
 
@@ -97,9 +104,9 @@ class Channel:
                     on_time(reply)
             return
         inbox.has_executed |= reply.kind == Kind.EXECUTE
-        inbox.replies.put(reply)
         if reply.kind >= Kind.PASS:
-            inbox.last = reply
+            inbox.last = reply  # before the queue has it, since its reader may wait again at once
+        inbox.replies.put(reply)
         if future := inbox.future:
             self._to_wake.setdefault(future.get_loop(), []).append(future)
 
@@ -133,4 +140,21 @@ class Channel:
             warn_by_row(self._route, "CLOSED_EARLY", str(len(self._inboxes)))
         self.queue(frame(In.STOP, STOPPING, number(min(int(timeout_s * 1000), NONE))))
         self.wake()
-        self._instance.join(None)
+        self._instance.join()
+
+    def disown(self) -> None:
+        """In a forked child, it ends the parent's exchanges, whose replies would never come."""
+        self._instance.disown()
+        self.end(None)
+
+
+_channels: weakref.WeakSet[Channel] = weakref.WeakSet()
+
+
+def _disown_channels() -> None:
+    for channel in _channels:
+        channel.disown()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_disown_channels)

@@ -11,19 +11,22 @@ from ._wire import Command, Reply, frame
 class Exchange:
     """Each wait can block or be asynchronous, since Django and Flask run some views in event loops of their own."""
 
-    __slots__ = ("_channel", "_inbox", "_number", "has_started")
+    __slots__ = ("_channel", "_expects_reply", "_inbox", "_number", "has_started")
 
     def __init__(self, channel: Channel, route: Route) -> None:
         self.has_started = False
         """Set it just before the handler is called."""
         self._channel = channel
         self._inbox = Inbox(route)
-        self._number = channel.add(self._inbox)
+        self._expects_reply = False
+        self._number = channel.choose_number()
+        channel.add(self._number, self._inbox)
 
     def begin(self, identity: Identity, body: bytes, unpacked: bytes | None = None) -> None:
         """A wait must follow."""
         for message in self._inbox.route.make_beginning(self._number, identity, body, unpacked):
             self._channel.queue(message)
+        self._expects_reply = True
 
     def queue(self, command: int, rest: bytes = b"") -> None:
         """A wait must follow."""
@@ -67,6 +70,8 @@ class Exchange:
 
     def abandon(self) -> None:
         """Ends it without a response. Its key is released, unless the handler has started."""
+        if not self._expects_reply:
+            self._channel.forget(self._number)
         if not self._inbox.last:
             self.send(Command.RESPOND if self.has_started else Command.WITHDRAW)
 

@@ -5,10 +5,11 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
+from ._channel import Channel
 from ._exchange import Exchange
 from ._options import CommonOptions, make_layer
 from ._results import OWN, Value, encode_failure, encode_success, encode_value, read_answer, to_json
-from ._route import FOR_JOBS, Identity
+from ._route import FOR_JOBS, Identity, Route
 from ._rules import Name, encode_name
 from ._store import Store
 from ._transactions import Commit
@@ -27,6 +28,21 @@ class Call(NamedTuple):
     arguments: inspect.BoundArguments
     identity: Identity
     input: bytes
+
+
+class Attempt(Exchange):
+    """One call's exchange. Once the work is done, no later exception, such as a signal's, counts as the work's."""
+
+    __slots__ = ("is_done", "value")
+
+    def __init__(self, channel: Channel, route: Route) -> None:
+        super().__init__(channel, route)
+        self.is_done = False
+        self.value: Value | None = None
+
+    def complete(self, value: Value | None) -> None:
+        self.value = value
+        self.is_done = True
 
 
 def _check_work(work: object) -> None:
@@ -57,8 +73,8 @@ class Job:
         self._sessions = transaction if callable(transaction) else None
         self._has_transaction = bool(transaction)
         self._check_transaction(transaction)
-        self._find_key = key and self._feed("key", key)
-        self._find_input = input and self._feed("input", input)
+        self._find_key = None if key is None else self._feed("key", key)
+        self._find_input = None if input is None else self._feed("input", input)
         layer = make_layer({"timeout": LONGEST_TIMEOUT, **options}, CommonOptions)
         self.route = store.make_route(FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction)
         if retry_on and transaction:
@@ -66,6 +82,9 @@ class Job:
 
     def _check_transaction(self, transaction: object) -> None:
         if self._sessions:
+            session_class = getattr(self._sessions, "class_", None)
+            if session_class and hasattr(session_class, "sync_session_class") != self.is_async:
+                raise TypeError("idem: the option transaction must be a sessionmaker for def, and an async_sessionmaker for async def")
             if SESSION not in self.signature.parameters:
                 raise TypeError(f"idem: with a transaction, {self._work_name}() needs the parameter {SESSION}, which gets the session")
             self.signature = self.signature.replace(parameters=[each for each in self.signature.parameters.values() if each.name != SESSION])
@@ -118,79 +137,88 @@ class Job:
     def is_harmless(self, error: BaseException) -> bool:
         return self._has_transaction or isinstance(error, self._retry_on)
 
-    def _execute(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+    def _execute(self, call: Call, verdict: Reply, attempt: Attempt) -> object:
+        """Returns the result, for the case that it cannot be kept."""
+
         def work(session: object = None) -> Value:
             return encode_value(self.route, self._call_work(call, session))
 
+        result = None
         if self._sessions:
-            return None, Commit(verdict).run(self._sessions, work)
-        if self._has_transaction:
-            return None, Commit(verdict).run_in_django(work)
-        result = self._call_work(call)
-        if inspect.iscoroutine(result):
-            result.close()
-            raise TypeError(f"idem: {self._work_name}() has returned a coroutine: declare it, and its decorators, with async def")
-        return result, self._keep(result)
+            attempt.complete(Commit(verdict).run(self._sessions, work))
+        elif self._has_transaction:
+            attempt.complete(Commit(verdict).run_in_django(work, attempt.complete))
+        else:
+            result = self._call_work(call)
+            if inspect.iscoroutine(result):
+                result.close()
+                raise TypeError(f"idem: {self._work_name}() has returned a coroutine: declare it, and its decorators, with async def")
+            attempt.complete(self._keep(result))
+        return result
 
-    async def _execute_async(self, call: Call, verdict: Reply) -> tuple[object, Value | None]:
+    async def _execute_async(self, call: Call, verdict: Reply, attempt: Attempt) -> object:
         async def work(session: object) -> Value:
             return encode_value(self.route, await self._call_work(call, session))
 
+        result = None
         if self._sessions:
-            return None, await Commit(verdict).run_async(self._sessions, work)
-        result = await self._call_work(call)
-        return result, self._keep(result)
+            attempt.complete(await Commit(verdict).run_async(self._sessions, work))
+        else:
+            result = await self._call_work(call)
+            attempt.complete(self._keep(result))
+        return result
 
     def _choose_result(self, reply: Reply, result: object, value: Value | None) -> Any:
         if reply.kind != Kind.PASS and reply.answer != OWN:
             return read_answer(self.route, reply)
         return value.decode() if value else result
 
-    def _settle_failure(self, exchange: Exchange, error: BaseException) -> bool:
+    def _settle_failure(self, attempt: Attempt, error: BaseException) -> bool:
         """Returns whether to wait for the last reply."""
-        if not exchange.has_started:
-            exchange.abandon()
+        if not attempt.has_started:
+            attempt.abandon()
             return False
-        exchange.send(Command.RESULT, encode_failure(error, self.is_harmless(error)))
-        return True
+        attempt.send(Command.RESULT, encode_success(attempt.value) if attempt.is_done else encode_failure(error, self.is_harmless(error)))
+        return not isinstance(error, GeneratorExit)  # A coroutine that is being closed cannot wait.
 
-    def _finds_commit(self, reply: Reply, error: BaseException) -> bool:
+    def _finds_commit(self, attempt: Attempt, reply: Reply, error: BaseException) -> bool:
         """A commit can succeed although its answer is lost."""
-        return self._has_transaction and reply.kind == Kind.REPLACE and reply.answer != OWN and isinstance(error, Exception)
+        is_uncertain = self._has_transaction and not attempt.is_done and isinstance(error, Exception)
+        return is_uncertain and reply.kind == Kind.REPLACE and reply.answer != OWN
 
     def run(self, call: Call) -> Any:
-        exchange = Exchange(self._store.connect(), self.route)
+        attempt = Attempt(self._store.connect(), self.route)
         try:
-            exchange.begin(call.identity, call.input)
-            verdict = exchange.wait()
+            attempt.begin(call.identity, call.input)
+            verdict = attempt.wait()
             if verdict.kind not in (Kind.EXECUTE, Kind.PASS):
                 return read_answer(self.route, verdict)
-            exchange.has_started = True
-            result, value = self._execute(call, verdict)
-            exchange.queue(Command.RESULT, encode_success(value))
-            reply = exchange.wait()
+            attempt.has_started = True
+            result = self._execute(call, verdict, attempt)
+            attempt.queue(Command.RESULT, encode_success(attempt.value))
+            reply = attempt.wait()
         except BaseException as error:
-            if self._settle_failure(exchange, error) and self._finds_commit(reply := exchange.wait(), error):
+            if self._settle_failure(attempt, error) and self._finds_commit(attempt, reply := attempt.wait(), error):
                 return read_answer(self.route, reply)
             raise
-        return self._choose_result(reply, result, value)
+        return self._choose_result(reply, result, attempt.value)
 
     async def run_async(self, call: Call) -> Any:
-        exchange = Exchange(self._store.connect(), self.route)
+        attempt = Attempt(self._store.connect(), self.route)
         try:
-            exchange.begin(call.identity, call.input)
-            verdict = await exchange.wait_async()
+            attempt.begin(call.identity, call.input)
+            verdict = await attempt.wait_async()
             if verdict.kind not in (Kind.EXECUTE, Kind.PASS):
                 return read_answer(self.route, verdict)
-            exchange.has_started = True
-            result, value = await self._execute_async(call, verdict)
-            exchange.queue(Command.RESULT, encode_success(value))
-            reply = await exchange.wait_async()
+            attempt.has_started = True
+            result = await self._execute_async(call, verdict, attempt)
+            attempt.queue(Command.RESULT, encode_success(attempt.value))
+            reply = await attempt.wait_async()
         except BaseException as error:
-            if self._settle_failure(exchange, error) and self._finds_commit(reply := await exchange.wait_async(), error):
+            if self._settle_failure(attempt, error) and self._finds_commit(attempt, reply := await attempt.wait_async(), error):
                 return read_answer(self.route, reply)
             raise
-        return self._choose_result(reply, result, value)
+        return self._choose_result(reply, result, attempt.value)
 
     # ---- the decorated function ----
 

@@ -15,6 +15,7 @@ from ._wire import Fields
 RECOMMENDED: Fields = [(b"defaults", b"0.5"), (b"ask_rule", b"gateway")]
 # A duplicate that waits would occupy one of a few workers.
 BLOCKING: Fields = [(b"wait", b"0")]
+EXIT_SECONDS = 2
 
 
 def _seems_replicated() -> bool:
@@ -63,15 +64,15 @@ class Store:
             channel = self._channels.get(process)
             if not channel or channel.has_ended:
                 channel = self._channels[process] = Channel(self._uri, self.route)
-                atexit.unregister(self._close_at_exit)
-                atexit.register(self._close_at_exit)
+                atexit.unregister(self.close_at_exit)
+                atexit.register(self.close_at_exit)
             return channel
 
     def close(self, timeout_s: float) -> None:
         if channel := self._channels.pop(os.getpid(), None):
-            atexit.unregister(self._close_at_exit)
+            atexit.unregister(self.close_at_exit)
             channel.close(timeout_s)
 
-    def _close_at_exit(self) -> None:
-        """Python has already joined all threads that it waits for."""
-        self.close(0)
+    def close_at_exit(self) -> None:
+        """Python has already joined all threads that it waits for, so this mostly waits for the last records."""
+        self.close(EXIT_SECONDS)

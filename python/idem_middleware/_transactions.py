@@ -44,11 +44,16 @@ class Commit:
 
     # ---- jobs ----
 
-    def run_in_django(self, work: Callable[[], Value]) -> Value:
+    def run_in_django(self, work: Callable[[], Value], on_commit: Callable[[Value], object]) -> Value:
+        """on_commit() precedes the job's own callbacks, which can fail."""
         from django.db import connection, transaction
 
+        value: Value
+        is_outermost = not connection.in_atomic_block
         # In an outer transaction, the driver would look for the record before its commit.
         with transaction.atomic(durable=bool(self.claim)):
+            if is_outermost:
+                transaction.on_commit(lambda: on_commit(value))
             value = work()
             if transaction.get_rollback():
                 raise UsageError("idem: the job has returned, but its work is rolled back: raise, or put atomic() around the part that may fail")

@@ -14,8 +14,9 @@ _recent_since = 0.0
 
 
 def log(code: str, message: str, key_id: bytes = b"", error: BaseException | None = None) -> None:
-    about = f" The key's id is {key_id.decode()}." if key_id else ""
-    logger.warning("idem [%s]: %s%s", code, message, about, exc_info=error, extra={"idem_code": code})
+    if key_id:
+        message = f"{message.removesuffix('.')}. The key's id is {key_id.decode()}."
+    logger.warning("idem [%s]: %s", code, message, exc_info=error, extra={"idem_code": code})
 
 
 def warn(route: Route, code: str, message: str, error: BaseException | None = None) -> None:

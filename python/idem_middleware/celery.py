@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from billiard.process import current_process
 from celery import current_task
 from celery.exceptions import Ignore, Retry
+from celery.signals import worker_process_shutdown
 
 from ._errors import TryLater
 from ._idem import Idem, get_store
@@ -22,6 +23,7 @@ __all__ = ["once"]
 
 # A blocked task returns so often within the lease of a dead worker.
 _RETURNS_PER_LEASE = 6
+_LONGEST_PAUSE_SECONDS = 10
 
 
 class _Task(Job):
@@ -50,6 +52,8 @@ def once(
     While another worker has the key, or the store is down, the task is sent again, without using up its retries.
     """
     store = get_store(idem)
+    # The processes of a pool skip atexit.
+    worker_process_shutdown.connect(lambda **_: store.close_at_exit(), weak=False, dispatch_uid=f"idem-{id(store)}")
 
     def decorate(work: Callable[..., Any]) -> Callable[..., Any]:
         job = _Task(store, work, key, input, retry_on, transaction, options, blocks=True)
@@ -70,7 +74,7 @@ def once(
                 if not is_delivered:
                     raise
                 # retry() would use up max_retries while a dead worker's lease runs out.
-                seconds = int(job.route.values["lease"]) / 1000 / _RETURNS_PER_LEASE
+                seconds = min(int(job.route.values["lease"]) / 1000 / _RETURNS_PER_LEASE, _LONGEST_PAUSE_SECONDS)
                 task.signature_from_request(request, countdown=seconds, retries=request.retries).apply_async()
                 raise Ignore from None
 

@@ -102,8 +102,13 @@ class Instance:
         """Ends the thread after its current step."""
         self._is_running = False
 
-    def join(self, seconds: float | None) -> None:
-        self._thread.join(seconds)
+    def disown(self) -> None:
+        """Call it in a forked child. Under gevent the thread is a greenlet, which lives on there."""
+        self._loop.is_inherited = True
+        self.stop()
+
+    def join(self) -> None:
+        self._thread.join()
 
     def _run(self) -> None:
         failure = None
@@ -111,9 +116,11 @@ class Instance:
             while self._is_running:
                 due = self._step()
                 if self._is_running:
-                    self._loop.wait(due - time.monotonic(), self._commands.__len__)
+                    self._loop.wait(due - time.monotonic(), lambda: bool(self._commands))
         except Exception as error:
             failure = error
+        if self._loop.is_inherited:
+            threading.Event().wait()  # Python has forgotten this thread, and would report its end as an error.
         try:
             self._sockets.close()
             if self._connections:

@@ -20,7 +20,10 @@ class Loop:
     def __init__(self) -> None:
         self.news: list[bytes] = []
         """Messages for the engine's next step."""
-        self._selector = selectors.DefaultSelector()
+        self.is_inherited = False
+        """This is a forked child, which must leave the sockets to its parent."""
+        # epoll would go on reporting a socket that libpq has closed, while a forked child has it too.
+        self._selector: selectors.BaseSelector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
         self._watched: dict[int, int] = {}
         self._results: collections.deque[Callable[[], None]] = collections.deque()
         self._is_waiting = False
@@ -74,6 +77,8 @@ class Loop:
         self._is_waiting = True
         ready = self._selector.select(0 if self.news or self._results or has_work() else max(0, seconds))
         self._is_waiting = False
+        if self.is_inherited:
+            return
         for key, events in ready:
             key.data(events)
         while self._results:

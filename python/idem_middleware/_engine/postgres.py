@@ -2,7 +2,6 @@
 
 import os
 import socket
-import ssl
 from typing import Any
 
 import psycopg
@@ -12,7 +11,7 @@ from psycopg.pq.abc import PGconn, PGresult
 from .._wire import NONE, Reader, number, sized
 from .loop import READ, WRITE, Loop
 from .messages import In, Out
-from .tls import describe_fault, find_certifi
+from .tls import describe_fault, find_authorities
 
 ERROR, COMMAND, ROWS = map(number, range(3))
 REPORT = pq.DiagnosticField.SEVERITY_NONLOCALIZED, pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY
@@ -52,7 +51,7 @@ def add_authorities(options: dict[str, str]) -> None:
         options.setdefault("sslmode", "verify-full")
     elif has_own:
         return
-    path = ssl.get_default_verify_paths().cafile or find_certifi()
+    path = find_authorities()
     if path and options.get("sslmode") == "verify-full":
         options["sslrootcert"] = path
 
@@ -69,7 +68,8 @@ def explain_login(error: Exception) -> bytes:
     """The engine has already said which server it is."""
     if not isinstance(error, psycopg.Error):
         return describe_fault(error)
-    words = str(error).removeprefix("connection failed: ").removeprefix("connection is bad: ")
+    # psycopg 3.1 cuts the start off libpq's message.
+    words = (error.pgconn and error.pgconn.error_message.decode(errors="replace").strip()) or str(error)
     if words.startswith("connection to server"):
         words = words.partition(" failed: ")[2] or words
     return sized(b"") + sized(words.encode(errors="replace"))

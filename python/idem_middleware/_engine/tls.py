@@ -13,8 +13,11 @@ UNKNOWN_AUTHORITY = 2, 18, 19, 20, 21
 WRONG_NAME = 62, 64
 
 
-def find_certifi() -> str | None:
-    """On macOS, python.org's builds have no other authorities."""
+def find_authorities() -> str | None:
+    """Returns the file that Python trusts. Without any authorities, as in python.org's builds for macOS, that of certifi."""
+    paths = ssl.get_default_verify_paths()
+    if paths.cafile or paths.capath:
+        return paths.cafile
     spec = importlib.util.find_spec("certifi")
     path = os.path.join(os.path.dirname(spec.origin), "cacert.pem") if spec and spec.origin else ""
     return path if os.path.exists(path) else None
@@ -31,8 +34,8 @@ def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext
             context.load_verify_locations(ca)
         elif verifies:
             context.load_default_certs()
-            if certifi := find_certifi():
-                context.load_verify_locations(certifi)
+            if not ssl.get_default_verify_paths().cafile and (path := find_authorities()):
+                context.load_verify_locations(path)
     except OSError as error:
         raise ValueError(f"cannot use ca={ca}: {error.strerror}") from error
     try:
