@@ -1,0 +1,131 @@
+"""Forks, signals, exits and traps, on a store that outlives a process."""
+
+import collections
+import hashlib
+import multiprocessing
+import os
+import random
+import signal
+import subprocess
+import sys
+import threading
+import uuid
+
+from idem_middleware import IdemError, TryLater
+from tools import NAME, attempt, by_order, expect, list_codes, refuses, run_case, wait_until
+
+
+def check_forked_processes_run_each_job_once(idem):
+    ship = idem.once(NAME, key=by_order)(lambda order: str(uuid.uuid4()))
+    before, results = ship("before"), multiprocessing.SimpleQueue()
+
+    def work():
+        results.put([ship(order) for order in ("before", *range(50))])
+        idem.close()
+
+    children = [multiprocessing.get_context("fork").Process(target=work) for _ in range(3)]
+    for child in children:
+        child.start()
+    own = [before, *map(ship, range(50))]
+    expect([results.get() for _ in children], [own] * 3)
+    for child in children:
+        child.join()
+    expect((ship("after") == ship("after"), list_codes()), (True, []))
+
+
+def check_a_child_that_exits_within_a_job_leaves_it_to_its_parent(idem):
+    @idem.once(NAME, key=by_order)
+    def ship(order):
+        if os.fork() == 0:
+            signal.alarm(20)
+            sys.exit(7)
+        return os.waitstatus_to_exitcode(os.wait()[1])
+
+    expect([ship(1), ship(1), list_codes()], [7, 7, []])
+
+
+def check_an_exit_without_close_leaves_only_unfinished_work_in_doubt(idem):
+    program = f"""if True:
+        import asyncio, sys, tools
+        idem = tools.Idem(tools.STORE)
+        @idem.once({NAME!r}, key=tools.by_order)
+        async def ship(order):
+            return sys.exit(0) if order == "last" else "first"
+        async def main():
+            await asyncio.gather(*map(ship, range(50)))
+            await ship("last")
+        asyncio.run(main())"""
+    subprocess.run([sys.executable, "-c", program], check=True)
+    ship = idem.once(NAME, key=by_order, wait=0)(lambda order: "again")
+    expect([attempt(ship, order) for order in (*range(50), "last")], ["first"] * 50 + ["outcome-unknown"])
+
+
+def check_close_leaves_no_thread_or_descriptor(idem):
+    def count():
+        return threading.active_count(), len(os.listdir("/proc/self/fd"))
+
+    before = count()
+    for order in range(3):
+        idem.once(NAME, key=by_order)(by_order)(order)
+        idem.close()
+    wait_until(lambda: count() == before)
+
+
+def check_a_trap_refuses_jobs_and_the_next_one_opens_the_store_again(idem):
+    def run_out_of_memory(*_):
+        raise MemoryError
+
+    @idem.once(NAME, key=by_order)
+    def ship(order):
+        if order == "running":
+            hashlib.sha256 = run_out_of_memory
+            with refuses("store-unavailable", TryLater):
+                ship("refused")
+            hashlib.sha256 = sha256
+        return "shipped"
+
+    sha256 = hashlib.sha256
+    expect([attempt(ship, "running"), ship("refused")], ["outcome-unknown", "shipped"])
+    wait_until(lambda: list_codes() == ["stopped"])
+
+
+def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
+    class Interrupted(Exception):
+        pass
+
+    def interrupt(*_):
+        if is_armed:
+            raise Interrupted
+
+    @idem.once(NAME, key=by_order, wait="20s")
+    def ship(order):
+        runs[order] += 1
+        return order
+
+    runs, is_armed, count, chance = collections.Counter(), False, int(os.environ["JOBS"]), random.Random(os.environ["SEED"])
+    interruptions = 0
+    sys.unraisablehook = lambda unraisable: unraisable.exc_type is Interrupted or sys.__unraisablehook__(unraisable)
+    signal.signal(signal.SIGALRM, interrupt)
+    idem.ready()
+    for order in range(count):
+        try:
+            try:
+                is_armed = True
+                # Some signals come again, and meet the cleanup.
+                signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
+                expect(ship(order), order)
+            finally:
+                is_armed = False
+        except Interrupted:
+            interruptions += 1
+        signal.setitimer(signal.ITIMER_REAL, 0)
+    for order in range(count):
+        try:
+            expect(ship(order), order)
+        except IdemError as error:
+            assert error.code in ("outcome-unknown", "response-not-kept"), error
+    idem.close(20)
+    assert max(runs.values()) == 1 and interruptions > count / 10 and not {"stopped", "closed-early"} & set(list_codes()), list_codes()
+
+
+run_case(globals())

@@ -1,0 +1,93 @@
+"""An application of Celery. Its tasks count their runs in the broker."""
+
+import os
+import signal
+import time
+
+import redis
+from celery import Celery, shared_task
+
+from idem_middleware import Idem
+from idem_middleware.celery import once
+
+BROKER = os.environ["BROKER"]
+app = Celery("tasks", broker=BROKER, backend=BROKER)
+app.conf.update(
+    task_always_eager=os.environ["POOL"] == "eager",
+    task_acks_late=True,
+    task_reject_on_worker_lost=True,
+    worker_lost_wait=0.1,
+    broker_connection_retry_on_startup=True,
+)
+board = redis.Redis.from_url(BROKER)
+idem = Idem(os.environ["STORE"], lease="2s")
+
+
+def by_order(order):
+    return order
+
+
+def count_run(order):
+    return board.incr(f"runs:{order}")
+
+
+@app.task
+@once(idem)
+def by_id(order):
+    return count_run(order)
+
+
+@shared_task
+@once(idem, key=by_order)
+def ship(order, address="home"):
+    return count_run(order)
+
+
+@app.task
+@once(idem)
+def add(number, order):
+    return number + 10 * count_run(order)
+
+
+@app.task(max_retries=0)
+@once(idem, key=by_order)
+def hold(order):
+    runs = count_run(order)
+    board.blpop(f"gate:{order}")
+    return runs
+
+
+@app.task(bind=True)
+@once(idem, retry_on=ConnectionRefusedError)
+def retrying(task, order):
+    if count_run(order) < 3:
+        raise task.retry(exc=ConnectionRefusedError() if order == "refused" else TimeoutError(), countdown=0)
+    return task.request.retries
+
+
+@app.task(bind=True, autoretry_for=(OSError,), default_retry_delay=0)
+@once(idem, retry_on=ConnectionRefusedError)
+def retried(self, order):
+    if count_run(order) < 3:
+        raise ConnectionRefusedError if order == "auto-refused" else TimeoutError
+    return self.request.retries
+
+
+@app.task(soft_time_limit=1)
+@once(idem, key=by_order)
+def slow(order):
+    count_run(order)
+    time.sleep(60)
+
+
+@app.task
+@once(idem, key=by_order)
+def crash(order):
+    count_run(order)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+@app.task
+@once(Idem("memory:"))
+def in_memory():
+    return "ran"

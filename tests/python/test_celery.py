@@ -1,0 +1,33 @@
+"""Tasks of Celery, with real workers and Redis as their broker."""
+
+import os
+
+import pytest
+
+from harness.postgres import postgres
+from harness.python_jobs import both_versions, run_python
+from harness.redis import Redis
+
+pytestmark = pytest.mark.extra
+
+
+@pytest.fixture
+def broker():
+    server = Redis()
+    yield f"redis://127.0.0.1:{server.port}"
+    server.stop()
+
+
+@both_versions
+@pytest.mark.parametrize("pool, store", [("prefork", "redis"), ("threads", "redis"), ("eager", "memory")])
+def test_tasks_run_once(pool, uri, broker, versions):
+    run_python("-m", "with_celery", versions=versions, STORE=uri, BROKER=broker, POOL=pool)
+
+
+@pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=pytest.mark.sweep)])
+def test_400_jobs_leave_400_rows_under_kills(broker, key, versions):
+    name = "s" + key[:8]
+    postgres().need(name)
+    database = f"postgresql+psycopg://owner@127.0.0.1:{postgres().port}/postgres"
+    store, seed = f"{database}?schema={name}&timeout=10s", os.environ.get("IDEM_TEST_SEED", "1")
+    run_python("-m", "killed", versions=versions, STORE=store, BROKER=broker, POOL="prefork", DATABASE=database, TABLE=name, SEED=seed)
