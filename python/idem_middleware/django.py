@@ -71,9 +71,7 @@ def middleware(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequ
 
 
 def _find_user(request: Any) -> Name:
-    if not hasattr(request, "user"):
-        raise ImproperlyConfigured("idem: the request has no user: add AuthenticationMiddleware, or give idempotent() the option user")
-    user = request.user
+    user = getattr(request, "user", None)
     if user is None or not user.is_authenticated:
         return None
     if getattr(user, "pk", None) is None:

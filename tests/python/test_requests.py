@@ -1,18 +1,15 @@
-"""What each framework adds to the hosts' table: hang-ups, errors, bodies, streams, middleware, forms and transactions."""
+"""What each framework adds to the hosts' table: hang-ups, errors, bodies, streams, middleware and forms."""
 
 import gzip
 import hashlib
 import json
 import os
-import signal
 import uuid
 
 import pytest
 
 from harness.client import Http1, request
-from harness.idem import idem
 from harness.outcomes import describe
-from harness.postgres import postgres
 from harness.python_service import BLOCKING_FORMS, FORMS, PythonService
 from harness.wait import wait_until
 
@@ -121,7 +118,7 @@ def test_each_user_has_keys_of_their_own(service):
 
 def test_a_user_that_was_formatted_from_nothing_is_an_error(service, key):
     assert (service.post("/a", key, "acme:None").status, service.count()) == (500, 0)
-    wait_until(lambda: "the result of user()" in service.said())
+    wait_until(lambda: 'the scope contains "None"' in service.said())
 
 
 def test_a_clients_claim_never_reaches_the_handler(service, key):
@@ -178,7 +175,9 @@ def test_a_body_above_the_limit_is_refused(service, key):
     with service.send("/a", key, body=b"x" * 100, length=5000000) as client:
         if service.config["form"].startswith("django-asgi"):  # It reads every body first.
             client.send_raw(b"x" * 4999900)
-        assert (describe(client.read()), service.count()) == ("413 body-too-large", 0)
+        answer = client.read()
+    assert (answer.status, service.count()) == (413, 0)
+    assert b"max_body" in answer.body
 
 
 def test_half_an_upload_is_not_executed_and_leaves_the_key_free(service, key):

@@ -20,7 +20,6 @@ from .recording import ONLY_FOR_IDEM, Recording, Run
 from .visit import BodyTooLargeError, Head
 
 VISIT = "_idem_visit"
-_READING_METHODS = "GET", "HEAD", "OPTIONS"
 
 
 class DjangoVisit(BlockingVisit):
@@ -263,6 +262,10 @@ async def _record_despite_hang_up(visit: DjangoVisit, answering: Awaitable[Any])
         raise
 
 
+def _only_reads(request: HttpRequest) -> bool:
+    return request.method in ("GET", "HEAD", "OPTIONS") and "HTTP_IDEMPOTENCY_KEY" not in request.META
+
+
 def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callable[[], Store]) -> Callable[[HttpRequest], Any]:
     def arrive(request: HttpRequest) -> DjangoVisit:
         visit = DjangoVisit(find_store(), request)
@@ -271,14 +274,14 @@ def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callab
 
     def record(request: HttpRequest) -> Any:
         visit = arrive(request)
-        if isinstance(request, ASGIRequest) and request.method not in _READING_METHODS:
+        if isinstance(request, ASGIRequest) and not _only_reads(request):
             # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
             return async_to_sync(_record_despite_hang_up)(visit, sync_to_async(get_response)(request))
         return _record(visit, lambda: get_response(request))
 
     async def record_async(request: HttpRequest) -> Any:
         visit = arrive(request)
-        if request.method in _READING_METHODS:
+        if _only_reads(request):
             return (await _record_async(visit, get_response(request)))[0]
         return await _record_despite_hang_up(visit, get_response(request))
 

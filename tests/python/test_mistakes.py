@@ -1,0 +1,154 @@
+"""A wrong option or a misplaced guard is refused, with its cure. Its good neighbours work, under the frameworks' test clients."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from harness.python_package import find_package, find_python
+
+pytestmark = pytest.mark.extra
+
+WORKS = "201 201 replayed"
+RUNNER = """
+import json, sys, textwrap
+results = {}
+for case in json.loads(sys.argv[2]):
+    names = {"__name__": "__main__"}
+    try:
+        exec(sys.argv[1] + textwrap.dedent(case), names)
+        answers = [names["post"]("/a", headers={"Idempotency-Key": "1"}) for _ in range(2)]
+        results[case] = " ".join(str(each.status_code) + " replayed" * ("Idempotent-Replayed" in each.headers) for each in answers)
+    except Exception as error:
+        results[case] = f"{type(error).__name__}: {error}"
+print(json.dumps(results))
+"""
+
+FASTAPI = """
+from fastapi import APIRouter, Depends, FastAPI, Header, Response
+from fastapi.testclient import TestClient
+from idem_middleware import Idem
+from idem_middleware.fastapi import *
+from sqlalchemy import create_engine, orm
+app, idem, Session = FastAPI(), Idem("memory:"), orm.sessionmaker(create_engine("sqlite://"))
+user = lambda: 7
+def add(*guards, to=app, view=lambda: None): to.post("/a", status_code=201, dependencies=list(guards))(view)
+def post(*args, **kwargs): return TestClient(app).post(*args, **kwargs)
+"""
+FASTAPI_CASES = {
+    "add(idempotent(user=user)); install(app, idem)": WORKS,
+    "install(app, idem); inner = FastAPI(); add(idempotent(user=user), to=inner); app.mount('', inner)": WORKS,
+    "install(app, idem); add(idempotent(user=lambda: ('acme', 7), key=lambda: 'order'))": WORKS,
+    "install(app, idem); add(idempotent(user=user)); assert 'Idempotency-Key' in str(app.openapi())": WORKS,
+    "add(idempotent(user=user))": "call install(app, idem)",
+    "idempotent()": "give idempotent() the option user",
+    "idempotent(user=7)": "the option user must be a function",
+    "idempotent(user=user, scope=user)": "not both",
+    "idempotent(user=user, tll='1h')": 'no option "tll"',
+    "idempotent(user=user, ttl=60)": "the option ttl needs a unit",
+    "idempotent(contract='stripe-webhook')": "contract",
+    "idempotent(user=user)(lambda: None)": "no decorator in FastAPI",
+    "add(Depends(idempotent(user=user)))": "without Depends()",
+    "install(app, 'memory:')": "expected an Idem",
+    "install(app, idem); add(idempotent(user=lambda: object()))": "For an object, use its id",
+    "install(app, idem); add(idempotent(user=user), idempotent(user=user))": "two guards",
+    "install(app, idem); add(idempotent(user=user), view=lambda db=Depends(transaction): None)": "this route has no transaction",
+    "exactly_once(Idem('redis://127.0.0.1:1'), Session)": "needs a PostgreSQL store",
+    "install(app, idem); app.router.route_class = exactly_once(idem, Session); add()": "exactly_once() but no guard",
+    """
+    install(app, idem); app.router.route_class = exactly_once(idem, Session)
+    add(idempotent(user=user), view=lambda db=Depends(transaction): db.commit())""": "flush() instead of commit()",
+    """
+    from idem_middleware.starlette import idempotent
+    install(app, idem)
+    @idempotent(user=user)
+    @app.post("/a")
+    def view(): pass""": "below the route's decorator",
+}
+
+FLASK = """
+from flask import Blueprint, Flask
+from flask.views import MethodView
+from idem_middleware import Idem
+from idem_middleware.flask import *
+from sqlalchemy import orm
+app, idem, guard = Flask("app"), Idem("memory:"), idempotent(user=lambda: 7)
+app.testing = True
+view = lambda *_: ({}, 201)
+def post(*args, **kwargs): return app.test_client().post(*args, **kwargs)
+"""
+FLASK_CASES = {
+    "app.post('/a')(guard(view)); install(app, idem)": WORKS,
+    "install(app, idem); app.post('/a')(guard(guard(view)))": WORKS,
+    "install(app, idem); app.add_url_rule('/a', view_func=type('A', (MethodView,), {'post': guard(view)}).as_view('a'))": WORKS,
+    "app.post('/a')(guard(view))": "call install(app, idem)",
+    "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
+    "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",
+    "part = Blueprint('b', 'b'); guard(part.post('/a')(view)); install(app, idem); app.register_blueprint(part)": "below the route's decorator",
+    "guard(MethodView)": "decorate a method",
+    "idempotent(view)": "idempotent() takes 0 positional arguments",
+    "idempotent(user=view, transaction=True)": "such as db.session",
+    "idempotent(user=view, transaction=orm.sessionmaker())": "such as db.session",
+    """
+    install(app, Idem("redis://127.0.0.1:1"))
+    app.post("/a")(idempotent(user=view, transaction=orm.scoped_session(orm.sessionmaker()))(view))
+    raise AssertionError""": "needs a PostgreSQL store",
+}
+
+DJANGO = """
+import django, types
+from django.conf import settings
+if not settings.configured:
+    settings.configure(ALLOWED_HOSTS=["*"], SECRET_KEY="secret", INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"])
+    django.setup()
+from django.contrib.auth.models import User
+from django.http import HttpResponse
+from django.test import Client, RequestFactory, override_settings
+from django.urls import path
+from django.utils.decorators import method_decorator
+from idem_middleware.django import *
+from rest_framework.authentication import BaseAuthentication
+from rest_framework.decorators import api_view, authentication_classes
+from rest_framework.response import Response
+from rest_framework.views import APIView
+def configure(**values): override_settings(**values).enable()
+configure(IDEM={"store": "memory:"}, MIDDLEWARE=["idem_middleware.django.middleware"])
+def add(view): configure(ROOT_URLCONF=type("Urls", (), {"urlpatterns": [path("a", view)]}))
+class Login(BaseAuthentication):
+    def authenticate(self, request): return User(pk=7), None
+class Base(APIView):
+    authentication_classes = [Login]
+    def post(self, request): return Response({}, 201)
+view = lambda request: HttpResponse(status=201)
+def post(*args, **kwargs): return Client().post(*args, **kwargs)
+"""
+DJANGO_CASES = {
+    "add(type('A', (Base,), {'post': idempotent()(Base.post)}).as_view())": WORKS,
+    "add(type('A', (Base,), {'post': idempotent()(idempotent()(Base.post))}).as_view())": WORKS,
+    "add(method_decorator(idempotent(), name='post')(Base).as_view())": WORKS,
+    "add(api_view(['POST'])(authentication_classes([Login])(idempotent()(view))))": WORKS,
+    "add(idempotent()(view))": "400 400",
+    "idempotent()(api_view(['POST'])(view))": "below @api_view",
+    "add(method_decorator(idempotent(), name='dispatch')(Base).as_view())": "below @api_view",
+    "idempotent()(Base)": "decorate a method",
+    "configure(MIDDLEWARE=[]); idempotent()": "first in the setting MIDDLEWARE",
+    """
+    configure(MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware", "idem_middleware.django.middleware"])
+    add(idempotent()(view))""": "would lack the cookies",
+    "configure(IDEM='memory:'); idempotent()": 'add IDEM = {"store"',
+    "configure(IDEM={'store': 'memory:', 'lease': 'soon'}); idempotent()": "lease",
+    "configure(IDEM={'store': 'redis://127.0.0.1:1'}); idempotent(transaction=True)": "needs a PostgreSQL store",
+    "idempotent(transaction='other')": "an alias from the setting DATABASES",
+    "async def later(request): pass\nidempotent(transaction=True)(later)": "use def instead of async def",
+    "idempotent()(view)(RequestFactory().post('/a'))": "Client instead of RequestFactory",
+}
+
+
+@pytest.mark.parametrize("which", ["newest", "oldest"])
+@pytest.mark.parametrize(("setup", "cases"), [(FASTAPI, FASTAPI_CASES), (FLASK, FLASK_CASES), (DJANGO, DJANGO_CASES)], ids=["fastapi", "flask", "django"])
+def test_a_mistake_is_refused_with_its_cure(setup, cases, which):
+    command = [find_python(which), "-c", RUNNER, setup, json.dumps(list(cases))]
+    results = json.loads(subprocess.check_output(command, env={**os.environ, "PYTHONPATH": find_package()}, timeout=120))
+    wrong = [f"{case}\n  gives {results[case]}" for case, words in cases.items() if words not in results[case]]
+    assert not wrong, "\n".join(wrong)
