@@ -77,9 +77,10 @@ lint:
 	@scripts/lint
 
 bench:
-	@$(NEED) build wasm npm bench
-	@$(COMPILE) all node-files
+	@$(NEED) build wasm npm wheel bench
+	@$(COMPILE) all node-files python/engine.c
 	@node/pack $(BUILD)
+	@python/pack $(BUILD)
 	@bench/report.py $(BUILD) $(if $(QUICK),--quick) $(if $(ANY_NODE),--any-node) $(BASELINE:%=--baseline=%)
 
 bundle:

@@ -34,10 +34,14 @@ def checked_round(setup: Setup, keys: int, connections: int = CONNECTIONS) -> Ro
     return result
 
 
-def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path, kinds: list[Kind]) -> dict[Kind, Setup]:
+def use_one_processor(stack: contextlib.ExitStack) -> None:
     processors = os.sched_getaffinity(0)
     stack.callback(os.sched_setaffinity, 0, processors)
     os.sched_setaffinity(0, {max(processors)})
+
+
+def start(stack: contextlib.ExitStack, module: str, installed: pathlib.Path, kinds: list[Kind]) -> dict[Kind, Setup]:
+    use_one_processor(stack)
     setups = {kind: stack.enter_context(Setup(kind, module, installed)) for kind in kinds if not kind.location}
     return setups | {kind: stack.enter_context(Setup(kind, module, installed, api=setups[BARE])) for kind in kinds if kind.location}
 

@@ -16,6 +16,7 @@ import cost
 import latency
 import level
 import middleware
+import python
 import serve
 import setups
 import stores
@@ -23,7 +24,7 @@ import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("behaviour", "cost", "middleware", "latency", "stores", "level", "serve", "workers", "cluster", "parts")
+PARTS = ("behaviour", "cost", "middleware", "python", "latency", "stores", "level", "serve", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -72,6 +73,7 @@ def main() -> None:
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
         "middleware": lambda: {"Node at one connection": middleware.middleware_table(build, 1 if quick else cost.ROUNDS)},
+        "python": lambda: {"Python": python.python_table(build, 1 if quick else cost.ROUNDS)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
         "stores": lambda: {"Throughput": throughput_table(build, quick)},
         "level": lambda: {"Level 0.5": level.level_table(module, 1 if quick else 15)},

@@ -52,7 +52,7 @@ def start_on_postgres(server, start):
             database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "owner", "HOST": server.dir, "PORT": server.port}
         return start(form, server.uri("idem") + "&timeout=10s", options, database=database)
 
-    server.sql("TRUNCATE rows")
+    server.sql("TRUNCATE rows, idem.cells")
     return start_service
 
 
@@ -66,10 +66,9 @@ def test_work_is_committed_only_together_with_its_record(start_on_postgres, serv
     assert play(service, "status=201", "kept") == ["201", "201 replayed"]
     assert play(service, "raise", "raised") == ["500", "500"]
     assert play(service, "status=503", "failed") == ["503", "503"]
-    assert play(service, "status=429", "refused") == ["429", "429"]
+    assert play(service, "status=429&h=Idempotency-Outcome:not-executed", "refused") == ["429", "429"]
     assert server.sql("SELECT key FROM rows").split() == ["kept"]
     assert service.count() == 7
-    server.sql("TRUNCATE idem.cells")
 
 
 @pytest.mark.parametrize("form", ["fastapi", "django", "flask"])

@@ -12,10 +12,11 @@ pytestmark = pytest.mark.extra
 
 WORKS = "201 201 replayed"
 RUNNER = """
-import json, sys, textwrap
+import gc, json, sys, textwrap
 results = {}
 for case in json.loads(sys.argv[2]):
     names = {"__name__": "__main__"}
+    gc.collect()  # Idem checks each application that exists.
     try:
         exec(sys.argv[1] + textwrap.dedent(case), names)
         answers = [names["post"]("/a", headers={"Idempotency-Key": "1"}) for _ in range(2)]
@@ -75,7 +76,7 @@ from idem_middleware.flask import *
 from sqlalchemy import orm
 app, idem, guard = Flask("app"), Idem("memory:"), idempotent(user=lambda: 7)
 app.testing = True
-view = lambda *_: ({}, 201)
+view, user = (lambda *_: ({}, 201)), (lambda: 7)
 def post(*args, **kwargs): return app.test_client().post(*args, **kwargs)
 """
 FLASK_CASES = {
@@ -92,7 +93,7 @@ FLASK_CASES = {
     "idempotent(user=view, transaction=orm.sessionmaker())": "such as db.session",
     """
     install(app, Idem("redis://127.0.0.1:1"))
-    app.post("/a")(idempotent(user=view, transaction=orm.scoped_session(orm.sessionmaker()))(view))
+    app.post("/a")(idempotent(user=user, transaction=orm.scoped_session(orm.sessionmaker()))(view))
     raise AssertionError""": "needs a PostgreSQL store",
 }
 

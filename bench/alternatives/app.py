@@ -1,0 +1,53 @@
+"""The API of bench/python.py.
+
+Usage: app.py LIBRARY PORT REDIS_SOCKET
+"""
+
+import sys
+import uuid
+
+import uvicorn
+from fastapi import Depends, FastAPI, Request
+from pydantic import BaseModel
+
+library, port, redis_socket = sys.argv[1:]
+app = FastAPI()
+executions = 0
+
+
+class Charge(BaseModel):
+    amount: int
+    currency: str
+
+
+async def log_in(request: Request) -> str:
+    return request.headers["authorization"].removeprefix("Bearer ")
+
+
+dependency = Depends(log_in)
+if library == "idem":
+    from idem_middleware import Idem
+    from idem_middleware.fastapi import idempotent, install
+
+    install(app, Idem(f"unix:{redis_socket}"))
+    dependency = idempotent(user=log_in)
+elif library == "idemkit":
+    from idemkit import HttpConfig, IdempotencyMiddleware, RedisBackend
+
+    config = HttpConfig(scope=lambda request: request.headers.get("authorization"))
+    app.add_middleware(IdempotencyMiddleware, backend=RedisBackend.from_url(f"unix://{redis_socket}", max_connections=1000), config=config)
+
+
+@app.post("/charges", status_code=201, dependencies=[dependency])
+async def charge(body: Charge) -> dict[str, object]:
+    global executions
+    executions += 1
+    return {"id": uuid.uuid4().hex, "amount": body.amount}
+
+
+@app.get("/executions")
+async def count() -> int:
+    return executions
+
+
+uvicorn.run(app, port=int(port), log_level="warning")
