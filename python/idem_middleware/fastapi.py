@@ -1,7 +1,7 @@
 """Guards the routes of FastAPI."""
 
 import inspect
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from fastapi import BackgroundTasks, Depends, Header, Request, Response, params
@@ -48,7 +48,7 @@ def idempotent(
     """
     guard = Guard(options, user, scope, key, ask, blocks=False)
 
-    async def run_once(request: HTTPConnection, background: BackgroundTasks, **values: object) -> AsyncIterator[None]:
+    async def run_once(request: HTTPConnection, background: BackgroundTasks, **values: object) -> None:
         async def call(function: Callable[..., Any]) -> object:
             if function is guard.ask:
                 return await call_anyhow(function, request)
@@ -57,15 +57,8 @@ def idempotent(
         visit = find_visit(request) if request.scope["type"] == "http" else None
         if visit and _enter(visit, guard, has_transaction=hasattr(request.state, _SESSION)):
             await visit.claim(guard, request, call)
-        if not visit or not visit.run:
-            yield
-            return
-        background.tasks.insert(0, BackgroundTask(_postpone, background, visit))
-        try:
-            yield
-        except Exception as error:
-            visit.run.error = error
-            raise
+            if visit.run:
+                background.tasks.insert(0, BackgroundTask(_postpone, background, visit))
 
     # FastAPI reads from the signature what to call first, and what to show in OpenAPI.
     extra: dict[str, object] = {name: Depends(function) for name, function in (("caller", guard.find_caller), ("key", key)) if function}
@@ -88,7 +81,7 @@ def _enter(visit: AsgiVisit, guard: Guard, has_transaction: bool) -> bool:
 async def _postpone(background: BackgroundTasks, visit: AsgiVisit) -> None:
     """Is the first background task. The others would delay the response, which waits until the dependencies have ended."""
     visit.later_tasks += background.tasks[1:]
-    del background.tasks[1:]
+    background.tasks.clear()
 
 
 def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:

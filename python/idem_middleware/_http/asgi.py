@@ -3,6 +3,7 @@
 import asyncio
 import collections
 import inspect
+import sys
 import traceback
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -292,6 +293,22 @@ class AsgiVisit(Visit):
             await self._send_answer(Answer(recording.status, recording.list_client_fields(reply.fields), body))
         else:
             await self._send_answer(read_answer(self.route, reply))
+
+
+class ErrorWatch:
+    """It is the innermost middleware. Starlette sends the response for an exception while it still handles that."""
+
+    def __init__(self, app: ASGIApp) -> None:
+        self.app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        def watch(message: Message) -> Awaitable[None]:
+            if message.get("status", 0) >= 400 and visit.run:
+                visit.run.error = visit.run.error or sys.exc_info()[1]
+            return send(message)
+
+        visit: Any = scope.get(VISIT)
+        await self.app(scope, receive, watch if visit else send)
 
 
 class Recorder:

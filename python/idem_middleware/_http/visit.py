@@ -153,4 +153,5 @@ class Visit(abc.ABC):
     def abandon(self) -> None:
         """Ends it after an interruption. It does nothing after the last reply."""
         if self._exchange:
+            self._exchange.watch_time(None)  # That function refers to us.
             self._exchange.abandon()
