@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import copy
 import http.cookies
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
@@ -267,22 +267,25 @@ def _only_reads(request: HttpRequest) -> bool:
 
 
 def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callable[[], Store]) -> Callable[[HttpRequest], Any]:
-    def arrive(request: HttpRequest) -> DjangoVisit:
-        visit = DjangoVisit(find_store(), request)
-        setattr(request, VISIT, visit)
-        return visit
+    @contextlib.contextmanager
+    def arrive(request: HttpRequest) -> Iterator[DjangoVisit]:
+        visit = vars(request)[VISIT] = DjangoVisit(find_store(), request)
+        try:
+            yield visit
+        finally:
+            vars(request).pop(VISIT, None)  # The cycle would keep the body in memory.
 
     def record(request: HttpRequest) -> Any:
-        visit = arrive(request)
-        if isinstance(request, ASGIRequest) and not _only_reads(request):
-            # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
-            return async_to_sync(_record_despite_hang_up)(visit, sync_to_async(get_response)(request))
-        return _record(visit, lambda: get_response(request))
+        with arrive(request) as visit:
+            if isinstance(request, ASGIRequest) and not _only_reads(request):
+                # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
+                return async_to_sync(_record_despite_hang_up)(visit, sync_to_async(get_response)(request))
+            return _record(visit, lambda: get_response(request))
 
     async def record_async(request: HttpRequest) -> Any:
-        visit = arrive(request)
-        if _only_reads(request):
-            return (await _record_async(visit, get_response(request)))[0]
-        return await _record_despite_hang_up(visit, get_response(request))
+        with arrive(request) as visit:
+            if _only_reads(request):
+                return (await _record_async(visit, get_response(request)))[0]
+            return await _record_despite_hang_up(visit, get_response(request))
 
     return record_async if iscoroutinefunction(get_response) else record
