@@ -42,7 +42,9 @@ class Route:
             raise TypeError(f"idem: {fault}")
         self.encoded = number(next(_numbers) & 0xFFFF_FFFF) + sized(result.read_bytes())
         self.values = values = {name.decode(): value.decode() for name, value in result.read_fields()}
-        self.methods = {result.read_text(): Method(result.read_number() != 0, result.read_number() != 0) for _ in range(result.read_number())}
+        self.methods = {
+            result.read_text(): Method(result.read_number() != 0, result.read_number() != 0) for _ in range(result.read_number())
+        }
         counting = [(result.read_bytes(), result.read_number()) for _ in range(result.read_number())]
         silences = (dict(layers[layer])[name] for name, layer in counting if name == b"silence")
         self.silenced = frozenset(b" ".join(silences).decode().split())

@@ -30,7 +30,9 @@ def _encode_part(what: str, part: object) -> bytes:
         return TEXT + sized(str(part).encode())
     if isinstance(part, int) and not isinstance(part, bool):
         return TEXT + sized(b"%d" % part)
-    raise TypeError(f"idem: {what} must be a str, an int, a UUID or a tuple of those, not {type(part).__name__}. For an object, use its id.")
+    raise TypeError(
+        f"idem: {what} must be a str, an int, a UUID or a tuple of those, not {type(part).__name__}. For an object, use its id."
+    )
 
 
 def encode_name(what: str, name: object) -> bytes:

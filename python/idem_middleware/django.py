@@ -102,8 +102,13 @@ def _find_request(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, D
 
 
 def idempotent(
-    *, user: Callable[[Any], object] | None = None, scope: Callable[[Any], object] | None = None, key: Callable[[Any], object] | None = None,
-    ask: Callable[[Any], object] | None = None, transaction: bool | str = False, **options: "Unpack[GuardOptions]",
+    *,
+    user: Callable[[Any], object] | None = None,
+    scope: Callable[[Any], object] | None = None,
+    key: Callable[[Any], object] | None = None,
+    ask: Callable[[Any], object] | None = None,
+    transaction: bool | str = False,
+    **options: "Unpack[GuardOptions]",
 ) -> Callable[[View], View]:
     """Runs a view, or a method such as post(), once for each Idempotency-Key. It goes below the decorators of the login.
 
@@ -158,7 +163,7 @@ def idempotent(
 
 
 def _wrap_transaction(view: Callable[..., Any], using: str, request: Any, visit: DjangoVisit) -> Callable[..., Any]:
-    commit = Commit(visit.run and visit.run.verdict)
+    commit = Commit(visit.verdict)
     if commit.claim:
         return exactly_once(using=using, schema=commit.schema)(view)
 

@@ -36,8 +36,12 @@ class _GuardDependency(params.Depends):
 
 
 def idempotent(
-    *, user: Callable[..., Any] | None = None, scope: Callable[..., Any] | None = None, key: Callable[..., Any] | None = None,
-    ask: Callable[[Request], object] | None = None, **options: "Unpack[GuardOptions]",
+    *,
+    user: Callable[..., Any] | None = None,
+    scope: Callable[..., Any] | None = None,
+    key: Callable[..., Any] | None = None,
+    ask: Callable[[Request], object] | None = None,
+    **options: "Unpack[GuardOptions]",
 ) -> params.Depends:
     """Returns the dependency that runs a route once for each Idempotency-Key. A replay skips the dependencies after it.
 
@@ -99,7 +103,9 @@ def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:
         visit = find_visit(request)
         if not visit.has_transaction and request.method not in ("GET", "HEAD", "OPTIONS"):
             raise TypeError("idem: this route has exactly_once() but no guard: add dependencies=[idempotent(...)] to its router")
-        Commit(visit.run and visit.run.verdict).conclude_response(session, guard, request.headers, response.status_code, response.headers, body)
+        Commit(visit.verdict).conclude_response(
+            session, guard, request.headers, response.status_code, response.headers, body
+        )
 
     return make_route_class(sessions, PlainGuard if store.is_memory else AlchemyGuard, conclude)
 

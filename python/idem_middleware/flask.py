@@ -64,8 +64,13 @@ def _check_views(views: list[Any], store: Store) -> None:
 
 
 def idempotent(
-    *, user: Callable[[], Name] | None = None, scope: Callable[[], Name] | None = None, key: Callable[[], Name] | None = None,
-    ask: Callable[[], object] | None = None, transaction: Any = None, **options: "Unpack[GuardOptions]",
+    *,
+    user: Callable[[], Name] | None = None,
+    scope: Callable[[], Name] | None = None,
+    key: Callable[[], Name] | None = None,
+    ask: Callable[[], object] | None = None,
+    transaction: Any = None,
+    **options: "Unpack[GuardOptions]",
 ) -> Callable[[View], View]:
     """Runs a view once for each Idempotency-Key. It goes below the decorators of the route and the login.
 
@@ -114,7 +119,7 @@ def idempotent(
 
 
 def _run_transaction(call_view: Callable[[], Any], session: Any, visit: "_Visit") -> Response:
-    commit = Commit(visit.run and visit.run.verdict)
+    commit = Commit(visit.verdict)
     if commit.claim:
         return cast("Response", exactly_once(lambda: session, schema=commit.schema)(call_view)())
     guard = commit.watch(session)
@@ -144,7 +149,9 @@ class _Visit(BlockingVisit):
         target = environ.get("RAW_URI") or environ.get("REQUEST_URI")
         if not target:
             query = environ.get("QUERY_STRING")
-            target = urllib.parse.quote(encode(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", ""))) + (f"?{query}" if query else "")
+            target = urllib.parse.quote(encode(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", ""))) + (
+                f"?{query}" if query else ""
+            )
         fields = list_request_fields(environ, self.store.route.key_header)
         return Head(encode(target), fields, encode(environ.get("REMOTE_ADDR") or ""), environ["wsgi.url_scheme"] == "https")
 
@@ -224,5 +231,7 @@ def _record_response(run: Run, head: Answer, body: Iterable[bytes], start: Calla
     recording.respond()
     reply = run.exchange.wait()
     is_released = reply.kind == Kind.RELEASE
-    answer = head._replace(fields=recording.list_client_fields(reply.fields), body=content) if is_released else read_answer(run.route, reply)
+    answer = (
+        head._replace(fields=recording.list_client_fields(reply.fields), body=content) if is_released else read_answer(run.route, reply)
+    )
     return ClosingIterator(start(answer), close)  # So call_on_close() follows the response.

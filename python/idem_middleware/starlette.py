@@ -51,8 +51,12 @@ async def _send_placeholder(_: Request, error: Any) -> Response:
 
 
 def idempotent(
-    *, user: Callable[[Request], object] | None = None, scope: Callable[[Request], object] | None = None,
-    key: Callable[[Request], object] | None = None, ask: Callable[[Request], object] | None = None, **options: "Unpack[GuardOptions]",
+    *,
+    user: Callable[[Request], object] | None = None,
+    scope: Callable[[Request], object] | None = None,
+    key: Callable[[Request], object] | None = None,
+    ask: Callable[[Request], object] | None = None,
+    **options: "Unpack[GuardOptions]",
 ) -> Callable[[Callable[..., Any]], Callable[..., Awaitable[Response]]]:
     """Runs an endpoint, or a method such as post(), once for each Idempotency-Key. It goes below @requires.
 
@@ -74,7 +78,9 @@ def idempotent(
         @functools.wraps(endpoint)
         async def guarded(*args: Any, **kwargs: Any) -> Response:
             if kwargs or not args or not isinstance(request := args[-1], Request):
-                raise TypeError("idem: this decorator is for Starlette. In FastAPI, use dependencies=[idempotent()] from idem_middleware.fastapi.")
+                raise TypeError(
+                    "idem: this decorator is for Starlette. In FastAPI, use dependencies=[idempotent()] from idem_middleware.fastapi."
+                )
             visit = find_visit(request)
             if not visit.is_guarded and visit.enter(guard, has_transaction=False):  # Otherwise an outer guard covers it.
                 try:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
-from django.http import FileResponse, HttpRequest, HttpResponse
+from django.http import FileResponse, HttpRequest
 from django.http.response import HttpResponseBase
 
 from ._database import CLAIM_HEADER, STREAMED, UsageError, confirm, finish, require
@@ -37,7 +37,7 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
             raise TypeError(f"exactly_once() cannot decorate the class {view.__name__}: decorate its method, such as post()")
 
         @functools.wraps(view)
-        def guarded(*args: Any, **kwargs: Any) -> HttpResponse:
+        def guarded(*args: Any, **kwargs: Any) -> Any:
             request = _find_request(*args[:2], kwargs.get("request"))
             db = connections[using]
             if any(isinstance(wrapper, _Watch) for wrapper in db.execute_wrappers):  # as in super().post(): the outer view records

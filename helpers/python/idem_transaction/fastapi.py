@@ -18,7 +18,7 @@ from ._database import CLAIM_HEADER, STREAMED, UsageError, conclude, require
 from ._guard import AlchemyGuard
 from ._outcome import rolls_back
 
-_admissions = RunVar("idem_admissions")  # for each pool, a Semaphore
+_admissions: "RunVar[WeakKeyDictionary[Any, Semaphore]]" = RunVar("idem_admissions")  # for each pool, a Semaphore
 
 
 def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[APIRoute]:
@@ -98,7 +98,7 @@ async def _body(response: Response) -> bytes:
         return await to_thread.run_sync(pathlib.Path(response.path).read_bytes, limiter=CapacityLimiter(1))
     if not hasattr(response, "body"):
         raise UsageError(STREAMED)
-    return response.body
+    return bytes(response.body)
 
 
 def _conclude(session: Any, guard: AlchemyGuard, request: Request, response: Response, body: bytes, schema: str) -> None:

@@ -31,7 +31,9 @@ def decode_fields(fields: Fields) -> list[tuple[str, str]]:
 def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields:
     fields = []
     for variable, text in environ.items():
-        is_field = variable.startswith("HTTP_") or (variable in ("CONTENT_TYPE", "CONTENT_LENGTH") and text and f"HTTP_{variable}" not in environ)
+        is_field = variable.startswith("HTTP_") or (
+            variable in ("CONTENT_TYPE", "CONTENT_LENGTH") and text and f"HTTP_{variable}" not in environ
+        )
         if is_field and isinstance(text, str):
             name, value = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower(), encode(text)
             # The server has joined the lines of a header with commas. The driver notices that only if they are equal.

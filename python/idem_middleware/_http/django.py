@@ -42,7 +42,9 @@ class DjangoVisit(BlockingVisit):
         if raw_path := getattr(request, "scope", {}).get("raw_path"):
             query = request.scope.get("query_string")
             target = raw_path + b"?" + query if query else raw_path
-        return Head(target, list_request_fields(meta, self.store.route.key_header), encode(meta.get("REMOTE_ADDR") or ""), request.is_secure())
+        return Head(
+            target, list_request_fields(meta, self.store.route.key_header), encode(meta.get("REMOTE_ADDR") or ""), request.is_secure()
+        )
 
     def read_body(self, limit: int) -> bytes:
         if self._tap:

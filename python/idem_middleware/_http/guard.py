@@ -25,14 +25,24 @@ class Guard:
     wants_visitor_cookie: ClassVar[bool] = False
 
     def __init__(
-        self, options: Mapping[str, object], user: Option, scope: Option, key: Option, ask: Option, *, blocks: bool, default_user: Option = None
+        self,
+        options: Mapping[str, object],
+        user: Option,
+        scope: Option,
+        key: Option,
+        ask: Option,
+        *,
+        blocks: bool,
+        default_user: Option = None,
     ) -> None:
         for name, function in {"user": user, "scope": scope, "key": key, "ask": ask}.items():
             if function is not None and not callable(function):
                 raise TypeError(f"idem: the option {name} must be a function, not {type(function).__name__}")
         if user and scope:
             raise TypeError("idem: give user or scope, not both. Either may return a tuple, such as (tenant, user).")
-        self._layer = make_layer(options, GuardOptions) + [(name, b"on") for name, given in ((b"computed_key", key), (b"ask", ask)) if given]
+        self._layer = make_layer(options, GuardOptions) + [
+            (name, b"on") for name, given in ((b"computed_key", key), (b"ask", ask)) if given
+        ]
         # The option ignore needs JSON, which the store's options may still choose.
         route = Route(FOR_REQUESTS, "", [RECOMMENDED, [(b"fingerprint_body", b"json")] * ("ignore" in options), self._layer])
         needs_scope, is_for_forms = (route.values[name] == "on" for name in ("needs_scope", "double_submit"))

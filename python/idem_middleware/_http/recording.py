@@ -19,8 +19,8 @@ _PROGRESS_PER_TIMEOUT: Final = 100
 class Run:
     """One execution of a handler, and what its guard has seen of it."""
 
-    def __init__(self, route: Route, exchange: Exchange, verdict: Reply | None = None, *, has_plain_transaction: bool = False) -> None:
-        self.route, self.exchange, self.verdict = route, exchange, verdict
+    def __init__(self, route: Route, exchange: Exchange, *, has_plain_transaction: bool = False) -> None:
+        self.route, self.exchange = route, exchange
         self.error: BaseException | None = None
         self.has_succeeded = False
         """So the error of an outer layer does not say that nothing was done."""

@@ -45,6 +45,8 @@ class Visit(abc.ABC):
         self.store, self.method = store, method
         self.is_guarded = False
         self.has_transaction = False
+        self.verdict: Reply | None = None
+        """EXECUTE, if it has a run."""
         self.run: Run | None = None
         self.answer: Answer | None = None
         self._exchange: Exchange | None = None
@@ -112,7 +114,8 @@ class Visit(abc.ABC):
 
     def take_verdict(self, exchange: Exchange, verdict: Reply) -> None:
         if verdict.kind == Kind.EXECUTE:
-            self.run = Run(self.route, exchange, verdict, has_plain_transaction=self.has_transaction and self.store.is_memory)
+            self.verdict = verdict
+            self.run = Run(self.route, exchange, has_plain_transaction=self.has_transaction and self.store.is_memory)
         elif verdict.kind == Kind.PASS:
             self._is_keyless = verdict.reason == b"keyless"
         elif verdict.code == b"name-invalid":
@@ -122,7 +125,7 @@ class Visit(abc.ABC):
 
     def start_handler(self) -> Fields:
         """Returns its HANDLER_FIELDS. From now on, only its response can release the key."""
-        if not self.run or not (verdict := self.run.verdict):
+        if not self.run or not (verdict := self.verdict):
             return []
         self.run.exchange.has_started = True
         values = b"%d" % verdict.attempt, verdict.body, verdict.reason
