@@ -15,7 +15,7 @@ from harness.embedded import Service
 from harness.idem import Store, uri
 from harness.languages import LANGUAGES, find_language, list_forms
 from harness.outcomes import describe
-from harness.python_service import BLOCKING_FORMS, FORMS as PYTHON_FORMS
+from harness.python_service import BLOCKING_FORMS, FORMS as PYTHON_FORMS, PythonService
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
 from harness.wait import wait_until
@@ -429,6 +429,21 @@ def test_the_node_package_keeps_a_logged_in_caller_from_a_client_that_sends_its_
     client = [*user, ("Authorization", "1")]
     assert request(both.adapter, "/a", key, headers=user if settings else client).status == 201
     assert describe(request(both.module, "/a", key, headers=client)).endswith(answer)
+
+
+@pytest.mark.server_only
+@pytest.mark.extra
+def test_a_gateway_node_and_python_share_a_users_records_of_any_length(hosts, tmp_path):
+    all_hosts = hosts("idempotency_scope $http_x_api_key verified;", form="express5", scope="(req) => ({ verified: req.get('X-Api-Key') })")
+    python = PythonService(tmp_path, "fastapi", all_hosts.adapter.config["uri"], caller="user").start()
+    user = [("X-Api-Key", "7"), ("Authorization", "7")]
+    try:
+        for order, length in itertools.product(itertools.permutations((all_hosts.module, all_hosts.adapter, python)), (0, 55, 64, 70000)):
+            key, body = str(uuid.uuid4()), b"x" * length
+            first, *retries = (request(host, f"/a?len={length}&status=201", key, body=body, headers=user) for host in order)
+            assert [(retry.replayed, retry.body) for retry in retries] == [(True, first.body)] * 2
+    finally:
+        python.stop()
 
 
 @SHARED
