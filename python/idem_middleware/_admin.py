@@ -13,13 +13,14 @@ from ._errors import IdemError, TryLater, make_error
 from ._exchange import Exchange
 from ._store import Store
 from ._warnings import warn
-from ._wire import Command, Kind, frame, number, sized
+from ._wire import Kind, frame, number, sized
 
 
 def request(store: Store, method: str, path: str, query: Mapping[str, object] | None = None, etag: str = "", body: object = None) -> Any:
     texts = method, path, urllib.parse.urlencode({name: value for name, value in (query or {}).items() if value is not None}), etag
     exchange = Exchange(store.connect(), store.route)
-    exchange.queue(Command.ADMIN, b"".join(sized(text.encode() + b"\0") for text in texts) + (b"" if body is None else json.dumps(body).encode()))
+    head = b"".join(sized(text.encode() + b"\0") for text in texts)
+    exchange.begin_admin(head if body is None else head + json.dumps(body).encode())
     reply = exchange.wait()
     if reply.kind == Kind.FAIL:
         raise IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.")

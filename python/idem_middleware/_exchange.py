@@ -20,11 +20,18 @@ class Exchange:
         self._inbox = Inbox(route)
         self._expects_reply = False
         self._number = channel.choose_number()
-        channel.add(self._number, self._inbox)
 
     def begin(self, identity: Identity, body: bytes, unpacked: bytes | None = None) -> None:
         """A wait must follow."""
-        for message in self._inbox.route.make_beginning(self._number, identity, body, unpacked):
+        self._open(self._inbox.route.make_beginning(self._number, identity, body, unpacked))
+
+    def begin_admin(self, request: bytes) -> None:
+        """A wait must follow."""
+        self._open([frame(Command.ADMIN, self._number, request)])
+
+    def _open(self, messages: list[bytes]) -> None:
+        self._channel.add(self._number, self._inbox)
+        for message in messages:
             self._channel.queue(message)
         self._expects_reply = True
 

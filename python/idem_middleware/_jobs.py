@@ -22,6 +22,7 @@ SESSION = "db"
 RECEIVERS = "self", "cls"
 # Python cannot interrupt a function, and a queue has time limits of its own.
 LONGEST_TIMEOUT = "1d"
+IDLE_RETRY_ON = 'The option "retry_on" has no effect, because a job with a transaction runs again after every error. Remove it.'
 
 
 class Call(NamedTuple):
@@ -55,7 +56,8 @@ def _check_work(work: object) -> None:
 
 
 def _check_errors(retry_on: object) -> None:
-    if not all(isinstance(each, type) and issubclass(each, BaseException) for each in (retry_on if isinstance(retry_on, tuple) else (retry_on,))):
+    classes = retry_on if isinstance(retry_on, tuple) else (retry_on,)
+    if not all(isinstance(each, type) and issubclass(each, BaseException) for each in classes):
         raise TypeError("idem: the option retry_on must be a class of exceptions, or a tuple of those")
 
 
@@ -78,7 +80,7 @@ class Job:
         layer = make_layer({"timeout": LONGEST_TIMEOUT, **options}, CommonOptions)
         self.route = store.make_route(FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction)
         if retry_on and transaction:
-            warn(self.route, "option-ignored", 'The option "retry_on" has no effect, because a job with a transaction runs again after every error. Remove it.')
+            warn(self.route, "option-ignored", IDLE_RETRY_ON)
 
     def _check_transaction(self, transaction: object) -> None:
         if self._sessions:
@@ -123,7 +125,7 @@ class Job:
     def _call_work(self, call: Call, session: object = None) -> Any:
         arguments = call.arguments
         if session is not None:
-            arguments = inspect.BoundArguments(self._work_signature, {**arguments.arguments, SESSION: session})  # type: ignore[arg-type]
+            arguments = inspect.BoundArguments(self._work_signature, {**arguments.arguments, SESSION: session})
         return self._work(*arguments.args, **arguments.kwargs)
 
     def _keep(self, result: object) -> Value | None:

@@ -90,33 +90,35 @@ def check_a_trap_refuses_jobs_and_the_next_one_opens_the_store_again(idem):
 
 
 def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
-    class Interrupted(Exception):
+    class SignalError(Exception):
         pass
 
     def interrupt(*_):
-        if is_armed:
-            raise Interrupted
+        nonlocal signals_left
+        if signals_left > 0:
+            signals_left -= 1
+            raise SignalError
 
     @idem.once(NAME, key=by_order, wait="20s")
     def ship(order):
         runs[order] += 1
         return order
 
-    runs, is_armed, count, chance = collections.Counter(), False, int(os.environ["JOBS"]), random.Random(os.environ["SEED"])
-    interruptions = 0
-    sys.unraisablehook = lambda unraisable: unraisable.exc_type is Interrupted or sys.__unraisablehook__(unraisable)
+    runs, signals_left, count, chance = collections.Counter(), 0, int(os.environ["JOBS"]), random.Random(os.environ["SEED"])
+    interruptions, ignored = 0, []
+    sys.unraisablehook = ignored.append
     signal.signal(signal.SIGALRM, interrupt)
     idem.ready()
     for order in range(count):
         try:
             try:
-                is_armed = True
-                # Some signals come again, and meet the cleanup.
+                signals_left = 2
+                # Some signals come twice, and the second meets the cleanup.
                 signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
                 expect(ship(order), order)
             finally:
-                is_armed = False
-        except Interrupted:
+                signals_left = 0
+        except SignalError:
             interruptions += 1
         signal.setitimer(signal.ITIMER_REAL, 0)
     for order in range(count):
@@ -125,6 +127,7 @@ def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
         except IdemError as error:
             assert error.code in ("outcome-unknown", "response-not-kept"), error
     idem.close(20)
+    assert all(each.exc_type is SignalError for each in ignored)
     assert max(runs.values()) == 1 and interruptions > count / 10 and not {"stopped", "closed-early"} & set(list_codes()), list_codes()
 
 
