@@ -82,7 +82,9 @@ def make_printable(text: str) -> str:
 
 def format_key(key: dict[str, Any]) -> str:
     members = {**{name: value for name, value in key.items() if name != "response"}, **key.get("response", {})}
-    return "\n".join(f"{name:15}{make_printable(value if isinstance(value, str) else json.dumps(value))}" for name, value in members.items())
+    return "\n".join(
+        f"{name:15}{make_printable(value if isinstance(value, str) else json.dumps(value))}" for name, value in members.items()
+    )
 
 
 def print_row(key_id: str, state: str, age: str, cause: str, label: str) -> None:
@@ -139,7 +141,9 @@ def read_response(path: str) -> tuple[int, list[tuple[str, str]], str]:
 def read_record(given: argparse.Namespace) -> dict[str, object] | None:
     if given.retry:
         return None
-    status, headers, body = (*describe_record(False), read_json(given.result)[0]) if given.response is None else read_response(given.response)
+    status, headers, body = (
+        (*describe_record(False), read_json(given.result)[0]) if given.response is None else read_response(given.response)
+    )
     return {"status": status, "headers": headers, "body_base64": base64.b64encode(body.encode()).decode()}
 
 
@@ -203,7 +207,12 @@ def init(store: Store, uri: str, given: argparse.Namespace) -> None:
 
 
 def run(given: argparse.Namespace) -> None:
-    uri = given.store or getattr(given, "uri", None) or os.environ.get("IDEM_STORE_URI") or ("postgres://" if getattr(given, "print", False) else "")
+    uri = (
+        given.store
+        or getattr(given, "uri", None)
+        or os.environ.get("IDEM_STORE_URI")
+        or ("postgres://" if getattr(given, "print", False) else "")
+    )
     if not uri:
         raise ValueError("name the store with --store URI, or in IDEM_STORE_URI")
     if uri.startswith("memory:"):

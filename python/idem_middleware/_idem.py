@@ -28,19 +28,37 @@ class Idem:
 
     @overload
     def once(
-        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
-        transaction: Literal[True] | None = None, **options: "Unpack[CommonOptions]",
+        self,
+        name: str,
+        *,
+        key: Callable[..., Name],
+        input: Callable[..., object] | None = None,
+        retry_on: Errors = (),
+        transaction: Literal[True] | None = None,
+        **options: "Unpack[CommonOptions]",
     ) -> Callable[[Callable[Arguments, Any]], Callable[Arguments, Any]]: ...
 
     @overload
     def once(
-        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
-        transaction: Callable[[], Any], **options: "Unpack[CommonOptions]",
+        self,
+        name: str,
+        *,
+        key: Callable[..., Name],
+        input: Callable[..., object] | None = None,
+        retry_on: Errors = (),
+        transaction: Callable[[], Any],
+        **options: "Unpack[CommonOptions]",
     ) -> Callable[[Callable[..., Any]], Callable[..., Any]]: ...
 
     def once(
-        self, name: str, *, key: Callable[..., Name], input: Callable[..., object] | None = None, retry_on: Errors = (),
-        transaction: Callable[[], Any] | Literal[True] | None = None, **options: "Unpack[CommonOptions]",
+        self,
+        name: str,
+        *,
+        key: Callable[..., Name],
+        input: Callable[..., object] | None = None,
+        retry_on: Errors = (),
+        transaction: Callable[[], Any] | Literal[True] | None = None,
+        **options: "Unpack[CommonOptions]",
     ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
         """Decorates a function, plain or asynchronous, so that it runs once for each key. Later calls get its result.
 

@@ -63,8 +63,16 @@ def _check_errors(retry_on: object) -> None:
 
 class Job:
     def __init__(
-        self, store: Store, work: Callable[..., Any], key: Callable[..., Name] | None, input: Callable[..., object] | None, retry_on: Errors,
-        transaction: Callable[[], Any] | bool | None, options: Mapping[str, object], *, blocks: bool = False,
+        self,
+        store: Store,
+        work: Callable[..., Any],
+        key: Callable[..., Name] | None,
+        input: Callable[..., object] | None,
+        retry_on: Errors,
+        transaction: Callable[[], Any] | bool | None,
+        options: Mapping[str, object],
+        *,
+        blocks: bool = False,
     ) -> None:
         _check_work(work)
         _check_errors(retry_on)
@@ -89,7 +97,9 @@ class Job:
                 raise TypeError("idem: the option transaction must be a sessionmaker for def, and an async_sessionmaker for async def")
             if SESSION not in self.signature.parameters:
                 raise TypeError(f"idem: with a transaction, {self._work_name}() needs the parameter {SESSION}, which gets the session")
-            self.signature = self.signature.replace(parameters=[each for each in self.signature.parameters.values() if each.name != SESSION])
+            self.signature = self.signature.replace(
+                parameters=[each for each in self.signature.parameters.values() if each.name != SESSION]
+            )
         elif not isinstance(transaction, bool | None):
             raise TypeError("idem: the option transaction must be a sessionmaker of SQLAlchemy, or True for Django's ORM")
         elif transaction and self.is_async:
@@ -111,13 +121,17 @@ class Job:
     def prepare(self, name: str, default_key: Name, args: tuple[Any, ...], kwargs: dict[str, Any], receiver: object = None) -> Call:
         """The input leaves out the receiver, and defaults, so that a new parameter changes no fingerprint."""
         arguments = self.signature.bind(*args, **kwargs)
-        given = {name: value for name, value in arguments.arguments.items() if name not in RECEIVERS and (value is not receiver or value is None)}
+        given = {
+            name: value for name, value in arguments.arguments.items() if name not in RECEIVERS and (value is not receiver or value is None)
+        }
         arguments.apply_defaults()
         key = self._find_key(arguments.arguments) if self._find_key else default_key
         try:
             data = to_json(self._find_input(arguments.arguments) if self._find_input else given).encode()
         except (TypeError, ValueError) as error:
-            raise TypeError(f"idem: cannot compare the arguments of {self._work_name}(): {error}. Choose others with the option input.") from error
+            raise TypeError(
+                f"idem: cannot compare the arguments of {self._work_name}(): {error}. Choose others with the option input."
+            ) from error
         if len(data) > self.route.max_body:
             read_answer(self.route, self.route.too_large)
         return Call(arguments, Identity(b"", encode_name("the key", key), encode_name("the name", ("jobs", name)), False, b"", []), data)

@@ -27,7 +27,7 @@ class Commit:
 
     def __init__(self, verdict: Reply | None) -> None:
         self.claim = verdict.body.decode() if verdict else ""
-        self.schema = (verdict and find_field(verdict.fields, b"schema") or b"").decode()
+        self.schema = ((verdict and find_field(verdict.fields, b"schema")) or b"").decode()
 
     def watch(self, session: Any) -> AlchemyGuard:
         return AlchemyGuard(session) if self.claim else PlainGuard(session)
@@ -56,7 +56,9 @@ class Commit:
                 transaction.on_commit(lambda: on_commit(value))
             value = work()
             if transaction.get_rollback():
-                raise UsageError("idem: the job has returned, but its work is rolled back: raise, or put atomic() around the part that may fail")
+                raise UsageError(
+                    "idem: the job has returned, but its work is rolled back: raise, or put atomic() around the part that may fail"
+                )
             if self.claim:
                 finish(connection, self.claim, *describe_record(value.is_bytes), value.data, schema=self.schema)
         return value

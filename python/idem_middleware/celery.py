@@ -43,8 +43,13 @@ def _find_task(work: Callable[..., Any]) -> Any:
 
 
 def once(
-    idem: Idem, *, key: Callable[..., Name] | None = None, input: Callable[..., object] | None = None, retry_on: Errors = (),
-    transaction: Callable[[], Any] | Literal[True] | None = None, **options: "Unpack[CommonOptions]",
+    idem: Idem,
+    *,
+    key: Callable[..., Name] | None = None,
+    input: Callable[..., object] | None = None,
+    retry_on: Errors = (),
+    transaction: Callable[[], Any] | Literal[True] | None = None,
+    **options: "Unpack[CommonOptions]",
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Goes below @app.task, and takes the options of Idem.once(). The job's name is the task's.
 

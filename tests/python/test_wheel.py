@@ -67,7 +67,7 @@ def test_the_wheel_fits_old_systems():
 
 
 def test_the_extras_name_their_packages(python):
-    for extra, package in (("postgres", "psycopg>=3.1"), ("encryption", "cryptography>=38")):
+    for extra, package in (("postgres", "psycopg>=3.1.8"), ("encryption", "cryptography>=38")):
         with pytest.raises(AssertionError, match=f"No matching distribution found for {package}"):
             run(python, "-m", "pip", "install", "--isolated", "--no-index", f"{pack().wheel}[{extra}]")
 
