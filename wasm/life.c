@@ -10,9 +10,9 @@
 #include <idem/memory.h>
 #include <idem/postgres.h>
 
-#include "../node/src/schema.h"
 #include "../src/engine/doubt.h"
 #include "../src/host/operator.h"
+#include "../src/schema/task.h"
 #include "../src/stores/open.h"
 #include "output.h"
 #include "process.h"

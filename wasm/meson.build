@@ -16,7 +16,6 @@ wasm_compiler = generator(env_program,
   output: '@BASENAME@.o')
 
 wasm_sources = portable_sources + admin_sources + server_sources + files(
-  '../node/src/schema.c',
   'addresses.c',
   'base64.c',
   'descriptors.c',
@@ -45,6 +44,7 @@ wasm_sources = portable_sources + admin_sources + server_sources + files(
   '../src/schema/init.c',
   '../src/schema/server.c',
   '../src/schema/sql.c',
+  '../src/schema/task.c',
   '../src/stores/address.c',
   '../src/stores/doubts.c',
   '../src/stores/encryption/cipher.c',

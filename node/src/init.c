@@ -1,8 +1,8 @@
 /* Makes or prints the schema of a PostgreSQL store, in Node's pool of threads. */
 #include <stdlib.h>
 
+#include "../../src/schema/task.h"
 #include "addon.h"
-#include "schema.h"
 
 struct init_work {
 	struct schema_task task;

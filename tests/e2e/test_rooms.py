@@ -20,8 +20,8 @@ HOUSE = pathlib.Path(ROOT, "nginx").resolve()
 REDIS_LAYERS = ["net", "topology", "health", "ops", "store.c"]
 WITHOUT_CIRCLES = ["nginx", "cli", "microhttpd", "src/base", "src/formats", "src/engine", "src/http", "src/warnings", "src/host",
                    *sorted(str(path.parent.relative_to(ROOT)) for path in pathlib.Path(ROOT).glob("src/stores/*/store.c"))]
-# "make test" does not compile it, so only its includes count.
-ONLY_FOR_NPM = {pathlib.Path(ROOT, "src/host/operator.c").resolve()}
+# "make test" does not compile them, so only their includes count.
+ONLY_FOR_NPM = {pathlib.Path(ROOT, file).resolve() for file in ("src/host/operator.c", "src/schema/task.c")}
 # nginx finds contexts and configurations by these, so every file names them.
 MODULES = {"ngx_http_idempotency_module", "ngx_http_idem_serve_module"}
 

@@ -1,8 +1,8 @@
 /* Makes or prints the schema of a PostgreSQL store, and gathers what that says. */
-#include "schema.h"
+#include "task.h"
 
-#include "../../src/schema/init.h"
-#include "../../src/stores/open.h"
+#include "../stores/open.h"
+#include "init.h"
 
 #define TIMEOUT_MS 10000
 

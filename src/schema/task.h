@@ -1,6 +1,6 @@
 /* Makes or prints the schema of a PostgreSQL store, for the addon and for WebAssembly. */
-#ifndef IDEM_NODE_SCHEMA_H
-#define IDEM_NODE_SCHEMA_H
+#ifndef IDEM_SCHEMA_TASK_H
+#define IDEM_SCHEMA_TASK_H
 
 #include <stdbool.h>
 
