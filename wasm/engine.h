@@ -65,10 +65,9 @@ const struct output_head *EXPORTED(step)(void);
 /* The types of the messages to the engine. */
 enum input_type {
 	/* The engine answers each of these with OUT_DONE or OUT_FAILED, under the same number. */
-	IN_COMPUTE =
-		32, /* the input of idem_channel_compute(); it needs no store, and is done in that step */
-	IN_OPEN,    /* a process, and the store's URI; OUT_DONE has its kind, is_encrypted, timeout_ms */
-	IN_INIT,    /* a process, PostgreSQL's URI, a role, print and upgrade; OUT_DONE has a report */
+	IN_COMPUTE = 32, /* the input of idem_channel_compute(); it needs no store, and ends in that step */
+	IN_OPEN,         /* a process, and the store's URI; OUT_DONE has its kind, is_encrypted, timeout_ms */
+	IN_INIT,         /* a process, PostgreSQL's URI, a role, print and upgrade; OUT_DONE has a report */
 
 	/*
 	 * Gives up all exchanges without a reply, and closes the store.  It has the milliseconds for which
@@ -124,9 +123,10 @@ enum output_type {
  * that its language trusts, and answers with IN_READY or IN_ENDED.  OUT_SECURE then shakes hands on a socket.
  * If there are names, the certificate must have one of them, each of which may be an address.
  *
- * A login has at most one host and port.  Unless that is a Unix socket, "hostaddr" has the address.  The engine has
- * read the variables, tries other addresses, limits the time, and asks whether the server can be written to.
- * If reach_ms is not 0, other addresses wait: fail with "ETIMEDOUT" unless TCP has connected by then.
+ * A login has at most one host and port.  Unless that is a Unix socket, "hostaddr" has the address.  The
+ * engine has read the variables, tries other addresses, limits the time, and asks whether the server can be
+ * written to.  If reach_ms is not 0, other addresses wait: fail with "ETIMEDOUT" unless TCP has connected by
+ * then.
  *
  * Send IN_ANSWER only when the server is ready for the next statement, because it commits after the rows.
  * Anything less is IN_LOST.  Each result is its kind, and then a report for RESULT_ERROR, or a table for

@@ -7,6 +7,10 @@
 #include "../src/host/wire.h"
 #include "engine.h"
 
+/* clang-format off */
+#define ROW(name) {#name, name}
+/* clang-format on */
+
 void
 copy_text(struct idem_bytes text, char *buf, size_t cap)
 {
@@ -26,10 +30,6 @@ fault_read(struct idem_bytes *in, struct fault *ret_fault)
 int
 fault_find_errno(const char *code)
 {
-#define ROW(name)                                                                                            \
-	{                                                                                                    \
-#name, name                                                                                  \
-	}
 	static const struct {
 		const char *name;
 		int value;

@@ -1,5 +1,4 @@
-/* Opens and closes the instance's store, and does the work that needs none.  Memory goes with the instance.
- */
+/* Opens and closes the instance's store, and does the work that needs none.  Its memory is never freed. */
 #include "life.h"
 
 #include <limits.h>

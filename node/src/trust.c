@@ -1,5 +1,4 @@
-/* Gives Node's certificate authorities to the stores.  libpq takes them only as a file, so each list gets one
- * in memory. */
+/* Gives Node's certificate authorities to the stores, as a file in memory, because libpq needs a file. */
 #define _GNU_SOURCE /* memfd_create() */
 #include <limits.h>
 #include <pthread.h>

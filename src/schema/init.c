@@ -64,8 +64,7 @@ may_do_without(const struct postgres_server *server, const struct init_options *
 	return strcmp(server->sqlstate, NO_PRIVILEGE) == 0 && (server->extras & needed) == needed;
 }
 
-/* Finds the schema's name.  SQL that changes an existing schema needs the server to say what schema=public
- * means. */
+/* Finds the schema's name.  Before a change to an existing one, it asks what schema=public means. */
 static bool
 find_schema(struct postgres_server *server, const struct init_options *options)
 {

@@ -21,8 +21,7 @@ const struct uri_synonym idem_postgres_synonyms[] = {
 	{.from = "sslcert=", .beside = "sslaccept=accept_invalid_certs"},
 	{.from = "sslaccept=accept_invalid_certs"},
 
-	/* The TLS of pg, Postgres.js and asyncpg.  libpq knows only ssl=true, and refuses another ssl= that
-           is left. */
+	/* The TLS of pg, Postgres.js and asyncpg.  Of the values of ssl=, libpq accepts only true. */
 	{.from = "sslmode=no-verify", .to = "sslmode=require"},
 	{.from = "ssl=", .to = "ssl=", .beside = "sslmode="},
 	{.from = "ssl=", .to = "ssl=", .beside = STRICT},
@@ -77,8 +76,7 @@ const struct uri_synonym idem_postgres_synonyms[] = {
 	{.from = "pool_min_idle_conns="},
 	{.from = "statement_cache_capacity="},
 
-	/* Many clients pass these on to their session.  Idem's statements name their schema, and have their
-           own limits. */
+	/* Settings of a client's session.  Idem's statements name their schema, and have their own limits. */
 	{.from = "idle_in_transaction_session_timeout="},
 	{.from = "lock_timeout="},
 	{.from = "search_path="},

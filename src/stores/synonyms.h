@@ -1,5 +1,4 @@
-/* Translates the options that other clients of a server put into its URL, so an application's own URL works.
- */
+/* Translates the options of a server's other clients, so that an application's own URL works. */
 #ifndef IDEM_STORES_SYNONYMS_H
 #define IDEM_STORES_SYNONYMS_H
 

@@ -90,9 +90,8 @@ write_values(struct idem_writer *out, const struct channel_route *route, struct 
 	add_text(&values, "needs_scope",
 	         settings.stops_double_submits || route->base.rules.is_for_events ? "off" : "on");
 	add_text(&values, "unreadable_result",
-	         "The job is done, but its record is not JSON. Correct it with \"{command} resolve --result "
-	         "FILE "
-	         "--replace\".");
+	         "The job is done, but its record is not JSON. Correct it with \"{command} resolve "
+	         "--result FILE --replace\".");
 	if (uri_text != NULL) {
 		add_store(&values, &settings, uri_text);
 		explicit_bzero(uri_text, strlen(uri_text));

@@ -100,8 +100,7 @@ match_missing(const struct idem_language_row *row, char before, struct idem_byte
 	return NULL;
 }
 
-/* Returns the first word for a missing value, or NULL.  In a proper name or an e-mail address it may be
- * meant. */
+/* Returns the first word for a missing value, or NULL.  It skips proper names and e-mail addresses. */
 static const char *
 find_missing(const struct idem_language_row *row, struct idem_bytes text)
 {

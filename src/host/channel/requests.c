@@ -157,8 +157,7 @@ start_hashing(struct channel_exchange *exchange)
 	       idem_body_add(exchange->hashing, exchange->start.bytes, exchange->start.len) == IDEM_OK;
 }
 
-/* Keeps as much as can be read as JSON or searched for a key, and hashes a longer body.  False: out of
- * memory. */
+/* Keeps what can be read as JSON or searched for a key, and hashes a longer body.  False: out of memory. */
 static bool
 collect(struct channel_exchange *exchange, struct idem_bytes piece)
 {

@@ -129,8 +129,7 @@ greet(struct link *link)
 		idem_postgres_fail(link, "out of memory");
 }
 
-/* Takes the meaning of schema=public.  A store that has worked never changes over: the other schema lacks its
- * keys. */
+/* Takes the meaning of schema=public.  A store that has worked keeps its schema, which has the keys. */
 static void
 handle_schema(struct link *link, enum ending ending, const PGresult *result)
 {
@@ -145,8 +144,8 @@ handle_schema(struct link *link, enum ending ending, const PGresult *result)
 	if (link->shared->has_worked && !is_text(result, 0, schema)) {
 		idem_report(&link->shared->core.reporter, TROUBLE_SCHEMA,
 		            "%s: schema=public has meant \"%s\" so far, but Idem's tables were created in "
-		            "\"public\" or "
-		            "removed from it: undo that, or name the schema with the keys in the URI",
+		            "\"public\" or removed from it: undo that, or name the schema with the keys in "
+		            "the URI",
 		            link->base.server, schema);
 		idem_postgres_fail(link, "schema=public has changed its meaning");
 		return;

@@ -274,8 +274,8 @@ idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why, s
 		return wrong(&parse, "unknown scheme", "start it with postgres:// or postgresql://");
 	if (mistake != NULL)
 		return wrong(&parse, "an error", mistake);
-	known = strncmp(text, "postgres:", strlen("postgres:")) == 0 ? scheme
-	                                                             : "postgresql://"; /* to libpq */
+	/* libpq does not know the schemes of other clients. */
+	known = strcmp(scheme, "postgres://") == 0 ? scheme : "postgresql://";
 	uri->conninfo_len = strlen(known) + strlen(text + strlen(scheme));
 	uri->conninfo = malloc(uri->conninfo_len + 1);
 	if (uri->conninfo == NULL)

@@ -140,8 +140,7 @@ struct protocol {
 	void (*close)(struct server_store *core);
 	/* Optional.  Is called when retired has been set, and must only start timers. */
 	void (*retire)(struct server_store *core);
-	/* Is called when the process was frozen, and passes each connection for calls to
-	 * idem_connection_thaw(). */
+	/* Is called after a freeze.  It passes each connection for calls to idem_connection_thaw(). */
 	void (*thaw)(struct server_store *core);
 	/*
 	 * These send or queue a new compare-and-swap, or a page of a scan, and must not answer it.  They
@@ -230,8 +229,7 @@ idem_server_store_is_opening(const struct server_store *core)
 	return idem_server_store_read_clock_ms(core) < idem_server_store_get_opening_end_ms(core);
 }
 
-/* The protocol must end an opening before it sends a call, unless a connection comes up, which ends it too.
- */
+/* An opening must end before a call is sent.  A connection that comes up ends it, or else the protocol. */
 void idem_server_store_begin_opening(struct server_store *core);
 void idem_server_store_end_opening(struct server_store *core);
 /* Moves the deadlines of the calls that have waited for the opening.  Only this folder uses it. */

@@ -1,5 +1,4 @@
-/* The certificate authorities that a host's language trusts.  They count where a store's URI names no file.
- */
+/* The certificate authorities that a host's language trusts.  They count if the URI names no file. */
 #ifndef IDEM_STORES_SERVER_TRUST_H
 #define IDEM_STORES_SERVER_TRUST_H
 
