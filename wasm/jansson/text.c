@@ -147,7 +147,7 @@ json_dumpb(const json_t *document, char *buf, size_t cap, size_t flags)
 	size_t len = text != NULL ? strlen(text) : 0;
 
 	if (len > 0 && len <= cap)
-		memcpy(buf, text, len);
+		memcpy(buf, text, len); /* NOLINT(bugprone-not-null-terminated-result): as in jansson */
 	free(text);
 	return len;
 }

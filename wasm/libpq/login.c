@@ -30,7 +30,7 @@ add_target(PGconn *conn, const char *host, const char *address, const char *port
 		connection_add_error(conn, "out of memory\n");
 		return;
 	}
-	memcpy(target->host, host, strlen(host));
+	memcpy(target->host, host, strlen(host) + 1);
 	copy_text(idem_bytes_of(address), target->address, sizeof target->address);
 	copy_text(idem_bytes_of(port), target->port, sizeof target->port);
 	while (*end != NULL)

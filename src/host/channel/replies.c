@@ -44,6 +44,7 @@ idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange 
                          struct idem_reply reply)
 {
 	const struct idem_exchange *base = &exchange->base;
+	const bool calls_handler = reply.type == IDEM_REPLY_EXECUTE || reply.type == IDEM_REPLY_PASS;
 	char id[IDEM_ID_TEXT_LEN] = "";
 	struct job_answer answer = {0};
 	struct idem_field field;
@@ -52,8 +53,7 @@ idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange 
 		idem_id_text(idem_guard_found_id(base->guard), id);
 	if (reply.type == IDEM_REPLY_FAIL && reply.status == 0)
 		reply.status = base->evidence.sent ? 502 : 503;
-	if ((reply.type == IDEM_REPLY_EXECUTE || reply.type == IDEM_REPLY_PASS) &&
-	    base->route->settings.sends_claim) {
+	if (calls_handler && base->route != NULL && base->route->settings.sends_claim) {
 		const char *schema = idem_store_get_schema(base->route->driver->env->store);
 
 		field = (struct idem_field){idem_bytes_of("schema"),
