@@ -108,8 +108,6 @@ confirm_opening(void *unused)
 		return NULL;
 	}
 	start = idem_wire_begin_message(&output, OUT_DONE, first_number);
-	idem_wire_write_bytes(&output, idem_bytes_of(uri.kind->name));
-	idem_wire_write_number(&output, uri.key_file != NULL);
 	idem_wire_write_number(&output, (size_t)env.store_timeout_ms);
 	idem_wire_end_message(&output, start);
 	return NULL;

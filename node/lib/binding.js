@@ -14,7 +14,7 @@ const { listAuthorities } = require("./authorities");
  * @property {string} [whyWasm] Is set if an addon could have run instead.
  * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
  * @property {(input: Buffer) => Buffer} compute Calls idem_channel_compute().
- * @property {(uri: string, receive: Receive) => Promise<{ handle: any, kind: string, encrypted: boolean }>} open
+ * @property {(uri: string, receive: Receive) => Promise<any>} open Resolves to a handle.
  * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.
  * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits so long for background work.
@@ -76,9 +76,9 @@ function withReservation(addon) {
     async open(uri, receive) {
       reserveLmdb();
       try {
-        const opened = await addon.open(uri, receive);
-        handles.add(opened.handle);
-        return opened;
+        const handle = await addon.open(uri, receive);
+        handles.add(handle);
+        return handle;
       } catch (error) {
         releaseLmdb();
         throw error;

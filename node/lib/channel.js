@@ -64,7 +64,7 @@ class Channel {
     if (typeof uri !== "string") throw uri;
     try {
       this.binding = choose(uri);
-      this.#handle = (await this.binding.open(uri, this.#receive)).handle;
+      this.#handle = await this.binding.open(uri, this.#receive);
     } catch (error) {
       failToOpen(/** @type {Error} */ (error));
     }

@@ -43,4 +43,4 @@ class Counters {
   }
 }
 
-module.exports = { Counters, RESULTS };
+module.exports = { Counters };

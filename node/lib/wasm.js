@@ -63,14 +63,15 @@ module.exports = {
   async open(uri, receive, authorities) {
     if (uri.startsWith("memory:")) {
       const handle = new LocalEngine(receive);
-      const opened = await handle.open(uri).catch((error) => {
+      await handle.open(uri).catch((error) => {
         handle.stop();
         throw error;
       });
-      return { handle, ...opened };
+      return handle;
     }
     const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postg"), authorities }, receive);
-    return { handle, ...(await handle.awaitOpening()) };
+    await handle.awaitOpening();
+    return handle;
   },
   send: (engine, buffer, length) => engine.send(buffer.subarray(0, length)),
   ref: (engine, keepsAlive) => engine.ref(keepsAlive),

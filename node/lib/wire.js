@@ -240,4 +240,4 @@ class Reader {
   }
 }
 
-module.exports = { ANSWER, COMMAND, EMPTY, FUNCTION, LANGUAGE, OUTCOMES, PIECE, REPLY, USE, Reader, Writer, toObject };
+module.exports = { ANSWER, COMMAND, FUNCTION, LANGUAGE, OUTCOMES, PIECE, REPLY, USE, Reader, Writer, toObject };

@@ -30,8 +30,6 @@ struct engine {
 	napi_async_work work;
 	char *uri;
 	struct host_trust trust;
-	const char *kind;
-	bool encrypted;
 	int status;
 	char why[1024];
 };
@@ -141,8 +139,6 @@ open_store(napi_env env, void *data)
 	engine->status = idem_uri_read(engine->uri, &uri, engine->why, sizeof engine->why);
 	if (engine->status != IDEM_OK)
 		return;
-	engine->kind = uri.kind->name;
-	engine->encrypted = uri.key_file != NULL;
 	options.store_timeout_ms = uri.timeout_ms;
 	idem_uri_free(&uri);
 	idem_host_trust = engine->trust;
@@ -220,18 +216,12 @@ drop_user(napi_env env, void *data, void *hint)
 static bool
 resolve_open(napi_env env, struct engine *engine)
 {
-	napi_value result, value;
+	napi_value handle;
 
-	if (!OK(napi_create_external(env, engine, drop_user, NULL, &value)))
+	if (!OK(napi_create_external(env, engine, drop_user, NULL, &handle)))
 		return false;
 	engine->users++;
-	return OK(napi_create_object(env, &result)) &&
-	       OK(napi_set_named_property(env, result, "handle", value)) &&
-	       OK(napi_create_string_utf8(env, engine->kind, NAPI_AUTO_LENGTH, &value)) &&
-	       OK(napi_set_named_property(env, result, "kind", value)) &&
-	       OK(napi_get_boolean(env, engine->encrypted, &value)) &&
-	       OK(napi_set_named_property(env, result, "encrypted", value)) &&
-	       OK(napi_resolve_deferred(env, engine->deferred, result));
+	return OK(napi_resolve_deferred(env, engine->deferred, handle));
 }
 
 static void

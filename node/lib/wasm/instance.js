@@ -15,7 +15,7 @@ const NEWS_BYTES = 64 * 1024;
 // The engine's clocks stand still in a step, so a step begins no more commands after so many bytes.
 const COMMAND_BYTES = 1024 * 1024;
 
-/** @typedef {{ kind: string, encrypted: boolean, timeoutMs: number }} Opened */
+/** @typedef {{ timeoutMs: number }} Opened */
 
 function findDirectory() {
   try {
@@ -99,7 +99,7 @@ class Instance {
   /** @type {(uri: string) => Promise<Opened>} */
   async open(uri) {
     const result = new Reader(await this.#call(IN.OPEN, (out) => describeProcess(out).bytes(uri)));
-    return { kind: result.text(), encrypted: result.number() !== 0, timeoutMs: result.number() };
+    return { timeoutMs: result.number() };
   }
 
   /** @type {(uri: string, role: string, print: boolean, upgrade: boolean) => Promise<string>} */

@@ -109,14 +109,12 @@ class WorkerEngine {
     return new Promise((resolve) => (this.#onResult = resolve));
   }
 
-  /** @returns {Promise<import("./instance").Opened>} */
   async awaitOpening() {
     const opened = await this.#awaitResult();
     if (!opened || Atomics.load(this.#isOver, 0)) throw this.#error;
     this.#timeoutMs = opened.timeoutMs;
     this.#isOpen = true;
     this.ref(false);
-    return opened;
   }
 
   /** @returns {Promise<Finished>} */
