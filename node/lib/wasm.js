@@ -18,7 +18,8 @@ class LocalEngine extends Instance {
     super(
       (message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message),
       (error) => {
-        setImmediate(bound, `The WebAssembly engine has failed: ${error.message}`);
+        const effect = "The memory: store has lost its keys, so their retries are executed again.";
+        setImmediate(bound, `The WebAssembly engine has failed: ${error.message}. ${effect}`);
         setImmediate(bound, null);
       },
     );

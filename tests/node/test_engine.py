@@ -57,7 +57,7 @@ TRAPS = """
     %s
     await job("later", () => "served");
     await idem.close();
-    console.log(JSON.stringify([...results, said.some((text) => text.includes("engine has failed"))]));
+    console.log(JSON.stringify([...results, said.find((text) => text.includes("engine has failed"))]));
   })();"""
 
 
@@ -67,7 +67,8 @@ def test_a_trap_refuses_the_request_and_the_next_one_gets_a_new_engine(address, 
     with open(package / "lib/wasm/imports.js", "a", encoding="utf-8") as imports:
         imports.write(FAILING_DIGEST)
     said = run_node("-e", TRAPS % 'await job("poison", () => "unguarded");', PACKAGE=package, STORE=address, timeout=60, **WASM)
-    assert json.loads(said) == ["store-unavailable", "served", True]
+    *results, warning = json.loads(said)
+    assert results == ["store-unavailable", "served"] and ("has lost its keys" in warning) == address.startswith("memory:")
 
 
 def test_a_trap_in_a_timer_of_the_memory_store_does_not_end_the_process():
@@ -78,7 +79,8 @@ def test_a_trap_in_a_timer_of_the_memory_store_does_not_end_the_process():
         throw new WebAssembly.RuntimeError("unreachable");
       });
       await job("running", awaitTrap, { lease: "2s" });""", PACKAGE=PACKAGE, STORE="memory:", timeout=60, **WASM)
-    assert json.loads(said) == ["outcome-unknown", "served", True]
+    *results, warning = json.loads(said)
+    assert results == ["outcome-unknown", "served"] and "has lost its keys" in warning
 
 
 @pytest.mark.parametrize("store", ["postgres"])
