@@ -31,7 +31,7 @@ def measure(service, prefix, stored):
 
 @pytest.mark.sweep
 @pytest.mark.parametrize("store", ["redis", "postgres"])
-def test_webassembly_costs_at_most_twice_as_much_as_the_addon(start, store, uri, tmp_path):
+def test_webassembly_costs_at_most_half_as_much_again_as_the_addon(start, store, uri, tmp_path):
     (tmp_path / "service.js").write_text(SERVICE)
     services = [start(uri, program=tmp_path / "service.js", environment=engine) for engine in ({}, WASM)]
     for service in services:
@@ -42,4 +42,4 @@ def test_webassembly_costs_at_most_twice_as_much_as_the_addon(start, store, uri,
         rounds = [[measure(service, "warm0" if stored else number, stored)[1] for service in services] for number in range(5)]
         addon, wasm = map(statistics.median, zip(*rounds))
         print(f"{store}, {kind}: addon {addon:.0f} µs, WebAssembly {wasm:.0f} µs")
-        assert wasm <= 2 * addon
+        assert wasm <= 1.5 * addon
