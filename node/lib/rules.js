@@ -32,6 +32,15 @@ class Rules {
     return result;
   }
 
+  /** @type {(name: number, write: (out: Writer) => unknown) => Buffer | undefined} For callbacks, where a trap would end the process. */
+  #tryToCompute(name, write) {
+    try {
+      return this.#compute(name, write);
+    } catch {
+      return undefined;
+    }
+  }
+
   /** @type {(use: number, layers: Fields[]) => Checked} */
   check(use, layers) {
     const result = this.#computeOrThrow(FUNCTION.CHECK, (out) => {
@@ -68,20 +77,23 @@ class Rules {
 
   /** @type {(row: string, subject: string, detail: string) => { code: any, message: string }} */
   wordWarning(row, subject, detail) {
-    const result = new Reader(this.#compute(FUNCTION.WARNING, (out) => out.bytes(row).bytes(subject).bytes(detail)));
+    const words = this.#tryToCompute(FUNCTION.WARNING, (out) => out.bytes(row).bytes(subject).bytes(detail));
+    if (!words) return { code: "stopped", message: `The engine has failed while it worded the warning ${row}.` };
+    const result = new Reader(words);
     return { code: result.text(), message: result.bytes().toString() };
   }
 
   /** @param {string} sentence Of a store. The result is empty if it reports no fault. */
   wordReport(sentence) {
-    return new Reader(this.#compute(FUNCTION.REPORT, (out) => out.bytes(sentence))).bytes().toString();
+    const words = this.#tryToCompute(FUNCTION.REPORT, (out) => out.bytes(sentence));
+    return words ? new Reader(words).bytes().toString() : sentence;
   }
 
   /** @type {(status: number, hasTls: boolean, target: string, request: Fields, response: Fields) => string} */
   makeVisitorCookie(status, hasTls, target, request, response) {
     /** @param {Writer} out */
     const write = (out) => out.number(status).number(hasTls).bytes(target).fields(request).fields(response);
-    return this.#compute(FUNCTION.VISITOR_COOKIE, write).toString();
+    return this.#tryToCompute(FUNCTION.VISITOR_COOKIE, write)?.toString() ?? ""; // A later response brings it.
   }
 }
 

@@ -83,6 +83,18 @@ def test_a_trap_in_a_timer_of_the_memory_store_does_not_end_the_process():
     assert results == ["outcome-unknown", "served"] and "has lost its keys" in warning
 
 
+def test_a_trap_while_a_warning_is_worded_does_not_end_the_process(tmp_path):
+    said = run_node("-e", """
+      diagnostics_channel.subscribe("idem:warning", ({ code }) => console.log(code));
+      const idem = require(process.env.PACKAGE).createIdem({ store: process.env.STORE });
+      const engine = require(`${process.env.PACKAGE}/lib/wasm`), { compute } = engine;
+      const { WARNING, REPORT } = require(`${process.env.PACKAGE}/lib/wire`).FUNCTION;
+      engine.compute = (input) => [WARNING, REPORT].includes(input[0]) ? assert.fail("a trap") : compute(input);
+      idem.once({ scope: "orders", key: "k" }, () => 1).catch((error) => console.log(error.code)).then(() => idem.close());""",
+                    PACKAGE=PACKAGE, STORE=f"unix:{tmp_path}/absent", timeout=60, **WASM)
+    assert {"store", "store-unavailable"} <= set(said.split())
+
+
 @pytest.mark.parametrize("store", ["postgres"])
 def test_it_logs_in_behind_addresses_that_refuse_drop_or_ignore_it(address):
     port = postgres().port
