@@ -2,6 +2,7 @@
 
 import abc
 import functools
+import io
 import re
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from typing import Any
@@ -42,7 +43,7 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
     return fields
 
 
-class Tap:
+class Tap(io.IOBase):
     """A request's body. It keeps what the application reads before the guard, and gives it later what the guard has read."""
 
     def __init__(self, source: Any, length: int | None, visit: Visit) -> None:
@@ -78,9 +79,6 @@ class Tap:
             return self._read_source(self._source.readline, size)
         end = self._kept.find(b"\n", self._position) + 1 or self._size
         return self._give(end if size is None or size < 0 else min(end, self._position + size))
-
-    def __iter__(self) -> Iterator[bytes]:
-        return iter(self.readline, b"")
 
     def close(self) -> None:
         """The source belongs to the server."""

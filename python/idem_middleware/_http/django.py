@@ -10,6 +10,7 @@ from typing import Any
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.core.handlers.asgi import ASGIRequest
+from django.core.handlers.wsgi import LimitedStream
 from django.http import HttpRequest, HttpResponse
 
 from .._store import Store
@@ -30,7 +31,7 @@ class DjangoVisit(BlockingVisit):
         self._tap: Tap | None = None
         if request._read_started:
             return
-        if isinstance(request, ASGIRequest) and hasattr(request._stream, "seek"):
+        if isinstance(request, ASGIRequest) and not isinstance(request._stream, LimitedStream):  # AsyncClient has no file.
             self._file = request._stream
         else:  # request.body would limit uploads, and fails after request.POST.
             length = str(request.META.get("CONTENT_LENGTH") or "")
