@@ -1,15 +1,17 @@
 """Guards the routes of FastAPI."""
 
 import inspect
+import traceback
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from fastapi import BackgroundTasks, Depends, Header, Request, Response, params
+from fastapi.exceptions import RequestValidationError
 from fastapi.requests import HTTPConnection
 from fastapi.routing import APIRoute
 from starlette.background import BackgroundTask
 
-from ._http.asgi import AsgiVisit, call_anyhow, find_visit
+from ._http.asgi import AnsweredError, AsgiVisit, call_anyhow, find_visit
 from ._http.guard import Guard
 from ._idem import Idem, get_store
 from ._options import GuardOptions
@@ -60,7 +62,13 @@ def idempotent(
 
         visit = find_visit(request) if request.scope["type"] == "http" else None
         if visit and _enter(visit, guard, has_transaction=hasattr(request.state, _SESSION)):
-            await visit.claim(guard, request, call)
+            try:
+                await visit.claim(guard, request, call)
+            except AnsweredError:
+                if errors := _list_pending_errors():
+                    visit.answer = None
+                    raise RequestValidationError(errors) from None
+                raise
             if visit.run:
                 background.tasks.insert(0, BackgroundTask(_postpone, background, visit))
 
@@ -80,6 +88,16 @@ def _enter(visit: AsgiVisit, guard: Guard, has_transaction: bool) -> bool:
             visit.run.errors_are_harmless = True  # The endpoint will not be called.
         raise TypeError("idem: this route has two guards, such as its router's and its own: remove one")
     return visit.enter(guard, has_transaction)
+
+
+def _list_pending_errors() -> list[Any]:
+    """Returns the faults that FastAPI has found in the parameters of earlier dependencies.
+
+    It skips such a dependency, which may be a permission check, and answers 422 only after the last one. A replay must not
+    come first. FastAPI has the list only in a local variable.
+    """
+    frames = (frame for frame, _ in traceback.walk_stack(inspect.currentframe()) if frame.f_code.co_name == "solve_dependencies")
+    return [error for frame in frames for error in frame.f_locals.get("errors", ())]
 
 
 async def _postpone(background: BackgroundTasks, visit: AsgiVisit) -> None:
@@ -103,9 +121,7 @@ def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:
         visit = find_visit(request)
         if not visit.has_transaction and request.method not in ("GET", "HEAD", "OPTIONS"):
             raise TypeError("idem: this route has exactly_once() but no guard: add dependencies=[idempotent(...)] to its router")
-        Commit(visit.verdict).conclude_response(
-            session, guard, request.headers, response.status_code, response.headers, body
-        )
+        Commit(visit.verdict).conclude_response(session, guard, request.headers, response.status_code, response.headers, body)
 
     return make_route_class(sessions, PlainGuard if store.is_memory else AlchemyGuard, conclude)
 

@@ -42,6 +42,11 @@ FASTAPI_CASES = {
     "install(app, idem); inner = FastAPI(); add(idempotent(user=user), to=inner); app.mount('', inner)": WORKS,
     "install(app, idem); add(idempotent(user=lambda: ('acme', 7), key=lambda: 'order'))": WORKS,
     "install(app, idem); add(idempotent(user=user)); assert 'Idempotency-Key' in str(app.openapi())": WORKS,
+    # FastAPI skips a check whose header is missing, and goes on with the next dependency.
+    """
+    def check(token: str = Header()): pass
+    install(app, idem); add(Depends(check), idempotent(user=user))
+    assert post("/a", headers={"Idempotency-Key": "1", "Token": "good"}).status_code == 201""": "422 422",
     "add(idempotent(user=user))": "call install(app, idem)",
     "idempotent()": "give idempotent() the option user",
     "idempotent(user=7)": "the option user must be a function",
