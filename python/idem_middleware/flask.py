@@ -103,6 +103,7 @@ def idempotent(
             if visit.has_outer_guard(has_transaction):
                 return call_view()
             if visit.enter(guard, has_transaction):
+                visit.environ = request.environ  # Middleware may have changed a copy.
                 visit.claim(guard, lambda function: current_app.ensure_sync(function)())
                 if visit.answer:
                     status, fields, body, _ = make_placeholder(visit.answer)
@@ -138,8 +139,9 @@ class _Visit(BlockingVisit):
     def __init__(self, store: Store, environ: dict[str, Any]) -> None:
         super().__init__(store, environ)
         length = environ.get("CONTENT_LENGTH") or ""
-        # As Werkzeug decides it.
-        known = int(length) if length.isdecimal() else None if "wsgi.input_terminated" in environ else 0
+        # As Werkzeug decides it, except for GET: under gevent, a WebSocket needs the server's own input.
+        is_open_ended = "wsgi.input_terminated" in environ and self.method != "GET"
+        known = int(length) if length.isdecimal() else None if is_open_ended else 0
         self._tap = Tap(environ["wsgi.input"], known, self)
         if known != 0:
             environ["wsgi.input"] = self._tap
@@ -172,6 +174,9 @@ def _refuse_write(_: bytes) -> None:
 
 
 def _record(app: WsgiApp, store: Store, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
+    if _VISIT in environ:  # This application is mounted in one that has a recorder too.
+        environ[_VISIT].store = store
+        return app(environ, start_response)
     visit = environ[_VISIT] = _Visit(store, environ)
     head: list[Answer] = []
 

@@ -88,6 +88,21 @@ FLASK_CASES = {
     "app.post('/a')(guard(view)); install(app, idem)": WORKS,
     "install(app, idem); app.post('/a')(guard(guard(view)))": WORKS,
     "install(app, idem); app.add_url_rule('/a', view_func=type('A', (MethodView,), {'post': guard(view)}).as_view('a'))": WORKS,
+    """
+    from werkzeug.middleware.dispatcher import DispatcherMiddleware
+    inner = Flask("inner"); inner.post("/a")(guard(view)); install(inner, idem)
+    app.wsgi_app = DispatcherMiddleware(inner); install(app, Idem("redis://127.0.0.1:1"))""": WORKS,
+    """
+    from flask import request
+    inner = app.wsgi_app; app.wsgi_app = lambda environ, start: inner(dict(environ), start)
+    install(app, idem); app.post("/a")(guard(lambda: (request.headers["Idempotency-Attempt"], 201)))""": WORKS,
+    # Under gevent, a WebSocket finds its connection through the server's own input.
+    """
+    from flask import request
+    install(app, idem); app.post("/a")(guard(view))
+    app.get("/socket", endpoint="socket")(lambda: type(request.input_stream).__name__)
+    assert app.test_client().get("/socket", environ_overrides={"wsgi.input_terminated": True}).text == "BytesIO"
+    """: WORKS,
     "app.post('/a')(guard(view))": "call install(app, idem)",
     "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
     "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",
