@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp
 
-from ._http.asgi import AnsweredError, ErrorWatch, Recorder, call_anyhow, find_visit, make_response
+from ._http.asgi import AnsweredError, OutcomeWatch, Recorder, call_anyhow, find_visit, make_response
 from ._http.guard import Guard, note_bare_view, refuse_bare_views
 from ._idem import Idem, get_store
 from ._options import GuardOptions
@@ -42,7 +42,7 @@ def install(app: Starlette, idem: Idem) -> None:
         return stack
 
     app.build_middleware_stack = build_with_recorder  # type: ignore[method-assign]
-    app.user_middleware.append(Middleware(ErrorWatch))  # add_middleware() would put it outermost.
+    app.user_middleware.append(Middleware(OutcomeWatch))  # add_middleware() would put it outermost.
     app.add_exception_handler(AnsweredError, _send_placeholder)
 
 

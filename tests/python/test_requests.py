@@ -109,6 +109,11 @@ def test_the_429_of_another_api_does_not_release_the_key(service, key):
     assert [describe(service.post("/a?foreign&status=429", key)) for _ in range(2)] == ["429", "429 replayed"]
 
 
+def test_the_429_of_middleware_does_not_release_the_key_after_a_success(service, key):
+    assert [describe(service.post("/a?overruled", key)) for _ in range(2)] == ["429", "429 replayed"]
+    assert service.count() == 1
+
+
 def test_each_user_has_keys_of_their_own(service):
     key = f"order-{uuid.uuid4()}-1"
     answers = [service.post("/a", key, caller) for caller in ("alice", "bob", "alice")]

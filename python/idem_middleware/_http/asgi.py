@@ -295,16 +295,19 @@ class AsgiVisit(Visit):
             await self._send_answer(read_answer(self.route, reply))
 
 
-class ErrorWatch:
-    """It is the innermost middleware. Starlette sends the response for an exception while it still handles that."""
+class OutcomeWatch:
+    """Is the innermost middleware, and notes the route's own success or exception before other middleware changes the status."""
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         def watch(message: Message) -> Awaitable[None]:
-            if message.get("status", 0) >= 400 and visit.run:
-                visit.run.error = visit.run.error or sys.exc_info()[1]
+            if "status" in message and visit.run:
+                if message["status"] < 400:
+                    visit.run.has_succeeded = True
+                else:  # Starlette sends the response for an exception while it still handles that.
+                    visit.run.error = visit.run.error or sys.exc_info()[1]
             return send(message)
 
         visit: Any = scope.get(VISIT)

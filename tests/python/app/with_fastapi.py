@@ -35,8 +35,17 @@ async def answer(request, db=None, upload=None):
     return response
 
 
+def overrule(app):
+    async def call(scope, receive, send):
+        is_overruled = b"overruled" in scope.get("query_string", b"")
+        await app(scope, receive, lambda message: send({**message, "status": 429} if is_overruled and "status" in message else message))
+
+    return call
+
+
 def add_middleware(app):
     if CONFIG.get("has_middleware"):
+        app.add_middleware(overrule)
         app.add_middleware(SessionMiddleware, secret_key="secret")
         app.add_middleware(CORSMiddleware, allow_origins=["https://a.example", "https://b.example"])
 
