@@ -16,7 +16,7 @@ from django.db.transaction import atomic, set_rollback
 from django.http import HttpRequest
 from django.utils.decorators import sync_and_async_middleware
 
-from ._http.answers import make_placeholder
+from ._http.answers import CLIENT_LEFT, make_placeholder
 from ._http.django import VISIT, DjangoVisit, make_recorder, make_response
 from ._http.guard import Guard
 from ._idem import Idem, get_store
@@ -129,6 +129,9 @@ def idempotent(
     guard.find_route(get_store(get_idem()), has_transaction)
 
     def claim(request: Any, visit: DjangoVisit) -> None:
+        if visit.is_cancelled:
+            visit.answer = CLIENT_LEFT
+            return
         visit.view_request = request
         visit.claim(guard, lambda function: (async_to_sync(function) if iscoroutinefunction(function) else function)(request))
 

@@ -149,6 +149,14 @@ DJANGO_CASES = {
     "add(type('A', (Base,), {'post': idempotent()(idempotent()(Base.post))}).as_view())": WORKS,
     "add(method_decorator(idempotent(), name='post')(Base).as_view())": WORKS,
     "add(api_view(['POST'])(authentication_classes([Login])(idempotent()(view))))": WORKS,
+    """
+    from asgiref.sync import async_to_sync
+    from django.test import AsyncClient
+    add(idempotent(user=lambda request: 7)(view))
+    @async_to_sync
+    async def post(*args, **kwargs): return await AsyncClient().post(*args, {"a": 1}, "application/json", **kwargs)""": WORKS,
+    # Django 6.1 asks that before it reads any body. It needs a newer Python than these tests have.
+    "add(idempotent(user=lambda request: int(request._stream.seekable()))(view))": WORKS,
     "add(idempotent()(view))": "400 400",
     "idempotent()(api_view(['POST'])(view))": "below @api_view",
     "add(method_decorator(idempotent(), name='dispatch')(Base).as_view())": "below @api_view",

@@ -87,6 +87,18 @@ def test_a_hang_up_does_not_cancel_the_handler(service, key):
     assert (describe(answer), answer.body, service.count()) == ("201 replayed", b"done", 2)
 
 
+def test_a_hang_up_before_the_guard_leaves_no_doubt(services, key):
+    """Django cancels the request, but cannot stop the thread of blocking middleware."""
+    service = services("django-asgi-blocking")
+    client = service.send("/a?early", key)
+    wait_until(lambda: service.noted("outer"))
+    hang_up(service, client)
+    service.open()
+    wait_until(lambda: service.noted("outer") == ["entered", "left"])
+    assert (describe(service.post("/a?early", key)), service.count()) == ("201", 2)
+    assert "Traceback" not in service.said()
+
+
 def test_a_duplicate_waits_only_where_it_occupies_no_worker(service, form, key):
     with service.send("/a?gate", key) as first:
         wait_until(service.count)

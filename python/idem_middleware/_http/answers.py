@@ -29,6 +29,7 @@ def _make_plain(status: int, text: bytes) -> Answer:
 
 SERVER_ERROR: Final = _make_plain(500, b"Internal Server Error")
 BODY_CUT_OFF: Final = _make_plain(400, b"The request's body has ended early. Nothing was executed.")
+CLIENT_LEFT: Final = _make_plain(400, b"The client has left. Nothing was executed.")
 
 
 def decompress(data: bytes, limit: int) -> bytes | None:

@@ -27,6 +27,8 @@ class DjangoVisit(BlockingVisit):
     def __init__(self, store: Store, request: Any) -> None:
         super().__init__(store, request.META)
         self._request = self.view_request = request
+        self.is_cancelled = False
+        """Its client has left, so the recorder may have stopped. A thread can still reach the guard."""
         self._file: Any = None
         self._tap: Tap | None = None
         if request._read_started:
@@ -256,6 +258,7 @@ async def _record_despite_hang_up(visit: DjangoVisit, answering: Awaitable[Any])
     try:
         return (await asyncio.shield(task))[0]
     except asyncio.CancelledError:
+        visit.is_cancelled = True
         if not visit.is_guarded:
             task.cancel()
         response, stream = await task
@@ -276,7 +279,8 @@ def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callab
         try:
             yield visit
         finally:
-            vars(request).pop(VISIT, None)  # The cycle would keep the body in memory.
+            if not visit.is_cancelled:
+                vars(request).pop(VISIT, None)  # The cycle would keep the body in memory.
 
     def record(request: HttpRequest) -> Any:
         with arrive(request) as visit:

@@ -1,12 +1,14 @@
 """Under uvicorn, /a is an asynchronous view. /upload and /transaction are views of REST framework."""
 
+import time
+
 import django
 from django.conf import settings
 from django.db import connection
 from django.http import HttpResponse, StreamingHttpResponse
 from django.urls import path
 from django.utils.deprecation import MiddlewareMixin
-from script import CONFIG, DATABASE, INSERT, OPTIONS, Script, choose_guard_options, describe_found
+from script import CONFIG, DATABASE, INSERT, OPTIONS, Script, choose_guard_options, describe_found, is_gate_open, note
 
 from idem_middleware.django import idempotent
 
@@ -35,7 +37,19 @@ class Neighbour(MiddlewareMixin):
 
 def blocking_middleware(get_response):
     """As WhiteNoise's, it makes Django call all earlier middleware on a thread."""
-    return lambda request: get_response(request)
+
+    def call(request):
+        if "early" not in request.GET:
+            return get_response(request)
+        note("outer", "entered")
+        while not is_gate_open():
+            time.sleep(0.01)
+        try:
+            return get_response(request)
+        finally:
+            note("outer", "left")
+
+    return call
 
 
 def begin(request):
