@@ -17,7 +17,7 @@ pytestmark = pytest.mark.extra
 
 DOUBT = "409 outcome-unknown"
 FORM_TYPE = ("Content-Type", "application/x-www-form-urlencoded")
-IN_SWEEP = "starlette-oldest", "django-asgi-oldest", "django-asgi-blocking-oldest"
+IN_SWEEP = "starlette-oldest", "django-asgi-oldest"
 
 
 def list_forms(*frameworks):

@@ -7,6 +7,7 @@ import http.cookies
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 
+import asgiref
 from asgiref.sync import async_to_sync, iscoroutinefunction, sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.core.handlers.asgi import ASGIRequest
@@ -21,6 +22,8 @@ from .recording import ONLY_FOR_IDEM, Recording, Run
 from .visit import BodyTooLargeError, Head
 
 VISIT = "_idem_visit"
+# Older versions would also deadlock in a task that such a thread starts.
+_THREADS_PASS_CANCELLATION = [int(part) for part in asgiref.__version__.split(".")[:2]] >= [3, 8]
 
 
 class DjangoVisit(BlockingVisit):
@@ -252,6 +255,10 @@ async def _record_async(visit: DjangoVisit, answering: Awaitable[Any]) -> tuple[
         raise
 
 
+async def _record_in_this_task(visit: DjangoVisit, answering: Awaitable[Any]) -> Any:
+    return (await _record_async(visit, answering))[0]
+
+
 async def _record_despite_hang_up(visit: DjangoVisit, answering: Awaitable[Any]) -> Any:
     """Under ASGI, Django cancels a request when its client leaves."""
     task = asyncio.ensure_future(_record_async(visit, answering))
@@ -286,13 +293,14 @@ def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callab
         with arrive(request) as visit:
             if isinstance(request, ASGIRequest) and not _only_reads(request):
                 # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
-                return async_to_sync(_record_despite_hang_up)(visit, sync_to_async(get_response)(request))
+                record_there = _record_despite_hang_up if _THREADS_PASS_CANCELLATION else _record_in_this_task
+                return async_to_sync(record_there)(visit, sync_to_async(get_response)(request))
             return _record(visit, lambda: get_response(request))
 
     async def record_async(request: HttpRequest) -> Any:
         with arrive(request) as visit:
             if _only_reads(request):
-                return (await _record_async(visit, get_response(request)))[0]
+                return await _record_in_this_task(visit, get_response(request))
             return await _record_despite_hang_up(visit, get_response(request))
 
     return record_async if iscoroutinefunction(get_response) else record
