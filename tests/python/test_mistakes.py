@@ -47,6 +47,19 @@ FASTAPI_CASES = {
     def check(token: str = Header()): pass
     install(app, idem); add(Depends(check), idempotent(user=user))
     assert post("/a", headers={"Idempotency-Key": "1", "Token": "good"}).status_code == 201""": "422 422",
+    # Idem keeps nothing of an upload that is too large for any guard.
+    """
+    import asyncio, sys
+    from fastapi import Request
+    install(app, idem); add(idempotent(user=user))
+    chunk, scope = bytes(1000), {"type": "http", "method": "POST", "path": "/open", "query_string": b""}
+    @app.post("/open")
+    async def take(request: Request):
+        before = sys.getrefcount(chunk)
+        for _ in range(9): await request.receive()
+        assert sys.getrefcount(chunk) == before, "it keeps the upload"
+    async def receive(): return {"type": "http.request", "body": chunk, "more_body": True}
+    asyncio.run(app({**scope, "headers": [(b"content-length", b"99000000")]}, receive, lambda _: asyncio.sleep(0)))""": WORKS,
     "add(idempotent(user=user))": "call install(app, idem)",
     "idempotent()": "give idempotent() the option user",
     "idempotent(user=7)": "the option user must be a function",
@@ -103,6 +116,20 @@ FLASK_CASES = {
     app.get("/socket", endpoint="socket")(lambda: type(request.input_stream).__name__)
     assert app.test_client().get("/socket", environ_overrides={"wsgi.input_terminated": True}).text == "BytesIO"
     """: WORKS,
+    # Idem keeps nothing of an upload that is too large for any guard.
+    """
+    import tracemalloc
+    from flask import request
+    install(app, idem); app.post("/a")(guard(view))
+    @app.post("/open")
+    def take():
+        tracemalloc.start()
+        while request.stream.read(65536): pass
+        peak = tracemalloc.get_traced_memory()[1]
+        tracemalloc.stop()
+        assert peak < 1000000, "it keeps the upload"
+        return ""
+    post("/open", data=bytes(20000000))""": WORKS,
     "app.post('/a')(guard(view))": "call install(app, idem)",
     "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
     "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",

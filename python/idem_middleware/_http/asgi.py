@@ -100,27 +100,31 @@ class AsgiVisit(Visit):
             raise TypeError('idem: ask() must return a Response with a whole body, "not-executed" or None')
         return Answer(response.status_code, response.raw_headers, bytes(response.body))
 
+    @property
+    def _announced_size(self) -> int:
+        length = find_field(self._scope["headers"], b"content-length") or b""
+        return int(length) if length.isdigit() else 0
+
     def _tap(self, message: Message) -> Message:
         if message["type"] == "http.request":
             self._has_whole_body = not message.get("more_body", False)
             if chunk := message.get("body"):
                 self._body_size += len(chunk)
-                if self._body_size <= self.body_limit:
+                if max(self._body_size, 0 if self._has_whole_body else self._announced_size) <= self.body_limit:
                     self._body.append(chunk)
         return message
 
-    async def _read_body(self, head: Head, limit: int) -> bytes:
-        if not self._has_whole_body:
-            length = find_field(head.fields, b"content-length") or b""
-            if length.isdigit() and int(length) > limit:
-                raise BodyTooLargeError
+    async def _read_body(self, limit: int) -> bytes:
+        if not self._has_whole_body and self._announced_size > limit:
+            raise BodyTooLargeError
         while not self._has_whole_body and self._body_size <= limit:
             self._unread.append(self._tap(await self._receive()))
             if self._unread[-1]["type"] != "http.request":
                 raise BodyCutOffError
-        if self._body_size > limit:
+        body = b"".join(self._body)
+        if self._body_size > min(limit, len(body)):
             raise BodyTooLargeError
-        return b"".join(self._body)
+        return body
 
     async def receive(self) -> Message:
         if self._unread:
@@ -152,7 +156,7 @@ class AsgiVisit(Visit):
     async def _ask_driver(self, guard: Guard, head: Head, key: object, call: Callable[[Callable[..., Any]], Awaitable[Any]]) -> None:
         caller = guard.find_caller and await call(guard.find_caller)
         try:
-            exchange = self.begin(guard, head, key, caller, await self._read_body(head, self.route.max_body))
+            exchange = self.begin(guard, head, key, caller, await self._read_body(self.route.max_body))
         except (BodyTooLargeError, BodyCutOffError) as error:
             self.refuse_body(error)
             return

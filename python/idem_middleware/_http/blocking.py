@@ -55,7 +55,7 @@ class Tap(io.IOBase):
     def _take(self, data: bytes) -> bytes:
         self._size += len(data)
         self._position += len(data)
-        if self._size <= max(self._limit, Guard.largest_body):
+        if max(self._size, self._length or 0) <= max(self._limit, Guard.largest_body):
             self._kept += data
         return data
 
