@@ -18,11 +18,12 @@ pytestmark = pytest.mark.extra
 DOUBT = "409 outcome-unknown"
 FORM_TYPE = ("Content-Type", "application/x-www-form-urlencoded")
 IN_SWEEP = "starlette-oldest", "django-asgi-oldest"
+# Under ASGI, Django 4.2 never notices that a client has left.
+BLIND_FORMS = "django-asgi-oldest", "django-asgi-blocking-oldest"
 
 
-def list_forms(*frameworks):
-    forms = [form for form in FORMS if form.startswith(frameworks or "")]
-    return [pytest.param(form, marks=[pytest.mark.sweep] * (form in IN_SWEEP)) for form in forms]
+def list_forms(without=()):
+    return [pytest.param(form, marks=[pytest.mark.sweep] * (form in IN_SWEEP)) for form in FORMS if form not in without]
 
 
 @pytest.fixture(scope="module")
@@ -240,8 +241,9 @@ def test_a_stream_that_fails_is_cut_off_and_leaves_a_doubt(service, key):
     assert describe(retry(service, "/a?events=5&break", key)) == DOUBT
 
 
-def test_an_endless_stream_is_closed_when_its_client_has_left(services, form, key):
-    service = services(form, {"linger": "200ms"})
+@pytest.mark.parametrize("which", list_forms(without=BLIND_FORMS))
+def test_an_endless_stream_is_closed_when_its_client_has_left(services, which, key):
+    service = services(which, {"linger": "200ms"})
     service.open()
     begin_stream(service, "/a?endless", key).reset()
     wait_until(lambda: service.noted("events") == ["closed"])
