@@ -17,6 +17,7 @@ pytestmark = pytest.mark.extra
 
 DOUBT = "409 outcome-unknown"
 FORM_TYPE = ("Content-Type", "application/x-www-form-urlencoded")
+OVERRULE = [("X-Overrule", "yes")]
 IN_SWEEP = "starlette-oldest", "django-asgi-oldest"
 # Under ASGI, Django 4.2 never notices that a client has left.
 BLIND_FORMS = "django-asgi-oldest", "django-asgi-blocking-oldest"
@@ -123,8 +124,17 @@ def test_the_429_of_another_api_does_not_release_the_key(service, key):
 
 
 def test_the_429_of_middleware_does_not_release_the_key_after_a_success(service, key):
-    assert [describe(service.post("/a?overruled", key)) for _ in range(2)] == ["429", "429 replayed"]
+    assert [describe(service.post("/a", key, headers=OVERRULE)) for _ in range(2)] == ["429", "429 replayed"]
     assert service.count() == 1
+
+
+def test_middleware_can_deny_a_replay(service, key):
+    assert [describe(service.post("/a", key, headers=headers)) for headers in ([], OVERRULE, [])] == ["201", "429", "201 replayed"]
+
+
+def test_a_request_with_two_keys_is_refused(service, key):
+    """WSGI joins them with a comma."""
+    assert (service.post("/a", key, headers=[("Idempotency-Key", "other")]).status, service.count()) == (400, 0)
 
 
 def test_each_user_has_keys_of_their_own(service):

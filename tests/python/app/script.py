@@ -4,13 +4,14 @@
     session=TEXT    stores the text in the session
     raise           raises an exception
     foreign         answers with the status of another API's error, as a handler does that passes it on
-    overruled       middleware changes the status to 429 afterwards
     early           Django's blocking middleware waits for the gate
     echo            answers with the SHA-256 of the request's body, or of its uploaded file
     claim           answers with the request's Idempotency-Attempt and Idempotency-Claim
     events=N        streams so many events, and waits for the gate after the first
     break           raises an exception after the first event
     endless         streams for ever
+
+Middleware changes the status to 429 if the request has the header X-Overrule.
 
 The configuration's `caller` is "scope" (the default), "user" or "nobody". `database` is a URL for SQLAlchemy, or Django's settings.
 """

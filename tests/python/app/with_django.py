@@ -30,7 +30,7 @@ class Neighbour(MiddlewareMixin):
     def process_response(self, request, response):
         if "Origin" in request.headers:
             response["Access-Control-Allow-Origin"] = request.headers["Origin"]
-        if "overruled" in request.GET:
+        if "X-Overrule" in request.headers:
             response.status_code, response.reason_phrase = 429, None
         return response
 

@@ -37,7 +37,7 @@ async def answer(request, db=None, upload=None):
 
 def overrule(app):
     async def call(scope, receive, send):
-        is_overruled = b"overruled" in scope.get("query_string", b"")
+        is_overruled = b"x-overrule" in dict(scope.get("headers", ()))
         await app(scope, receive, lambda message: send({**message, "status": 429} if is_overruled and "status" in message else message))
 
     return call

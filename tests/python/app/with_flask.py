@@ -39,7 +39,7 @@ def make_app(_server):
         @app.after_request
         def add_headers(response):
             response.headers["Access-Control-Allow-Origin"] = request.headers.get("Origin", "")
-            if "overruled" in request.args:
+            if "X-Overrule" in request.headers:
                 response.status_code = 429
             return response
 
