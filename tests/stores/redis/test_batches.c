@@ -489,10 +489,16 @@ TEST(a_late_claim_is_discarded_without_failing_a_younger_one)
 	(void)snprintf(uri, sizeof uri, "unix:%s?connections=1&batch=on", stage.scene.world.redis.socket);
 	scene_open_uri(&stage.scene, uri);
 	assert_true(warm_up(40));
-	make_claims(2);
+	make_claims(4);
 	start(0);
-	server_world_advance(3000); /* the estimate of the server's clock can be off by one timeout */
-	start(1);
+	/*
+	 * The estimate of the server's clock can be off by one timeout.  A gap of 2 s between two calls would
+	 * count as a freeze, which gives the first claim new time.
+	 */
+	for (size_t claim = 3; claim >= 1; claim--) {
+		server_world_advance(1000);
+		start(claim);
+	}
 	assert_int_equal(await(0), IDEM_E_UNAVAILABLE);
 	assert_applied(1);
 	assert_false(is_stored(&io_of(0)->id, &io_of(0)->write));
