@@ -28,15 +28,23 @@ def find_package():
     return str(pathlib.Path(BUILD, "python/package"))
 
 
-def install(directory, *lists):
-    subprocess.run(["scripts/venv", directory, *lists], cwd=ROOT, check=True)
+def install(directory, *lists, python="/usr/bin/python3"):
+    subprocess.run(["scripts/venv", directory, *lists], cwd=ROOT, env={**os.environ, "PYTHON": python}, check=True)
     return directory
+
+
+def fetch_newer_python():
+    """The newest Django does not run on Debian 12's Python."""
+    directory = f"{BUILD}/servers/python-3.13"
+    subprocess.run(["flock", f"{BUILD}/python-3.13.lock", "scripts/server", "python-3.13", directory], cwd=ROOT, check=True)
+    return f"{directory}/bin/python"
 
 
 @functools.cache
 def find_python(which):
     """Installs the "newest" or the "oldest" frameworks once for all parts, and returns the interpreter that has them."""
-    return install(f"{BUILD}/python-tests/{which}", f"tests/python/requirements-{which}.txt") + "/bin/python"
+    python = fetch_newer_python() if which == "newest" else "/usr/bin/python3"
+    return install(f"{BUILD}/python-tests/{which}", f"tests/python/requirements-{which}.txt", python=python) + "/bin/python"
 
 
 def find_mypy():
