@@ -18,7 +18,7 @@ from django.utils.decorators import sync_and_async_middleware
 
 from ._http.answers import CLIENT_LEFT, make_placeholder
 from ._http.django import VISIT, DjangoVisit, make_recorder, make_response
-from ._http.guard import Guard
+from ._http.guard import Guard, refuse_inner_login
 from ._idem import Idem, get_store
 from ._options import GuardOptions
 from ._rules import Name
@@ -82,6 +82,7 @@ def _find_user(request: Any) -> Name:
 def _check_view(view: Any, has_transaction: bool) -> None:
     if isinstance(view, type) or not callable(view):
         raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+    refuse_inner_login(view)
     owner = getattr(getattr(view, "func", None), "__self__", None)  # through method_decorator()
     is_dispatch = getattr(view, "__name__", "") == "dispatch" and hasattr(owner, "perform_authentication")
     if is_dispatch or hasattr(getattr(view, "cls", None), "perform_authentication"):

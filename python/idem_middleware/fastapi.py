@@ -10,6 +10,7 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.requests import HTTPConnection
 from fastapi.routing import APIRoute
 from starlette.background import BackgroundTask
+from starlette.datastructures import UploadFile
 
 from ._http.asgi import AnsweredError, AsgiVisit, call_anyhow, find_visit
 from ._http.guard import Guard
@@ -70,7 +71,7 @@ def idempotent(
                     raise RequestValidationError(errors) from None
                 raise
             if visit.run:
-                background.tasks.insert(0, BackgroundTask(_postpone, background, visit))
+                background.tasks.insert(0, BackgroundTask(_postpone, background, request, visit))
 
     # FastAPI reads from the signature what to call first, and what to show in OpenAPI.
     extra: dict[str, object] = {name: Depends(function) for name, function in (("caller", guard.find_caller), ("key", key)) if function}
@@ -100,10 +101,19 @@ def _list_pending_errors() -> list[Any]:
     return [error for frame in frames for error in frame.f_locals.get("errors", ())]
 
 
-async def _postpone(background: BackgroundTasks, visit: AsgiVisit) -> None:
+async def _postpone(background: BackgroundTasks, request: HTTPConnection, visit: AsgiVisit) -> None:
     """Is the first background task. The others would delay the response, which waits until the dependencies have ended."""
     visit.later_tasks += background.tasks[1:]
     background.tasks.clear()
+    if visit.later_tasks and (form := getattr(request, "_form", None)):  # FastAPI would close its files before them.
+        for _, value in form.multi_items():
+            if isinstance(value, UploadFile):
+                visit.later_tasks.append(value.close)
+                value.close = _stay_open  # type: ignore[method-assign]
+
+
+async def _stay_open() -> None:
+    pass
 
 
 def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:

@@ -13,7 +13,7 @@ from werkzeug.wsgi import ClosingIterator
 
 from ._http.answers import SERVER_ERROR, Answer, complete_answer, has_body, make_placeholder, read_answer
 from ._http.blocking import BlockingVisit, Stream, Tap, decode_fields, encode, list_request_fields
-from ._http.guard import Guard, note_bare_view, refuse_bare_views
+from ._http.guard import Guard, note_bare_view, refuse_bare_views, refuse_inner_login
 from ._http.recording import Recording, Run
 from ._http.visit import Head
 from ._idem import Idem, get_store
@@ -90,6 +90,7 @@ def idempotent(
     def decorate(view: View) -> View:
         if isinstance(view, type) or not callable(view):
             raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+        refuse_inner_login(view)
         note_bare_view(view)
         for app in _apps:
             refuse_bare_views(app.view_functions.values())

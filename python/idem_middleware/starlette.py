@@ -14,7 +14,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp
 
 from ._http.asgi import AnsweredError, OutcomeWatch, Recorder, call_anyhow, find_visit, make_response
-from ._http.guard import Guard, note_bare_view, refuse_bare_views
+from ._http.guard import Guard, note_bare_view, refuse_bare_views, refuse_inner_login
 from ._idem import Idem, get_store
 from ._options import GuardOptions
 
@@ -72,6 +72,7 @@ def idempotent(
     def decorate(endpoint: Callable[..., Any]) -> Callable[..., Awaitable[Response]]:
         if isinstance(endpoint, type) or not callable(endpoint):
             raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+        refuse_inner_login(endpoint)
         note_bare_view(endpoint)
         call_endpoint = endpoint if inspect.iscoroutinefunction(endpoint) else functools.partial(run_in_threadpool, endpoint)
 

@@ -60,6 +60,10 @@ FASTAPI_CASES = {
         assert sys.getrefcount(chunk) == before, "it keeps the upload"
     async def receive(): return {"type": "http.request", "body": chunk, "more_body": True}
     asyncio.run(app({**scope, "headers": [(b"content-length", b"99000000")]}, receive, lambda _: asyncio.sleep(0)))""": WORKS,
+    """
+    from idem_middleware.starlette import idempotent
+    from starlette.authentication import requires
+    idempotent(user=user)(requires("admin")(lambda request: None))""": "below the decorators that check",
     "add(idempotent(user=user))": "call install(app, idem)",
     "idempotent()": "give idempotent() the option user",
     "idempotent(user=7)": "the option user must be a function",
@@ -134,6 +138,7 @@ FLASK_CASES = {
     "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
     "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",
     "part = Blueprint('b', 'b'); guard(part.post('/a')(view)); install(app, idem); app.register_blueprint(part)": "below the route's decorator",
+    "import flask_login; guard(flask_login.login_required(view))": "below the decorators that check the login",
     "guard(MethodView)": "decorate a method",
     "idempotent(view)": "idempotent() takes 0 positional arguments",
     "idempotent(user=view, transaction=True)": "such as db.session",
@@ -187,6 +192,7 @@ DJANGO_CASES = {
     "add(idempotent()(view))": "400 400",
     "idempotent()(api_view(['POST'])(view))": "below @api_view",
     "add(method_decorator(idempotent(), name='dispatch')(Base).as_view())": "below @api_view",
+    "from django.contrib.auth.decorators import *; idempotent()(permission_required('a')(view))": "below the decorators that check",
     "idempotent()(Base)": "decorate a method",
     "configure(MIDDLEWARE=[]); idempotent()": "first in the setting MIDDLEWARE",
     """

@@ -325,3 +325,18 @@ def test_background_tasks_follow_the_response_and_run_once(services, version, ke
     wait_until(lambda: service.noted("outer"))
     assert service.post("/open", None).status == 201
     assert service.noted("outer") == ["background"]
+
+
+@pytest.mark.parametrize("version", ["fastapi", "fastapi-oldest"])
+def test_a_background_task_can_read_an_upload(services, version, key):
+    service = services(version)
+    body = b'--b\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\ncontent\r\n--b--\r\n'
+    headers = [("Authorization", "alice"), ("Content-Type", "multipart/form-data; boundary=b")]
+    assert request(service, "/background-upload", key, body=body, headers=headers).status == 200
+    wait_until(lambda: service.noted("outer") or "Error" in service.said())
+    assert service.noted("outer") == ["content"]
+
+
+@pytest.mark.parametrize(("query", "retry_gets"), [("", "429 replayed"), ("?refuses=true", "429")])
+def test_a_429_after_yield_releases_the_key_only_if_the_route_has_raised(services, key, query, retry_gets):
+    assert [describe(services("fastapi").post("/late-limit" + query, key)) for _ in range(2)] == ["429", retry_gets]

@@ -50,6 +50,15 @@ def _comes_from_background(error: BaseException) -> bool:
     return any(frame.f_globals.get("__name__") == "starlette.background" for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
+def _follows_success(error: BaseException | None) -> bool:
+    """Tells whether a dependency of FastAPI has raised it after its yield, and not in answer to an earlier exception."""
+    functions = set()
+    while error:
+        functions |= {frame.f_code.co_name for frame, _ in traceback.walk_tb(error.__traceback__)}
+        error = error.__context__
+    return "__aexit__" in functions and not functions & {"solve_dependencies", "run_endpoint_function"}
+
+
 async def call_anyhow(function: Callable[..., Any], request: HTTPConnection) -> Any:
     """Calls a function as Starlette calls an endpoint: on a thread, unless it is asynchronous."""
     result = function(request) if inspect.iscoroutinefunction(function) else await run_in_threadpool(function, request)
@@ -312,6 +321,7 @@ class OutcomeWatch:
                     visit.run.has_succeeded = True
                 else:  # Starlette sends the response for an exception while it still handles that.
                     visit.run.error = visit.run.error or sys.exc_info()[1]
+                    visit.run.has_succeeded |= _follows_success(visit.run.error)
             return send(message)
 
         visit: Any = scope.get(VISIT)

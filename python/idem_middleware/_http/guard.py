@@ -11,6 +11,7 @@ from .._store import RECOMMENDED, Store
 
 Option: TypeAlias = Callable[..., Any] | None
 
+_LOGIN_MODULES = "django.contrib.auth.decorators", "flask_login.utils", "flask_jwt_extended.view_decorators", "starlette.authentication"
 NO_CALLER = (
     "idem: give idempotent() the option user, which returns the id that your login has checked. Without it, one caller "
     'could get the response of another. For callers without a login, use scope or contract="double-submit".'
@@ -66,6 +67,14 @@ class Guard:
             route = store.make_route(FOR_REQUESTS, self._layer, blocks=self._blocks, has_transaction=has_transaction)
             self._routes[store, has_transaction] = route
         return route
+
+
+def refuse_inner_login(view: object) -> None:
+    """A replay would skip a check that lies within the guard."""
+    while hasattr(view, "__wrapped__"):
+        if getattr(view, "__globals__", {}).get("__name__") in _LOGIN_MODULES:
+            raise TypeError("idem: put @idempotent() below the decorators that check the login or a permission, or a replay skips them")
+        view = view.__wrapped__
 
 
 _bare_views: weakref.WeakSet[Callable[..., Any]] = weakref.WeakSet()

@@ -1,4 +1,6 @@
 import asyncio
+import contextlib
+import inspect
 
 from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response, UploadFile
 from fastapi.responses import StreamingResponse
@@ -83,6 +85,25 @@ def make_app(_server):
     @app.post("/failing-commit", dependencies=[Depends(fail_at_commit), guard])
     async def commit_badly(request: Request):
         return await answer(request)
+
+    async def limit_afterwards():
+        with contextlib.suppress(LookupError):
+            yield
+        raise HTTPException(429)
+
+    if "scope" in inspect.signature(Depends).parameters:
+
+        @app.post("/late-limit", dependencies=[guard, Depends(limit_afterwards, scope="function")])
+        async def work_first(refuses: bool = False):
+            if refuses:
+                raise LookupError
+
+    async def read_later(file):
+        note("outer", (await file.read()).decode())
+
+    @app.post("/background-upload", dependencies=[guard])
+    async def plan_reading(tasks: BackgroundTasks, file: UploadFile):
+        tasks.add_task(read_later, file)
 
     async def follow_up():
         while not is_gate_open():
