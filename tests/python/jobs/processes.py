@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import uuid
+import warnings
 
 from idem_middleware import IdemError, TryLater
 from tools import NAME, attempt, by_order, expect, list_codes, refuses, run_case, wait_until
@@ -34,6 +35,8 @@ def check_forked_processes_run_each_job_once(idem):
 
 
 def check_a_child_that_exits_within_a_job_leaves_it_to_its_parent(idem):
+    warnings.filterwarnings("ignore", ".*is multi-threaded")  # Python 3.12 says so at each fork.
+
     @idem.once(NAME, key=by_order)
     def ship(order):
         if os.fork() == 0:
