@@ -60,7 +60,7 @@ class Route:
         self.has_contract = values["has_contract"] == "on"
         self.always_streams = values["stream"] == "on"
         self.max_body, self.max_response = int(values["max_body"]), int(values["max_response"])
-        self.timeout_s, self.linger_s = int(values["timeout"]) / 1000, int(values["linger"]) / 1000
+        self.timeout_s = int(values["timeout"]) / 1000
 
     def refuse_fault(self, name: str) -> None:
         if self.values[name]:
