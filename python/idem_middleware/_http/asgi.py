@@ -4,6 +4,7 @@ import asyncio
 import collections
 import inspect
 import sys
+import time
 import traceback
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -25,6 +26,7 @@ VISIT = "idem.visit"
 # With these, an application would send a body that the recorder cannot see.
 _HIDDEN_EXTENSIONS = "http.response.pathsend", "http.response.zerocopysend", "http.response.trailers"
 _SHUTDOWN_SECONDS = 5
+_DISCONNECT_SECONDS = 1
 
 
 class AnsweredError(HTTPException):
@@ -94,6 +96,7 @@ class AsgiVisit(Visit):
         self._is_answered = False  # So the handler's output is not sent.
         self._has_client = True
         self._closing: asyncio.Event | None = None
+        self._raises_from = 0.0
         self._late_answer: asyncio.Task[None] | None = None
 
     # ---- the request ----
@@ -241,6 +244,11 @@ class AsgiVisit(Visit):
 
     async def _take_chunk(self, recording: Recording, chunk: bytes, is_last: bool) -> None:
         if recording.run.exchange.must_close or (self._is_streaming and recording.run.exchange.has_ended):
+            # The disconnect gets some time to cancel the generator itself. An exception here leaves that to the collector.
+            self._find_closing().set()
+            self._raises_from = self._raises_from or time.monotonic() + _DISCONNECT_SECONDS
+            if time.monotonic() < self._raises_from:
+                return
             raise ConnectionResetError("idem: this stream has lost its client, or its key")
         self._held.append(chunk)
         self._held_size += len(chunk)
