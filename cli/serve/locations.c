@@ -311,10 +311,25 @@ put_policies(FILE *out, const struct plan *plan)
 	return good;
 }
 
+/* Returns a route to which the directive would apply without the route's caller=, or NULL. */
+static const struct route *
+find_route_with_own_caller(const struct plan *plan, const struct directive *directive)
+{
+	for (size_t i = 0; i < plan->route_count; i++) {
+		struct block route = plan->routes[i].block;
+
+		route.caller = CALLER_INHERITED;
+		if (plan_applies(directive, &route))
+			return route.line;
+	}
+	return NULL;
+}
+
 /* The directive is for a path, and applies to no location. */
 static void
 refuse_unused(const struct plan *plan, const struct directive *directive)
 {
+	const struct route *line = find_route_with_own_caller(plan, directive);
 	int len = (int)directive->path_len;
 	char *path = NULL, *word = NULL;
 	struct block route;
@@ -323,8 +338,11 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 	if (!set_text(&path, "%.*s%s", len, directive->path, plan_needs_boundary(directive) ? "/" : ""))
 		return;
 	route = plan_get_route(plan, path, false);
-	if (directive->in_contract &&
-	    (route.contract == NULL || route.contract->path_len != directive->path_len))
+	if (line != NULL)
+		say("%s is set for %.*s, but the route \"%s\" has its own caller=: remove one of them",
+		    directive->name, len, directive->path, line->name);
+	else if (directive->in_contract &&
+	         (route.contract == NULL || route.contract->path_len != directive->path_len))
 		say("%s is set for the contract of %.*s, but no --contract has that path: write the path as "
 		    "in --contract",
 		    directive->name, len, directive->path);

@@ -129,6 +129,8 @@ refuse_setting(const char *name)
 	plain_offer_names(&nearest);
 	if (is_listed("scope token whoami", name, strlen(name)))
 		say("route: in the place of %s=, write for example caller=\"header X-Api-Key\"", name);
+	else if (serve_find_setting(name) != NULL)
+		say("route: \"%s\" applies to the whole gateway: write it as a line of its own", name);
 	else
 		say("route: unknown setting \"%s\"%s; nginx's directives need a line \"set PATH NAME=VALUE\"",
 		    name, nearest.hint);
