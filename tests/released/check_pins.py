@@ -14,6 +14,7 @@ from harness.client import request
 from harness.idem import idem
 from harness.outcomes import describe
 from harness.tally import Tally
+from harness.wait import wait_until
 
 CHANGED = "409 caller-changed"
 SETTINGS = "idempotency_defaults 0.5; idempotency_fingerprint $uri; idempotency_label $http_idempotency_key;"
@@ -28,8 +29,8 @@ def both(request, tmp_path_factory):
         yield types.SimpleNamespace(old=old, new=new, store=store, tally=tally)
 
 
-def send(host, key, token, target):
-    return describe(request(host, target, key, method="PUT", headers=[("Authorization", token), ("Host", "a.example")]))
+def send(host, key, token, target, name="a.example"):
+    return describe(request(host, target, key, method="PUT", headers=[("Authorization", token), ("Host", name)]))
 
 
 def test_a_purge_removes_the_orphans_of_the_release(both):
@@ -50,6 +51,21 @@ def test_removed_pins_let_no_two_tokens_execute(both):
             key, purge = str(uuid.uuid4()), pool.submit(idem, "purge", "--orphans", both.store)
             answers = list(pool.map(insist, [both.old, both.new] * 2, [key] * 4, "aabc"))
             assert [*answers, send(both.new, key, "d", "/a?status=201")].count("201") == 1 and "removed" in purge.result()
+
+
+@pytest.mark.parametrize("key, stranger", [("order-1", {"token": "a", "name": "b.example"}), ("6ac50b84-b7cf-4c53-ac49-cac9a01a84ed", {"token": "b"})],
+                         ids=["host", "caller"])
+def test_the_release_obeys_a_pin_that_today_has_restored(both, key, stranger):
+    target = "/a?status=201&gate=bank"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        first = pool.submit(send, both.new, key, "a", target)
+        wait_until(both.tally.count)
+        idem("forget", "-s", both.store, "--yes", "--even-running", "--scope", "a", key)
+        assert idem("purge", "--orphans", both.store) == "1 pins removed\n"
+        both.tally.open("bank")
+        assert first.result() == "201"
+    assert [send(both.old, key, target=target, **who) for who in (stranger, {"token": "a"})] == [CHANGED, "201 replayed"]
+    assert both.tally.count() == 1
 
 
 def test_each_version_reads_the_doubts_of_the_other(both):
