@@ -34,8 +34,8 @@ static const struct argp_option options_table[] = {
 	{NULL, 0, NULL, 0, "The request, as for curl:", 1},
 	{"request", 'X', "METHOD", 0, "The method (default: POST)", 1},
 	{"header", 'H', "HEADER|@FILE", 0,
-         "A header, or a file with one on each line, which keeps credentials out of the process list. An "
-         "idempotency key in it is replaced by new ones",
+         "A header, or a file with one on each line, which keeps credentials out of the process list. If "
+         "you give an idempotency key, the check sends its own keys instead",
          1},
 	{"data", 'd', "DATA|@FILE", 0,
          "The body. In any body, a header or the URL, " UNIQUE
