@@ -112,6 +112,9 @@ func encodeInput(input any) ([]byte, error) {
 		return nil, nil
 	}
 	data, err := json.Marshal(input)
+	if _, encodesItself := input.(json.Marshaler); encodesItself {
+		return data, err
+	}
 	if value := reflect.Indirect(reflect.ValueOf(input)); string(data) == "{}" && value.Kind() == reflect.Struct {
 		if fields := reflect.VisibleFields(value.Type()); len(fields) > 0 && !slices.ContainsFunc(fields, reflect.StructField.IsExported) {
 			return nil, fmt.Errorf("%v has no exported field", value.Type())
@@ -199,12 +202,12 @@ func unwrap(err error) []error {
 }
 
 // provesNoEffect is like errors.Is with ErrNotExecuted. But it skips the errors of inner jobs, and of several failures each must
-// prove it.
+// prove it. It ignores the method Is, by which some lists of errors match if a single member does.
 func provesNoEffect(err error) bool {
 	if _, isOfInnerJob := err.(*releasedError); isOfInnerJob {
 		return false
 	}
-	if matcher, ok := err.(interface{ Is(error) bool }); err == ErrNotExecuted || (ok && matcher.Is(ErrNotExecuted)) {
+	if err == ErrNotExecuted {
 		return true
 	}
 	inner := unwrap(err)

@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -129,6 +130,15 @@ func TestAJobIsNamedByItsQueueKeyAndInput(t *testing.T) {
 	}
 }
 
+type tags struct{ names map[string]bool }
+
+func (t tags) MarshalJSON() ([]byte, error) { return json.Marshal(t.names) }
+
+func TestAnInputThatEncodesItselfMayBeEmpty(t *testing.T) {
+	i, _ := open(t, "memory:")
+	expect(t, run(t, i, idem.Job{Queue: "ship", Key: "1", Input: tags{map[string]bool{}}}, "sent", nil), "sent")
+}
+
 func TestAnErrorLeavesADoubtThatNamesOnlyItsType(t *testing.T) {
 	i, _ := open(t, "memory:")
 	job, failure := newJob(), fmt.Errorf("with a secret: %w", &net.OpError{Err: io.EOF})
@@ -165,12 +175,19 @@ func TestErrNotExecutedOfAnInnerJobDoesNotReleaseTheOuter(t *testing.T) {
 	}
 }
 
+// An errorList is like that of hashicorp/go-multierror: errors.Is matches it if one of its members matches.
+type errorList struct{ members []error }
+
+func (*errorList) Error() string          { return "several errors" }
+func (l *errorList) Is(target error) bool { return errors.Is(errors.Join(l.members...), target) }
+
 func TestEachOfSeveralFailuresMustProveThatNothingWasDone(t *testing.T) {
 	i, _ := open(t, "memory:")
 	harmless := fmt.Errorf("%w: %w", idem.ErrNotExecuted, io.EOF)
 	for failure, wanted := range map[error]string{
 		errors.Join(io.EOF, harmless): "outcome-unknown", errors.Join(io.EOF, idem.ErrNotExecuted): "outcome-unknown",
 		fmt.Errorf("%w, and %w", io.EOF, harmless): "outcome-unknown", fmt.Errorf("both: %w", errors.Join(harmless, idem.ErrNotExecuted)): "again",
+		&errorList{[]error{harmless, io.EOF}}: "outcome-unknown",
 	} {
 		job := newJob()
 		run(t, i, job, "", failure)
