@@ -130,8 +130,10 @@ func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 	return request
 }
 
-// callWithBody lets a function read the body or parse the form.
+// callWithBody gives a function a copy of the request, so that it can read the body or parse the form.
 func callWithBody(find func(*http.Request) string, r *http.Request, body []byte) string {
-	r.Body = openBody(body)
-	return find(r)
+	copied := r.WithContext(r.Context())
+	copied.Body = openBody(body)
+	defer removeUploads(copied, r)
+	return find(copied)
 }

@@ -140,6 +140,26 @@ func TestTheKeyCanComeFromTheBody(t *testing.T) {
 	expect(t, list(s.send(s.request(`{"id":"a"}`, "Idempotency-Key", "other")), s.send(s.request(`{"id":"b"}`)), s.post()), list("200 replayed", 200, "400 key-missing"))
 }
 
+func TestAFormThatTheKeysFunctionHasParsedIsNewToTheHandler(t *testing.T) {
+	directory := t.TempDir()
+	t.Setenv("TMPDIR", directory)
+	key := idem.Key(func(r *http.Request) string {
+		r.ParseMultipartForm(1)
+		return r.FormValue("order")
+	})
+	s := start(t, setup{options: []idem.Option{key}}, func(_ *service, w http.ResponseWriter, r *http.Request) {
+		_, uploadErr := r.MultipartReader()
+		fmt.Fprint(w, uploadErr == nil, r.ParseForm() == nil, len(must(os.ReadDir(directory))))
+	})
+	var upload strings.Builder
+	form := multipart.NewWriter(&upload)
+	form.WriteField("order", "1")
+	io.WriteString(must(form.CreateFormFile("file", "a")), "content")
+	form.Close()
+	expect(t, s.send(s.request(upload.String(), "Content-Type", form.FormDataContentType())).body, "true true 0")
+	expect(t, s.send(s.request("order=2&limit=5%", "Content-Type", formType)).body, "false false 0")
+}
+
 func TestAnUploadCountsByItsContentAndLeavesNoFile(t *testing.T) {
 	directory := t.TempDir()
 	t.Setenv("TMPDIR", directory)
