@@ -29,7 +29,7 @@ type ginWriter interface {
 }
 
 const bypassFix = "A handler has answered through Gin's own writer, past the guard. Its response cannot be recorded, and Gin would " +
-	"run it again after a replay. Use the recipe for Gin in docs/go.md."
+	"run it again after a replay. So this guard now fails on all of Gin's routes. Use the recipe for Gin in docs/go.md."
 
 var errAnswered = errors.New("the response has begun before the guard, so a retry runs the handler again: put the guard before it")
 

@@ -101,7 +101,8 @@ func Wait(d time.Duration) Option { return setTime("wait", d) }
 
 // Timeout sets how long a handler may write nothing before its client gets 504. The default is a minute. The handler goes
 // on, and its response is still recorded if it comes within ten more minutes. Then its context is canceled. Over HTTP/2, the
-// client gets the 504 in time, but its stream stays open until the handler returns.
+// client gets the 504 in time, but its stream stays open until the handler returns. The 504 is written from another goroutine,
+// so a handler that runs that long must not use a writer from before the guard, as gin-contrib/sessions does to save a session.
 //
 // A job has a timeout only from [Idem.With]. At that time its context is canceled. The default is a day.
 func Timeout(d time.Duration) Option { return setTime("timeout", d) }

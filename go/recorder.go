@@ -19,6 +19,9 @@ const (
 
 	// A handler that writes restarts its timeout, at most this often within that time.
 	progressPerTimeout = 100
+
+	// A stream is sent in pieces of this size, so that a slow client's progress shows within one long write.
+	pieceSize = 64 << 10
 )
 
 var errOver = errors.New("idem: the handler has returned, so its response is complete")
@@ -37,6 +40,9 @@ type recorder struct {
 	header  http.Header
 	earlier []wire.Field // from outer middleware
 
+	// The state of the client's writer before the handler. A handler may have got that writer from outer middleware.
+	outerCookies, ginStatus int
+
 	dismissals sync.WaitGroup
 
 	mu           sync.Mutex
@@ -49,7 +55,7 @@ type recorder struct {
 	progressAt   time.Time
 	stopWatching func() bool // of a stream's client
 	isStream     bool        // even if its client has got a 504 instead
-	hasFailed    bool        // a 5xx has followed another head
+	hasFailed    bool        // a 5xx has followed the head of a success
 	isOver       bool
 }
 
@@ -57,15 +63,15 @@ type recorder struct {
 
 func (rec *recorder) Header() http.Header { return rec.header }
 
-// WriteHeader drops informational responses, such as 103. A 5xx after another head comes from inner middleware, which reports
-// that the handler has failed within its response.
+// WriteHeader drops informational responses, such as 103. A 5xx after a 2xx comes from inner middleware, which reports that the
+// handler has failed within its response. So the body may be only half a success.
 func (rec *recorder) WriteHeader(status int) {
 	if status < 100 || status > 999 {
 		panic("invalid WriteHeader code " + strconv.Itoa(status)) // as net/http does
 	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	if !rec.isOver && rec.status != 0 && rec.status < http.StatusInternalServerError && status >= http.StatusInternalServerError {
+	if !rec.isOver && rec.status/100 == 2 && hasBody(rec.status) && status >= http.StatusInternalServerError {
 		rec.hasFailed = true
 	}
 	if status >= http.StatusOK {
@@ -103,11 +109,15 @@ func (rec *recorder) Write(data []byte) (int, error) {
 			rec.flush()
 		}
 	}
+	rec.noteProgress()
+	return len(data), nil
+}
+
+func (rec *recorder) noteProgress() {
 	if time.Since(rec.progressAt) > rec.route.Timeout/progressPerTimeout {
 		rec.progressAt = time.Now()
 		rec.exchange.Command(wire.CommandProgress)
 	}
-	return len(data), nil
 }
 
 // Flush makes the response a stream.
@@ -155,6 +165,13 @@ func (rec *recorder) completeHead(status int) error {
 	}
 	if rec.status == 0 {
 		rec.status, rec.head, rec.length = status, rec.header.Clone(), unknownLength
+		// Middleware for sessions can keep the client's writer, and set the handler's cookies there.
+		if rec.client.got == nothing {
+			lines := rec.client.Header()["Set-Cookie"]
+			for _, line := range lines[min(rec.outerCookies, len(lines)):] {
+				rec.head.Add("Set-Cookie", line)
+			}
+		}
 		if lines := rec.head["Content-Length"]; len(lines) > 0 {
 			if length, err := strconv.ParseInt(lines[0], 10, 64); err == nil && length >= 0 {
 				rec.length = length
@@ -206,8 +223,11 @@ func (rec *recorder) passOn(data []byte) {
 	if last := len(data) - 1; last >= 0 && rec.size == rec.length {
 		data, rec.finalByte = data[:last], []byte{data[last]}
 	}
-	if hasJustLeft := rec.client.send(data); hasJustLeft {
-		rec.linger()
+	for piece := range slices.Chunk(data, pieceSize) {
+		if hasJustLeft := rec.client.send(piece); hasJustLeft {
+			rec.linger()
+		}
+		rec.noteProgress()
 	}
 }
 
@@ -224,6 +244,10 @@ func (rec *recorder) linger() { rec.exchange.Command(wire.CommandLinger) }
 
 func (rec *recorder) run(handler http.Handler, r *http.Request) {
 	isHTTP1 := r.ProtoMajor < 2
+	rec.outerCookies = len(rec.header["Set-Cookie"])
+	if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins {
+		rec.ginStatus = w.Status()
+	}
 	rec.exchange.Watch(func(reply *driver.Reply) { rec.interrupt(reply, isHTTP1) })
 	hasReturned := false
 	defer func() {
@@ -320,10 +344,13 @@ func (rec *recorder) settle() {
 	}
 }
 
-// wasBypassed reports whether the handler has answered through Gin's own writer.
+// wasBypassed reports whether the handler has answered through Gin's own writer. After a deadline, outer middleware may have done so.
 func (rec *recorder) wasBypassed() bool {
 	w, isGins := rec.client.ResponseWriter.(ginWriter)
-	return isGins && rec.client.got == nothing && rec.clientCtx.Err() == nil && (w.Written() || w.Status() != http.StatusOK)
+	if !isGins || rec.client.got != nothing || rec.clientCtx.Err() == context.DeadlineExceeded {
+		return false
+	}
+	return w.Written() || w.Status() != rec.ginStatus
 }
 
 // release sends what the client still lacks.

@@ -154,6 +154,31 @@ func TestHalfAResponseIsNotRecordedWhenInnerMiddlewareReportsAFailure(t *testing
 	}
 }
 
+func TestALateResponseThatCannotBeHalfASuccessIsKept(t *testing.T) {
+	for status, retry := range map[int]string{204: "204 replayed", 402: "402 replayed", 429: "429"} {
+		s := start(t, setup{inner: chiware.Timeout(time.Millisecond)}, func(_ *service, w http.ResponseWriter, r *http.Request) {
+			<-r.Context().Done()
+			http.Error(w, "late", status)
+		})
+		expect(t, list(s.post(), s.post()), list(status, retry))
+	}
+}
+
+// So does gin-contrib/sessions, which keeps the writer that it has got before the guard.
+func TestACookieThatTheHandlerSetsThroughAnOuterWriterArrives(t *testing.T) {
+	type writerKey struct{}
+	outer := before(func(w http.ResponseWriter, r *http.Request) *http.Request {
+		w.Header().Add("Set-Cookie", "before=1")
+		return r.WithContext(context.WithValue(r.Context(), writerKey{}, w))
+	})
+	s := start(t, setup{outer: outer}, func(s *service, w http.ResponseWriter, r *http.Request) {
+		r.Context().Value(writerKey{}).(http.ResponseWriter).Header().Add("Set-Cookie", "session=2")
+		w.Header().Add("Set-Cookie", "own=3")
+		created(s, w, r)
+	})
+	expect(t, s.post().Header["Set-Cookie"], "[before=1 own=3 session=2]")
+}
+
 func TestAProxyThatLosesTheRestOfASuccessLeavesADoubt(t *testing.T) {
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "10")

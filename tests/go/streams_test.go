@@ -144,6 +144,27 @@ func TestAClientThatStopsReadingDoesNotHoldUpTheHandler(t *testing.T) {
 	expect(t, s.retry(), "409 response-not-kept")
 }
 
+// A slowLine takes a second for each megabyte.
+type slowLine struct{ http.ResponseWriter }
+
+func (w slowLine) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w slowLine) Write(data []byte) (int, error) {
+	time.Sleep(time.Duration(len(data)) * time.Microsecond)
+	return w.ResponseWriter.Write(data)
+}
+
+func TestAClientThatReadsOnGetsOneLongWriteWhole(t *testing.T) {
+	outer := func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(slowLine{w}, r) })
+	}
+	s := start(t, setup{outer: outer, options: []idem.Option{idem.Timeout(time.Second)}}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
+		w.Write(make([]byte, 2<<20))
+	})
+	first := s.post()
+	expect(t, list(first, len(first.body)), list(200, 2<<20))
+}
+
 func TestAStreamThatGoesOnOutlivesItsTimeout(t *testing.T) {
 	s := start(t, setup{options: []idem.Option{idem.Timeout(time.Second), idem.Set("late", "0")}}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
 		for number := range 30 {

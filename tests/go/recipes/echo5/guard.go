@@ -20,19 +20,23 @@ func userID(r *http.Request) string {
 // Use it as in e.POST("/charges", charge, login, guard(i)).
 func guard(i *idem.Idem) echo.MiddlewareFunc {
 	return func(handler echo.HandlerFunc) echo.HandlerFunc {
-		return func(c *echo.Context) error {
+		return func(c *echo.Context) (err error) {
 			w, r := c.Response(), c.Request()
 			defer func() { c.SetResponse(w); c.SetRequest(r) }()
 			next := func(w http.ResponseWriter, r *http.Request) {
-				c.SetResponse(echo.NewResponse(w, c.Logger()))
+				response := echo.NewResponse(w, c.Logger())
+				c.SetResponse(response)
 				c.SetRequest(r)
-				if err := handler(c); err != nil {
+				if err = handler(c); err != nil {
+					if response.Committed {
+						w.WriteHeader(500) // Idem keeps no half response.
+					}
 					c.Echo().HTTPErrorHandler(c, err)
 				}
 			}
 			ctx := context.WithValue(r.Context(), userKey{}, c.Get("user"))
 			i.Guard(http.HandlerFunc(next)).ServeHTTP(w, r.WithContext(ctx))
-			return nil
+			return err
 		}
 	}
 }

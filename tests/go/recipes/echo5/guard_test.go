@@ -40,6 +40,11 @@ func TestTheRecipe(t *testing.T) {
 		e.POST("/empty", func(c *echo.Context) error { return c.NoContent(202) })
 		e.POST("/refused", func(*echo.Context) error { return echo.NewHTTPError(402, rand.Text()) })
 		e.POST("/error", func(*echo.Context) error { return io.EOF })
+		e.POST("/half", func(c *echo.Context) error { return c.Stream(200, "application/json", checks.HalfABody()) })
+		e.POST("/told", func(c *echo.Context) error {
+			c.JSON(402, rand.Text())
+			return io.EOF
+		})
 		e.POST("/panic", func(*echo.Context) error { panic("as the test says") })
 		e.POST("/stream", func(c *echo.Context) error {
 			io.WriteString(c.Response(), "first\n")
@@ -50,6 +55,15 @@ func TestTheRecipe(t *testing.T) {
 		})
 		return e
 	})
+}
+
+func TestOuterMiddlewareSeesTheHandlersError(t *testing.T) {
+	e, request, response := echo.New(), httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
+	request.Header = http.Header{"Idempotency-Key": {"1"}, "X-User": {"alice"}}
+	handler := login(guard(open(t))(func(*echo.Context) error { return io.EOF }))
+	if err := handler(e.NewContext(request, response)); err != io.EOF || response.Code != 500 {
+		t.Fatal(err, response.Code)
+	}
 }
 
 func TestWrapMiddlewareIsRefused(t *testing.T) {

@@ -27,8 +27,10 @@ func guard(i *idem.Idem, router *gin.Engine) gin.HandlerFunc {
 			c.Writer = gin.CreateTestContextOnly(w, router).Writer
 			c.Request = r
 			c.Next()
-			if len(c.Errors) > 0 && c.Writer.Status() == 200 && !c.Writer.Written() {
-				c.Status(500)
+			isSilent := c.Writer.Status() == 200 && !c.Writer.Written()
+			isBroken := c.Writer.Status() < 300 && c.IsAborted()
+			if len(c.Errors) > 0 && (isSilent || isBroken) {
+				w.WriteHeader(500)
 			}
 			c.Writer.WriteHeaderNow()
 		}

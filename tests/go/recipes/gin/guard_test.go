@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -30,6 +31,8 @@ func TestTheRecipe(t *testing.T) {
 		router.POST("/empty", func(c *gin.Context) { c.Status(202) })
 		router.POST("/refused", func(c *gin.Context) { c.AbortWithStatusJSON(402, gin.H{"id": rand.Text()}) })
 		router.POST("/error", func(c *gin.Context) { c.Error(io.EOF) })
+		router.POST("/half", func(c *gin.Context) { c.DataFromReader(200, -1, "application/json", checks.HalfABody(), nil) })
+		router.POST("/told", func(c *gin.Context) { c.AbortWithError(402, io.EOF) })
 		router.POST("/panic", func(*gin.Context) { panic("as the test says") })
 		router.POST("/stream", func(c *gin.Context) {
 			c.Stream(func(w io.Writer) bool {
@@ -47,29 +50,40 @@ func TestTheRecipe(t *testing.T) {
 }
 
 func TestMistakesInGinAreLoud(t *testing.T) {
-	var said bytes.Buffer
-	i, err := idem.Open("memory:", idem.User(func(*http.Request) string { return "7" }), idem.Logger(slog.New(slog.NewTextHandler(&said, nil))))
-	if err != nil {
-		t.Fatal(err)
-	}
-	charges, router := 0, gin.New()
-	charge := func(c *gin.Context) { charges++; c.JSON(201, charges) }
-	obvious := func(c *gin.Context) {
-		i.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { c.Request = r; c.Next() })).ServeHTTP(c.Writer, c.Request)
-	}
-	router.Use(gin.RecoveryWithWriter(io.Discard))
-	router.POST("/wrapped", gin.WrapH(i.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))))
-	router.POST("/last", func(c *gin.Context) { c.String(201, "done") }, guard(i, router))
-	router.POST("/obvious", obvious, charge)
-	var statuses []int
-	for _, path := range []string{"/wrapped", "/wrapped", "/last", "/obvious", "/obvious"} {
-		request, response := httptest.NewRequest("POST", path, nil), httptest.NewRecorder()
-		request.Header.Set("Idempotency-Key", path)
-		router.ServeHTTP(response, request)
-		statuses = append(statuses, response.Code)
-	}
-	i.Close(t.Context())
-	if fmt.Sprint(statuses, charges) != "[200 200 201 201 500] 1" || !strings.Contains(said.String(), "code=sent-past") || !strings.Contains(said.String(), "put the guard before it") {
-		t.Fatal(statuses, charges, said.String())
+	for _, hasLeft := range []bool{false, true} {
+		var said bytes.Buffer
+		i, err := idem.Open("memory:", idem.User(func(*http.Request) string { return "7" }), idem.Logger(slog.New(slog.NewTextHandler(&said, nil))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		charges, router := 0, gin.New()
+		ctx, hangUp := context.WithCancel(t.Context())
+		defer hangUp()
+		charge := func(c *gin.Context) {
+			if charges++; hasLeft {
+				hangUp()
+			}
+			c.JSON(201, charges)
+		}
+		obvious := func(c *gin.Context) {
+			i.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { c.Request = r; c.Next() })).ServeHTTP(c.Writer, c.Request)
+		}
+		silent := gin.WrapH(i.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
+		router.Use(gin.RecoveryWithWriter(io.Discard))
+		router.NoRoute(silent) // Gin presets 404 there.
+		router.POST("/wrapped", silent)
+		router.POST("/last", func(c *gin.Context) { c.String(201, "done") }, guard(i, router))
+		router.POST("/obvious", obvious, charge)
+		var statuses []int
+		for _, path := range []string{"/other", "/wrapped", "/wrapped", "/last", "/obvious", "/obvious"} {
+			request, response := httptest.NewRequestWithContext(ctx, "POST", path, nil), httptest.NewRecorder()
+			request.Header.Set("Idempotency-Key", path)
+			router.ServeHTTP(response, request)
+			statuses = append(statuses, response.Code)
+		}
+		i.Close(t.Context())
+		if fmt.Sprint(statuses, charges) != "[200 200 200 201 201 500] 1" || !strings.Contains(said.String(), "code=sent-past") || !strings.Contains(said.String(), "put the guard before it") {
+			t.Error(hasLeft, statuses, charges, said.String())
+		}
 	}
 }
