@@ -130,7 +130,7 @@ refuse_setting(const char *name)
 	if (is_listed("scope token whoami", name, strlen(name)))
 		say("route: in the place of %s=, write for example caller=\"header X-Api-Key\"", name);
 	else if (serve_find_setting(name) != NULL)
-		say("route: \"%s\" applies to the whole gateway: write it as a line of its own", name);
+		say("route: \"%s\" is no option of a route: write it as a line of its own", name);
 	else
 		say("route: unknown setting \"%s\"%s; nginx's directives need a line \"set PATH NAME=VALUE\"",
 		    name, nearest.hint);
