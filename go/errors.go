@@ -48,9 +48,9 @@ var (
 //
 //	return Label{}, fmt.Errorf("%w: %w", idem.ErrNotExecuted, err)
 //
-// A timeout never proves that. If you combine errors with [errors.Join], each of them must wrap ErrNotExecuted.
-// Otherwise the key is in doubt, although [errors.Is] matches. An error type of your own must return it from Unwrap, because Once
-// ignores a method Is.
+// A timeout never proves that, even if a later try fails harmlessly. If you combine errors with [errors.Join], each of them
+// must wrap ErrNotExecuted. Otherwise the key is in doubt, although [errors.Is] matches. An error type of your own must return it
+// from Unwrap, because Once ignores a method Is.
 var ErrNotExecuted = errors.New("not executed")
 
 // explainEnd returns the error of a context that has ended. Its cause may be another job's error, so errors.Is does not match that.

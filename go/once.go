@@ -192,6 +192,9 @@ type releasedError struct{ error }
 func (e *releasedError) Unwrap() error { return e.error }
 
 func unwrap(err error) []error {
+	if list, ok := err.(interface{ WrappedErrors() []error }); ok { // The Unwrap of such a list shows only one member.
+		return list.WrappedErrors()
+	}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		return joined.Unwrap()
 	}

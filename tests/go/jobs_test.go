@@ -181,13 +181,21 @@ type errorList struct{ members []error }
 func (*errorList) Error() string          { return "several errors" }
 func (l *errorList) Is(target error) bool { return errors.Is(errors.Join(l.members...), target) }
 
+// tries is like the error of avast/retry-go, which unwraps to its last try.
+type tries struct{ all []error }
+
+func (*tries) Error() string            { return "all tries have failed" }
+func (t *tries) Unwrap() error          { return t.all[len(t.all)-1] }
+func (t *tries) WrappedErrors() []error { return t.all }
+
 func TestEachOfSeveralFailuresMustProveThatNothingWasDone(t *testing.T) {
 	i, _ := open(t, "memory:")
 	harmless := fmt.Errorf("%w: %w", idem.ErrNotExecuted, io.EOF)
 	for failure, wanted := range map[error]string{
 		errors.Join(io.EOF, harmless): "outcome-unknown", errors.Join(io.EOF, idem.ErrNotExecuted): "outcome-unknown",
 		fmt.Errorf("%w, and %w", io.EOF, harmless): "outcome-unknown", fmt.Errorf("both: %w", errors.Join(harmless, idem.ErrNotExecuted)): "again",
-		&errorList{[]error{harmless, io.EOF}}: "outcome-unknown",
+		&errorList{[]error{harmless, io.EOF}}: "outcome-unknown", &tries{[]error{io.EOF, harmless}}: "outcome-unknown",
+		&tries{[]error{harmless, harmless}}: "again",
 	} {
 		job := newJob()
 		run(t, i, job, "", failure)
