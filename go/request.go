@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -133,7 +134,7 @@ func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 // callWithBody gives a function a copy of the request, so that it can read the body or parse the form.
 func callWithBody(find func(*http.Request) string, r *http.Request, body []byte) string {
 	copied := r.WithContext(r.Context())
-	copied.Body = openBody(body)
+	copied.Body, copied.Form, copied.PostForm = openBody(body), maps.Clone(r.Form), maps.Clone(r.PostForm)
 	defer removeUploads(copied, r)
 	return find(copied)
 }

@@ -160,6 +160,25 @@ func TestAFormThatTheKeysFunctionHasParsedIsNewToTheHandler(t *testing.T) {
 	expect(t, s.send(s.request("order=2&limit=5%", "Content-Type", formType)).body, "false false 0")
 }
 
+func TestTheKeysFunctionAddsNothingToAFormOfOuterMiddleware(t *testing.T) {
+	outer := before(func(_ http.ResponseWriter, r *http.Request) *http.Request {
+		r.ParseForm() // It leaves an upload unread.
+		return r
+	})
+	listOrders := func(r *http.Request) string {
+		r.ParseMultipartForm(1 << 20)
+		return strings.Join(r.Form["order"], ",")
+	}
+	s := start(t, setup{outer: outer, options: []idem.Option{idem.Key(listOrders)}}, func(_ *service, w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, listOrders(r))
+	})
+	var upload strings.Builder
+	form := multipart.NewWriter(&upload)
+	form.WriteField("order", "1")
+	form.Close()
+	expect(t, s.send(s.request(upload.String(), "Content-Type", form.FormDataContentType())).body, 1)
+}
+
 func TestAnUploadCountsByItsContentAndLeavesNoFile(t *testing.T) {
 	directory := t.TempDir()
 	t.Setenv("TMPDIR", directory)
