@@ -344,13 +344,15 @@ func (rec *recorder) settle() {
 	}
 }
 
-// wasBypassed reports whether the handler has answered through Gin's own writer. After a deadline, outer middleware may have done so.
+// wasBypassed reports whether the handler has answered through Gin's own writer. Outer middleware may do that instead:
+// with any response at a deadline, or with an error at a hang-up.
 func (rec *recorder) wasBypassed() bool {
 	w, isGins := rec.client.ResponseWriter.(ginWriter)
 	if !isGins || rec.client.got != nothing || rec.clientCtx.Err() == context.DeadlineExceeded {
 		return false
 	}
-	return w.Written() || w.Status() != rec.ginStatus
+	hasAnswered := w.Written() || w.Status() != rec.ginStatus
+	return hasAnswered && (rec.clientCtx.Err() == nil || w.Status() < http.StatusBadRequest)
 }
 
 // release sends what the client still lacks.
@@ -360,6 +362,9 @@ func (rec *recorder) release(last *driver.Reply) {
 	} else {
 		cookies := rec.client.sendHead(rec.status, rec.head, last.Fields)
 		rec.client.send(rec.body)
+		if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins {
+			w.WriteHeaderNow() // Until then, outer middleware could change the status of an empty response.
+		}
 		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies {
 			rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that Idem cannot record, so a "+
 				"second click lacks it. Put the guard outside the middleware of your sessions.", nil)
@@ -372,7 +377,7 @@ func (rec *recorder) release(last *driver.Reply) {
 // has aborted its response, as a reverse proxy does when it loses the rest of a success.
 func (rec *recorder) settlePanic(isAborted bool) {
 	hasHead := rec.end()
-	if rec.client.got == aStream {
+	if rec.client.got == aStream || (isAborted && rec.client.got == nothing) {
 		rec.client.cutOff()
 	}
 	if rec.isStream || isAborted {

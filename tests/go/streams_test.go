@@ -78,14 +78,23 @@ func TestAStreamIsRecordedWholeAfterAHangUp(t *testing.T) {
 	})
 }
 
+// swallowPanic does what Gin's Recovery does for http.ErrAbortHandler.
+func swallowPanic(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() { recover() }()
+		next.ServeHTTP(w, r)
+	})
+}
+
+func TestAnAbortedResponseDoesNotBecomeAnEmptySuccess(t *testing.T) {
+	forBothProtocols(t, func(t *testing.T, isHTTP2 bool) {
+		s := start(t, setup{outer: swallowPanic, isHTTP2: isHTTP2}, func(*service, http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+		expect(t, list(s.post(), s.retry()), list("cut off", doubt))
+	})
+}
+
 func TestAPanicInAStreamCutsItOffAndLeavesADoubt(t *testing.T) {
 	forBothProtocols(t, func(t *testing.T, isHTTP2 bool) {
-		swallowPanic := func(next http.Handler) http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				defer func() { recover() }()
-				next.ServeHTTP(w, r)
-			})
-		}
 		s := start(t, setup{outer: swallowPanic, isHTTP2: isHTTP2}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
 			sendEvent(w, 0)
 			panic("as the test says")

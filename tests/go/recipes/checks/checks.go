@@ -9,23 +9,16 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/iotest"
 )
-
-// HalfABody fails after its first bytes.
-func HalfABody() io.Reader {
-	return io.MultiReader(strings.NewReader(`{"charges":[`), iotest.ErrReader(io.ErrUnexpectedEOF))
-}
 
 // Run takes a server whose login reads X-User, and that has these guarded routes:
 //
 //	/created  answers 201 with a unique body
 //	/empty    sets the status 202, and writes nothing
 //	/refused  fails with 402, in the framework's way
-//	/error    fails with a plain error
+//	/error    fails with a plain error, also for PUT
 //	/panic    panics
-//	/half     begins a 200 from HalfABody, which fails
-//	/told     answers 402 itself, and also reports an error
+//	/told     answers 201, and then reports an error
 //	/stream   flushes a line, waits for the gate, and adds the error of its context
 func Run(t *testing.T, makeHandler func(gate <-chan bool) http.Handler) {
 	gate, left := make(chan bool), make(chan bool, 1)
@@ -56,16 +49,18 @@ func Run(t *testing.T, makeHandler func(gate <-chan bool) http.Handler) {
 		return response.StatusCode, string(data), response.Header.Get("Idempotent-Replayed") == "true"
 	}
 
-	for path, wanted := range map[string]int{"/created": 201, "/empty": 202, "/refused": 402, "/told": 402, "/error": 500, "/panic": 500} {
+	statuses := map[string]int{"/created": 201, "/empty": 202, "/refused": 402, "/told": 201, "/error": 500, "/panic": 500, "/unknown": 404}
+	for path, wanted := range statuses {
 		first, firstBody, _ := post(path, "alice")
 		retry, retryBody, isReplayed := post(path, "alice")
 		if first != wanted || retry != wanted || !isReplayed || (firstBody != retryBody && path != "/panic") {
 			t.Errorf("%s: %d %q, and then %d %q, replayed: %v", path, first, firstBody, retry, retryBody, isReplayed)
 		}
 	}
-	for _, wanted := range []int{502, 409} {
-		if status, body, _ := post("/half", "alice"); status != wanted || !strings.Contains(body, "outcome-unknown") {
-			t.Errorf("half a response has become %d %q", status, body)
+	for _, path := range []string{"/unknown", "/error"} {
+		request, _ := http.NewRequest("PUT", server.URL+path, nil) // It needs no key, and so passes unguarded.
+		if response, err := server.Client().Do(request); err != nil || response.Body.Close() != nil || response.StatusCode < 400 {
+			t.Errorf("PUT %s has succeeded: %v", path, err)
 		}
 	}
 	if status, _, isReplayed := post("/created", "bob"); status != 201 || isReplayed {

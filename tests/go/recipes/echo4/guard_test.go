@@ -39,10 +39,9 @@ func TestTheRecipe(t *testing.T) {
 		e.POST("/created", func(c echo.Context) error { return c.JSON(201, rand.Text()) })
 		e.POST("/empty", func(c echo.Context) error { return c.NoContent(202) })
 		e.POST("/refused", func(echo.Context) error { return echo.NewHTTPError(402, rand.Text()) })
-		e.POST("/error", func(echo.Context) error { return io.EOF })
-		e.POST("/half", func(c echo.Context) error { return c.Stream(200, "application/json", checks.HalfABody()) })
+		e.Any("/error", func(echo.Context) error { return io.EOF })
 		e.POST("/told", func(c echo.Context) error {
-			c.JSON(402, rand.Text())
+			c.JSON(201, rand.Text())
 			return io.EOF
 		})
 		e.POST("/panic", func(echo.Context) error { panic("as the test says") })

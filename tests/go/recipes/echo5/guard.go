@@ -24,13 +24,9 @@ func guard(i *idem.Idem) echo.MiddlewareFunc {
 			w, r := c.Response(), c.Request()
 			defer func() { c.SetResponse(w); c.SetRequest(r) }()
 			next := func(w http.ResponseWriter, r *http.Request) {
-				response := echo.NewResponse(w, c.Logger())
-				c.SetResponse(response)
+				c.SetResponse(echo.NewResponse(w, c.Logger()))
 				c.SetRequest(r)
 				if err = handler(c); err != nil {
-					if response.Committed {
-						w.WriteHeader(500) // Idem keeps no half response.
-					}
 					c.Echo().HTTPErrorHandler(c, err)
 				}
 			}

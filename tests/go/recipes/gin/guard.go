@@ -21,16 +21,15 @@ func userID(r *http.Request) string {
 // Use it as in router.POST("/charges", login, guard(i, router), charge).
 func guard(i *idem.Idem, router *gin.Engine) gin.HandlerFunc {
 	return func(c *gin.Context) {
-		w, r := c.Writer, c.Request
+		w, r, status := c.Writer, c.Request, c.Writer.Status()
 		defer func() { c.Writer, c.Request = w, r; c.Abort() }()
 		next := func(w http.ResponseWriter, r *http.Request) {
 			c.Writer = gin.CreateTestContextOnly(w, router).Writer
 			c.Request = r
+			c.Status(status) // It is 404 for an unknown path.
 			c.Next()
-			isSilent := c.Writer.Status() == 200 && !c.Writer.Written()
-			isBroken := c.Writer.Status() < 300 && c.IsAborted()
-			if len(c.Errors) > 0 && (isSilent || isBroken) {
-				w.WriteHeader(500)
+			if len(c.Errors) > 0 && c.Writer.Status() == 200 && !c.Writer.Written() {
+				c.Status(500)
 			}
 			c.Writer.WriteHeaderNow()
 		}

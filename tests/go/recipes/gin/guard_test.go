@@ -30,9 +30,8 @@ func TestTheRecipe(t *testing.T) {
 		router.POST("/created", func(c *gin.Context) { c.JSON(201, gin.H{"id": rand.Text()}) })
 		router.POST("/empty", func(c *gin.Context) { c.Status(202) })
 		router.POST("/refused", func(c *gin.Context) { c.AbortWithStatusJSON(402, gin.H{"id": rand.Text()}) })
-		router.POST("/error", func(c *gin.Context) { c.Error(io.EOF) })
-		router.POST("/half", func(c *gin.Context) { c.DataFromReader(200, -1, "application/json", checks.HalfABody(), nil) })
-		router.POST("/told", func(c *gin.Context) { c.AbortWithError(402, io.EOF) })
+		router.Any("/error", func(c *gin.Context) { c.Error(io.EOF) })
+		router.POST("/told", func(c *gin.Context) { c.AbortWithStatusJSON(201, rand.Text()); c.Error(io.EOF) })
 		router.POST("/panic", func(*gin.Context) { panic("as the test says") })
 		router.POST("/stream", func(c *gin.Context) {
 			c.Stream(func(w io.Writer) bool {
@@ -85,5 +84,52 @@ func TestMistakesInGinAreLoud(t *testing.T) {
 		if fmt.Sprint(statuses, charges) != "[200 200 200 201 201 500] 1" || !strings.Contains(said.String(), "code=sent-past") || !strings.Contains(said.String(), "put the guard before it") {
 			t.Error(hasLeft, statuses, charges, said.String())
 		}
+	}
+}
+
+func openForOneUser(t *testing.T) *idem.Idem {
+	i, err := idem.Open("memory:", idem.User(func(*http.Request) string { return "7" }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { i.Close(context.Background()) })
+	return i
+}
+
+func post(ctx context.Context, router *gin.Engine, key string) int {
+	request, response := httptest.NewRequestWithContext(ctx, "POST", "/", nil), httptest.NewRecorder()
+	request.Header.Set("Idempotency-Key", key)
+	router.ServeHTTP(response, request)
+	return response.Code
+}
+
+func TestOuterMiddlewareCannotMakeTheFirstResponseDifferFromItsReplay(t *testing.T) {
+	router := gin.New()
+	translate := func(c *gin.Context) {
+		if c.Next(); len(c.Errors) > 0 {
+			c.Status(422)
+		}
+	}
+	router.POST("/", translate, guard(openForOneUser(t), router), func(c *gin.Context) { c.AbortWithError(402, io.EOF) })
+	if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != 402 || retry != 402 {
+		t.Fatal(first, retry)
+	}
+}
+
+func TestAnErrorOfOuterMiddlewareAtAHangUpIsNoBypass(t *testing.T) {
+	router := gin.New()
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	var outer gin.ResponseWriter
+	silent := func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Idempotency-Key") == "leaves" {
+			hangUp()
+			outer.WriteHeader(408) // as timeout middleware does
+		}
+	}
+	router.POST("/", gin.RecoveryWithWriter(io.Discard), func(c *gin.Context) { outer = c.Writer }, gin.WrapH(openForOneUser(t).Guard(http.HandlerFunc(silent))))
+	post(ctx, router, "leaves")
+	if status := post(t.Context(), router, "next"); status != 200 {
+		t.Fatal(status)
 	}
 }
