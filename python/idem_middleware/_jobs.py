@@ -19,7 +19,6 @@ from ._wire import Command, Kind, Reply
 Errors: TypeAlias = type[BaseException] | tuple[type[BaseException], ...]
 
 SESSION = "db"
-RECEIVERS = "self", "cls"
 # Python cannot interrupt a function, and a queue has time limits of its own.
 LONGEST_TIMEOUT = "1d"
 IDLE_RETRY_ON = 'The option "retry_on" has no effect, because a job with a transaction runs again after every error. Remove it.'
@@ -59,6 +58,11 @@ def _check_errors(retry_on: object) -> None:
     classes = retry_on if isinstance(retry_on, tuple) else (retry_on,)
     if not all(isinstance(each, type) and issubclass(each, BaseException) for each in classes):
         raise TypeError("idem: the option retry_on must be a class of exceptions, or a tuple of those")
+
+
+def _is_receiver(name: str, value: object, task: object) -> bool:
+    """task is the first argument of a bound task of Celery, or None."""
+    return name == "self" or (name == "cls" and isinstance(value, type)) or (value is task and task is not None)
 
 
 class Job:
@@ -121,9 +125,7 @@ class Job:
     def prepare(self, name: str, default_key: Name, args: tuple[Any, ...], kwargs: dict[str, Any], receiver: object = None) -> Call:
         """The input leaves out the receiver, and defaults, so that a new parameter changes no fingerprint."""
         arguments = self.signature.bind(*args, **kwargs)
-        given = {
-            name: value for name, value in arguments.arguments.items() if name not in RECEIVERS and (value is not receiver or value is None)
-        }
+        given = {name: value for name, value in arguments.arguments.items() if not _is_receiver(name, value, receiver)}
         arguments.apply_defaults()
         key = self._find_key(arguments.arguments) if self._find_key else default_key
         try:

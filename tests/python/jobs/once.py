@@ -87,6 +87,8 @@ def check_another_input_is_refused(idem):
         expect(attempt(job, y=2, x=1, items={"b": 2, "a": 1}, order=1), "first")
         for order, (one, other) in enumerate([(1, 2), (1, "1"), (2**63, 2**63 + 1), (2**53, 2**53 + 1), ("x" * 10**5, "x" * 10**5 + "y")], 2):
             expect([attempt(job, order, one), attempt(job, order, other)], ["first", "key-reused"])
+    for job in make_both(idem, lambda order, cls: cls):
+        expect([attempt(job, 1, cls) for cls in ("economy", "business")], ["economy", "key-reused"])
     for job in make_both(idem, lambda order, amount, client: amount, input=lambda amount: amount):
         expect([attempt(job, 1, amount, object()) for amount in (5, 5, 6)], [5, 5, "key-reused"])
 
@@ -116,10 +118,16 @@ def check_a_method_is_a_job_too(idem):
             """Ships it."""
             return id(self)
 
+        @classmethod
+        @idem.once(NAME, key=by_order)
+        def count(cls, order):
+            return order
+
     shops = [Shop(), Shop(), Shop()]
     for shop, name in zip(shops, "aab", strict=True):
         shop.name = name
     expect([shop.ship(1) for shop in shops], [id(shops[0]), id(shops[0]), id(shops[2])])
+    expect(Shop.count(2), 2)
     expect((Shop.ship.__name__, Shop.ship.__doc__), ("ship", "Ships it."))
 
 
