@@ -141,6 +141,8 @@ def idempotent(
 
         def guarded(*args: Any, **kwargs: Any) -> Any:
             request, visit = _find_request(args, kwargs)
+            if visit.answer:  # An earlier guard of this request has skipped its view.
+                return make_response(make_placeholder(visit.answer))
             if visit.has_outer_guard(has_transaction):
                 return view(*args, **kwargs)
             if visit.enter(guard, has_transaction):
@@ -156,9 +158,10 @@ def idempotent(
             request, visit = _find_request(args, kwargs)
             if not visit.is_guarded and visit.enter(guard, has_transaction=False):
                 await sync_to_async(claim)(request, visit)  # request.user needs a thread.
-                if visit.answer:
-                    return make_response(make_placeholder(visit.answer))
-                visit.tell_handler()
+                if not visit.answer:
+                    visit.tell_handler()
+            if visit.answer:  # It can come from an earlier guard of this request.
+                return make_response(make_placeholder(visit.answer))
             return await (visit.run.watch_async(view(*args, **kwargs)) if visit.run else view(*args, **kwargs))
 
         return cast("View", functools.wraps(view)(guarded_async if iscoroutinefunction(view) else guarded))

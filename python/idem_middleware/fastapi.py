@@ -103,12 +103,14 @@ def _list_pending_errors() -> list[Any]:
 
 async def _postpone(background: BackgroundTasks, request: HTTPConnection, visit: AsgiVisit) -> None:
     """Is the first background task. The others would delay the response, which waits until the dependencies have ended."""
-    visit.later_tasks += background.tasks[1:]
+    tasks = background.tasks[1:]
     background.tasks.clear()
-    if visit.later_tasks and (form := getattr(request, "_form", None)):  # FastAPI would close its files before them.
+    for task in tasks:
+        visit.postpone(task)
+    if tasks and (form := getattr(request, "_form", None)):  # FastAPI would close its files before them.
         for _, value in form.multi_items():
             if isinstance(value, UploadFile):
-                visit.later_tasks.append(value.close)
+                visit.postpone(value.close)
                 value.close = _stay_open  # type: ignore[method-assign]
 
 

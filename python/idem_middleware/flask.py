@@ -101,14 +101,15 @@ def idempotent(
             if not isinstance(visit, _Visit):
                 raise TypeError("idem: this request has not passed Idem's recorder: call install(app, idem)")
             call_view = functools.partial(current_app.ensure_sync(view), *args, **kwargs)
+            if visit.answer:  # An earlier guard of this request has skipped its view.
+                return _make_placeholder(visit.answer)
             if visit.has_outer_guard(has_transaction):
                 return call_view()
             if visit.enter(guard, has_transaction):
                 visit.environ = request.environ  # Middleware may have changed a copy.
                 visit.claim(guard, lambda function: current_app.ensure_sync(function)())
                 if visit.answer:
-                    status, fields, body, _ = make_placeholder(visit.answer)
-                    return Response(body, status, decode_fields(fields))
+                    return _make_placeholder(visit.answer)
                 visit.tell_handler()
             if has_transaction:
                 call_view = functools.partial(_run_transaction, call_view, transaction, visit)
@@ -118,6 +119,11 @@ def idempotent(
         return cast("View", guarded)
 
     return decorate
+
+
+def _make_placeholder(answer: Answer) -> Response:
+    status, fields, body, _ = make_placeholder(answer)
+    return Response(body, status, decode_fields(fields))
 
 
 def _run_transaction(call_view: Callable[[], Any], session: Any, visit: "_Visit") -> Response:

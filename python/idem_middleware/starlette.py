@@ -1,5 +1,6 @@
 """Guards the endpoints of Starlette. For FastAPI, use idem_middleware.fastapi."""
 
+import contextlib
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
@@ -84,13 +85,13 @@ def idempotent(
                 )
             visit = find_visit(request)
             if not visit.is_guarded and visit.enter(guard, has_transaction=False):  # Otherwise an outer guard covers it.
-                try:
+                with contextlib.suppress(AnsweredError):
                     await visit.claim(guard, request, lambda function: call_anyhow(function, request))
-                except AnsweredError as answered:
-                    return make_response(answered.answer)
+            if visit.answer:  # It can come from an earlier guard of this request.
+                return make_response(visit.answer)
             response: Response = await (visit.run.watch_async(call_endpoint(*args)) if visit.run else call_endpoint(*args))
             if visit.run and response.background:
-                visit.later_tasks.append(response.background)
+                visit.postpone(response.background)
                 response.background = None
             return response
 

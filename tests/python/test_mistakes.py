@@ -60,6 +60,54 @@ FASTAPI_CASES = {
         assert sys.getrefcount(chunk) == before, "it keeps the upload"
     async def receive(): return {"type": "http.request", "body": chunk, "more_body": True}
     asyncio.run(app({**scope, "headers": [(b"content-length", b"99000000")]}, receive, lambda _: asyncio.sleep(0)))""": WORKS,
+    # A background task keeps the context of middleware.
+    """
+    import contextvars
+    from fastapi import BackgroundTasks
+    tenant, seen = contextvars.ContextVar("tenant", default="public"), []
+    @app.middleware("http")
+    async def choose_tenant(request, call_next):
+        token = tenant.set("acme")
+        try: return await call_next(request)
+        finally: tenant.reset(token)
+    def plan(tasks: BackgroundTasks): tasks.add_task(lambda: seen.append(tenant.get()))
+    install(app, idem); add(idempotent(user=user), view=plan)
+    post("/a", headers={"Idempotency-Key": "0"})
+    assert seen == ["acme"], seen""": WORKS,
+    # Middleware within the compression gets a plain body in a replay too.
+    """
+    import json
+    from starlette.middleware.gzip import GZipMiddleware
+    @app.middleware("http")
+    async def audit(request, call_next):
+        response = await call_next(request)
+        body = b"".join([chunk async for chunk in response.body_iterator])
+        json.loads(body)
+        return Response(body, response.status_code, response.headers)
+    app.add_middleware(GZipMiddleware)
+    install(app, idem); add(idempotent(user=user), view=lambda: "x" * 1000)""": WORKS,
+    # The inner middleware ends a failed stream, and the outer one hides the exception.
+    """
+    import contextlib
+    from fastapi.responses import StreamingResponse
+    def list_rows():
+        yield "row 1"
+        raise OSError
+    def hide_errors(app):
+        async def call(*arguments):
+            with contextlib.suppress(Exception): await app(*arguments)
+        return call
+    app.middleware("http")(lambda request, call_next: call_next(request)); app.add_middleware(hide_errors)
+    install(app, idem); add(idempotent(user=user), view=lambda: StreamingResponse(list_rows()))""": "502 409",
+    # The second view's 429 does not undo the work of the first.
+    """
+    from idem_middleware.starlette import idempotent
+    guard = idempotent(user=lambda request: 7)
+    charge, mail = guard(lambda request: Response(status_code=201)), guard(lambda request: Response(status_code=429))
+    async def check_out(request):
+        await charge(request)
+        return await mail(request)
+    install(app, idem); app.add_route("/a", check_out, ["POST"])""": "429 429 replayed",
     """
     from idem_middleware.starlette import idempotent
     from starlette.authentication import requires
@@ -134,6 +182,24 @@ FLASK_CASES = {
         assert peak < 1000000, "it keeps the upload"
         return ""
     post("/open", data=bytes(20000000))""": WORKS,
+    # waitress lets Werkzeug hand the input itself to a view.
+    """
+    import io
+    from flask import request
+    install(app, idem); app.post("/a")(guard(view))
+    app.post("/csv", endpoint="csv")(lambda: io.TextIOWrapper(request.stream).readline())
+    assert post("/csv", data="a,b", environ_overrides={"wsgi.input_terminated": True}).text == "a,b"
+    """: WORKS,
+    # A client that reads a megabyte a second gets a single large chunk whole.
+    """
+    import time
+    install(app, idem); app.post("/a")(guard(view))
+    app.post("/large", endpoint="large")(idempotent(user=user, timeout="1s", late=0)(lambda: bytes(2000000)))
+    size = 0
+    for chunk in post("/large", headers={"Idempotency-Key": "0"}).iter_encoded():
+        time.sleep(len(chunk) / 1000000)
+        size += len(chunk)
+    assert size == 2000000, size""": WORKS,
     "app.post('/a')(guard(view))": "call install(app, idem)",
     "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
     "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",

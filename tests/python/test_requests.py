@@ -119,8 +119,15 @@ def test_an_exception_is_replayed_as_a_500_and_is_logged(service, key):
     wait_until(lambda: "RuntimeError: as the script says" in service.said())
 
 
-def test_the_429_of_another_api_does_not_release_the_key(service, key):
-    assert [describe(service.post("/a?foreign&status=429", key)) for _ in range(2)] == ["429", "429 replayed"]
+@pytest.mark.parametrize("step", ["foreign", "grouped"])
+def test_the_429_of_another_api_does_not_release_the_key(service, key, step):
+    assert [describe(service.post(f"/a?{step}&status=429", key)) for _ in range(2)] == ["429", "429 replayed"]
+
+
+@pytest.mark.parametrize("which", list_forms(without=("fastapi", "fastapi-oldest")))
+def test_a_replay_runs_no_later_guarded_view_of_its_request(services, which, key):
+    service = services(which)
+    assert ([describe(service.post("/twice", key)) for _ in range(2)], service.count()) == (["201", "201 replayed"], 2)
 
 
 def test_the_429_of_middleware_does_not_release_the_key_after_a_success(service, key):
@@ -164,6 +171,11 @@ def test_a_replay_has_the_fresh_headers_of_middleware_once(service, key):
     assert [answer.all("Access-Control-Allow-Origin") for answer in answers] == [["https://a.example"], ["https://b.example"]]
     assert answers[1].replayed
     assert [answers[1].all(name) for name in ("X-Order", "Content-Type", "Content-Length")] == [["7"], ["text/plain"], ["36"]]
+
+
+def test_a_default_of_middleware_does_not_loosen_the_handlers_policy(service, key):
+    answers = [service.post("/a?h=Cache-Control:no-store", key) for _ in range(2)]
+    assert [(describe(answer), answer.all("Cache-Control")) for answer in answers] == [("201", ["no-store"]), ("201 replayed", ["no-store"])]
 
 
 def test_a_response_without_a_body_is_replayed(service, key):

@@ -10,6 +10,8 @@ from .._wire import Fields, Reply
 DECODED_MAX: Final = 32 * 1024 * 1024  # as IDEM_HTTP_DECODED_MAX
 UNPACKED_MAX: Final = 1024 * 1024  # as IDEM_ROUTE_JSON_MAX
 GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
+# A handler sets these for its own body, and middleware has only defaults for them.
+_POLICIES: Final = b"cache-control", b"content-security-policy", b"x-frame-options"
 
 
 def has_body(status: int) -> bool:
@@ -64,7 +66,13 @@ def _is_about_body(name: bytes) -> bool:
 
 def make_placeholder(answer: Answer) -> Answer:
     """Returns what passes through the application's middleware in place of an answer."""
-    shown = b"content-type", b"content-encoding", b"location", b"idempotent-replayed"
+    shown = [b"content-type", b"location", b"idempotent-replayed"]
+    is_encoded = any(name.lower() == b"content-encoding" for name, _ in answer.fields)
+    # Middleware that lies within the compression expects a plain body.
+    if is_encoded and (plain := decompress(answer.body, DECODED_MAX)) is not None:
+        answer = answer._replace(body=plain)
+    else:
+        shown.append(b"content-encoding")
     return answer._replace(fields=[field for field in answer.fields if field[0].lower() in shown])
 
 
@@ -72,15 +80,18 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
     """Takes the head that middleware has made of the placeholder. Returns None if that denies a replay.
 
     Fresh headers, such as those of CORS, replace the record's. Its body stays, since it has passed that middleware
-    before. Its cookies stay too, since a second click must get the session of the first.
+    before. Its policies stay, and its cookies too, since a second click must get the session of the first.
     """
     if answer.status < 400 <= status < 500:
         return None
     cookies = {value.partition(b"=")[0] for name, value in answer.fields if name.lower() == b"set-cookie"}
-    fresh = [
-        (name, value)
-        for name, value in fields
-        if not _is_about_body(name.lower()) and not (name.lower() == b"set-cookie" and value.partition(b"=")[0] in cookies)
-    ]
+    policies = {name.lower() for name, _ in answer.fields if name.lower() in _POLICIES}
+
+    def is_fresh(name: bytes, value: bytes) -> bool:
+        if name == b"set-cookie":
+            return value.partition(b"=")[0] not in cookies
+        return name not in policies and not _is_about_body(name)
+
+    fresh = [(name, value) for name, value in fields if is_fresh(name.lower(), value)]
     replaced = {name.lower() for name, _ in fresh} - {b"set-cookie"}
     return answer._replace(fields=[field for field in answer.fields if field[0].lower() not in replaced] + fresh)

@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import contextvars
 import inspect
 import sys
 import time
@@ -80,8 +81,10 @@ class AsgiVisit(Visit):
     def __init__(self, store: Store, scope: Scope, receive: Receive, send: Send) -> None:
         super().__init__(store, scope["method"])
         self._scope, self._receive, self._send = scope, receive, send
-        self.later_tasks: list[Callable[[], Awaitable[object]]] = []
-        """They run after the response."""
+        self._later_tasks: list[Callable[[], Awaitable[object]]] = []
+        self._later_context: contextvars.Context | None = None
+        self.has_failed_in_body = False
+        """The route has raised within its response. Middleware may still end that normally."""
 
         self._body: list[bytes] = []
         self._body_size = 0
@@ -280,7 +283,16 @@ class AsgiVisit(Visit):
         finally:
             self.abandon()
             self._scope.pop(VISIT, None)
-        for task in self.later_tasks:
+        if self._later_context is not None:
+            await self._later_context.run(asyncio.create_task, self._run_later_tasks())
+
+    def postpone(self, task: Callable[[], Awaitable[object]]) -> None:
+        """Runs a task after the response. It keeps the present context variables, such as a tenant from middleware."""
+        self._later_context = contextvars.copy_context()
+        self._later_tasks.append(task)
+
+    async def _run_later_tasks(self) -> None:
+        for task in self._later_tasks:
             await task()
 
     async def _fail(self, run: Run, error: Exception) -> None:
@@ -300,6 +312,7 @@ class AsgiVisit(Visit):
         recording = self._recording or Recording(run, 0, [])
         rest = b"".join(self._held)
         recording.keep(rest)
+        self._has_ended &= not self.has_failed_in_body
         recording.respond(self._has_ended)
         reply = await run.exchange.wait_async()
         if not self._is_streaming:
@@ -323,7 +336,11 @@ class OutcomeWatch:
         self.app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        is_in_body = False
+
         def watch(message: Message) -> Awaitable[None]:
+            nonlocal is_in_body
+            is_in_body = "status" in message or message.get("more_body", False)
             if "status" in message and visit.run:
                 if message["status"] < 400:
                     visit.run.has_succeeded = True
@@ -333,7 +350,12 @@ class OutcomeWatch:
             return send(message)
 
         visit: Any = scope.get(VISIT)
-        await self.app(scope, receive, watch if visit else send)
+        try:
+            await self.app(scope, receive, watch if visit else send)
+        except Exception:
+            if is_in_body:
+                visit.has_failed_in_body = True
+            raise
 
 
 class Recorder:

@@ -80,6 +80,9 @@ class Tap(io.IOBase):
         end = self._kept.find(b"\n", self._position) + 1 or self._size
         return self._give(end if size is None or size < 0 else min(end, self._position + size))
 
+    def readable(self) -> bool:
+        return True
+
     def close(self) -> None:
         """The source belongs to the server."""
 
@@ -141,11 +144,18 @@ class BlockingVisit(Visit):
                 self.environ[variable] = fields[name].decode("latin-1")
 
 
+def _split(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """So a slow client's progress shows within one large chunk. An empty chunk stays, because it makes a server send the head."""
+    for chunk in chunks:
+        for start in range(0, len(chunk) or 1, CHUNK_BYTES):
+            yield chunk[start : start + CHUNK_BYTES]
+
+
 class Stream:
     """Passes a body on while it is recorded. If the client leaves, close() reads the rest, for as long as the option linger says."""
 
     def __init__(self, recording: Recording, chunks: Iterator[bytes], close_source: Callable[[], object]) -> None:
-        self._recording, self._chunks, self._close_source = recording, chunks, close_source
+        self._recording, self._chunks, self._close_source = recording, _split(chunks), close_source
         self._exchange = recording.run.exchange
         self._has_ended = False
 

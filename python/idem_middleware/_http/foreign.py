@@ -16,11 +16,15 @@ def _find_status(error: BaseException) -> object:
 
 
 def has_foreign_status(error: BaseException | None, status: int) -> bool:
-    """Looks at the error, and at those that were being handled when it was raised."""
-    seen = set()
-    while error is not None and id(error) not in seen:
+    """Looks at the error, at its causes, at those that were being handled when it was raised, and at the members of groups."""
+    seen, pending = set(), [error]
+    while pending:
+        error = pending.pop()
+        if not isinstance(error, BaseException) or id(error) in seen:
+            continue
         if _find_status(error) == status:
             return True
         seen.add(id(error))
-        error = error.__cause__ or error.__context__
+        members = getattr(error, "exceptions", ())  # Before Python 3.11, an ExceptionGroup comes from a library.
+        pending += [error.__cause__, error.__context__, *(members if isinstance(members, tuple) else ())]
     return False

@@ -42,7 +42,7 @@ class Run:
             raise
 
     def _take_response(self, response: Any) -> Any:
-        self.has_succeeded = getattr(response, "status_code", 500) < 400
+        self.has_succeeded |= getattr(response, "status_code", 500) < 400
         return response
 
 

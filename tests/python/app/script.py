@@ -4,6 +4,7 @@
     session=TEXT    stores the text in the session
     raise           raises an exception
     foreign         answers with the status of another API's error, as a handler does that passes it on
+    grouped         that error is in an ExceptionGroup, as from a TaskGroup
     early           Django's blocking middleware waits for the gate
     echo            answers with the SHA-256 of the request's body, or of its uploaded file
     claim           answers with the request's Idempotency-Attempt and Idempotency-Claim
@@ -11,7 +12,7 @@
     break           raises an exception after the first event
     endless         streams for ever
 
-Middleware changes the status to 429 if the request has the header X-Overrule.
+Middleware changes the status to 429 if the request has the header X-Overrule. It also gives a default for Cache-Control.
 
 The configuration's `caller` is "scope" (the default), "user" or "nobody". `database` is a URL for SQLAlchemy, or Django's settings.
 """
@@ -103,6 +104,9 @@ class Script:
                 httpx.Response(self.status, request=httpx.Request("GET", "http://api.invalid")).raise_for_status()
             except httpx.HTTPStatusError as error:
                 raise make_error(error.response.status_code) from None
+        if "grouped" in self:
+            error = httpx.HTTPStatusError("as the script says", request=None, response=httpx.Response(self.status))
+            raise make_error(self.status) from ExceptionGroup("tasks", [OSError(), error])  # noqa: F821 (the tests have Python 3.11)
         if "echo" in self:
             return hashlib.sha256(upload).hexdigest()
         if "claim" in self:

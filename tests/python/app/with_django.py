@@ -30,6 +30,7 @@ class Neighbour(MiddlewareMixin):
     def process_response(self, request, response):
         if "Origin" in request.headers:
             response["Access-Control-Allow-Origin"] = request.headers["Origin"]
+        response.setdefault("Cache-Control", "max-age=60")
         if "X-Overrule" in request.headers:
             response.status_code, response.reason_phrase = 429, None
         return response
@@ -86,6 +87,14 @@ async def answer_async(request):
     return respond(request, script, script.stream_async)
 
 
+def call_twice(view, is_async):
+    async def call_async(request):
+        await view(request)
+        return await view(request)
+
+    return call_async if is_async else lambda request: [view(request), view(request)][-1]
+
+
 def ask(request):
     body, status, headers = describe_found(request.headers)
     return HttpResponse(body, status=status, headers=headers)
@@ -113,6 +122,7 @@ def make_app(server):
     options = choose_guard_options(lambda request: request.headers.get("Authorization"), ask)
     urlpatterns.append(path("a", idempotent(**options)(answer_async if server == "uvicorn" else answer)))
     urlpatterns.append(path("open", answer))
+    urlpatterns.append(path("twice", call_twice(urlpatterns[0].callback, is_async=server == "uvicorn")))
     urlpatterns.append(path("upload", api_view(["POST"])(idempotent(**options)(answer))))
     if DATABASE:
         urlpatterns.append(path("transaction", api_view(["POST"])(idempotent(transaction=True, **options)(answer))))

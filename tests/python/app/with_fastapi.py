@@ -5,6 +5,7 @@ import inspect
 from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response, UploadFile
 from fastapi.responses import StreamingResponse
 from script import CONFIG, DATABASE, INSERT, METHODS, OPTIONS, Script, choose_guard_options, describe_found, is_gate_open, note
+from starlette.datastructures import MutableHeaders
 from starlette.middleware.cors import CORSMiddleware
 from starlette.middleware.sessions import SessionMiddleware
 
@@ -45,8 +46,21 @@ def overrule(app):
     return call
 
 
+def allow_caching(app):
+    async def call(scope, receive, send):
+        def add_default(message):
+            if "status" in message:
+                MutableHeaders(scope=message).setdefault("Cache-Control", "max-age=60")
+            return send(message)
+
+        await app(scope, receive, add_default)
+
+    return call
+
+
 def add_middleware(app):
     if CONFIG.get("has_middleware"):
+        app.add_middleware(allow_caching)
         app.add_middleware(overrule)
         app.add_middleware(SessionMiddleware, secret_key="secret")
         app.add_middleware(CORSMiddleware, allow_origins=["https://a.example", "https://b.example"])

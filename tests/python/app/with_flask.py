@@ -28,6 +28,7 @@ def make_app(_server):
     install(app, Idem(CONFIG["uri"], **OPTIONS))
     for path in ("/a", "/upload"):
         app.add_url_rule(path, path, idempotent(**GUARD)(lambda: answer()), methods=METHODS)
+    app.add_url_rule("/twice", "twice", lambda: [app.view_functions["/a"]() for _ in range(2)][-1], methods=METHODS)
     app.add_url_rule("/open", view_func=answer, methods=METHODS)
 
     if CONFIG.get("has_middleware"):
@@ -39,6 +40,7 @@ def make_app(_server):
         @app.after_request
         def add_headers(response):
             response.headers["Access-Control-Allow-Origin"] = request.headers.get("Origin", "")
+            response.headers.setdefault("Cache-Control", "max-age=60")
             if "X-Overrule" in request.headers:
                 response.status_code = 429
             return response

@@ -19,8 +19,14 @@ async def take_file(request):
     return await answer(request, upload=await (await request.form())["file"].read())
 
 
+async def call_twice(request):
+    await guarded(request)
+    return await guarded(request)
+
+
 def make_app(_server):
-    app = Starlette(routes=[Route(path, each, methods=METHODS) for path, each in {"/a": guarded, "/open": answer, "/upload": take_file}.items()])
+    endpoints = {"/a": guarded, "/open": answer, "/upload": take_file, "/twice": call_twice}
+    app = Starlette(routes=[Route(path, each, methods=METHODS) for path, each in endpoints.items()])
     install(app, Idem(CONFIG["uri"], **OPTIONS))
     add_middleware(app)
     return app
