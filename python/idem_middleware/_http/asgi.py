@@ -1,10 +1,9 @@
-"""The recorder and the guard's work for Starlette and FastAPI."""
+"""One request of Starlette or FastAPI, from its body to its recorded response."""
 
 import asyncio
 import collections
 import contextvars
 import inspect
-import sys
 import time
 import traceback
 from collections.abc import Awaitable, Callable
@@ -26,7 +25,6 @@ from .visit import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Head, Vis
 VISIT = "idem.visit"
 # With these, an application would send a body that the recorder cannot see.
 _HIDDEN_EXTENSIONS = "http.response.pathsend", "http.response.zerocopysend", "http.response.trailers"
-_SHUTDOWN_SECONDS = 5
 _DISCONNECT_SECONDS = 1
 
 
@@ -51,15 +49,6 @@ def _lower(fields: Fields) -> Fields:
 
 def _comes_from_background(error: BaseException) -> bool:
     return any(frame.f_globals.get("__name__") == "starlette.background" for frame, _ in traceback.walk_tb(error.__traceback__))
-
-
-def _follows_success(error: BaseException | None) -> bool:
-    """Tells whether a dependency of FastAPI has raised it after its yield, and not in answer to an earlier exception."""
-    functions = set()
-    while error:
-        functions |= {frame.f_code.co_name for frame, _ in traceback.walk_tb(error.__traceback__)}
-        error = error.__context__
-    return "__aexit__" in functions and not functions & {"solve_dependencies", "run_endpoint_function"}
 
 
 async def call_anyhow(function: Callable[..., Any], request: HTTPConnection) -> Any:
@@ -327,55 +316,3 @@ class AsgiVisit(Visit):
             await self._send_answer(Answer(recording.status, recording.list_client_fields(reply.fields), body))
         else:
             await self._send_answer(read_answer(self.route, reply))
-
-
-class OutcomeWatch:
-    """Is the innermost middleware, and notes the route's own success or exception before other middleware changes the status."""
-
-    def __init__(self, app: ASGIApp) -> None:
-        self.app = app
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        is_in_body = False
-
-        def watch(message: Message) -> Awaitable[None]:
-            nonlocal is_in_body
-            is_in_body = "status" in message or message.get("more_body", False)
-            if "status" in message and visit.run:
-                if message["status"] < 400:
-                    visit.run.has_succeeded = True
-                else:  # Starlette sends the response for an exception while it still handles that.
-                    visit.run.error = visit.run.error or sys.exc_info()[1]
-                    visit.run.has_succeeded |= _follows_success(visit.run.error)
-            return send(message)
-
-        visit: Any = scope.get(VISIT)
-        try:
-            await self.app(scope, receive, watch if visit else send)
-        except Exception:
-            if is_in_body:
-                visit.has_failed_in_body = True
-            raise
-
-
-class Recorder:
-    def __init__(self, app: ASGIApp, store: Store) -> None:
-        self.app, self._store = app, store
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "lifespan":
-            await self.app(scope, receive, lambda message: self._end_life(message, send))
-        elif scope["type"] != "http":
-            await self.app(scope, receive, send)
-        elif VISIT in scope:  # This application is mounted in one that has a recorder too.
-            scope[VISIT].store = self._store
-            await self.app(scope, receive, send)
-        else:
-            visit = scope[VISIT] = AsgiVisit(self._store, scope, receive, send)
-            await visit.serve(self.app)
-
-    async def _end_life(self, message: Message, send: Send) -> None:
-        """uvicorn ends itself by a signal, which skips atexit."""
-        if message["type"] == "lifespan.shutdown.complete" and not self._store.is_memory:
-            await asyncio.to_thread(self._store.close, _SHUTDOWN_SECONDS)
-        await send(message)
