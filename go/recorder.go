@@ -302,8 +302,10 @@ func (rec *recorder) end() (hasHead bool) {
 
 func (rec *recorder) settle() {
 	hasHead := rec.end()
-	if !hasHead && rec.wasBypassed() {
-		rec.route.noteBypass()
+	if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins && !hasHead && rec.wasBypassed(w) {
+		if rec.clientCtx.Err() == nil || w.Status() < http.StatusBadRequest { // Outer middleware may answer a hang-up with an error.
+			rec.route.noteBypass()
+		}
 		rec.exchange.Respond(&driver.Response{})
 		return
 	}
@@ -344,15 +346,9 @@ func (rec *recorder) settle() {
 	}
 }
 
-// wasBypassed reports whether the handler has answered through Gin's own writer. Outer middleware may do that instead:
-// with any response at a deadline, or with an error at a hang-up.
-func (rec *recorder) wasBypassed() bool {
-	w, isGins := rec.client.ResponseWriter.(ginWriter)
-	if !isGins || rec.client.got != nothing || rec.clientCtx.Err() == context.DeadlineExceeded {
-		return false
-	}
-	hasAnswered := w.Written() || w.Status() != rec.ginStatus
-	return hasAnswered && (rec.clientCtx.Err() == nil || w.Status() < http.StatusBadRequest)
+// wasBypassed reports whether an answer has gone through Gin's own writer. After a deadline, outer middleware may still be using that.
+func (rec *recorder) wasBypassed(w ginWriter) bool {
+	return rec.client.got == nothing && rec.clientCtx.Err() != context.DeadlineExceeded && (w.Written() || w.Status() != rec.ginStatus)
 }
 
 // release sends what the client still lacks.
@@ -362,8 +358,8 @@ func (rec *recorder) release(last *driver.Reply) {
 	} else {
 		cookies := rec.client.sendHead(rec.status, rec.head, last.Fields)
 		rec.client.send(rec.body)
-		if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins {
-			w.WriteHeaderNow() // Until then, outer middleware could change the status of an empty response.
+		if _, isGins := rec.client.ResponseWriter.(ginWriter); isGins && len(rec.body) == 0 {
+			_, _ = rec.client.Write(nil) // As in a replay. Until a write, Gin lets outer middleware change the status.
 		}
 		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies {
 			rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that Idem cannot record, so a "+

@@ -96,11 +96,15 @@ func openForOneUser(t *testing.T) *idem.Idem {
 	return i
 }
 
-func post(ctx context.Context, router *gin.Engine, key string) int {
+func send(ctx context.Context, router *gin.Engine, key string) *http.Response {
 	request, response := httptest.NewRequestWithContext(ctx, "POST", "/", nil), httptest.NewRecorder()
 	request.Header.Set("Idempotency-Key", key)
 	router.ServeHTTP(response, request)
-	return response.Code
+	return response.Result()
+}
+
+func post(ctx context.Context, router *gin.Engine, key string) int {
+	return send(ctx, router, key).StatusCode
 }
 
 func TestOuterMiddlewareCannotMakeTheFirstResponseDifferFromItsReplay(t *testing.T) {
@@ -131,5 +135,40 @@ func TestAnErrorOfOuterMiddlewareAtAHangUpIsNoBypass(t *testing.T) {
 	post(ctx, router, "leaves")
 	if status := post(t.Context(), router, "next"); status != 200 {
 		t.Fatal(status)
+	}
+}
+
+// A heldWriter keeps the body back, as compression does until it knows the size.
+type heldWriter struct {
+	gin.ResponseWriter
+	body bytes.Buffer
+}
+
+func (w *heldWriter) Write(data []byte) (int, error) { return w.body.Write(data) }
+
+func TestOuterMiddlewareThatHoldsTheBodyCanStillSetAHeader(t *testing.T) {
+	router := gin.New()
+	sign := func(c *gin.Context) {
+		held := &heldWriter{ResponseWriter: c.Writer}
+		c.Writer = held
+		c.Next()
+		c.Header("Signature", held.body.String())
+		held.ResponseWriter.Write(held.body.Bytes())
+	}
+	router.POST("/", sign, guard(openForOneUser(t), router), func(c *gin.Context) { c.String(201, "paid") })
+	if response := send(t.Context(), router, "1"); response.Header.Get("Signature") != "paid" {
+		t.Fatal(response.Header)
+	}
+}
+
+func TestAnErrorThatBypassesTheGuardAfterAHangUpIsNotReplayedAsASuccess(t *testing.T) {
+	router, i := gin.New(), openForOneUser(t)
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	router.POST("/", func(c *gin.Context) {
+		i.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hangUp(); c.String(402, "declined") })).ServeHTTP(c.Writer, c.Request)
+	})
+	if first, retry := post(ctx, router, "1"), post(t.Context(), router, "1"); first != 402 || retry != 409 {
+		t.Fatal(first, retry)
 	}
 }
