@@ -60,11 +60,6 @@ def _check_errors(retry_on: object) -> None:
         raise TypeError("idem: the option retry_on must be a class of exceptions, or a tuple of those")
 
 
-def _is_receiver(name: str, value: object, task: object) -> bool:
-    """task is the first argument of a bound task of Celery, or None."""
-    return name == "self" or (name == "cls" and isinstance(value, type)) or (value is task and task is not None)
-
-
 class Job:
     def __init__(
         self,
@@ -125,7 +120,10 @@ class Job:
     def prepare(self, name: str, default_key: Name, args: tuple[Any, ...], kwargs: dict[str, Any], receiver: object = None) -> Call:
         """The input leaves out the receiver, and defaults, so that a new parameter changes no fingerprint."""
         arguments = self.signature.bind(*args, **kwargs)
-        given = {name: value for name, value in arguments.arguments.items() if not _is_receiver(name, value, receiver)}
+        given = {name: value for name, value in arguments.arguments.items() if value is not receiver or value is None}
+        first = next(iter(self.signature.parameters), None)
+        if first == "self" or (first == "cls" and isinstance(given.get(first), type)):
+            given.pop(first, None)
         arguments.apply_defaults()
         key = self._find_key(arguments.arguments) if self._find_key else default_key
         try:

@@ -144,7 +144,8 @@ def idempotent(
             if visit.answer:  # An earlier guard of this request has skipped its view.
                 return make_response(make_placeholder(visit.answer))
             if visit.has_outer_guard(has_transaction):
-                return view(*args, **kwargs)
+                call_view = functools.partial(view, *args, **kwargs)
+                return visit.run.watch(call_view) if visit.run and not visit.run.is_watching else call_view()
             if visit.enter(guard, has_transaction):
                 claim(request, visit)
                 if visit.answer:

@@ -104,10 +104,12 @@ def _list_pending_errors() -> list[Any]:
 async def _postpone(background: BackgroundTasks, request: HTTPConnection, visit: AsgiVisit) -> None:
     """Is the first background task. The others would delay the response, which waits until the dependencies have ended."""
     tasks = background.tasks[1:]
-    background.tasks.clear()
-    for task in tasks:
-        visit.postpone(task)
-    if tasks and (form := getattr(request, "_form", None)):  # FastAPI would close its files before them.
+    background.tasks.clear()  # This ends the loop that has called us.
+    if not tasks:
+        return
+    background.tasks = tasks  # A task may add others.
+    visit.postpone(background)
+    if form := getattr(request, "_form", None):  # FastAPI would close its files before them.
         for _, value in form.multi_items():
             if isinstance(value, UploadFile):
                 visit.postpone(value.close)

@@ -104,7 +104,7 @@ def idempotent(
             if visit.answer:  # An earlier guard of this request has skipped its view.
                 return _make_placeholder(visit.answer)
             if visit.has_outer_guard(has_transaction):
-                return call_view()
+                return visit.run.watch(lambda: make_response(call_view())) if visit.run and not visit.run.is_watching else call_view()
             if visit.enter(guard, has_transaction):
                 visit.environ = request.environ  # Middleware may have changed a copy.
                 visit.claim(guard, lambda function: current_app.ensure_sync(function)())

@@ -60,7 +60,7 @@ FASTAPI_CASES = {
         assert sys.getrefcount(chunk) == before, "it keeps the upload"
     async def receive(): return {"type": "http.request", "body": chunk, "more_body": True}
     asyncio.run(app({**scope, "headers": [(b"content-length", b"99000000")]}, receive, lambda _: asyncio.sleep(0)))""": WORKS,
-    # A background task keeps the context of middleware.
+    # A background task keeps the context of middleware, and can add another task.
     """
     import contextvars
     from fastapi import BackgroundTasks
@@ -70,7 +70,7 @@ FASTAPI_CASES = {
         token = tenant.set("acme")
         try: return await call_next(request)
         finally: tenant.reset(token)
-    def plan(tasks: BackgroundTasks): tasks.add_task(lambda: seen.append(tenant.get()))
+    def plan(tasks: BackgroundTasks): tasks.add_task(tasks.add_task, lambda: seen.append(tenant.get()))
     install(app, idem); add(idempotent(user=user), view=plan)
     post("/a", headers={"Idempotency-Key": "0"})
     assert seen == ["acme"], seen""": WORKS,
@@ -99,6 +99,22 @@ FASTAPI_CASES = {
         return call
     app.middleware("http")(lambda request, call_next: call_next(request)); app.add_middleware(hide_errors)
     install(app, idem); add(idempotent(user=user), view=lambda: StreamingResponse(list_rows()))""": "502 409",
+    # Middleware that has held a failed stream back answers with an error of its own.
+    """
+    import asyncio
+    from fastapi.responses import StreamingResponse
+    def list_rows():
+        yield "row 1"
+        raise OSError
+    def replace_errors(app):
+        async def call(scope, receive, send):
+            held = asyncio.Queue()
+            try: await app(scope, receive, held.put)
+            except Exception: return await Response(status_code=500)(scope, receive, send)
+            while not held.empty(): await send(held.get_nowait())
+        return call
+    app.add_middleware(replace_errors)
+    install(app, idem); add(idempotent(user=user), view=lambda: StreamingResponse(list_rows()))""": "500 500 replayed",
     # The second view's 429 does not undo the work of the first.
     """
     from idem_middleware.starlette import idempotent
@@ -187,7 +203,7 @@ FLASK_CASES = {
     import io
     from flask import request
     install(app, idem); app.post("/a")(guard(view))
-    app.post("/csv", endpoint="csv")(lambda: io.TextIOWrapper(request.stream).readline())
+    app.post("/csv", endpoint="csv")(lambda: io.TextIOWrapper(io.BufferedReader(request.stream)).readline())
     assert post("/csv", data="a,b", environ_overrides={"wsgi.input_terminated": True}).text == "a,b"
     """: WORKS,
     # A client that reads a megabyte a second gets a single large chunk whole.
@@ -200,6 +216,29 @@ FLASK_CASES = {
         time.sleep(len(chunk) / 1000000)
         size += len(chunk)
     assert size == 2000000, size""": WORKS,
+    # A client leaves within a large chunk, which the view has finished.
+    """
+    install(app, idem); app.post("/a")(guard(view))
+    app.post("/large", endpoint="large")(idempotent(user=user, linger=0)(lambda: bytes(30000000)))
+    for key in "abcde":
+        with post("/large", headers={"Idempotency-Key": key}) as first: next(first.iter_encoded())
+        code = post("/large", headers={"Idempotency-Key": key}).json["code"]
+        assert code == "response-not-kept", code""": WORKS,
+    # The later of two guarded views has worked, so the 429 of middleware releases nothing.
+    """
+    install(app, idem); find, create = guard(lambda: ("", 404)), guard(view)
+    app.post("/a")(lambda: [find(), create()][-1])
+    app.after_request(lambda response: app.make_response(("", 429)))""": "429 429 replayed",
+    # A replay is as private as middleware wants it.
+    """
+    policies = ["private", "public"]
+    install(app, idem); app.post("/a")(guard(view))
+    @app.after_request
+    def set_policy(response):
+        response.headers["Cache-Control"] = policies.pop() if policies else "private"
+        return response
+    answers = [post("/a", headers={"Idempotency-Key": "0"}).headers["Cache-Control"] for _ in range(2)]
+    assert answers == ["public", "private"], answers""": WORKS,
     "app.post('/a')(guard(view))": "call install(app, idem)",
     "install(app, idem); guard(app.post('/a')(view))": "below the route's decorator",
     "guard(app.post('/a')(view)); install(app, idem)": "below the route's decorator",
@@ -255,6 +294,11 @@ DJANGO_CASES = {
     async def post(*args, **kwargs): return await AsyncClient().post(*args, {"a": 1}, "application/json", **kwargs)""": WORKS,
     # Django 6.1 asks that before it reads any body. It needs a newer Python than these tests have.
     "add(idempotent(user=lambda request: int(request._stream.seekable()))(view))": WORKS,
+    # The later of two guarded views has worked, so a 429 after it releases nothing.
+    """
+    guard = idempotent(user=lambda request: 7)
+    find, create = guard(lambda request: HttpResponse(status=404)), guard(view)
+    add(lambda request: [find(request), create(request), HttpResponse(status=429)][-1])""": "429 429 replayed",
     "add(idempotent()(view))": "400 400",
     "idempotent()(api_view(['POST'])(view))": "below @api_view",
     "add(method_decorator(idempotent(), name='dispatch')(Base).as_view())": "below @api_view",

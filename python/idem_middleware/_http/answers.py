@@ -10,8 +10,6 @@ from .._wire import Fields, Reply
 DECODED_MAX: Final = 32 * 1024 * 1024  # as IDEM_HTTP_DECODED_MAX
 UNPACKED_MAX: Final = 1024 * 1024  # as IDEM_ROUTE_JSON_MAX
 GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
-# A handler sets these for its own body, and middleware has only defaults for them.
-_POLICIES: Final = b"cache-control", b"content-security-policy", b"x-frame-options"
 
 
 def has_body(status: int) -> bool:
@@ -64,6 +62,13 @@ def _is_about_body(name: bytes) -> bool:
     return name in (b"etag", b"last-modified", b"location", b"transfer-encoding")
 
 
+def _protects_body(name: bytes, value: bytes) -> bool:
+    """A handler can set such a policy for its own body. A default of middleware must not loosen it."""
+    if name == b"cache-control":
+        return any(word in value.lower() for word in (b"no-store", b"no-cache", b"private"))
+    return name.startswith(b"content-security-policy") or name == b"x-frame-options"
+
+
 def make_placeholder(answer: Answer) -> Answer:
     """Returns what passes through the application's middleware in place of an answer."""
     shown = [b"content-type", b"location", b"idempotent-replayed"]
@@ -85,7 +90,7 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
     if answer.status < 400 <= status < 500:
         return None
     cookies = {value.partition(b"=")[0] for name, value in answer.fields if name.lower() == b"set-cookie"}
-    policies = {name.lower() for name, _ in answer.fields if name.lower() in _POLICIES}
+    policies = {name.lower() for name, value in answer.fields if _protects_body(name.lower(), value)}
 
     def is_fresh(name: bytes, value: bytes) -> bool:
         if name == b"set-cookie":

@@ -301,7 +301,8 @@ class AsgiVisit(Visit):
         recording = self._recording or Recording(run, 0, [])
         rest = b"".join(self._held)
         recording.keep(rest)
-        self._has_ended &= not self.has_failed_in_body
+        if self.has_failed_in_body and recording.status < 400:  # Middleware may have put a whole error in its place.
+            self._has_ended = False
         recording.respond(self._has_ended)
         reply = await run.exchange.wait_async()
         if not self._is_streaming:

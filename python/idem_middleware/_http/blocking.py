@@ -80,6 +80,11 @@ class Tap(io.IOBase):
         end = self._kept.find(b"\n", self._position) + 1 or self._size
         return self._give(end if size is None or size < 0 else min(end, self._position + size))
 
+    def readinto(self, buffer: Any) -> int:
+        data = self.read(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
+
     def readable(self) -> bool:
         return True
 
@@ -144,18 +149,12 @@ class BlockingVisit(Visit):
                 self.environ[variable] = fields[name].decode("latin-1")
 
 
-def _split(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """So a slow client's progress shows within one large chunk. An empty chunk stays, because it makes a server send the head."""
-    for chunk in chunks:
-        for start in range(0, len(chunk) or 1, CHUNK_BYTES):
-            yield chunk[start : start + CHUNK_BYTES]
-
-
 class Stream:
     """Passes a body on while it is recorded. If the client leaves, close() reads the rest, for as long as the option linger says."""
 
     def __init__(self, recording: Recording, chunks: Iterator[bytes], close_source: Callable[[], object]) -> None:
-        self._recording, self._chunks, self._close_source = recording, _split(chunks), close_source
+        self._recording, self._chunks, self._close_source = recording, chunks, close_source
+        self._rest = memoryview(b"")  # of the last chunk
         self._exchange = recording.run.exchange
         self._has_ended = False
 
@@ -166,7 +165,7 @@ class Stream:
         if self._has_ended:
             raise StopIteration
         try:
-            chunk = next(self._chunks, None)
+            chunk = self._take_piece()
         except BaseException:
             self._end(is_whole=False)
             raise
@@ -174,6 +173,16 @@ class Stream:
             return self._recording.pass_on(chunk)
         self._end(is_whole=chunk is None)
         return self._recording.finish_stream(self._exchange.wait())
+
+    def _take_piece(self) -> bytes | None:
+        """Splits a large chunk, so that a slow client's progress shows. Returns None at the end."""
+        if not self._rest:
+            try:
+                self._rest = memoryview(next(self._chunks))
+            except StopIteration:
+                return None
+        piece, self._rest = self._rest[:CHUNK_BYTES], self._rest[CHUNK_BYTES:]
+        return bytes(piece)
 
     def _end(self, is_whole: bool) -> None:
         self._has_ended = True
@@ -189,6 +198,7 @@ class Stream:
 
     def _linger(self) -> None:
         self._exchange.send(Command.LINGER)
+        self._recording.keep(bytes(self._rest))
         is_whole = False
         try:
             for chunk in self._chunks:

@@ -89,6 +89,7 @@ def check_another_input_is_refused(idem):
             expect([attempt(job, order, one), attempt(job, order, other)], ["first", "key-reused"])
     for job in make_both(idem, lambda order, cls: cls):
         expect([attempt(job, 1, cls) for cls in ("economy", "business")], ["economy", "key-reused"])
+        expect(attempt(job, 2, str), "TypeError")
     for job in make_both(idem, lambda order, amount, client: amount, input=lambda amount: amount):
         expect([attempt(job, 1, amount, object()) for amount in (5, 5, 6)], [5, 5, "key-reused"])
 
