@@ -129,10 +129,9 @@ refuse_setting(const char *name)
 	plain_offer_names(&nearest);
 	if (is_listed("scope token whoami", name, strlen(name)))
 		say("route: in the place of %s=, write for example caller=\"header X-Api-Key\"", name);
-	else if (serve_find_setting(name) != NULL)
-		say("route: \"%s\" is no option of a route: write it as a line of its own", name);
 	else
-		say("route: unknown setting \"%s\"%s; nginx's directives need a line \"set PATH NAME=VALUE\"",
+		say("route: \"%s\" is no option of a route%s; an option of the gateway needs a line of its "
+		    "own, and a directive of nginx a line \"set PATH NAME=VALUE\"",
 		    name, nearest.hint);
 	return false;
 }

@@ -109,8 +109,7 @@ def test_a_file_means_the_same_however_it_was_saved(told):
     ("set ttl=7d\\", "it is more than one directive"),
     ('set label=a"b;c"', "it is more than one directive"),
     ("; guard /orders", 'unknown option ";"'),
-    ("route POST /orders upstream-timeout=5m", '"upstream-timeout" is no option of a route: write it as a line of its own'),
-    ("route POST /orders set=proxy_buffering=off", '"set" is no option of a route'),
+    ("route POST /orders upstream-timeout=5m", '"upstream-timeout" is no option of a route; an option of the gateway needs a line of its own'),
     ('route POST /orders/{id} caller="header X-Api-Key"\nset /orders scope=$host',
      'idempotency_scope is set for /orders, but the route "POST /orders/{id}" has its own caller=: remove one of them'),
 ])
