@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from .._route import Route
 from .._warnings import warn_by_row
-from .._wire import Fields, Reply
+from .._wire import Fields, Reply, find_field
 
 DECODED_MAX: Final = 32 * 1024 * 1024  # as IDEM_HTTP_DECODED_MAX
 UNPACKED_MAX: Final = 1024 * 1024  # as IDEM_ROUTE_JSON_MAX
@@ -72,9 +72,8 @@ def _protects_body(name: bytes, value: bytes) -> bool:
 def make_placeholder(answer: Answer) -> Answer:
     """Returns what passes through the application's middleware in place of an answer."""
     shown = [b"content-type", b"location", b"idempotent-replayed"]
-    is_encoded = any(name.lower() == b"content-encoding" for name, _ in answer.fields)
     # Middleware that lies within the compression expects a plain body.
-    if is_encoded and (plain := decompress(answer.body, DECODED_MAX)) is not None:
+    if find_field(answer.fields, b"content-encoding") and (plain := decompress(answer.body, DECODED_MAX)) is not None:
         answer = answer._replace(body=plain)
     else:
         shown.append(b"content-encoding")
