@@ -54,6 +54,10 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 	if (test == NULL && setenv("IDEM_CONFIG_TESTED", "1", 1) == -1)
 		say("warnings will be printed twice: %s", strerror(errno));
 	serve_get_early_signals(&early); /* nginx unblocks them once it has handlers */
+	/* nginx would lose an early SIGQUIT: a shell's "&" makes it ignore that signal at first, and its
+	 * master then waits for a new signal before it looks at those that it has caught. */
+	if (test == NULL)
+		(void)sigaddset(&early, SIGQUIT);
 	(void)sigprocmask(SIG_SETMASK, &early, NULL);
 	(void)setpgid(0, 0);
 	/* serve->nginx is never NULL, because --nginx has a default. */

@@ -36,6 +36,8 @@ serve_expect_signals(void)
 
 	serve_get_early_signals(&early);
 	(void)sigprocmask(SIG_BLOCK, &early, NULL);
+	/* If our parent ignores SIGCHLD, we would never learn that nginx has ended. */
+	(void)signal(SIGCHLD, SIG_DFL);
 	/* Process 1 of a container loses a signal that is neither blocked nor handled. */
 	if (getpid() == 1) {
 		(void)sigaction(SIGTERM, &action, NULL);

@@ -58,6 +58,10 @@ class User:
                 yield process
             finally:
                 process.terminate()
+                try:
+                    process.wait(60)
+                finally:
+                    process.kill()
 
     def observe(self, *options, upstream=None, without=""):
         command = OBSERVE.replace("http://127.0.0.1:9000", upstream or f"http://127.0.0.1:{self.api.port}").replace(without, "")

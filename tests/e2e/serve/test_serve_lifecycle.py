@@ -164,10 +164,36 @@ def is_settled(pid, number):
     return True
 
 
-@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGUSR1])
-def test_a_signal_does_not_kill_an_nginx_that_is_starting(serve, tmp_path, key, number):
+@pytest.fixture
+def slow(tmp_path):
+    """An nginx that starts when the pipe "gate" is closed."""
     os.mkfifo(tmp_path / "gate")
-    slow = program(tmp_path / "slow", f"if sys.argv[-1] == 'daemon off;': open('{tmp_path}/gate').read()\nos.execv('{NGINX}', sys.argv)")
+    return program(tmp_path / "slow", f"if sys.argv[-1] == 'daemon off;': open('{tmp_path}/gate').read()\nos.execv('{NGINX}', sys.argv)")
+
+
+@pytest.mark.parametrize("signals", ["--default-signal", "--ignore-signal=INT,QUIT", "--ignore-signal=CHLD"])
+def test_a_stop_reaches_an_nginx_that_is_starting(serve, tmp_path, slow, signals):
+    served = serve("--nginx", slow, run=["env", signals])
+    wait_until(lambda: "listening on" in served.said())
+    with open(tmp_path / "gate", "w", encoding="ascii"):
+        starting, = children(served.process.pid)
+        served.process.terminate()
+        wait_until(lambda: is_settled(starting, signal.SIGQUIT))
+    assert served.process.wait(30) == 0
+
+
+def test_a_second_stop_ends_an_nginx_whose_start_hangs(serve, tmp_path, slow):
+    served = serve("--nginx", slow)
+    with open(tmp_path / "gate", "w", encoding="ascii"):
+        starting, = children(served.process.pid)
+        served.process.terminate()
+        wait_until(lambda: is_settled(starting, signal.SIGQUIT))
+        served.process.terminate()
+        assert served.process.wait(30) == 0
+
+
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGUSR1])
+def test_a_signal_does_not_kill_an_nginx_that_is_starting(serve, tmp_path, slow, key, number):
     served = serve("--nginx", slow)
     with open(tmp_path / "gate", "w", encoding="ascii"):
         starting, = children(served.process.pid)
