@@ -30,12 +30,20 @@ class Parser(argparse.ArgumentParser):
 
 
 def make_parser() -> argparse.ArgumentParser:
-    parser = Parser("python -m idem_middleware", description="Prepares a store, and shows and resolves its keys.", epilog=EPILOG)
-    parser.add_argument("--version", action="version", version=importlib.metadata.version("idem-middleware"))
+    parser = Parser(
+        "python -m idem_middleware",
+        description="Prepares a store, and shows and resolves its keys.",
+        epilog=EPILOG,
+    )
+    parser.add_argument(
+        "--version", action="version", version=importlib.metadata.version("idem-middleware")
+    )
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add_command(name: str, summary: str, *, takes_key: bool) -> argparse.ArgumentParser:
-        command = commands.add_parser(name, help=summary, description=summary, epilog=EPILOG, allow_abbrev=False)
+        command = commands.add_parser(
+            name, help=summary, description=summary, epilog=EPILOG, allow_abbrev=False
+        )
         if takes_key:
             command.add_argument("key", metavar="KEY", help="an id, or a key with --scope or --job")
         else:
@@ -43,11 +51,17 @@ def make_parser() -> argparse.ArgumentParser:
         command.add_argument("-s", "--store", metavar="URI", help="the store")
         if name != "init":
             owner = command.add_mutually_exclusive_group()
-            owner.add_argument("--scope", action="append", help="the user or scope; repeat it for one of several parts")
+            owner.add_argument(
+                "--scope",
+                action="append",
+                help="the user or scope; repeat it for one of several parts",
+            )
             owner.add_argument("--job", metavar="NAME", help="the name of a job or a task")
         return command
 
-    init = add_command("init", "create PostgreSQL's schema, or check another store", takes_key=False)
+    init = add_command(
+        "init", "create PostgreSQL's schema, or check another store", takes_key=False
+    )
     init.add_argument("--role", default="", help="let the application's role use it")
     init.add_argument("--print", action="store_true", help="only print the SQL, for a migration")
     init.add_argument("--upgrade", action="store_true", help="upgrade an existing schema")
@@ -56,19 +70,39 @@ def make_parser() -> argparse.ArgumentParser:
     listing.add_argument("--state", choices=["running", "done", "in_doubt"])
     listing.add_argument("--label", metavar="WORD", help="only keys whose label has it")
     listing.add_argument("--cause", help="only doubts with this cause, such as threw")
-    listing.add_argument("--older", metavar="TIME", help="only keys that have not changed for so long, such as 15m")
+    listing.add_argument(
+        "--older", metavar="TIME", help="only keys that have not changed for so long, such as 15m"
+    )
     listing.add_argument("--json", action="store_true", help="one object in each line")
 
-    add_command("get", "show a key and its response", takes_key=True).add_argument("--json", action="store_true")
+    add_command("get", "show a key and its response", takes_key=True).add_argument(
+        "--json", action="store_true"
+    )
 
-    resolve = add_command("resolve", "end a doubt, after you have checked what the work did", takes_key=True)
+    resolve = add_command(
+        "resolve", "end a doubt, after you have checked what the work did", takes_key=True
+    )
     verdict = resolve.add_mutually_exclusive_group(required=True)
-    verdict.add_argument("--retry", action="store_true", help="the work had no effect, so let the next retry run")
-    verdict.add_argument("--result", metavar="FILE", help='record this JSON as a job\'s result; "-" is standard input')
-    verdict.add_argument("--response", metavar="FILE", help='record this JSON as a response: {"status": 201, "headers": {}, "body": ...}')
+    verdict.add_argument(
+        "--retry", action="store_true", help="the work had no effect, so let the next retry run"
+    )
+    verdict.add_argument(
+        "--result",
+        metavar="FILE",
+        help='record this JSON as a job\'s result; "-" is standard input',
+    )
+    verdict.add_argument(
+        "--response",
+        metavar="FILE",
+        help='record this JSON as a response: {"status": 201, "headers": {}, "body": ...}',
+    )
     resolve.add_argument("--etag", help='fail if the key has changed since "get" printed ETAG')
     resolve.add_argument("--replace", action="store_true", help="overwrite a recorded response")
-    resolve.add_argument("--force", action="store_true", help="accept a response that is normally not replayed, such as a 503")
+    resolve.add_argument(
+        "--force",
+        action="store_true",
+        help="accept a response that is normally not replayed, such as a 503",
+    )
     resolve.add_argument("--yes", action="store_true", help="do not ask")
     return parser
 
@@ -81,9 +115,13 @@ def make_printable(text: str) -> str:
 
 
 def format_key(key: dict[str, Any]) -> str:
-    members = {**{name: value for name, value in key.items() if name != "response"}, **key.get("response", {})}
+    members = {
+        **{name: value for name, value in key.items() if name != "response"},
+        **key.get("response", {}),
+    }
     return "\n".join(
-        f"{name:15}{make_printable(value if isinstance(value, str) else json.dumps(value))}" for name, value in members.items()
+        f"{name:15}{make_printable(value if isinstance(value, str) else json.dumps(value))}"
+        for name, value in members.items()
     )
 
 
@@ -100,7 +138,11 @@ def spell_scope(given: argparse.Namespace) -> str | None:
         return None
     if not all(parts):
         raise ValueError("the scope names nobody")
-    return str(parts[0]) if len(parts) == 1 else join_name("the scope", tuple(part.encode() for part in parts), True).decode()
+    return (
+        str(parts[0])
+        if len(parts) == 1
+        else join_name("the scope", tuple(part.encode() for part in parts), True).decode()
+    )
 
 
 def refuse_constant(name: str) -> None:
@@ -125,14 +167,27 @@ def read_json(path: str) -> tuple[str, Any]:
 
 def read_response(path: str) -> tuple[int, list[tuple[str, str]], str]:
     _, given = read_json(path)
-    if not isinstance(given, dict) or not given.keys() <= {"status", "headers", "body"} or not isinstance(given.get("status"), int):
+    if (
+        not isinstance(given, dict)
+        or not given.keys() <= {"status", "headers", "body"}
+        or not isinstance(given.get("status"), int)
+    ):
         raise ValueError(f'{path} must be like {{"status": 201, "headers": {{}}, "body": ...}}')
     body, named = given.get("body"), given.get("headers", {})
     if not isinstance(named, dict):
         raise ValueError(f'the "headers" of {path} must be an object')
-    headers = [(name, str(line)) for name, value in named.items() for line in (value if isinstance(value, list) else [value])]
+    headers = [
+        (name, str(line))
+        for name, value in named.items()
+        for line in (value if isinstance(value, list) else [value])
+    ]
     if body is not None and "content-type" not in map(str.lower, named):
-        headers.append(("Content-Type", "text/plain; charset=utf-8" if isinstance(body, str) else "application/json"))
+        headers.append(
+            (
+                "Content-Type",
+                "text/plain; charset=utf-8" if isinstance(body, str) else "application/json",
+            )
+        )
     if body is None or isinstance(body, str):
         return given["status"], headers, body or ""
     return given["status"], headers, json.dumps(body, separators=(",", ":"), ensure_ascii=False)
@@ -142,9 +197,15 @@ def read_record(given: argparse.Namespace) -> dict[str, object] | None:
     if given.retry:
         return None
     status, headers, body = (
-        (*describe_record(False), read_json(given.result)[0]) if given.response is None else read_response(given.response)
+        (*describe_record(False), read_json(given.result)[0])
+        if given.response is None
+        else read_response(given.response)
     )
-    return {"status": status, "headers": headers, "body_base64": base64.b64encode(body.encode()).decode()}
+    return {
+        "status": status,
+        "headers": headers,
+        "body_base64": base64.b64encode(body.encode()).decode(),
+    }
 
 
 def confirm(question: str) -> None:
@@ -164,11 +225,19 @@ def find_key(store: Store, given: argparse.Namespace) -> dict[str, Any]:
         raise ValueError("give a key's id, or the key with --scope or --job")
     if scope is None:
         return dict(_admin.request(store, "GET", f"keys/{given.key}"))
-    return dict(_admin.request(store, "POST", "keys/lookup", body={"scope": scope, "key": given.key}))
+    return dict(
+        _admin.request(store, "POST", "keys/lookup", body={"scope": scope, "key": given.key})
+    )
 
 
 def list_keys(store: Store, given: argparse.Namespace) -> None:
-    query = {"state": given.state, "scope": spell_scope(given), "label": given.label, "cause": given.cause, "older": given.older}
+    query = {
+        "state": given.state,
+        "scope": spell_scope(given),
+        "label": given.label,
+        "cause": given.cause,
+        "older": given.older,
+    }
     count = 0
     for count, key in enumerate(_admin.list_keys(store, query), 1):
         if given.json:
@@ -177,7 +246,13 @@ def list_keys(store: Store, given: argparse.Namespace) -> None:
         if count == 1:
             print_row("ID", "STATE", "CHANGED", "CAUSE", "LABEL")
         cause = f"{key.get('cause') or '-'} {key.get('error') or ''}"
-        print_row(key["id"], key["state"], f"{round(key['age_ms'] / 1000)} s", cause, key.get("label") or "")
+        print_row(
+            key["id"],
+            key["state"],
+            f"{round(key['age_ms'] / 1000)} s",
+            cause,
+            key.get("label") or "",
+        )
     if count == 0 and not given.json:
         print("idem: no keys were found", file=sys.stderr)
 
@@ -190,9 +265,17 @@ def show_key(store: Store, given: argparse.Namespace) -> None:
 def resolve_key(store: Store, given: argparse.Namespace) -> None:
     record, key = read_record(given), find_key(store, given)
     if not given.yes:
-        confirm(f"{format_key(key)}\n\n{'Record this for all retries?' if record else 'Let the work run again?'}")
+        question = "Record this for all retries?" if record else "Let the work run again?"
+        confirm(f"{format_key(key)}\n\n{question}")
     query = {name: "true" for name in ("replace", "force") if getattr(given, name)}
-    _admin.request(store, "PUT" if record else "DELETE", f"keys/{key['id']}", query, given.etag or key["etag"], record)
+    _admin.request(
+        store,
+        "PUT" if record else "DELETE",
+        f"keys/{key['id']}",
+        query,
+        given.etag or key["etag"],
+        record,
+    )
     print("recorded: retries get it" if record else "released: the next retry runs")
 
 
@@ -225,7 +308,11 @@ def run(given: argparse.Namespace) -> None:
 
 
 def complain(message: str) -> None:
-    print("idem:", re.sub(r"\b(replace|force)=true", r"--\1", message.removeprefix("idem: ")), file=sys.stderr)
+    print(
+        "idem:",
+        re.sub(r"\b(replace|force)=true", r"--\1", message.removeprefix("idem: ")),
+        file=sys.stderr,
+    )
 
 
 def main() -> int:
@@ -241,7 +328,8 @@ def main() -> int:
         complain(str(error))
         return STORE if isinstance(error, ImportError) else USAGE
     except BrokenPipeError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python flushes it again at exit.
+        # Python flushes it again at exit.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     except KeyboardInterrupt:
         return 130
     return 0

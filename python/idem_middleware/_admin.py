@@ -1,4 +1,7 @@
-"""Lists, shows and resolves keys, through the gateway's admin API in src/admin/, and makes PostgreSQL's schema."""
+"""Lists, shows and resolves keys, and makes PostgreSQL's schema.
+
+It reaches the keys through the gateway's admin API in src/admin/.
+"""
 
 import json
 import queue
@@ -17,8 +20,22 @@ from ._warnings import warn
 from ._wire import Command, Kind, frame, number, sized
 
 
-def request(store: Store, method: str, path: str, query: Mapping[str, object] | None = None, etag: str = "", body: object = None) -> Any:
-    texts = method, path, urllib.parse.urlencode({name: value for name, value in (query or {}).items() if value is not None}), etag
+def request(
+    store: Store,
+    method: str,
+    path: str,
+    query: Mapping[str, object] | None = None,
+    etag: str = "",
+    body: object = None,
+) -> Any:
+    texts = (
+        method,
+        path,
+        urllib.parse.urlencode(
+            {name: value for name, value in (query or {}).items() if value is not None}
+        ),
+        etag,
+    )
     head = b"".join(sized(text.encode() + b"\0") for text in texts)
     return _call(store, Command.ADMIN, head if body is None else head + json.dumps(body).encode())
 
@@ -28,10 +45,14 @@ def _call(store: Store, command: int, rest: bytes = b"") -> Any:
     exchange.begin_admin(command, rest)
     reply = exchange.wait()
     if reply.kind == Kind.FAIL:
-        raise IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.")
+        raise IdemError(
+            "unconfirmed", "Idem was closed or has run out of memory. Read the key again."
+        )
     answer = json.loads(reply.body or b"null")
     if reply.status >= 400:
-        raise make_error(answer["code"], re.sub("See the error log.*", "See Idem's warnings.", answer["detail"]))
+        raise make_error(
+            answer["code"], re.sub("See the error log.*", "See Idem's warnings.", answer["detail"])
+        )
     return answer
 
 
@@ -41,7 +62,10 @@ def probe(store: Store) -> None:
         request(store, "GET", f"keys/{'0' * 64}")
     except IdemError as error:
         if error.code != "no-such-key":
-            raise TryLater("store-unavailable", f"the store is not ready: {channel.last_report or error.args[1]}") from None
+            raise TryLater(
+                "store-unavailable",
+                f"the store is not ready: {channel.last_report or error.args[1]}",
+            ) from None
 
 
 def _spell_names(figures: dict[str, Any]) -> dict[str, Any]:
@@ -58,7 +82,9 @@ def read_stats(store: Store) -> dict[str, Any]:
         health.update(up=False, error=str(error))
     counters = store.counters
     return {
-        "requests": {result: count for result, count in counters.requests.items() if result != "none"},
+        "requests": {
+            result: count for result, count in counters.requests.items() if result != "none"
+        },
         "executions": counters.executions.copy(),
         "asks": counters.asks.copy(),
         "late_executions": counters.late_executions,
@@ -105,7 +131,13 @@ class _SchemaTask:
 
 def make_schema(uri: str, role: str, only_prints: bool, upgrades: bool) -> str:
     task = _SchemaTask()
-    rest = describe_process(True) + sized(uri.encode()) + sized(role.encode()) + number(only_prints) + number(upgrades)
+    rest = (
+        describe_process(True)
+        + sized(uri.encode())
+        + sized(role.encode())
+        + number(only_prints)
+        + number(upgrades)
+    )
     task.instance.start(frame(In.INIT, 0, rest))
     is_done, report = task.results.get()
     task.instance.join()

@@ -24,7 +24,17 @@ OPENING, STOPPING = range(2)
 class Inbox:
     """The side of an exchange that the engine's thread fills."""
 
-    __slots__ = ("future", "has_executed", "is_asking", "lane", "last", "must_close", "on_time", "replies", "route")
+    __slots__ = (
+        "future",
+        "has_executed",
+        "is_asking",
+        "lane",
+        "last",
+        "must_close",
+        "on_time",
+        "replies",
+        "route",
+    )
 
     def __init__(self, route: Route) -> None:
         self.route = route
@@ -92,7 +102,9 @@ class Channel:
             if not reply.is_repeat:
                 log(reply.code.decode(), reply.body.decode(errors="replace"), reply.id)
         elif kind < Out.DONE:
-            inbox = self._inboxes.pop(which, None) if kind >= Kind.PASS else self._inboxes.get(which)
+            inbox = (
+                self._inboxes.pop(which, None) if kind >= Kind.PASS else self._inboxes.get(which)
+            )
             if inbox:
                 reply = Reply(kind, rest)
                 if inbox.lane and kind >= Kind.PASS:
@@ -155,12 +167,20 @@ class Channel:
             self._stand_in(which)
         self.finish_step()
         if error:
-            warn(self._route, "stopped", "Idem ran out of memory or crashed. The next request or job opens the store again.", error)
+            warn(
+                self._route,
+                "stopped",
+                "Idem ran out of memory or crashed. The next request or job opens the store again.",
+                error,
+            )
 
     # ---- closing ----
 
     def close(self, timeout_s: float) -> None:
-        """Waits so long for running exchanges, and as long again for records that the store has not taken."""
+        """Waits so long for running exchanges.
+
+        Then it waits as long again for records that the store has not taken.
+        """
         self._when_idle = threading.Event()
         if self._inboxes and not self._when_idle.wait(timeout_s):
             warn_by_row(self._route, "CLOSED_EARLY", str(len(self._inboxes)))

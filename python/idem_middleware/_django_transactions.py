@@ -19,16 +19,27 @@ class _Writes:
         self.db, self._wrote = db, False
         self._earlier_callbacks = len(db.run_on_commit)
 
-    def __call__(self, proceed: Callable[..., Any], statement: object, values: Any, many: bool, context: dict[str, Any]) -> Any:
+    def __call__(
+        self,
+        proceed: Callable[..., Any],
+        statement: object,
+        values: Any,
+        many: bool,
+        context: dict[str, Any],
+    ) -> Any:
         result = proceed(statement, values, many, context)
         self._wrote |= may_have_written(statement, context["cursor"])
         return result
 
     def has_written(self) -> bool:
-        return not self.db.get_rollback() and (self._wrote or len(self.db.run_on_commit) > self._earlier_callbacks)
+        return not self.db.get_rollback() and (
+            self._wrote or len(self.db.run_on_commit) > self._earlier_callbacks
+        )
 
 
-def wrap_transaction(view: Callable[..., Any], using: str, request: Any, commit: Commit) -> Callable[..., Any]:
+def wrap_transaction(
+    view: Callable[..., Any], using: str, request: Any, commit: Commit
+) -> Callable[..., Any]:
     """On memory:, a request with a key is judged as exactly_once() would judge it."""
     if commit.claim:
         return exactly_once(using=using, schema=commit.schema)(view)
@@ -45,7 +56,9 @@ def wrap_transaction(view: Callable[..., Any], using: str, request: Any, commit:
             if commit.holds_key:
                 response, body = _render(request, response)
             _notice_failure(db)
-            if commit.rolls_back(request.headers, status, response.headers, body, writes.has_written):
+            if commit.rolls_back(
+                request.headers, status, response.headers, body, writes.has_written
+            ):
                 db.set_rollback(True)
             elif commit.holds_key and status < 400 and db.get_rollback():
                 raise UsageError(_LOST)

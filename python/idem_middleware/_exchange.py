@@ -10,9 +10,20 @@ from ._wire import RESULTS, Command, Reply, frame
 
 
 class Exchange:
-    """Each wait can block or be asynchronous, since Django and Flask run some views in event loops of their own."""
+    """Each wait can block or be asynchronous.
 
-    __slots__ = ("_channel", "_expects_reply", "_has_responded", "_inbox", "_number", "has_started", "on_end")
+    Django and Flask need both, since they run some views in event loops of their own.
+    """
+
+    __slots__ = (
+        "_channel",
+        "_expects_reply",
+        "_has_responded",
+        "_inbox",
+        "_number",
+        "has_started",
+        "on_end",
+    )
 
     def __init__(self, channel: Channel, route: Route) -> None:
         self.has_started = False
@@ -106,6 +117,6 @@ class Exchange:
             self.send(Command.RESPOND if self.has_started else Command.WITHDRAW)
 
     def __del__(self) -> None:
-        """An exception that a signal has raised in a cleanup must not leave a lease renewed for ever."""
+        """A signal's exception in a cleanup must not leave a lease renewed for ever."""
         if hasattr(self, "_number"):
             self.abandon()

@@ -17,9 +17,12 @@ Arguments = ParamSpec("Arguments")
 
 
 class Idem:
-    """A store of keys, and the options that its guards and jobs share. All threads and event loops may use it.
+    """A store of keys, and the options that its guards and jobs share.
 
-    The URI and the options are checked at once. Each process connects when it first needs the store, so a server may fork.
+    All threads and event loops may use it.
+
+    The URI and the options are checked at once. Each process connects when it first needs the
+    store, so a server may fork.
     """
 
     def __init__(self, store: str, **options: "Unpack[StoreOptions]") -> None:
@@ -27,7 +30,8 @@ class Idem:
             raise TypeError('idem: give Idem() the URI of a store, such as "redis://localhost"')
         if "repeatable" in options:
             raise TypeError(
-                "idem: the option repeatable would let every handler run twice: give it to each route or job whose work is safe to repeat"
+                "idem: the option repeatable would let every handler run twice: "
+                "give it to each route or job whose work is safe to repeat"
             )
         self._store = Store(store or "", options)
 
@@ -65,40 +69,61 @@ class Idem:
         transaction: Callable[[], Any] | Literal[True] | None = None,
         **options: "Unpack[JobOptions]",
     ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-        """Decorates a function, plain or asynchronous, so that it runs once for each key. Later calls get its result.
+        """Decorates a function, plain or asynchronous, so that it runs once for each key.
+
+        Later calls get its result.
 
         name: separates these keys from those of other jobs. It must never change.
-        key: returns the key. It names the function's parameters that it needs, as in `lambda order: order.id`.
+        key: returns the key. It names the function's parameters that it needs, as in
+            `lambda order: order.id`.
         input: likewise returns what a later call must repeat. The default is all arguments.
-        retry_on: the exceptions that prove that nothing was done. After any other, the key is in doubt.
-        transaction: commits the work together with the result. True is for Django's ORM. For SQLAlchemy it is a
-            sessionmaker, and the function gets a session in its parameter `db`.
+        retry_on: the exceptions that prove that nothing was done. After any other, the key is in
+            doubt.
+        transaction: commits the work together with the result. True is for Django's ORM. For
+            SQLAlchemy it is a sessionmaker, and the function gets a session in its parameter `db`.
 
-        The result is stored as JSON or bytes, and the first call gets it in that form too. A call raises TryLater while
-        another has the key or the store is down, and IdemError for other refusals.
+        The result is stored as JSON or bytes, and the first call gets it in that form too. A call
+        raises TryLater while another has the key or the store is down, and IdemError for other
+        refusals.
         """
         if not isinstance(name, str) or not name:
-            raise TypeError('idem: give once() a name first, as in @idem.once("ship", key=lambda order: order, ttl="30d")')
+            raise TypeError(
+                "idem: give once() a name first, "
+                'as in @idem.once("ship", key=lambda order: order, ttl="30d")'
+            )
         if not callable(key):
             raise TypeError("idem: the option key must be a function, such as lambda order: order")
-        return lambda work: Job(self._store, work, key, input, retry_on, transaction, options).wrap(name)
+
+        def decorate(work: Callable[..., Any]) -> Callable[..., Any]:
+            return Job(self._store, work, key, input, retry_on, transaction, options).wrap(name)
+
+        return decorate
 
     def ready(self) -> None:
         """Blocks until the store has answered, or raises TryLater with the reason."""
         _admin.probe(self._store)
 
     def stats(self) -> dict[str, Any]:
-        """Checks the store, and returns this process's counters. It blocks until the store has answered or failed."""
+        """Checks the store, and returns this process's counters.
+
+        It blocks until the store has answered or failed.
+        """
         return _admin.read_stats(self._store)
 
     def metrics(self) -> list[Sample]:
-        """Returns the samples on keys in doubt and on the store, for Prometheus. It never waits for the store."""
+        """Returns the samples on keys in doubt and on the store, for Prometheus.
+
+        It never waits for the store.
+        """
         return _admin.read_samples(self._store)
 
     def close(self, timeout: float = 30) -> None:
-        """Waits up to so many seconds for running requests and jobs, and closes this process's connections.
+        """Closes this process's connections.
 
-        It also happens at exit. The next use connects again, so this empties a memory: store between tests.
+        First it waits up to so many seconds for running requests and jobs.
+
+        It also happens at exit. The next use connects again, so this empties a memory: store
+        between tests.
         """
         self._store.close(timeout)
 

@@ -41,7 +41,9 @@ def _list_fields(model: Any) -> Iterator[_Field]:
         for each in dataclasses.fields(model):
             # A dataclass does not remember what it was given, so only known defaults count.
             default = _find_default(each.default, each.default_factory)
-            yield _Field((each.name,), getattr(model, each.name), default, has_factory=False, was_given=True)
+            yield _Field(
+                (each.name,), getattr(model, each.name), default, has_factory=False, was_given=True
+            )
         return
     for name, field in getattr(type(model), "model_fields", {}).items():
         yield _Field(
@@ -54,7 +56,10 @@ def _list_fields(model: Any) -> Iterator[_Field]:
 
 
 class Input:
-    """One form of the arguments. It lacks a toggled field that the usual form has, and the reverse."""
+    """One form of the arguments.
+
+    It lacks a toggled field that the usual form has, and the reverse.
+    """
 
     def __init__(self, value: object, toggled: Collection[_Place] = ()) -> None:
         self._value, self._toggled = value, set(toggled)
@@ -63,7 +68,9 @@ class Input:
         self.data = make_encoder(self._convert)(value).encode()
 
     def _convert(self, value: object) -> object:
-        return self._reduce(value, list(value) if isinstance(value, set | frozenset) else make_plain(value))
+        return self._reduce(
+            value, list(value) if isinstance(value, set | frozenset) else make_plain(value)
+        )
 
     def _reduce(self, value: Any, plain: Any) -> Any:
         """Returns plain, which is the dump of value, with sorted sets and only this form's fields.
@@ -76,7 +83,11 @@ class Input:
             if not isinstance(plain, list | tuple) or len(plain) != len(value):
                 return plain
             items = [self._reduce(*pair) for pair in zip(value, plain, strict=True)]
-            return sorted(items, key=lambda item: Input(item).data) if isinstance(value, set | frozenset) else items
+            return (
+                sorted(items, key=lambda item: Input(item).data)
+                if isinstance(value, set | frozenset)
+                else items
+            )
         if not isinstance(plain, dict):
             return plain
         reduced = dict(plain)

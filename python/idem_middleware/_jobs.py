@@ -11,7 +11,15 @@ from ._exchange import Exchange
 from ._inputs import Input
 from ._options import JobOptions, make_layer
 from ._outer import find_transactions
-from ._results import OWN, Value, encode_failure, encode_success, encode_value, is_key_reused, read_answer
+from ._results import (
+    OWN,
+    Value,
+    encode_failure,
+    encode_success,
+    encode_value,
+    is_key_reused,
+    read_answer,
+)
 from ._route import FOR_JOBS, Identity, Route
 from ._rules import Name, encode_name, word_warning
 from ._store import Store
@@ -24,7 +32,10 @@ Errors: TypeAlias = type[BaseException] | tuple[type[BaseException], ...]
 SESSION = "db"
 # Python cannot interrupt a function, and a queue has time limits of its own.
 LONGEST_TIMEOUT = "1d"
-IDLE_RETRY_ON = 'The option "retry_on" has no effect, because a job with a transaction runs again after every error. Remove it.'
+IDLE_RETRY_ON = (
+    'The option "retry_on" has no effect, '
+    "because a job with a transaction runs again after every error. Remove it."
+)
 
 
 class Call(NamedTuple):
@@ -41,7 +52,10 @@ class Call(NamedTuple):
 
 
 class JobExchange(Exchange):
-    """One call's exchange. Once the work is done, no later exception, such as a signal's, counts as the work's."""
+    """One call's exchange.
+
+    Once the work is done, no later exception, such as a signal's, counts as the work's.
+    """
 
     __slots__ = ("is_done", "value")
 
@@ -57,21 +71,30 @@ class JobExchange(Exchange):
 
 def _check_work(work: object) -> None:
     if type(work).__module__.startswith("celery.") or hasattr(work, "apply_async"):
-        raise TypeError("idem: put once() below @app.task, or the workers would run the task without it")
+        raise TypeError(
+            "idem: put once() below @app.task, or the workers would run the task without it"
+        )
     if isinstance(work, type | staticmethod | classmethod) or not callable(work):
         raise TypeError("idem: once() takes a function, so put it directly above def")
     if inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work):
-        raise TypeError("idem: once() cannot take a generator, whose work would follow its record: return a list")
+        raise TypeError(
+            "idem: once() cannot take a generator, whose work would follow its record: "
+            "return a list"
+        )
 
 
 def _check_errors(retry_on: object) -> None:
     classes = retry_on if isinstance(retry_on, tuple) else (retry_on,)
     if not all(isinstance(each, type) and issubclass(each, BaseException) for each in classes):
-        raise TypeError("idem: the option retry_on must be a class of exceptions, or a tuple of those")
+        raise TypeError(
+            "idem: the option retry_on must be a class of exceptions, or a tuple of those"
+        )
 
 
 def _hide_session(signature: inspect.Signature) -> inspect.Signature:
-    return signature.replace(parameters=[each for each in signature.parameters.values() if each.name != SESSION])
+    return signature.replace(
+        parameters=[each for each in signature.parameters.values() if each.name != SESSION]
+    )
 
 
 class Job:
@@ -96,14 +119,18 @@ class Job:
         self._sessions = transaction if callable(transaction) else None
         self._has_transaction = bool(transaction)
         self._rollback_undoes_all = self._has_transaction and not options.get("repeatable")
-        self._always_runs_again = bool(transaction or options.get("repeatable") or options.get("in_doubt") == "retry")
+        self._always_runs_again = bool(
+            transaction or options.get("repeatable") or options.get("in_doubt") == "retry"
+        )
         self._check_transaction(transaction)
         if self._sessions:
             self.signature = _hide_session(self.signature)
         self._find_key = None if key is None else self._feed("key", key)
         self._find_input = None if input is None else self._feed("input", input)
         layer = make_layer({"timeout": LONGEST_TIMEOUT, **options}, JobOptions)
-        self.route = store.make_route(FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction)
+        self.route = store.make_route(
+            FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction
+        )
         if retry_on and self._rollback_undoes_all:
             warn(self.route, "option-ignored", IDLE_RETRY_ON)
 
@@ -111,31 +138,70 @@ class Job:
         if self._sessions:
             session_class = getattr(self._sessions, "class_", None)
             if session_class and hasattr(session_class, "sync_session_class") != self.is_async:
-                raise TypeError("idem: the option transaction must be a sessionmaker for def, and an async_sessionmaker for async def")
+                raise TypeError(
+                    "idem: the option transaction must be a sessionmaker for def, "
+                    "and an async_sessionmaker for async def"
+                )
             if SESSION not in self.signature.parameters:
-                raise TypeError(f"idem: with a transaction, {self._work_name}() needs the parameter {SESSION}, which gets the session")
+                raise TypeError(
+                    "idem: with a transaction, "
+                    f"{self._work_name}() needs the parameter {SESSION}, which gets the session"
+                )
         elif not isinstance(transaction, bool | None):
-            raise TypeError("idem: the option transaction must be a sessionmaker of SQLAlchemy, or True for Django's ORM")
+            raise TypeError(
+                "idem: the option transaction must be a sessionmaker of SQLAlchemy, "
+                "or True for Django's ORM"
+            )
         elif transaction and self.is_async:
-            raise TypeError("idem: Django has no transactions in asynchronous functions: use def instead of async def")
+            raise TypeError(
+                "idem: Django has no transactions in asynchronous functions: "
+                "use def instead of async def"
+            )
 
-    def _feed(self, option: str, function: Callable[..., Any]) -> Callable[[Mapping[str, Any]], Any]:
+    def _feed(
+        self, option: str, function: Callable[..., Any]
+    ) -> Callable[[Mapping[str, Any]], Any]:
         """Returns a function that calls an option with the arguments that it names."""
         if not callable(function) or inspect.iscoroutinefunction(function):
-            raise TypeError(f"idem: the option {option} must be a plain function, such as lambda order: order")
+            raise TypeError(
+                f"idem: the option {option} must be a plain function, such as lambda order: order"
+            )
         known = self.signature.parameters
-        parameters = inspect.signature(function).parameters.values() if inspect.isroutine(function) or hasattr(function, "func") else None
-        if parameters is None or any(each.name not in known and each.default is each.empty for each in parameters):
-            raise TypeError(f"idem: the parameters of the option {option} must have names from {self._work_name}(): {', '.join(known)}")
+        parameters = (
+            inspect.signature(function).parameters.values()
+            if inspect.isroutine(function) or hasattr(function, "func")
+            else None
+        )
+        if parameters is None or any(
+            each.name not in known and each.default is each.empty for each in parameters
+        ):
+            raise TypeError(
+                f"idem: the parameters of the option {option} must have "
+                f"names from {self._work_name}(): {', '.join(known)}"
+            )
         names = [each.name for each in parameters if each.name in known]
         return lambda arguments: function(**{name: arguments[name] for name in names})
 
     # ---- a call ----
 
-    def prepare(self, name: str, default_key: Name, args: tuple[Any, ...], kwargs: dict[str, Any], receiver: object = None) -> Call:
-        """The input leaves out the receiver, and defaults, so that a new parameter changes no fingerprint."""
+    def prepare(
+        self,
+        name: str,
+        default_key: Name,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        receiver: object = None,
+    ) -> Call:
+        """Leaves the receiver out of the input.
+
+        It also leaves out defaults, so that a new parameter changes no fingerprint.
+        """
         arguments = self.signature.bind(*args, **kwargs)
-        given = {name: value for name, value in arguments.arguments.items() if value is not receiver or value is None}
+        given = {
+            name: value
+            for name, value in arguments.arguments.items()
+            if value is not receiver or value is None
+        }
         first = next(iter(self.signature.parameters), None)
         if first == "self" or (first == "cls" and isinstance(given.get(first), type)):
             given.pop(first, None)
@@ -145,13 +211,23 @@ class Job:
             compared = Input(self._find_input(arguments.arguments) if self._find_input else given)
         except (TypeError, ValueError) as error:
             raise TypeError(
-                f"idem: cannot compare the arguments of {self._work_name}(): {error}. Choose others with the option input."
+                f"idem: cannot compare the arguments of {self._work_name}(): "
+                f"{error}. Choose others with the option input."
             ) from error
         if len(compared.data) > self.route.max_body:
             self._report(name, "none", self.route.too_large)
             read_answer(self.route, self.route.too_large)
-        identity = Identity(b"", encode_name("the key", key), encode_name("the name", ("jobs", name)), False, b"", [])
-        return Call(name, arguments, identity, compared.data, compared.list_others(self.route.max_body))
+        identity = Identity(
+            b"",
+            encode_name("the key", key),
+            encode_name("the name", ("jobs", name)),
+            False,
+            b"",
+            [],
+        )
+        return Call(
+            name, arguments, identity, compared.data, compared.list_others(self.route.max_body)
+        )
 
     @contextlib.contextmanager
     def _watch_transactions(self, call: Call) -> Iterator[None]:
@@ -166,7 +242,9 @@ class Job:
     def _call_work(self, call: Call, session: object = None) -> Any:
         arguments = call.arguments
         if session is not None:
-            arguments = inspect.BoundArguments(self._work_signature, {**arguments.arguments, SESSION: session})
+            arguments = inspect.BoundArguments(
+                self._work_signature, {**arguments.arguments, SESSION: session}
+            )
         return self._work(*arguments.args, **arguments.kwargs)
 
     def _keep(self, result: object) -> Value | None:
@@ -195,7 +273,10 @@ class Job:
             result = self._call_work(call)
             if inspect.iscoroutine(result):
                 result.close()
-                raise TypeError(f"idem: {self._work_name}() has returned a coroutine: declare it, and its decorators, with async def")
+                raise TypeError(
+                    f"idem: {self._work_name}() has returned a coroutine: "
+                    "declare it, and its decorators, with async def"
+                )
             exchange.complete(self._keep(result))
         return result
 
@@ -224,13 +305,18 @@ class Job:
             exchange.abandon()
             return False
         exchange.send(
-            Command.RESULT, encode_success(exchange.value) if exchange.is_done else encode_failure(error, self.is_harmless(error))
+            Command.RESULT,
+            encode_success(exchange.value)
+            if exchange.is_done
+            else encode_failure(error, self.is_harmless(error)),
         )
         return not isinstance(error, GeneratorExit)  # A coroutine that is being closed cannot wait.
 
     def _finds_commit(self, exchange: JobExchange, reply: Reply, error: BaseException) -> bool:
         """A commit can succeed although its answer is lost."""
-        is_uncertain = self._has_transaction and not exchange.is_done and isinstance(error, Exception)
+        is_uncertain = (
+            self._has_transaction and not exchange.is_done and isinstance(error, Exception)
+        )
         return is_uncertain and reply.kind == Kind.REPLACE and reply.answer != OWN
 
     def _report(self, name: str, result: str, last: Reply | None) -> None:
@@ -252,7 +338,9 @@ class Job:
             exchange.queue(Command.RESULT, encode_success(exchange.value))
             reply = exchange.wait()
         except BaseException as error:
-            if self._settle_failure(exchange, error) and self._finds_commit(exchange, reply := exchange.wait(), error):
+            if self._settle_failure(exchange, error) and self._finds_commit(
+                exchange, reply := exchange.wait(), error
+            ):
                 return read_answer(self.route, reply)
             raise
         finally:
@@ -275,7 +363,9 @@ class Job:
             exchange.queue(Command.RESULT, encode_success(exchange.value))
             reply = await exchange.wait_async()
         except BaseException as error:
-            if self._settle_failure(exchange, error) and self._finds_commit(exchange, reply := await exchange.wait_async(), error):
+            if self._settle_failure(exchange, error) and self._finds_commit(
+                exchange, reply := await exchange.wait_async(), error
+            ):
                 return read_answer(self.route, reply)
             raise
         finally:

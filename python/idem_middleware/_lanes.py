@@ -1,7 +1,7 @@
 """Lets a burst of large responses wait outside the engine.
 
-The engine copies a response several times, and its memory never shrinks. The store's timeout also runs while a write waits
-behind others.
+The engine copies a response several times, and its memory never shrinks. The store's timeout also
+runs while a write waits behind others.
 """
 
 import collections
@@ -16,9 +16,11 @@ LANE_BYTES: Final = 2 * 1024 * 1024
 SMALL_BYTES: Final = 8 * 1024
 # Larger responses have a lane of their own, so that they delay no others.
 MEDIUM_BYTES: Final = 64 * 1024
-# The engine keeps a record that the store has failed to take. Without a pause, a short outage would let all responses in.
+# The engine keeps a record that the store has failed to take. Without a pause, a short outage would
+# let all responses in.
 FAILURE_PAUSE_SECONDS: Final = 1
-# After this time without any record, a response goes ahead, so that a long outage does not hold its client.
+# After this time without any record, a response goes ahead, so that a long outage does not hold its
+# client.
 PATIENCE_SECONDS: Final = 10
 PROGRESS_SECONDS: Final = 0.25
 
@@ -30,7 +32,10 @@ class Waiter(NamedTuple):
 
 
 class Lane:
-    """Admits responses in the order of their arrival. Only add() is for other threads than the engine's."""
+    """Admits responses in the order of their arrival.
+
+    Only add() is for other threads than the engine's.
+    """
 
     def __init__(self, queue: Callable[[bytes], None]) -> None:
         self._queue = queue
@@ -57,7 +62,10 @@ class Lane:
         return has_room and now >= self._paused_until
 
     def advance(self, is_open: Callable[[int], bool]) -> None:
-        """Admits the responses that fit. For the driver, the others still run, so they must show progress."""
+        """Admits the responses that fit.
+
+        For the driver, the others still run, so they must show progress.
+        """
         now = time.monotonic()
         while self.waiters and self._may_enter(self.waiters[0], now):
             which, message, _ = self.waiters.popleft()

@@ -9,7 +9,10 @@ class Result(NamedTuple):
     """How a request or a job has ended. The option on_result gets it."""
 
     result: str
-    """A word of the metric idempotency_requests_total, such as "executed", "replayed" or "in_doubt". Without a key, "bypass"."""
+    """A word of the metric idempotency_requests_total.
+
+    Examples are "executed", "replayed" and "in_doubt". Without a key, it is "bypass".
+    """
     code: str
     """The code of Idem's error, such as "key-reused", or empty."""
     id: str

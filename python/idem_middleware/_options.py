@@ -71,7 +71,10 @@ class HttpOptions(CommonOptions, total=False):
 
 
 class StoreOptions(HttpOptions, total=False):
-    """The options of Idem(). Guards inherit them, and jobs inherit those that cannot run them twice."""
+    """The options of Idem().
+
+    Guards inherit them, and jobs inherit those that cannot run them twice.
+    """
 
     defaults: str
     local_store: Literal["allow", "refuse"]
@@ -89,8 +92,13 @@ class GuardOptions(HttpOptions, total=False):
     former_scope: Callable[..., object]
 
 
-# The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot see.
+# The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot
+# see.
 TIMES = "ttl", "lease", "wait", "timeout", "late", "linger", "retry_after", "window"
+
+
+def _is_word(value: object) -> bool:
+    return isinstance(value, str) and value.split() == [value]
 
 
 def _spell(name: str, value: object) -> str:
@@ -109,7 +117,7 @@ def _spell(name: str, value: object) -> str:
         raise TypeError(f'idem: the option {name} needs a unit: write "{value}s", or a timedelta')
     if isinstance(value, str | int):
         return str(value)
-    if isinstance(value, list | tuple | set | frozenset) and all(isinstance(word, str) and word.split() == [word] for word in value):
+    if isinstance(value, list | tuple | set | frozenset) and all(map(_is_word, value)):
         return " ".join(value)
     raise TypeError(f"idem: the option {name} cannot be this {type(value).__name__}")
 
@@ -119,7 +127,9 @@ def make_layer(options: Mapping[str, object], known: type) -> Fields:
     names = list(known.__annotations__)
     for name in options.keys() - names:
         similar = difflib.get_close_matches(name, names, 1, 0.75)
-        advice = f'Did you mean "{similar[0]}"?' if similar else f"The options are {', '.join(names)}."
+        advice = (
+            f'Did you mean "{similar[0]}"?' if similar else f"The options are {', '.join(names)}."
+        )
         raise TypeError(f'idem: there is no option "{name}" here. {advice}')
     spelled = {name: _spell(name, value) for name, value in options.items() if value is not None}
     spelled.pop("on_result", None)  # The driver does not know it.

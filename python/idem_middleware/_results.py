@@ -67,7 +67,11 @@ class Value(NamedTuple):
 
 def encode_value(route: Route, result: object) -> Value:
     try:
-        value = Value(True, result) if isinstance(result, bytes) else Value(False, to_json(result).encode())
+        value = (
+            Value(True, result)
+            if isinstance(result, bytes)
+            else Value(False, to_json(result).encode())
+        )
     except TypeError:
         value = Value(False, _contents_to_json(result).encode(), is_for_duplicates=True)
     if len(value.data) > route.max_response:
@@ -76,12 +80,23 @@ def encode_value(route: Route, result: object) -> Value:
 
 
 def encode_success(value: Value | None) -> bytes:
-    return number(False) * 3 + number(bool(value and value.is_bytes)) + sized(value.data if value else None)
+    return (
+        number(False) * 3
+        + number(bool(value and value.is_bytes))
+        + sized(value.data if value else None)
+    )
 
 
 def encode_failure(error: BaseException, is_harmless: bool) -> bytes:
     """An error's message is never stored, because it can hold secrets."""
-    return number(True) + number(False) + number(is_harmless) + number(False) + sized(None) + sized(type(error).__name__.encode())
+    return (
+        number(True)
+        + number(False)
+        + number(is_harmless)
+        + number(False)
+        + sized(None)
+        + sized(type(error).__name__.encode())
+    )
 
 
 def is_key_reused(reply: Reply) -> bool:
@@ -91,8 +106,13 @@ def is_key_reused(reply: Reply) -> bool:
 def read_answer(route: Route, reply: Reply) -> Any:
     """Returns a recorded result, or raises the refusal."""
     if reply.answer == ERROR:
-        code, message = (find_field(reply.fields, b"code") or b"").decode(), reply.body.decode(errors="replace")
-        raise ValueError(f"idem: {message}") if code in ("name-invalid", "body-too-large") else make_error(code, message)
+        code = (find_field(reply.fields, b"code") or b"").decode()
+        message = reply.body.decode(errors="replace")
+        raise (
+            ValueError(f"idem: {message}")
+            if code in ("name-invalid", "body-too-large")
+            else make_error(code, message)
+        )
     try:
         return Value(reply.answer == BYTES, reply.body).decode()
     except ValueError:

@@ -41,16 +41,31 @@ class Identity(NamedTuple):
 class Route:
     def __init__(self, use: int, uri: str, layers: Sequence[Fields]) -> None:
         """Raises TypeError for a wrong option."""
-        result = Reader(_rules.ask(Function.CHECK, number(use), sized(uri.encode()), number(len(layers)), *map(encode_fields, layers)))
+        result = Reader(
+            _rules.ask(
+                Function.CHECK,
+                number(use),
+                sized(uri.encode()),
+                number(len(layers)),
+                *map(encode_fields, layers),
+            )
+        )
         if fault := result.read_text():
             raise TypeError(f"idem: {fault}")
         self.encoded = number(next(_numbers) & 0xFFFF_FFFF) + sized(result.read_bytes())
-        self.values = values = {name.decode(): value.decode() for name, value in result.read_fields()}
-        self.methods = {
-            result.read_text(): Method(result.read_number() != 0, result.read_number() != 0) for _ in range(result.read_number())
+        self.values = values = {
+            name.decode(): value.decode() for name, value in result.read_fields()
         }
-        self._counting = [(result.read_bytes(), result.read_number()) for _ in range(result.read_number())]
-        silences = (dict(layers[layer])[name] for name, layer in self._counting if name == b"silence")
+        self.methods = {
+            result.read_text(): Method(result.read_number() != 0, result.read_number() != 0)
+            for _ in range(result.read_number())
+        }
+        self._counting = [
+            (result.read_bytes(), result.read_number()) for _ in range(result.read_number())
+        ]
+        silences = (
+            dict(layers[layer])[name] for name, layer in self._counting if name == b"silence"
+        )
         self.silenced = frozenset(b" ".join(silences).decode().split())
         self.idle_options = [result.read_text() for _ in range(result.read_number())]
 
@@ -80,13 +95,32 @@ class Route:
         if self.values[name]:
             raise TypeError(f"idem: {self.values[name]}")
 
-    def make_beginning(self, which: int, identity: Identity, body: bytes, unpacked: bytes | None) -> list[bytes]:
+    def make_beginning(
+        self, which: int, identity: Identity, body: bytes, unpacked: bytes | None
+    ) -> list[bytes]:
         line, key, scope, is_verified, peer, fields, former_scope = identity
         trust = VERIFIED if is_verified else ANY_TRUST
-        head = b"".join((sized(line), key, _NO_STEP_LABEL_OR_USER, scope, trust, former_scope, sized(peer), encode_fields(fields)))
+        head = b"".join(
+            (
+                sized(line),
+                key,
+                _NO_STEP_LABEL_OR_USER,
+                scope,
+                trust,
+                former_scope,
+                sized(peer),
+                encode_fields(fields),
+            )
+        )
         kind, start, messages = int(Command.BEGIN), self.encoded + sized(head), []
         for at in range(0, len(body) or 1, PIECE_BYTES):
-            form = LAST_PIECE + sized(unpacked) if at + PIECE_BYTES >= len(body) else MORE_PIECES + sized(None)
-            messages.append(frame(kind, which, b"".join((start, form, body[at : at + PIECE_BYTES]))))
+            form = (
+                LAST_PIECE + sized(unpacked)
+                if at + PIECE_BYTES >= len(body)
+                else MORE_PIECES + sized(None)
+            )
+            messages.append(
+                frame(kind, which, b"".join((start, form, body[at : at + PIECE_BYTES])))
+            )
             kind, start = Command.BODY, b""
         return messages

@@ -30,19 +30,24 @@ def _encode_part(what: str, part: object) -> bytes:
     if isinstance(part, int) and not isinstance(part, bool):
         return TEXT + sized(b"%d" % part)
     raise TypeError(
-        f"idem: {what} must be a str, an int, a UUID or a tuple of those, not {type(part).__name__}. For an object, use its id."
+        f"idem: {what} must be a str, an int, a UUID or a tuple of those, "
+        f"not {type(part).__name__}. For an object, use its id."
     )
 
 
 def encode_name(what: str, name: object) -> bytes:
     if isinstance(name, tuple | list):
-        return b"".join((LIST, number(len(name)), *(_encode_part(f"a part of {what}", part) for part in name)))
+        return b"".join(
+            (LIST, number(len(name)), *(_encode_part(f"a part of {what}", part) for part in name))
+        )
     return _encode_part(what, name)
 
 
 def join_name(what: str, name: Name, is_scope: bool) -> bytes:
     """Returns the bytes that the driver makes of a name."""
-    result = Reader(ask(Function.NAME, number(is_scope), sized(what.encode()), encode_name(what, name)))
+    result = Reader(
+        ask(Function.NAME, number(is_scope), sized(what.encode()), encode_name(what, name))
+    )
     if fault := result.read_text():
         raise ValueError(f"idem: {fault}")
     return result.read_bytes()
@@ -51,12 +56,16 @@ def join_name(what: str, name: Name, is_scope: bool) -> bytes:
 def describe_record(is_bytes: bool) -> tuple[int, list[tuple[str, str]]]:
     """Returns the status and the headers of a job's record."""
     result = Reader(ask(Function.RECORD, number(is_bytes)))
-    return result.read_number(), [(name.decode(), value.decode()) for name, value in result.read_fields()]
+    return result.read_number(), [
+        (name.decode(), value.decode()) for name, value in result.read_fields()
+    ]
 
 
 def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, str]:
     """Returns the code and the message of a row of warnings.def."""
-    result = Reader(ask(Function.WARNING, *(sized(text.encode()) for text in (row, subject, detail))))
+    result = Reader(
+        ask(Function.WARNING, *(sized(text.encode()) for text in (row, subject, detail)))
+    )
     return result.read_text(), result.read_text()
 
 
@@ -65,5 +74,14 @@ def word_report(sentence: bytes) -> str:
     return Reader(ask(Function.REPORT, sized(sentence))).read_text()
 
 
-def make_visitor_cookie(status: int, has_tls: bool, target: bytes, request: Fields, response: Fields) -> bytes:
-    return ask(Function.VISITOR_COOKIE, number(status), number(has_tls), sized(target), encode_fields(request), encode_fields(response))
+def make_visitor_cookie(
+    status: int, has_tls: bool, target: bytes, request: Fields, response: Fields
+) -> bytes:
+    return ask(
+        Function.VISITOR_COOKIE,
+        number(status),
+        number(has_tls),
+        sized(target),
+        encode_fields(request),
+        encode_fields(response),
+    )

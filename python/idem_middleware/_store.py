@@ -25,12 +25,22 @@ EXIT_SECONDS = 2
 def _seems_replicated() -> bool:
     workers = re.search(r"--workers[= ](\d+)", " ".join(sys.argv))
     count = workers[1] if workers else os.environ.get("WEB_CONCURRENCY", "1")
-    return "KUBERNETES_SERVICE_HOST" in os.environ or "AWS_LAMBDA_FUNCTION_NAME" in os.environ or (count.isdigit() and int(count) > 1)
+    return (
+        "KUBERNETES_SERVICE_HOST" in os.environ
+        or "AWS_LAMBDA_FUNCTION_NAME" in os.environ
+        or (count.isdigit() and int(count) > 1)
+    )
 
 
 def _is_unit_test() -> bool:
-    """Tells whether pytest, unittest or Django's command test runs this process. A server that a test starts does not count."""
-    if "_pytest.main" in sys.modules and os.environ.keys() & {"PYTEST_VERSION", "PYTEST_CURRENT_TEST"}:
+    """Tells whether pytest, unittest or Django's command test runs this process.
+
+    A server that a test starts does not count.
+    """
+    if "_pytest.main" in sys.modules and os.environ.keys() & {
+        "PYTEST_VERSION",
+        "PYTEST_CURRENT_TEST",
+    }:
         return True
     main = getattr(sys.modules.get("__main__"), "__package__", None)
     return main == "unittest" or "django.core.management.commands.test" in sys.modules
@@ -38,7 +48,9 @@ def _is_unit_test() -> bool:
 
 class Store:
     def __init__(self, uri: str, options: Mapping[str, Any], *, has_census: bool = True) -> None:
-        self._uri, self._layer, self._has_census = uri, make_layer(options, StoreOptions), has_census
+        self._uri = uri
+        self._layer = make_layer(options, StoreOptions)
+        self._has_census = has_census
         self.options = options
         self.on_result: Callable[[Result], object] | None = options.get("on_result")
         self.counters = Counters()
@@ -51,15 +63,22 @@ class Store:
             raise ValueError(f"idem: cannot use the store: {error}") from None
         if _seems_replicated() and not _is_unit_test():
             self.refuse_replicas()
-        # By the id of the process. A child leaves its parent's as they are, because their sockets are shared.
+        # By the id of the process. A child leaves its parent's as they are, because their sockets
+        # are shared.
         self._channels: dict[int, Channel] = {}
         self._locks: dict[int, threading.Lock] = {}
 
-    def make_route(self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False) -> Route:
-        """On memory:, a transaction writes no record. A request still needs the driver's rules on what to roll back."""
+    def make_route(
+        self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False
+    ) -> Route:
+        """On memory:, a transaction writes no record.
+
+        A request still needs the driver's rules on what to roll back.
+        """
         if has_transaction and (use == FOR_REQUESTS or not self.is_memory):
             layer = [*layer, (b"transaction", b"on")]
-        route = Route(use, self._uri, [RECOMMENDED + BLOCKING if blocks else RECOMMENDED, self._layer, layer])
+        defaults = RECOMMENDED + BLOCKING if blocks else RECOMMENDED
+        route = Route(use, self._uri, [defaults, self._layer, layer])
         if has_transaction and not self.is_memory:
             route.refuse_fault("transaction_fault")
         for message in route.idle_options:
@@ -74,9 +93,13 @@ class Store:
         """subject has the method and the path of a request, or the name of a job."""
         if not self.on_result:
             return
-        code, key_id, attempt = (last.code.decode(), last.id.decode(), last.attempt) if last else ("", "", 0)
+        code, key_id, attempt = (
+            (last.code.decode(), last.id.decode(), last.attempt) if last else ("", "", 0)
+        )
         try:
-            self.on_result(Result(result, code, key_id, attempt, route.values["repeatable"] == "on", **subject))
+            self.on_result(
+                Result(result, code, key_id, attempt, route.values["repeatable"] == "on", **subject)
+            )
         except Exception as error:
             warn_by_row(route, "HOOK_FAILED", error=error)
 
@@ -89,7 +112,9 @@ class Store:
         with self._locks.setdefault(process, threading.Lock()):
             channel = self._channels.get(process)
             if not channel or channel.has_ended:
-                channel = self._channels[process] = Channel(self._uri, self.route, self.counters, has_census=self._has_census)
+                channel = self._channels[process] = Channel(
+                    self._uri, self.route, self.counters, has_census=self._has_census
+                )
                 atexit.unregister(self.close_at_exit)
                 atexit.register(self.close_at_exit)
             return channel
@@ -100,5 +125,8 @@ class Store:
             channel.close(timeout_s)
 
     def close_at_exit(self) -> None:
-        """Python has already joined all threads that it waits for, so this mostly waits for the last records."""
+        """Mostly waits for the last records.
+
+        Python has already joined all threads that it waits for.
+        """
         self.close(EXIT_SECONDS)

@@ -12,7 +12,10 @@ from ._wire import Reply, find_field
 
 
 class PlainGuard(AlchemyGuard):
-    """Needs no PostgreSQL, but still refuses commit() and a success for lost work, so that a test shows those mistakes."""
+    """Needs no PostgreSQL, but lets a test show the same mistakes.
+
+    It still refuses commit(), and a success for lost work.
+    """
 
     def __init__(self, db: Any, *, allows_rollback: bool = False) -> None:
         super().__init__(db)
@@ -46,34 +49,72 @@ class PlainGuard(AlchemyGuard):
 
 
 class Commit:
-    """One run of a job or a handler. Without a claim, as on memory:, its transaction is an ordinary one."""
+    """One run of a job or a handler.
+
+    Without a claim, as on memory:, its transaction is an ordinary one.
+    """
 
     def __init__(self, verdict: Reply | None) -> None:
         self.holds_key = verdict is not None
         self.schema = ((verdict and find_field(verdict.fields, b"schema")) or b"").decode()
         self.claim = verdict.body.decode() if verdict and self.schema else ""
-        self._rules = {CLAIM_HEADER: verdict.body.decode(), ROLLBACK_HEADER: verdict.reason.decode()} if verdict else {}
+        self._rules = (
+            {CLAIM_HEADER: verdict.body.decode(), ROLLBACK_HEADER: verdict.reason.decode()}
+            if verdict
+            else {}
+        )
 
     def watch(self, session: Any) -> AlchemyGuard:
         if self.claim:
             return AlchemyGuard(session)
         guard = PlainGuard(session, allows_rollback=not self.holds_key)
-        if callable(session) and session().in_transaction():  # Flask's login may have used its scoped session.
+        # Flask's login may have used its scoped session.
+        if callable(session) and session().in_transaction():
             guard.watch(session.connection())
         return guard
 
-    def rolls_back(self, request_headers: Any, status: int, headers: Any, body: bytes, has_written: Callable[[], bool]) -> bool:
-        """An ordinary transaction commits no record, so its response must tell the driver of the commit."""
-        undone = rolls_back({**self._rules, "Host": request_headers.get("Host", "")}, status, headers, body, has_written)
+    def rolls_back(
+        self,
+        request_headers: Any,
+        status: int,
+        headers: Any,
+        body: bytes,
+        has_written: Callable[[], bool],
+    ) -> bool:
+        """An ordinary transaction commits no record, so its response must report the commit."""
+        undone = rolls_back(
+            {**self._rules, "Host": request_headers.get("Host", "")},
+            status,
+            headers,
+            body,
+            has_written,
+        )
         if self.holds_key and not self.claim and status < 500 and not undone:
             headers[OUTCOME_HEADER] = "executed"
         return undone
 
-    def conclude_response(self, session: Any, guard: AlchemyGuard, request_headers: Any, status: int, headers: Any, body: bytes) -> None:
+    def conclude_response(
+        self,
+        session: Any,
+        guard: AlchemyGuard,
+        request_headers: Any,
+        status: int,
+        headers: Any,
+        body: bytes,
+    ) -> None:
         undone = self.rolls_back(request_headers, status, headers, body, guard.has_written)
         unseen = status < 500 and guard.close(succeeded=status < 400 and not undone)
         if self.claim:
-            conclude(session, self.claim, status, headers.items(), body, self.schema, unseen=unseen, undone=undone)
+            conclude(
+                session,
+                self.claim,
+                status,
+                headers.items(),
+                body,
+                self.schema,
+                unseen=unseen,
+                undone=undone,
+            )
         elif status >= 500 or undone:
             session.rollback()
         else:
@@ -81,7 +122,9 @@ class Commit:
 
     # ---- jobs ----
 
-    def run_in_django(self, work: Callable[[], Value], on_commit: Callable[[Value], object]) -> Value:
+    def run_in_django(
+        self, work: Callable[[], Value], on_commit: Callable[[Value], object]
+    ) -> Value:
         """on_commit() precedes the job's own callbacks, which can fail."""
         from django.db import connection, transaction
 
@@ -94,16 +137,25 @@ class Commit:
             value = work()
             if transaction.get_rollback():
                 raise UsageError(
-                    "idem: the job has returned, but its work is rolled back: raise, or put atomic() around the part that may fail"
+                    "idem: the job has returned, but its work is rolled back: "
+                    "raise, or put atomic() around the part that may fail"
                 )
             if self.claim:
-                finish(connection, self.claim, *describe_record(value.is_bytes), value.data, schema=self.schema)
+                finish(
+                    connection,
+                    self.claim,
+                    *describe_record(value.is_bytes),
+                    value.data,
+                    schema=self.schema,
+                )
         return value
 
     def run(self, sessions: Callable[[], Any], work: Callable[[Any], Value]) -> Value:
         session = sessions()
         if hasattr(session, "sync_session"):
-            raise TypeError("idem: a plain function needs a sessionmaker, and async def an async_sessionmaker")
+            raise TypeError(
+                "idem: a plain function needs a sessionmaker, and async def an async_sessionmaker"
+            )
         guard = self.watch(session)
         try:
             return self._conclude_job(session, guard, work(session))
@@ -111,14 +163,20 @@ class Commit:
             guard.detach()
             session.close()
 
-    async def run_async(self, sessions: Callable[[], Any], work: Callable[[Any], Awaitable[Value]]) -> Value:
+    async def run_async(
+        self, sessions: Callable[[], Any], work: Callable[[Any], Awaitable[Value]]
+    ) -> Value:
         session = sessions()
         if not hasattr(session, "sync_session"):
-            raise TypeError("idem: async def needs an async_sessionmaker, and a plain function a sessionmaker")
+            raise TypeError(
+                "idem: async def needs an async_sessionmaker, and a plain function a sessionmaker"
+            )
         async with session:
             guard = self.watch(session.sync_session)
             try:
-                value: Value = await session.run_sync(self._conclude_job, guard, await work(session))
+                value: Value = await session.run_sync(
+                    self._conclude_job, guard, await work(session)
+                )
                 return value
             finally:
                 guard.detach()
@@ -126,7 +184,15 @@ class Commit:
     def _conclude_job(self, session: Any, guard: AlchemyGuard, value: Value) -> Value:
         unseen = guard.close(succeeded=True)
         if self.claim:
-            conclude(session, self.claim, *describe_record(value.is_bytes), value.data, self.schema, unseen=unseen, undone=False)
+            conclude(
+                session,
+                self.claim,
+                *describe_record(value.is_bytes),
+                value.data,
+                self.schema,
+                unseen=unseen,
+                undone=False,
+            )
         else:
             session.commit()
         return value

@@ -30,5 +30,7 @@ def warn(route: Route, code: str, message: str, error: BaseException | None = No
         log(code, message, error=error)
 
 
-def warn_by_row(route: Route, row: str, subject: str = "", error: BaseException | None = None) -> None:
+def warn_by_row(
+    route: Route, row: str, subject: str = "", error: BaseException | None = None
+) -> None:
     warn(route, *_rules.word_warning(row, subject), error)

@@ -154,7 +154,20 @@ class Reader:
 
 
 class Reply:
-    __slots__ = ("answer", "attempt", "body", "code", "coding", "fields", "id", "is_repeat", "kind", "reason", "result", "status")
+    __slots__ = (
+        "answer",
+        "attempt",
+        "body",
+        "code",
+        "coding",
+        "fields",
+        "id",
+        "is_repeat",
+        "kind",
+        "reason",
+        "result",
+        "status",
+    )
 
     attempt: int
     status: int
@@ -164,7 +177,9 @@ class Reply:
 
     def __init__(self, kind: int, rest: bytes) -> None:
         self.kind = kind
-        self.attempt, _, self.status, self.is_repeat, self.answer, self.result = _REPLY_NUMBERS.unpack_from(rest)
+        self.attempt, _, self.status, self.is_repeat, self.answer, self.result = (
+            _REPLY_NUMBERS.unpack_from(rest)
+        )
         reader = Reader(rest, _REPLY_NUMBERS.size)
         self.id = reader.read_bytes()
         self.code = reader.read_bytes()

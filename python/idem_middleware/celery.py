@@ -49,7 +49,11 @@ class _Task(Job):
             # After retry(throw=False), a record would make the retry skip its work.
             has_retried = isinstance(result, Retry) or current_task.request.get("idem_retry")
             if has_retried and not self._retries_another_key(call):
-                raise result if isinstance(result, Retry) else Retry("The task has sent its own retry")
+                raise (
+                    result
+                    if isinstance(result, Retry)
+                    else Retry("The task has sent its own retry")
+                )
         except TaskPredicate as error:
             if consequence := self._explain(call, error):
                 warn(self.route, "wrong-form", f"The task {current_task.name} {consequence}")
@@ -65,7 +69,10 @@ class _Task(Job):
         args, kwargs = retry
         receivers = (task,) if inspect.ismethod(getattr(task, "_orig_run", task.run)) else ()
         try:
-            return self.prepare(task.name, None, (*receivers, *args), kwargs, receiver=task).identity != call.identity
+            return (
+                self.prepare(task.name, None, (*receivers, *args), kwargs, receiver=task).identity
+                != call.identity
+            )
         except Exception:  # A decorator can convert the arguments first, as with pydantic=True.
             return (list(args), kwargs) != (list(task.request.args), task.request.kwargs)
 
@@ -74,19 +81,26 @@ class _Task(Job):
         if isinstance(error, Ignore):
             if isinstance(error, self._retry_on) and not self._has_transaction:
                 return None
-            state = "its transaction is rolled back" if self._has_transaction else "its key is in doubt"
+            state = (
+                "its transaction is rolled back" if self._has_transaction else "its key is in doubt"
+            )
             return (
-                f"has ended with Ignore or replace(), so {state}. If its work is done, return instead. "
-                "Or move the work into a function with idem.once(), and call that from a plain task."
+                f"has ended with Ignore or replace(), so {state}. If its work is done, "
+                "return instead. Or move the work into a function with idem.once(), "
+                "and call that from a plain task."
             )
         if self._retries_another_key(call):
             return (
-                "has raised a retry with another key, so its own key stays unfinished, and a transaction is rolled back. "
+                "has raised a retry with another key, "
+                "so its own key stays unfinished, and a transaction is rolled back. "
                 "If its work is done, call retry() with throw=False, and return."
             )
         if self._always_runs_again or self.is_harmless(error):
             return None
-        return f"has ended with {type(error).__name__}, so its key is in doubt, and its next delivery is refused. {_LET_IT_RUN}"
+        return (
+            f"has ended with {type(error).__name__}, so its key is in doubt, "
+            f"and its next delivery is refused. {_LET_IT_RUN}"
+        )
 
     def check_autoretry(self, task: Any) -> None:
         harmless = self._retry_on if isinstance(self._retry_on, tuple) else (self._retry_on,)
@@ -98,7 +112,10 @@ class _Task(Job):
             and not any(issubclass(each, kind) for each in harmless)
         ]
         if idle and not self._always_runs_again:
-            cause = f"The task {task.name} has autoretry_for, but its retry after {' or '.join(idle)} is always refused."
+            cause = (
+                f"The task {task.name} has autoretry_for, "
+                f"but its retry after {' or '.join(idle)} is always refused."
+            )
             warn(self.route, "option-ignored", f"{cause} {_LET_IT_RUN}")
 
 
@@ -110,9 +127,16 @@ def _check_tasks(instance: Any, **_: object) -> None:
 
 def _note_retry(headers: Any = None, body: Any = None, **_: object) -> None:
     request = current_task.request if current_task else None
-    message = body if isinstance(body, dict) else headers  # Protocol 1 has these fields in the body.
-    if request and message and (message.get("id"), message.get("retries")) == (request.id, request.retries + 1):
-        request.update(idem_retry=(body["args"], body["kwargs"]) if isinstance(body, dict) else body[:2])
+    # Protocol 1 has these fields in the body.
+    message = body if isinstance(body, dict) else headers
+    if (
+        request
+        and message
+        and (message.get("id"), message.get("retries")) == (request.id, request.retries + 1)
+    ):
+        request.update(
+            idem_retry=(body["args"], body["kwargs"]) if isinstance(body, dict) else body[:2]
+        )
 
 
 celeryd_after_setup.connect(_check_tasks)
@@ -126,7 +150,11 @@ def _find_delivery(task: Any) -> tuple[Any, Name]:
     """
     outer = task.app.current_worker_task
     is_in_map = outer is not None and outer.name in ("celery.map", "celery.starmap")
-    if is_in_map and outer.request.kwargs["task"]["task"] == task.name and len(task.request_stack) == 1:
+    if (
+        is_in_map
+        and outer.request.kwargs["task"]["task"] == task.name
+        and len(task.request_stack) == 1
+    ):
         outer.request.idem_items = outer.request.get("idem_items", 0) + 1
         return outer, (outer.request.id, outer.request.idem_items)
     return task, task.request.id or uuid.uuid4()
@@ -152,12 +180,15 @@ def once(
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Goes below @app.task, and takes the options of Idem.once(). The job's name is the task's.
 
-    The default key is the task's id, which stops a message that is delivered twice. To stop a task that is sent twice, give key.
-    While another worker has the key, or the store is down, the task is sent again, without using up its retries.
+    The default key is the task's id, which stops a message that is delivered twice. To stop a task
+    that is sent twice, give key. While another worker has the key, or the store is down, the task
+    is sent again, without using up its retries.
     """
     store = get_store(idem)
     # The processes of a pool skip atexit.
-    worker_process_shutdown.connect(lambda **_: store.close_at_exit(), weak=False, dispatch_uid=f"idem-{id(store)}")
+    worker_process_shutdown.connect(
+        lambda **_: store.close_at_exit(), weak=False, dispatch_uid=f"idem-{id(store)}"
+    )
 
     def decorate(work: Callable[..., Any]) -> Callable[..., Any]:
         job = _Task(store, work, key, input, retry_on, transaction, options, blocks=True)
@@ -167,7 +198,10 @@ def once(
         def run(*args: Any, **kwargs: Any) -> Any:
             task = _find_task(work)
             if task is None:
-                raise TypeError(f"idem: call the task {work.__name__} itself, and not its run(), or put @app.task above once()")
+                raise TypeError(
+                    f"idem: call the task {work.__name__} itself, "
+                    "and not its run(), or put @app.task above once()"
+                )
             delivered, default_key = _find_delivery(task)
             request = delivered.request
             is_delivered = not request.called_directly and not request.is_eager
@@ -179,8 +213,13 @@ def once(
                 if not is_delivered:
                     raise
                 # retry() would use up max_retries while a dead worker's lease runs out.
-                seconds = min(int(job.route.values["lease"]) / 1000 / _RETURNS_PER_LEASE, _LONGEST_PAUSE_SECONDS)
-                delivered.signature_from_request(request, countdown=seconds, retries=request.retries).apply_async()
+                seconds = min(
+                    int(job.route.values["lease"]) / 1000 / _RETURNS_PER_LEASE,
+                    _LONGEST_PAUSE_SECONDS,
+                )
+                delivered.signature_from_request(
+                    request, countdown=seconds, retries=request.retries
+                ).apply_async()
                 raise Ignore from None
 
         run.idem_job = job  # type: ignore[attr-defined]

@@ -1,6 +1,7 @@
 """Guards the views of Django and of REST framework, under WSGI and ASGI.
 
-settings.py needs IDEM = {"store": URI}, with any options of Idem(), and "idem_middleware.django.middleware" first in MIDDLEWARE.
+settings.py needs IDEM = {"store": URI}, with any options of Idem(), and
+"idem_middleware.django.middleware" first in MIDDLEWARE.
 """
 
 import functools
@@ -18,7 +19,14 @@ from django.utils.decorators import sync_and_async_middleware
 from ._django_transactions import wrap_transaction
 from ._http import ninja
 from ._http.answers import CLIENT_LEFT, make_placeholder
-from ._http.django import TRACKED, TrackedDjangoRequest, make_recorder, make_response, record_async_view, record_view
+from ._http.django import (
+    TRACKED,
+    TrackedDjangoRequest,
+    make_recorder,
+    make_response,
+    record_async_view,
+    record_view,
+)
 from ._http.django_placement import check_view, describe_skipped_check, list_inner_classes
 from ._http.guard import Guard
 from ._idem import Idem, get_store
@@ -46,7 +54,10 @@ def get_idem() -> Idem:
     """Returns the Idem that the setting IDEM describes, for jobs."""
     options = getattr(settings, "IDEM", None)
     if not isinstance(options, dict) or "store" not in options:
-        raise ImproperlyConfigured('idem: add IDEM = {"store": "redis://localhost"} to the settings, with the URI of your store')
+        raise ImproperlyConfigured(
+            'idem: add IDEM = {"store": "redis://localhost"} to the settings, '
+            "with the URI of your store"
+        )
     try:
         return Idem(**options)
     except (TypeError, ValueError) as error:
@@ -65,8 +76,12 @@ setting_changed.connect(_forget_idem)
 def middleware(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequest], Any]:
     """Records the responses of guarded views. Other requests pass."""
     names = list(settings.MIDDLEWARE)
-    if _MIDDLEWARE in names and any(name.endswith(_INNER_MIDDLEWARE) for name in names[: names.index(_MIDDLEWARE)]):
-        raise ImproperlyConfigured(f"{_NO_MIDDLEWARE}, or a replay would lack the cookies of the middleware before it")
+    if _MIDDLEWARE in names and any(
+        name.endswith(_INNER_MIDDLEWARE) for name in names[: names.index(_MIDDLEWARE)]
+    ):
+        raise ImproperlyConfigured(
+            f"{_NO_MIDDLEWARE}, or a replay would lack the cookies of the middleware before it"
+        )
     get_idem()
     return make_recorder(get_response, lambda: get_store(get_idem()))
 
@@ -76,7 +91,10 @@ def _find_user(request: Any) -> Name:
     if user is None or not user.is_authenticated:
         return None
     if getattr(user, "pk", None) is None:
-        raise TypeError(f"idem: this {type(user).__name__} has no pk: give idempotent() the option user, which returns its id")
+        raise TypeError(
+            f"idem: this {type(user).__name__} has no pk: "
+            "give idempotent() the option user, which returns its id"
+        )
     return cast("Name", user.pk)
 
 
@@ -84,7 +102,10 @@ def _find_test_store() -> Store:
     """Returns the store for a request that has passed no middleware."""
     store = get_store(get_idem())
     if not store.is_memory:
-        raise ImproperlyConfigured(f"{_NO_MIDDLEWARE}. A test needs the store memory:, or Client instead of RequestFactory.")
+        raise ImproperlyConfigured(
+            f"{_NO_MIDDLEWARE}. "
+            "A test needs the store memory:, or Client instead of RequestFactory."
+        )
     return store
 
 
@@ -94,7 +115,10 @@ def _find_request(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, H
         plain = request if isinstance(request, HttpRequest) else getattr(request, "_request", None)
         if isinstance(plain, HttpRequest):
             return request, plain
-    raise TypeError("idem: idempotent() found no request among the arguments: decorate a view, or a method such as post() or create()")
+    raise TypeError(
+        "idem: idempotent() found no request among the arguments: "
+        "decorate a view, or a method such as post() or create()"
+    )
 
 
 def idempotent(
@@ -106,18 +130,27 @@ def idempotent(
     transaction: bool | str = False,
     **options: "Unpack[GuardOptions]",
 ) -> Callable[[View], View]:
-    """Runs a view, or a method such as post(), once for each Idempotency-Key. It goes below the decorators of the login.
+    """Runs a view, or a method such as post(), once for each Idempotency-Key.
 
-    user: returns the id that the login has checked. The default is request.user.pk. Each user has keys of their own.
+    It goes below the decorators of the login.
+
+    user: returns the id that the login has checked. The default is request.user.pk. Each user has
+        keys of their own.
     scope: replaces user, for a caller that no login has checked.
     key: computes the key, in place of the header.
-    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if it cannot tell.
-    transaction: commits the view's work together with the record. It is True, or the alias of a database.
+    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if
+        it cannot tell.
+    transaction: commits the view's work together with the record. It is True, or the alias of a
+        database.
 
     The four functions get the request.
     """
-    if not isinstance(transaction, bool | str) or (isinstance(transaction, str) and transaction not in settings.DATABASES):
-        raise TypeError("idem: the option transaction must be True, or an alias from the setting DATABASES")
+    if not isinstance(transaction, bool | str) or (
+        isinstance(transaction, str) and transaction not in settings.DATABASES
+    ):
+        raise TypeError(
+            "idem: the option transaction must be True, or an alias from the setting DATABASES"
+        )
     if _MIDDLEWARE not in settings.MIDDLEWARE:
         raise ImproperlyConfigured(_NO_MIDDLEWARE)
     guard = Guard(options, user, scope, key, ask, blocks=True, default_user=_find_user)
@@ -126,7 +159,8 @@ def idempotent(
     route = guard.find_route(get_store(get_idem()), has_transaction)
 
     def check_placement(view: View, args: tuple[Any, ...], request: Any) -> None:
-        if message := describe_skipped_check(view, list_inner_classes(view, args, request), request.method, guard.is_verified):
+        inner = list_inner_classes(view, args, request)
+        if message := describe_skipped_check(view, inner, request.method, guard.is_verified):
             warn(route, "check-skipped", message)
 
     def claim(request: Any, tracked: TrackedDjangoRequest) -> bool:
@@ -138,7 +172,12 @@ def idempotent(
         if tracked.is_cancelled:
             tracked.answer = CLIENT_LEFT
         else:
-            tracked.claim(guard, lambda function: (async_to_sync(function) if iscoroutinefunction(function) else function)(request))
+            tracked.claim(
+                guard,
+                lambda function: (
+                    async_to_sync(function) if iscoroutinefunction(function) else function
+                )(request),
+            )
         return True
 
     def decorate(view: View) -> View:
@@ -148,7 +187,9 @@ def idempotent(
             request, plain = _find_request(args, kwargs)
             tracked: TrackedDjangoRequest | None = getattr(plain, TRACKED, None)
             if not tracked:
-                return record_view(_find_test_store(), plain, functools.partial(guarded, *args), kwargs)
+                return record_view(
+                    _find_test_store(), plain, functools.partial(guarded, *args), kwargs
+                )
             check_placement(view, args, request)
             is_covered = tracked.is_covered(has_transaction)
             if claim(request, tracked):
@@ -157,7 +198,12 @@ def idempotent(
                 return make_response(make_placeholder(tracked.answer))
             call_view: Callable[..., Any] = view
             if has_transaction and not is_covered:
-                call_view = wrap_transaction(ninja.render_results(view, request, route), using, request, Commit(tracked.verdict))
+                call_view = wrap_transaction(
+                    ninja.render_results(view, request, route),
+                    using,
+                    request,
+                    Commit(tracked.verdict),
+                )
             with tracked.watch() as note:
                 return note(call_view(*args, **kwargs))
 
@@ -165,10 +211,14 @@ def idempotent(
             request, plain = _find_request(args, kwargs)
             tracked: TrackedDjangoRequest | None = getattr(plain, TRACKED, None)
             if not tracked:
-                return await record_async_view(_find_test_store(), plain, functools.partial(guarded_async, *args), kwargs)
+                return await record_async_view(
+                    _find_test_store(), plain, functools.partial(guarded_async, *args), kwargs
+                )
             check_placement(view, args, request)
             # request.user needs a thread.
-            if tracked.is_open_to(guard, has_transaction) and await sync_to_async(claim)(request, tracked):
+            if tracked.is_open_to(guard, has_transaction) and await sync_to_async(claim)(
+                request, tracked
+            ):
                 tracked.tell_handler()
             if tracked.answer:
                 return make_response(make_placeholder(tracked.answer))

@@ -29,8 +29,9 @@ Endpoint = TypeVar("Endpoint", bound=Callable[..., Any])
 
 _CLAIM_LOST = "ID003"  # the SQLSTATE of idem.finish()
 _EARLY_SNAPSHOT = (
-    'A transaction did not find its claim. Above the isolation level "read committed", that happens whenever a dependency uses the '
-    "transaction before the guard. If so, give that dependency its own session, or list idempotent() before it in dependencies."
+    'A transaction did not find its claim. Above the isolation level "read committed", '
+    "that happens whenever a dependency uses the transaction before the guard. "
+    "If so, give that dependency its own session, or list idempotent() before it in dependencies."
 )
 
 
@@ -41,7 +42,9 @@ class _Idempotent(params.Depends):
 
     def __call__(self, endpoint: Endpoint, /, **route_options: NoReturn) -> Endpoint:
         if route_options:
-            raise TypeError("idem: idempotent() is no route class: write route_class=idempotent(...).routes()")
+            raise TypeError(
+                "idem: idempotent() is no route class: write route_class=idempotent(...).routes()"
+            )
         if isinstance(endpoint, type) or not callable(endpoint):
             raise TypeError("idem: idempotent() takes a function. In a class, decorate a method.")
         guarded = guard_endpoint(self._guard, endpoint)
@@ -49,12 +52,16 @@ class _Idempotent(params.Depends):
         return cast("Endpoint", guarded)
 
     def routes(self, base: type[APIRoute] = APIRoute) -> type[APIRoute]:
-        """Returns a route class that decorates each write of a router, except those that have a decorator of their own.
+        """Returns a route class that decorates each write of a router.
+
+        It leaves out those that have a decorator of their own.
 
         base: the route class to extend, such as exactly_once(idem, Session).
         """
         if not (isinstance(base, type) and issubclass(base, APIRoute)):
-            raise TypeError("idem: routes() takes a route class, such as exactly_once(idem, Session)")
+            raise TypeError(
+                "idem: routes() takes a route class, such as exactly_once(idem, Session)"
+            )
 
         class GuardedRoute(base):  # type: ignore[valid-type,misc]
             idem_guard = self._guard
@@ -63,10 +70,13 @@ class _Idempotent(params.Depends):
                 writes = {method.upper() for method in options.get("methods") or ()} - READS
                 if writes:
                     unused_route_classes.discard(GuardedRoute)
-                has_dependency = any(isinstance(each, _Idempotent) for each in options.get("dependencies") or ())
+                has_dependency = any(
+                    isinstance(each, _Idempotent) for each in options.get("dependencies") or ()
+                )
                 has_own_guard = has_dependency if yields(endpoint) else has_decorator(endpoint)
                 if writes and not has_own_guard:
-                    registered, endpoint = endpoint, guard_endpoint(GuardedRoute.idem_guard, endpoint)
+                    registered = endpoint
+                    endpoint = guard_endpoint(GuardedRoute.idem_guard, endpoint)
                     endpoint.idem_registered = registered
                 super().__init__(path, endpoint, **options)
 
@@ -75,7 +85,10 @@ class _Idempotent(params.Depends):
 
     @property
     def __signature__(self) -> NoReturn:
-        raise TypeError("idem: idempotent() is a dependency already: write dependencies=[idempotent(...)], without Depends()")
+        raise TypeError(
+            "idem: idempotent() is a dependency already: "
+            "write dependencies=[idempotent(...)], without Depends()"
+        )
 
 
 def idempotent(
@@ -89,14 +102,18 @@ def idempotent(
 ) -> _Idempotent:
     """Runs a route's function once for each Idempotency-Key. Put it below @app.post().
 
-    As a decorator, it claims the key after all dependencies and validation. In a route's list of dependencies, it claims the
-    key at its place there, and a replay skips the later dependencies. Its method routes() guards a whole router.
+    As a decorator, it claims the key after all dependencies and validation. In a route's list of
+    dependencies, it claims the key at its place there, and a replay skips the later dependencies.
+    Its method routes() guards a whole router.
 
-    user: a dependency that returns the id that the login has checked. Each user has keys of their own.
+    user: a dependency that returns the id that the login has checked. Each user has keys of their
+        own.
     scope: replaces user, for a caller that no login has checked.
     key: a dependency that computes the key, in place of the header.
-    ask: gets the request, and settles a doubt. It returns the earlier attempt's Response, "not-executed", or None if it cannot tell.
-    waiters: how many duplicates of one key may wait for long. The default is 4 if a dependency yields, and else any number.
+    ask: gets the request, and settles a doubt. It returns the earlier attempt's Response,
+        "not-executed", or None if it cannot tell.
+    waiters: how many duplicates of one key may wait for long. The default is 4 if a dependency
+        yields, and else any number.
     """
     guard = FastapiGuard(Guard(options, user, scope, key, ask, blocks=False), waiters)
     result = _Idempotent(make_dependency(guard))
@@ -105,10 +122,12 @@ def idempotent(
 
 
 def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:
-    """Returns a route class that commits a route's work together with its record. Its routes also need idempotent().
+    """Returns a route class that commits a route's work together with its record.
 
-    sessions is a sessionmaker or an async_sessionmaker of SQLAlchemy. A route gets its session by Depends(transaction).
-    A session from another dependency, such as get_db, is not covered.
+    Its routes also need idempotent().
+
+    sessions is a sessionmaker or an async_sessionmaker of SQLAlchemy. A route gets its session by
+    Depends(transaction). A session from another dependency, such as get_db, is not covered.
     """
     from ._transaction._guard import AlchemyGuard
     from ._transaction.fastapi import make_route_class
@@ -116,14 +135,21 @@ def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:
     store = get_store(idem)
     store.make_route(FOR_REQUESTS, [], has_transaction=True)
 
-    def conclude(session: Any, guard: AlchemyGuard, request: Request, response: Response, body: bytes) -> None:
+    def conclude(
+        session: Any, guard: AlchemyGuard, request: Request, response: Response, body: bytes
+    ) -> None:
         tracked = find_tracked(request)
         if tracked.answer:  # Only dependencies have run, and closing the session undoes their work.
             return
         if not tracked.has_transaction and request.method not in READS:
-            raise TypeError("idem: this route has exactly_once() but no guard: write route_class=idempotent(...).routes(exactly_once(...))")
+            raise TypeError(
+                "idem: this route has exactly_once() but no guard: "
+                "write route_class=idempotent(...).routes(exactly_once(...))"
+            )
         try:
-            Commit(tracked.verdict).conclude_response(session, guard, request.headers, response.status_code, response.headers, body)
+            Commit(tracked.verdict).conclude_response(
+                session, guard, request.headers, response.status_code, response.headers, body
+            )
         except Exception as error:
             cause = getattr(error, "orig", None)
             if _CLAIM_LOST in (getattr(cause, "sqlstate", None), getattr(cause, "pgcode", None)):
@@ -136,5 +162,8 @@ def exactly_once(idem: Idem, sessions: Callable[[], Any]) -> type[APIRoute]:
 async def transaction(request: Request) -> Any:
     """The dependency that gives a route of exactly_once() its session. Do not commit it."""
     if not has_transaction(request):
-        raise TypeError("idem: this route has no transaction: add it to an APIRouter(route_class=exactly_once(idem, Session))")
+        raise TypeError(
+            "idem: this route has no transaction: "
+            "add it to an APIRouter(route_class=exactly_once(idem, Session))"
+        )
     return getattr(request.state, SESSION)

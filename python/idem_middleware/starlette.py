@@ -29,12 +29,17 @@ __all__ = ["idempotent", "install"]
 
 
 def install(app: Starlette, idem: Idem) -> None:
-    """Lets the routes of this application use idempotent(). Call it before or after routes and middleware are added."""
+    """Lets the routes of this application use idempotent().
+
+    Call it before or after routes and middleware are added.
+    """
     store = get_store(idem)
     if not isinstance(app, Starlette):
         raise TypeError(f"idem: install() takes the application, not a {type(app).__name__}")
     if app.middleware_stack is not None:
-        raise TypeError("idem: call install() before the application starts, and not in its lifespan")
+        raise TypeError(
+            "idem: call install() before the application starts, and not in its lifespan"
+        )
     build = app.build_middleware_stack
 
     def build_with_recorder() -> ASGIApp:
@@ -43,7 +48,8 @@ def install(app: Starlette, idem: Idem) -> None:
             check_placement(app, store.route)
         except TypeError as error:
             return ServerErrorMiddleware(Refusal(error))
-        extend_openapi(app, store)  # The application may have replaced openapi(), or mounted others.
+        # The application may have replaced openapi(), or mounted others.
+        extend_openapi(app, store)
         stack = build()
         if not isinstance(stack, ServerErrorMiddleware):
             return RecordingMiddleware(stack, store)
@@ -68,12 +74,15 @@ def idempotent(
     ask: Callable[[Request], object] | None = None,
     **options: "Unpack[GuardOptions]",
 ) -> Callable[[Callable[..., Any]], Callable[..., Awaitable[Response]]]:
-    """Runs an endpoint, or a method such as post(), once for each Idempotency-Key. It goes below @requires.
+    """Runs an endpoint, or a method such as post(), once for each Idempotency-Key.
+
+    It goes below @requires.
 
     user: returns the id that the login has checked. Each user has keys of their own.
     scope: replaces user, for a caller that no login has checked.
     key: computes the key, in place of the header.
-    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if it cannot tell.
+    ask: settles a doubt. It returns the response of the earlier attempt, "not-executed", or None if
+        it cannot tell.
 
     The four functions get the request, and may be asynchronous.
     """
@@ -81,21 +90,34 @@ def idempotent(
 
     def decorate(endpoint: Callable[..., Any]) -> Callable[..., Awaitable[Response]]:
         if isinstance(endpoint, type) or not callable(endpoint):
-            raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+            raise TypeError(
+                "idem: idempotent() takes a function. In a class, decorate a method such as post()."
+            )
         refuse_inner_login(endpoint)
         note_bare_view(endpoint)
-        call_endpoint = endpoint if inspect.iscoroutinefunction(endpoint) else functools.partial(run_in_threadpool, endpoint)
+        call_endpoint = (
+            endpoint
+            if inspect.iscoroutinefunction(endpoint)
+            else functools.partial(run_in_threadpool, endpoint)
+        )
 
         @functools.wraps(endpoint)
         async def guarded(*args: Any, **kwargs: Any) -> Response:
             if kwargs or not args or not isinstance(request := args[-1], Request):
-                raise TypeError("idem: this decorator is for Starlette. In FastAPI, import it from idem_middleware.fastapi.")
+                raise TypeError(
+                    "idem: this decorator is for Starlette. "
+                    "In FastAPI, import it from idem_middleware.fastapi."
+                )
             tracked = find_tracked(request)
             if tracked.enter(guard, has_transaction=False):
                 await tracked.claim(guard, request, lambda function: call_anyhow(function, request))
             if tracked.answer:  # The answer can come from an earlier guard of this request.
                 return make_response(tracked.answer)
-            response: Response = await (tracked.run.watch_async(call_endpoint(*args)) if tracked.run else call_endpoint(*args))
+            response: Response = await (
+                tracked.run.watch_async(call_endpoint(*args))
+                if tracked.run
+                else call_endpoint(*args)
+            )
             if tracked.run:
                 tracked.responder.background = response.background
             return response

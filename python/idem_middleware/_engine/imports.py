@@ -1,4 +1,7 @@
-"""The digests, files and encryption that the engine needs during a step. runner.c passes the arguments."""
+"""The digests, files and encryption that the engine needs during a step.
+
+runner.c passes the arguments.
+"""
 
 import errno
 import hashlib
@@ -15,7 +18,10 @@ KEY_END, NONCE_END = 32, 44
 
 def read_file(path: bytes, limit: int) -> bytes:
     try:
-        file = os.open(path.decode(errors="surrogateescape"), os.O_RDONLY | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0))
+        file = os.open(
+            path.decode(errors="surrogateescape"),
+            os.O_RDONLY | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0),
+        )
         try:
             data = b""
             while len(data) < limit and (more := os.read(file, limit - len(data))):

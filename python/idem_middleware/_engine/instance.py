@@ -1,7 +1,7 @@
 """Runs the engine for one store, on a thread of its own.
 
-No other thread takes a step. So a busy handler lets no lease expire, and a signal's exception, which can arrive at any line
-of the main thread, cannot interrupt one.
+No other thread takes a step. So a busy handler lets no lease expire, and a signal's exception,
+which can arrive at any line of the main thread, cannot interrupt one.
 """
 
 import collections
@@ -46,14 +46,21 @@ def describe_process(needs_postgres: bool) -> bytes:
         try:
             from .postgres import describe_driver
         except ImportError as error:
-            raise ImportError(f"idem: PostgreSQL needs psycopg 3 and libpq: run \"pip install 'psycopg[binary]'\" ({error})") from error
+            raise ImportError(
+                "idem: PostgreSQL needs psycopg 3 and libpq: "
+                f"run \"pip install 'psycopg[binary]'\" ({error})"
+            ) from error
         driver = describe_driver()
     directory = b""
     with contextlib.suppress(OSError):  # The directory was deleted.
         directory = os.fsencode(os.getcwd())
     names = [name for name in os.environ if name.startswith("PG") or name in CENSUS_VARIABLES]
     variables = [(os.fsencode(name), os.fsencode(os.environ[name])) for name in names]
-    identity = sized(socket.gethostname().encode()) + number(os.getpid()) + number(getattr(os, "geteuid", int)())
+    identity = (
+        sized(socket.gethostname().encode())
+        + number(os.getpid())
+        + number(getattr(os, "geteuid", int)())
+    )
     return identity + sized(directory) + encode_fields(variables) + driver
 
 
@@ -71,7 +78,10 @@ def make_opening(uri: str, needs_postgres: bool) -> bytes:
 
 
 def check_store(uri: str, needs_postgres: bool) -> None:
-    """Raises ValueError unless the URI and its files can be used. It neither connects nor starts a thread."""
+    """Raises ValueError unless the URI and its files can be used.
+
+    It neither connects nor starts a thread.
+    """
     for kind, _, rest in split_output(Module().step([make_opening(uri, needs_postgres)])):
         if kind == Out.FAILED:
             raise ValueError(rest.decode(errors="replace"))
@@ -79,7 +89,9 @@ def check_store(uri: str, needs_postgres: bool) -> None:
             message = Reader(rest)
             make_context(message.read_number() != 0, *message.read_texts())
     if "key_file=" in uri and not importlib.util.find_spec("cryptography"):
-        raise ImportError('idem: key_file needs the package cryptography: run "pip install cryptography"')
+        raise ImportError(
+            'idem: key_file needs the package cryptography: run "pip install cryptography"'
+        )
 
 
 class Instance:
@@ -105,7 +117,10 @@ class Instance:
         self._is_running = False
 
     def disown(self) -> None:
-        """Call it in a forked child. Under gevent the thread is a greenlet, which lives on there."""
+        """Call it in a forked child.
+
+        Under gevent the thread is a greenlet, which lives on there.
+        """
         self._loop.is_inherited = True
         self.stop()
 
@@ -122,7 +137,8 @@ class Instance:
         except Exception as error:
             failure = error
         if self._loop.is_inherited:
-            threading.Event().wait()  # Python has forgotten this thread, and would report its end as an error.
+            # Python has forgotten this thread, and would report its end as an error.
+            threading.Event().wait()
         try:
             self._sockets.close()
             if self._connections:

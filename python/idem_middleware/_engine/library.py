@@ -11,7 +11,10 @@ def find_library() -> pathlib.Path:
     root = (library.parent / "../../..").resolve()
     if not os.path.exists(root / "wasm/recipe/engine.py"):
         if not library.exists():
-            raise ImportError(f"idem: the engine {library} is missing. Install idem-middleware again, with pip on this platform.")
+            raise ImportError(
+                f"idem: the engine {library} is missing. "
+                "Install idem-middleware again, with pip on this platform."
+            )
         return library
 
     command = shlex.join(["python3", str(root / "python/checkout.py")])
@@ -20,6 +23,7 @@ def find_library() -> pathlib.Path:
         raise ImportError(f"idem: the engine is not built yet. Run: {command}")
     for line in sources.read_text("utf-8").splitlines():
         digest, name = line.split(maxsplit=1)
-        if not (root / name).exists() or hashlib.sha256((root / name).read_bytes()).hexdigest() != digest:
+        path = root / name
+        if not path.exists() or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
             raise ImportError(f"idem: the engine is older than {name}. Run: {command}")
     return library

@@ -22,8 +22,11 @@ class Loop:
         """Messages for the engine's next step."""
         self.is_inherited = False
         """This is a forked child, which must leave the sockets to its parent."""
-        # epoll would go on reporting a socket that libpq has closed, while a forked child has it too.
-        self._selector: selectors.BaseSelector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+        # epoll would go on reporting a socket that libpq has closed, while a forked child has it
+        # too.
+        self._selector: selectors.BaseSelector = getattr(
+            selectors, "PollSelector", selectors.SelectSelector
+        )()
         self._watched: dict[int, int] = {}
         self._results: collections.deque[Callable[[], None]] = collections.deque()
         self._is_waiting = self._is_closed = False
@@ -49,8 +52,13 @@ class Loop:
         else:
             self._selector.register(descriptor, events, on_ready)
 
-    def offload(self, work: Callable[[], Result], then: Callable[[Result | Exception], None]) -> None:
-        """Runs work that blocks on a thread of its own, and then() on the loop's. After close(), then() runs on any thread."""
+    def offload(
+        self, work: Callable[[], Result], then: Callable[[Result | Exception], None]
+    ) -> None:
+        """Runs work that blocks on a thread of its own, and then() on the loop's.
+
+        After close(), then() runs on any thread.
+        """
 
         def run() -> None:
             result: Result | Exception
@@ -75,9 +83,14 @@ class Loop:
                 self._ringer.send(b".")
 
     def wait(self, seconds: float, has_work: Callable[[], bool]) -> None:
-        """Waits for events, and handles them. A thread that makes has_work() true must call wake() afterwards."""
+        """Waits for events, and handles them.
+
+        A thread that makes has_work() true must call wake() afterwards.
+        """
         self._is_waiting = True
-        ready = self._selector.select(0 if self.news or self._results or has_work() else max(0, seconds))
+        ready = self._selector.select(
+            0 if self.news or self._results or has_work() else max(0, seconds)
+        )
         self._is_waiting = False
         if self.is_inherited:
             return
@@ -87,7 +100,7 @@ class Loop:
             self._results.popleft()()
 
     def _finish_late_work(self) -> None:
-        """Lets each then() release its result, such as a connection whose login has outlasted the store."""
+        """Lets each then() release its result, such as a connection that came too late."""
         with contextlib.suppress(IndexError):  # Another thread has taken the last result.
             while self._results:
                 self._results.popleft()()

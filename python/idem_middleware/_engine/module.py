@@ -18,12 +18,23 @@ _pack_clocks = struct.Struct("<2d").pack
 # PyDLL keeps the GIL, which runner.c needs. A step never waits.
 _library = ctypes.PyDLL(str(find_library()))
 _library.idem_new.argtypes, _library.idem_new.restype = [ctypes.py_object], ctypes.c_void_p
-_library.idem_step.argtypes, _library.idem_step.restype = [ctypes.c_void_p, ctypes.c_char_p, ctypes.c_uint32], ctypes.py_object
+_library.idem_step.argtypes = [ctypes.c_void_p, ctypes.c_char_p, ctypes.c_uint32]
+_library.idem_step.restype = ctypes.py_object
 _library.idem_free.argtypes, _library.idem_free.restype = [ctypes.c_void_p], None
 
 # The members of struct python in runner.c.
-_FUNCTIONS = "PyBytes_FromStringAndSize", "PyLong_FromSize_t", "PyObject_CallFunctionObjArgs", "PyBytes_AsStringAndSize", "Py_DecRef"
-_library.idem_start((ctypes.c_void_p * len(_FUNCTIONS))(*(ctypes.cast(ctypes.pythonapi[name], ctypes.c_void_p) for name in _FUNCTIONS)))
+_FUNCTIONS = (
+    "PyBytes_FromStringAndSize",
+    "PyLong_FromSize_t",
+    "PyObject_CallFunctionObjArgs",
+    "PyBytes_AsStringAndSize",
+    "Py_DecRef",
+)
+_library.idem_start(
+    (ctypes.c_void_p * len(_FUNCTIONS))(
+        *(ctypes.cast(ctypes.pythonapi[name], ctypes.c_void_p) for name in _FUNCTIONS)
+    )
+)
 
 # hashlib can release the GIL within a step.
 _lock = threading.Lock()

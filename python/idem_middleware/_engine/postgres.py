@@ -1,4 +1,7 @@
-"""The engine's connections to PostgreSQL, through psycopg. Each sends one query at a time, and never repeats one."""
+"""The engine's connections to PostgreSQL, through psycopg.
+
+Each sends one query at a time, and never repeats one.
+"""
 
 import os
 import socket
@@ -14,8 +17,15 @@ from .messages import In, Out
 from .tls import describe_fault, find_authorities
 
 ERROR, COMMAND, ROWS = map(number, range(3))
-REPORT = pq.DiagnosticField.SEVERITY_NONLOCALIZED, pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY
-TRANSACTIONS: dict[int, int] = {pq.TransactionStatus.IDLE: ord("I"), pq.TransactionStatus.INTRANS: ord("T")}
+REPORT = (
+    pq.DiagnosticField.SEVERITY_NONLOCALIZED,
+    pq.DiagnosticField.SQLSTATE,
+    pq.DiagnosticField.MESSAGE_PRIMARY,
+)
+TRANSACTIONS: dict[int, int] = {
+    pq.TransactionStatus.IDLE: ord("I"),
+    pq.TransactionStatus.INTRANS: ord("T"),
+}
 CANCEL_SECONDS = 5
 
 Connected = psycopg.Connection[Any]
@@ -28,7 +38,12 @@ def describe_driver() -> bytes:
 
 
 def encode_report(result: PGresult) -> bytes:
-    return b"".join([*(sized(result.error_field(field) or b"") for field in REPORT), sized(result.error_message)])
+    return b"".join(
+        [
+            *(sized(result.error_field(field) or b"") for field in REPORT),
+            sized(result.error_message),
+        ]
+    )
 
 
 def encode_result(result: PGresult) -> bytes:
@@ -45,8 +60,16 @@ def encode_result(result: PGresult) -> bytes:
 
 def add_authorities(options: dict[str, str]) -> None:
     """Lets verify-full trust what Python does, unless the user has a file for it."""
-    home = os.path.join(os.environ.get("APPDATA", ""), "postgresql") if os.name == "nt" else os.path.expanduser("~/.postgresql")
-    has_own = "sslrootcert" in options or "service" in options or os.path.exists(os.path.join(home, "root.crt"))
+    home = (
+        os.path.join(os.environ.get("APPDATA", ""), "postgresql")
+        if os.name == "nt"
+        else os.path.expanduser("~/.postgresql")
+    )
+    has_own = (
+        "sslrootcert" in options
+        or "service" in options
+        or os.path.exists(os.path.join(home, "root.crt"))
+    )
     if options.get("sslrootcert") == "system":
         options.setdefault("sslmode", "verify-full")
     elif has_own:
@@ -57,9 +80,14 @@ def add_authorities(options: dict[str, str]) -> None:
 
 
 def log_in(options: dict[str, str], reach_ms: int) -> Connected:
-    """Blocks until the login has ended, but releases the GIL, which libpq's own connect() in psycopg would keep."""
+    """Blocks until the login has ended.
+
+    It releases the GIL, which libpq's own connect() in psycopg would keep.
+    """
     if reach_ms:  # psycopg neither limits this step alone, nor tells its errno.
-        socket.create_connection((options["hostaddr"], int(options.get("port", 5432))), reach_ms / 1000).close()
+        socket.create_connection(
+            (options["hostaddr"], int(options.get("port", 5432))), reach_ms / 1000
+        ).close()
     add_authorities(options)
     return psycopg.connect(psycopg.conninfo.make_conninfo(**options), autocommit=True)
 
@@ -69,7 +97,9 @@ def explain_login(error: Exception) -> bytes:
     if not isinstance(error, psycopg.Error):
         return describe_fault(error)
     # psycopg 3.1 cuts the start off libpq's message.
-    words = (error.pgconn and error.pgconn.error_message.decode(errors="replace").strip()) or str(error)
+    words = (error.pgconn and error.pgconn.error_message.decode(errors="replace").strip()) or str(
+        error
+    )
     if words.startswith("connection to server"):
         words = words.partition(" failed: ")[2] or words
     return sized(b"") + sized(words.encode(errors="replace"))
@@ -78,26 +108,39 @@ def explain_login(error: Exception) -> bytes:
 class Connection:
     def __init__(self, loop: Loop, which: int, message: Reader) -> None:
         reach_ms = message.read_number()
-        options = {name.decode(): value.decode(errors="replace") for name, value in message.read_fields()}
+        options = {
+            name.decode(): value.decode(errors="replace") for name, value in message.read_fields()
+        }
         self._loop, self._number, self._user = loop, which, options.get("user", "")
         self._owner: Connected | None = None
         self._descriptor = -1
-        self._results: list[bytes] | None = None  # is set until the server is ready for the next query
+        # It is set until the server is ready for the next query
+        self._results: list[bytes] | None = None
         self._is_closed = False
         loop.offload(lambda: log_in(options, reach_ms), self._finish_login)
 
     def _finish_login(self, result: Connected | Exception) -> None:
         if isinstance(result, Exception):
             used_password = getattr(getattr(result, "pgconn", None), "used_password", False)
-            self._loop.tell(In.NO_LOGIN, self._number, sized(self._user.encode()) + number(used_password) + explain_login(result))
+            self._loop.tell(
+                In.NO_LOGIN,
+                self._number,
+                sized(self._user.encode()) + number(used_password) + explain_login(result),
+            )
         elif self._is_closed:
             result.close()
         else:
             self._owner, wire = result, result.pgconn
             self._descriptor = wire.socket
-            wire.notice_handler = lambda notice: self._loop.tell(In.NOTICE, self._number, encode_report(notice))
+            wire.notice_handler = lambda notice: self._loop.tell(
+                In.NOTICE, self._number, encode_report(notice)
+            )
             self._watch(READ)
-            self._loop.tell(In.LOGIN, self._number, sized(wire.user) + number(wire.used_password) + number(wire.backend_pid & NONE))
+            self._loop.tell(
+                In.LOGIN,
+                self._number,
+                sized(wire.user) + number(wire.used_password) + number(wire.backend_pid & NONE),
+            )
 
     def _watch(self, events: int) -> None:
         self._loop.watch(self._descriptor, events, self._on_ready)
@@ -151,16 +194,23 @@ class Connection:
                 raise psycopg.OperationalError(wire.error_message.decode(errors="replace"))
             else:
                 transaction = TRANSACTIONS.get(wire.transaction_status, ord("E"))
-                self._loop.tell(In.ANSWER, self._number, b"".join([number(transaction), *self._results]))
+                self._loop.tell(
+                    In.ANSWER, self._number, b"".join([number(transaction), *self._results])
+                )
                 self._results = None
 
     def cancel(self) -> None:
-        """Before libpq 17, cancelling keeps the GIL until the server answers. The statement then ends with its connection."""
+        """Before libpq 17, cancelling keeps the GIL until the server answers.
+
+        The statement then ends with its connection.
+        """
         capabilities = getattr(psycopg, "capabilities", None)
         if self._owner and capabilities and capabilities.has_cancel_safe():
             owner, self._owner = self._owner, None
             self._watch(0)
-            self._loop.offload(lambda: owner.cancel_safe(timeout=CANCEL_SECONDS), lambda _: owner.close())
+            self._loop.offload(
+                lambda: owner.cancel_safe(timeout=CANCEL_SECONDS), lambda _: owner.close()
+            )
 
     def close(self) -> None:
         self._is_closed = True

@@ -1,4 +1,7 @@
-"""The engine's sockets for Redis, and its lookups of names. A socket never connects again, and never repeats a write."""
+"""The engine's sockets for Redis, and its lookups of names.
+
+A socket never connects again, and never repeats a write.
+"""
 
 import errno
 import os
@@ -78,7 +81,9 @@ class Socket:
         context.check_hostname = len(names) == 1
         name = names[0] if context.check_hostname else sent_name
         try:
-            self._socket = context.wrap_socket(self._socket, server_hostname=name or None, do_handshake_on_connect=False)
+            self._socket = context.wrap_socket(
+                self._socket, server_hostname=name or None, do_handshake_on_connect=False
+            )
         except (OSError, ValueError) as error:
             return self._end(describe_fault(error))
         self._proceed = self._shake_hands
@@ -119,7 +124,8 @@ class Socket:
         if self._unsent and self._flush():
             self._become_ready()
         try:
-            data = self._socket.recv(RECEIVE_BYTES)  # more than a record of TLS, so that OpenSSL keeps nothing back
+            # This is more than a record of TLS, so that OpenSSL keeps nothing back.
+            data = self._socket.recv(RECEIVE_BYTES)
         except WOULD_BLOCK:
             return
         if data:
@@ -159,7 +165,9 @@ class Sockets:
 
     def _connect(self, number: int, message: Reader) -> None:
         try:
-            self._sockets[number] = Socket(self._loop, number, message.read_text(), message.read_number())
+            self._sockets[number] = Socket(
+                self._loop, number, message.read_text(), message.read_number()
+            )
         except OSError as error:
             self._loop.tell(In.ENDED, number, describe_fault(error))
 
@@ -177,7 +185,12 @@ class Sockets:
             found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM, flags=flags)
             return b"".join(sized(str(entry[4][0]).encode()) for entry in found)
 
-        self._loop.offload(find, lambda found: self._loop.tell(In.FOUND, number, found if isinstance(found, bytes) else b""))
+        self._loop.offload(
+            find,
+            lambda found: self._loop.tell(
+                In.FOUND, number, found if isinstance(found, bytes) else b""
+            ),
+        )
 
     def close(self) -> None:
         for each in self._sockets.values():

@@ -14,7 +14,10 @@ WRONG_NAME = 62, 64
 
 
 def find_authorities() -> str | None:
-    """Returns the file that Python trusts. Without any authorities, as in python.org's builds for macOS, that of certifi."""
+    """Returns the file that Python trusts.
+
+    Without any authorities, as in python.org's builds for macOS, that of certifi.
+    """
     paths = ssl.get_default_verify_paths()
     if paths.cafile or paths.capath:
         return paths.cafile
@@ -24,7 +27,10 @@ def find_authorities() -> str | None:
 
 
 def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext:
-    """Raises ValueError with the option's name. create_default_context() would refuse certificates that gateways take."""
+    """Raises ValueError with the option's name.
+
+    create_default_context() would refuse certificates that gateways take.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.check_hostname = False
@@ -40,7 +46,8 @@ def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext
         raise ValueError(f"cannot use ca={ca}: {error.strerror}") from error
     try:
         if cert:
-            context.load_cert_chain(cert, key or None, password="")  # Otherwise OpenSSL asks on the terminal.
+            # Otherwise OpenSSL asks on the terminal.
+            context.load_cert_chain(cert, key or None, password="")
     except OSError as error:
         raise ValueError(f"cannot use cert={cert} with key={key}: {error.strerror}") from error
     return context
@@ -48,17 +55,28 @@ def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext
 
 def _is_entry_for(kind: str, value: str, name: str) -> bool:
     try:
-        return kind == "IP Address" and ipaddress.ip_address(name) == ipaddress.ip_address(value.strip())
+        return kind == "IP Address" and ipaddress.ip_address(name) == ipaddress.ip_address(
+            value.strip()
+        )
     except ValueError:
         return False
 
 
 def has_any_name(connection: ssl.SSLSocket, names: list[str]) -> bool:
-    """Checks a node of a cluster, which has its address or a name of the URI. OpenSSL checks only one name."""
-    entries: tuple[tuple[str, str], ...] = (connection.getpeercert() or {}).get("subjectAltName", ())  # type: ignore[assignment]
+    """Checks a node of a cluster, which has its address or a name of the URI.
+
+    OpenSSL checks only one name.
+    """
+    certificate = connection.getpeercert() or {}
+    entries: tuple[tuple[str, str], ...] = certificate.get("subjectAltName", ())  # type: ignore[assignment]
     address, *hosts = names
-    patterns = {pattern.lower() for host in hosts for pattern in (host, "*." + host.partition(".")[2])}
-    return any(_is_entry_for(kind, value, address) or (kind == "DNS" and value.lower() in patterns) for kind, value in entries)
+    patterns = {
+        pattern.lower() for host in hosts for pattern in (host, "*." + host.partition(".")[2])
+    }
+    return any(
+        _is_entry_for(kind, value, address) or (kind == "DNS" and value.lower() in patterns)
+        for kind, value in entries
+    )
 
 
 def describe_fault(error: Exception) -> bytes:

@@ -15,7 +15,9 @@ GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
 # These describe a body, but do not depend on its bytes.
 _LABELS: Final = b"content-language", b"content-disposition"
 # Middleware sets these anew for each request, and some of it would keep a value that it finds.
-_PER_REQUEST: Final = re.compile(rb"^access-control-|^set-cookie$|request-?id|correlation|trace|timing|rate-?limit")
+_PER_REQUEST: Final = re.compile(
+    rb"^access-control-|^set-cookie$|request-?id|correlation|trace|timing|rate-?limit"
+)
 
 
 def has_body(status: int) -> bool:
@@ -30,7 +32,11 @@ class Answer(NamedTuple):
 
 
 def _make_plain(status: int, text: bytes) -> Answer:
-    return Answer(status, [(b"content-type", b"text/plain; charset=utf-8"), (b"content-length", b"%d" % len(text))], text)
+    return Answer(
+        status,
+        [(b"content-type", b"text/plain; charset=utf-8"), (b"content-length", b"%d" % len(text))],
+        text,
+    )
 
 
 SERVER_ERROR: Final = _make_plain(500, b"Internal Server Error")
@@ -65,7 +71,9 @@ def read_answer(route: Route, reply: Reply) -> Answer:
             body = decoded
     if has_body(status):
         fields.append((b"Content-Length", b"%d" % len(body)))
-    return Answer(status, fields, body if has_body(status) else b"", reply.reason.partition(b" ")[2])
+    return Answer(
+        status, fields, body if has_body(status) else b"", reply.reason.partition(b" ")[2]
+    )
 
 
 def _is_about_body(name: bytes) -> bool:
@@ -75,7 +83,10 @@ def _is_about_body(name: bytes) -> bool:
 
 
 def _protects_body(name: bytes, value: bytes) -> bool:
-    """A handler can set such a policy for its own body. A default of middleware must not loosen it."""
+    """A handler can set such a policy for its own body.
+
+    A default of middleware must not loosen it.
+    """
     if name == b"cache-control":
         return any(word in value.lower() for word in (b"no-store", b"no-cache", b"private"))
     return name.startswith(b"content-security-policy") or name == b"x-frame-options"
@@ -90,12 +101,16 @@ def _is_shown(name: bytes) -> bool:
 def make_placeholder(answer: Answer) -> Answer:
     """Returns what passes through the application's middleware in place of an answer.
 
-    The placeholder has the recorded headers, so a default of middleware yields to them, as it yielded to the handler's.
+    The placeholder has the recorded headers, so a default of middleware yields to them, as it
+    yielded to the handler's.
     """
     fields = [field for field in answer.fields if _is_shown(field[0].lower())]
     body = answer.body
     # Middleware that lies within the compression expects a plain body.
-    if find_field(fields, b"content-encoding") and (plain := decompress(body, DECODED_MAX)) is not None:
+    if (
+        find_field(fields, b"content-encoding")
+        and (plain := decompress(body, DECODED_MAX)) is not None
+    ):
         fields = [field for field in fields if field[0].lower() != b"content-encoding"]
         body = plain
     return Answer(answer.status, fields, body, answer.phrase)
@@ -110,7 +125,7 @@ def _split_items(values: list[bytes]) -> set[bytes]:
 
 
 def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool:
-    """Returns whether one of the fields that have come back from middleware overrules the answer's."""
+    """Returns whether a field that has come back from middleware overrules the answer's."""
     recorded = _list_values(answer.fields, name)
     if _is_about_body(name):
         return name in _LABELS and not recorded
@@ -127,28 +142,42 @@ def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool
 
 
 def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | None:
-    """Takes the head that middleware has made of the placeholder. Returns None if that denies a replay.
+    """Takes the head that middleware has made of the placeholder.
 
-    Fresh headers, such as those of CORS, replace the record's. Its body stays, since it has passed that middleware
-    before. Its policies stay, and its cookies too, since a second click must get the session of the first.
+    Returns None if that denies a replay.
+
+    Fresh headers, such as those of CORS, replace the record's. Its body stays, since it has passed
+    that middleware before. Its policies stay, and its cookies too, since a second click must get
+    the session of the first.
     """
     if answer.status < 400 <= status < 500:
         return None
-    fresh = [(name, value) for name, value in fields if _is_fresh(name.lower(), value, answer, fields)]
+    fresh = [
+        (name, value) for name, value in fields if _is_fresh(name.lower(), value, answer, fields)
+    ]
     replaced = {name.lower() for name, _ in fresh} - {b"set-cookie"}
-    return answer._replace(fields=[field for field in answer.fields if field[0].lower() not in replaced] + fresh)
+    return answer._replace(
+        fields=[field for field in answer.fields if field[0].lower() not in replaced] + fresh
+    )
 
 
 def read_replacement(route: Route, reply: Reply, status: int, fields: Fields) -> Answer:
-    """Returns what the first client gets in place of the application's response, which has this head.
+    """Returns what the first client gets in place of the response that has this head.
 
-    A transaction has recorded that response before middleware added its headers and cookies, so they are added here.
-    Any other answer takes only the headers of CORS, without which a browser would hide it.
+    A transaction has recorded that response before middleware added its headers and cookies, so
+    they are added here. Any other answer takes only the headers of CORS, without which a browser
+    would hide it.
     """
     answer = read_answer(route, reply)
     if answer.status == status and not reply.code:
-        added = [(name, value) for name, value in fields if name.lower() in _LABELS or not _is_about_body(name.lower())]
+        added = [
+            (name, value)
+            for name, value in fields
+            if name.lower() in _LABELS or not _is_about_body(name.lower())
+        ]
     else:
         added = [field for field in fields if field[0].lower().startswith(b"access-control-")]
     replaced = {name.lower() for name, _ in added}
-    return answer._replace(fields=[field for field in answer.fields if field[0].lower() not in replaced] + added)
+    return answer._replace(
+        fields=[field for field in answer.fields if field[0].lower() not in replaced] + added
+    )

@@ -27,17 +27,24 @@ from .tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Head, T
 
 TRACKED = "idem.tracked"
 # With these, an application would send a body that the recorder cannot see.
-_HIDDEN_EXTENSIONS = "http.response.pathsend", "http.response.zerocopysend", "http.response.trailers"
+_HIDDEN_EXTENSIONS = (
+    "http.response.pathsend",
+    "http.response.zerocopysend",
+    "http.response.trailers",
+)
 _FAILED_AFTER_RESPONSE = (
-    "A request failed in or after its background tasks, so a commit after a dependency's yield may be missing. Its response was recorded "
-    'before, and is replayed. If a dependency commits, write Depends(get_db, scope="function"), or commit in the route\'s function.'
+    "A request failed in or after its background tasks, so a commit after a dependency's yield "
+    "may be missing. Its response was recorded before, and is replayed. If a dependency commits, "
+    'write Depends(get_db, scope="function"), or commit in the route\'s function.'
 )
 
 Call = Callable[[Callable[..., Any]], Awaitable[Any]]
 """Calls a function from a guard's options."""
 
 # The reference is weak, because a connection or a task can keep the context for long.
-current_tracked: contextvars.ContextVar[Callable[[], "TrackedAsgiRequest | None"]] = contextvars.ContextVar(TRACKED)
+current_tracked: contextvars.ContextVar[Callable[[], "TrackedAsgiRequest | None"]] = (
+    contextvars.ContextVar(TRACKED)
+)
 
 
 class AnsweredError(HTTPException):
@@ -49,16 +56,24 @@ class AnsweredError(HTTPException):
         self.answer = answer
 
 
-async def call_anyhow(function: Callable[..., Any], request: HTTPConnection, limiter: CapacityLimiter | None = None) -> Any:
+async def call_anyhow(
+    function: Callable[..., Any], request: HTTPConnection, limiter: CapacityLimiter | None = None
+) -> Any:
     """Calls a function as Starlette calls an endpoint: on a thread, unless it is asynchronous."""
-    result = function(request) if inspect.iscoroutinefunction(function) else await to_thread.run_sync(function, request, limiter=limiter)
+    result = (
+        function(request)
+        if inspect.iscoroutinefunction(function)
+        else await to_thread.run_sync(function, request, limiter=limiter)
+    )
     return await result if inspect.isawaitable(result) else result
 
 
 def find_tracked(request: HTTPConnection) -> "TrackedAsgiRequest":
     tracked = request.scope.get(TRACKED)
     if not isinstance(tracked, TrackedAsgiRequest):
-        raise TypeError("idem: this request has not passed Idem's recorder: call install(app, idem)")
+        raise TypeError(
+            "idem: this request has not passed Idem's recorder: call install(app, idem)"
+        )
     return tracked
 
 
@@ -66,11 +81,16 @@ def find_loop() -> asyncio.AbstractEventLoop:
     try:
         return asyncio.get_running_loop()
     except RuntimeError:
-        raise RuntimeError("idem: Trio is not supported: run the server or the test with asyncio or uvloop") from None
+        raise RuntimeError(
+            "idem: Trio is not supported: run the server or the test with asyncio or uvloop"
+        ) from None
 
 
 def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
-    """Returns whether request.headers shows them. Starlette caches that object in a private attribute."""
+    """Returns whether request.headers shows them.
+
+    Starlette caches that object in a private attribute.
+    """
     cached = request.headers
     request.scope["headers"] = fields
     for name in [name for name, value in vars(request).items() if value is cached]:
@@ -79,7 +99,7 @@ def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
 
 
 class TrackedAsgiRequest(TrackedRequest):
-    """A tracked request stands between the server and the application, and hides a hang-up from a guarded handler."""
+    """Stands between the server and the application, and hides a hang-up from a guarded handler."""
 
     def __init__(self, store: Store, scope: Scope, receive: Receive, send: Send) -> None:
         super().__init__(store, scope["method"])
@@ -92,18 +112,31 @@ class TrackedAsgiRequest(TrackedRequest):
 
     def read_head(self) -> Head:
         scope = self._scope
-        path, query, client = scope.get("raw_path") or scope["path"].encode(), scope.get("query_string"), scope.get("client")
+        path = scope.get("raw_path") or scope["path"].encode()
+        query = scope.get("query_string")
+        client = scope.get("client")
         target = path + b"?" + query if query and b"?" not in path else path
-        return Head(target, list(scope["headers"]), client[0].encode() if client else b"", scope.get("scheme") == "https")
+        return Head(
+            target,
+            list(scope["headers"]),
+            client[0].encode() if client else b"",
+            scope.get("scheme") == "https",
+        )
 
     def describe_response(self, response: Any) -> Answer:
         if not isinstance(response, Response) or not hasattr(response, "body"):
-            raise TypeError('idem: ask() must return a Response with a whole body, "not-executed" or None')
+            raise TypeError(
+                'idem: ask() must return a Response with a whole body, "not-executed" or None'
+            )
         return Answer(response.status_code, response.raw_headers, bytes(response.body))
 
     async def receive(self) -> Message:
         if self._body.unread or self.responder.has_client:
-            message = self._body.unread.popleft() if self._body.unread else await self._body.receive(self.body_limit)
+            message = (
+                self._body.unread.popleft()
+                if self._body.unread
+                else await self._body.receive(self.body_limit)
+            )
             if message["type"] != "http.disconnect" or not self.run:
                 return message
             self.responder.lose_client()
@@ -113,19 +146,33 @@ class TrackedAsgiRequest(TrackedRequest):
     # ---- at the guard ----
 
     def enter(self, guard: Guard, has_transaction: bool) -> bool:
-        """Returns whether this guard must claim. An earlier guard covers it only if that has claimed a key, or has answered."""
+        """Returns whether this guard must claim.
+
+        An earlier guard covers it only if that has claimed a key, or has answered.
+        """
         if self.run or self.answer:
             return False
-        if self.is_guarded and self.method not in guard.find_route(self.store, has_transaction).methods:
-            return False  # The earlier guard's route stays, for its note on a request without a key.
+        if (
+            self.is_guarded
+            and self.method not in guard.find_route(self.store, has_transaction).methods
+        ):
+            # The earlier guard's route stays, for its note on a request without a key.
+            return False
         return super().enter(guard, has_transaction)
 
     async def claim(
-        self, guard: Guard, request: HTTPConnection, call: Call, *, waiters: int | None = None, holds_thread: bool = False
+        self,
+        guard: Guard,
+        request: HTTPConnection,
+        call: Call,
+        *,
+        waiters: int | None = None,
+        holds_thread: bool = False,
     ) -> None:
         """Afterwards, the handler is to run unless the tracked request has an answer.
 
-        waiters: how many duplicates of one key may wait for long. By default, only those that hold something are limited.
+        waiters: how many duplicates of one key may wait for long. By default, only those that hold
+            something are limited.
         holds_thread: one of the framework's threads waits for this call.
         """
         loop = find_loop()
@@ -133,23 +180,39 @@ class TrackedAsgiRequest(TrackedRequest):
         head, key = self.read_head(), guard.find_key and await call(guard.find_key)
         if self.needs_claim(guard, head, key):
             await self._ask_driver(guard, head, key, call, waiters, holds_thread)
-        if self._has_returned and self.run:  # A thread has outlived its cancelled request, so nothing would record its work.
+        # A thread has outlived its cancelled request, so nothing would record its work.
+        if self._has_returned and self.run:
             self.abandon()
             self.run, self.answer = None, CLIENT_LEFT
         if self.answer:
             return
         if self.run:
             self._body.copy.close()
-            self.run.exchange.watch_time(lambda reply: loop.call_soon_threadsafe(self.responder.take_time, self.route, reply))
+            self.run.exchange.watch_time(
+                lambda reply: loop.call_soon_threadsafe(self.responder.take_time, self.route, reply)
+            )
             for name in _HIDDEN_EXTENSIONS:
                 (request.scope.get("extensions") or {}).pop(name, None)
-        fields = [field for field in head.fields if field[0] not in HANDLER_FIELDS] + self.start_handler()
+        fields = [
+            field for field in head.fields if field[0] not in HANDLER_FIELDS
+        ] + self.start_handler()
         if not _replace_fields(request, fields):
             if self.run:
                 self.run.errors_are_harmless = True  # The handler will not be called.
-            raise RuntimeError("idem: this version of Starlette would show a client's Idempotency-Claim to the handler: upgrade Idem")
+            raise RuntimeError(
+                "idem: this version of Starlette would show a client's "
+                "Idempotency-Claim to the handler: upgrade Idem"
+            )
 
-    async def _ask_driver(self, guard: Guard, head: Head, key: object, call: Call, waiters: int | None, holds_thread: bool) -> None:
+    async def _ask_driver(
+        self,
+        guard: Guard,
+        head: Head,
+        key: object,
+        call: Call,
+        waiters: int | None,
+        holds_thread: bool,
+    ) -> None:
         caller = guard.find_caller and await call(guard.find_caller)
         self.former_caller = guard.find_former_caller and await call(guard.find_former_caller)
         try:
@@ -162,15 +225,20 @@ class TrackedAsgiRequest(TrackedRequest):
 
         def watch_long_wait() -> None:
             nonlocal watch
-            given_key = repr(key) if guard.find_key else find_field(head.fields, self.route.key_header)
+            given_key = (
+                repr(key) if guard.find_key else find_field(head.fields, self.route.key_header)
+            )
             operation = self.store, repr(caller), head.target, given_key or hash(body)
-            watch = asyncio.create_task(self._limit_wait(exchange, operation, waiters, holds_thread))
+            watch = asyncio.create_task(
+                self._limit_wait(exchange, operation, waiters, holds_thread)
+            )
 
         exchange = self.begin(guard, head, key, caller, body)
         watch = find_loop().call_later(SHORT_WAIT_SECONDS, watch_long_wait)
         try:
             verdict = await self._await_verdict(exchange, guard, call)
-            if verdict.kind == Kind.FAIL and not verdict.code:  # The wait was ended, and the driver has no answer for that.
+            # The wait was ended, and the driver has no answer for that.
+            if verdict.kind == Kind.FAIL and not verdict.code:
                 self.route = guard.find_route(self.store, self.has_transaction, may_wait=False)
                 exchange = self.begin(guard, head, key, caller, body)
                 verdict = await self._await_verdict(exchange, guard, call)
@@ -185,8 +253,13 @@ class TrackedAsgiRequest(TrackedRequest):
             self.answer_question(exchange, asking.result)
         return reply
 
-    async def _limit_wait(self, exchange: Exchange, operation: Hashable, waiters: int | None, holds_thread: bool) -> None:
-        """Ends a duplicate's wait if too many others wait, or when its client leaves. The verdict cancels this."""
+    async def _limit_wait(
+        self, exchange: Exchange, operation: Hashable, waiters: int | None, holds_thread: bool
+    ) -> None:
+        """Ends a duplicate's wait if too many others wait, or when its client leaves.
+
+        The verdict cancels this.
+        """
         if not waiters and (self.has_transaction or list_lifetimes(self._scope)):
             waiters = WAITERS
         with admit_waiter(operation, waiters, holds_thread) as is_admitted:
@@ -197,13 +270,17 @@ class TrackedAsgiRequest(TrackedRequest):
     # ---- at the recorder ----
 
     async def serve(self, app: ASGIApp) -> None:
-        """The response waits until the application returns, because a dependency's commit after its yield can fail."""
+        """Lets the response wait until the application returns.
+
+        A dependency's commit after its yield can still fail.
+        """
         token = current_tracked.set(weakref.ref(self))
         try:
             try:
                 await app(self._scope, self.receive, self.responder.send)
             except Exception as error:
-                if self.responder.has_ended_before_tasks() and "request" in list_lifetimes(self._scope):
+                has_ended = self.responder.has_ended_before_tasks()
+                if has_ended and "request" in list_lifetimes(self._scope):
                     warn(self.route, "wrong-form", _FAILED_AFTER_RESPONSE)
                 if self.run:
                     await self.responder.fail(self.run, error)
@@ -221,7 +298,10 @@ class TrackedAsgiRequest(TrackedRequest):
             await self._later_context.run(asyncio.create_task, self._run_later_tasks())
 
     def postpone(self, task: Callable[[], Awaitable[object]]) -> None:
-        """Runs a task after the response. It keeps the present context variables, such as a tenant from middleware."""
+        """Runs a task after the response.
+
+        It keeps the present context variables, such as a tenant from middleware.
+        """
         self._later_context = contextvars.copy_context()
         self._later_tasks.append(task)
 

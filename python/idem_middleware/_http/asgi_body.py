@@ -1,4 +1,7 @@
-"""Keeps the body of an ASGI request for its guard, which may come before or after the application has read it."""
+"""Keeps the body of an ASGI request for its guard.
+
+The guard may come before or after the application has read it.
+"""
 
 import asyncio
 import collections
@@ -25,7 +28,7 @@ class RequestBody:
         return int(length) if length.isdigit() else 0
 
     async def receive(self, limit: int) -> Message:
-        """Returns the server's next message, and keeps its chunk unless the body exceeds the limit."""
+        """Returns the server's next message, and keeps its chunk unless the body is too large."""
         message = await self._receive()
         if message["type"] == "http.request":
             self._is_whole = not message.get("more_body", False)
@@ -50,7 +53,10 @@ class RequestBody:
         return body
 
     async def wait_for_disconnect(self) -> None:
-        """Follows read(). It never returns if the server repeats the body instead, as simple ones in tests do."""
+        """Follows read().
+
+        It never returns if the server repeats the body instead, as simple ones in tests do.
+        """
         message = await self._receive()
         if message["type"] != "http.disconnect":
             await asyncio.Future()

@@ -16,10 +16,20 @@ _SHUTDOWN_SECONDS = 5
 
 
 def _follows_success(error: BaseException | None) -> bool:
-    """Tells whether a dependency of FastAPI has raised it after its yield, and not in answer to an earlier exception."""
-    functions = {frame.f_code.co_name for each in _list_chain(error) for frame, _ in traceback.walk_tb(each.__traceback__)}
+    """Tells whether a dependency of FastAPI has raised it after its yield.
+
+    An answer to an earlier exception does not count.
+    """
+    functions = {
+        frame.f_code.co_name
+        for each in _list_chain(error)
+        for frame, _ in traceback.walk_tb(each.__traceback__)
+    }
     # If FastAPI renames these two, more errors count as late, and so fewer keys are released.
-    return "__aexit__" in functions and not functions & {"solve_dependencies", "run_endpoint_function"}
+    return "__aexit__" in functions and not functions & {
+        "solve_dependencies",
+        "run_endpoint_function",
+    }
 
 
 def _list_chain(error: BaseException | None) -> Iterator[BaseException]:
@@ -34,14 +44,24 @@ def _hides_answer(error: BaseException | None) -> bool:
 
 
 def _is_about_placeholder(error: BaseException | None, status: int) -> bool:
-    """Tells whether a decorator has expected the function's data instead of a response. Other errors may deny a replay."""
-    invalid_response = getattr(sys.modules.get("fastapi.exceptions"), "ResponseValidationError", ValueError)
+    """Tells whether a decorator has expected the function's data instead of a response.
+
+    Other errors may deny a replay.
+    """
+    invalid_response = getattr(
+        sys.modules.get("fastapi.exceptions"), "ResponseValidationError", ValueError
+    )
     kinds = AttributeError, LookupError, TypeError, ValueError, invalid_response
-    return (status in (400, 422) or status >= 500) and any(isinstance(each, kinds) for each in _list_chain(error))
+    return (status in (400, 422) or status >= 500) and any(
+        isinstance(each, kinds) for each in _list_chain(error)
+    )
 
 
 class OutcomeWatch:
-    """Is the innermost middleware, and notes the route's own success or exception before other middleware changes the status."""
+    """Notes the route's own success or exception before other middleware changes the status.
+
+    It is the innermost middleware.
+    """
 
     def __init__(self, app: ASGIApp) -> None:
         self.app = app
@@ -54,9 +74,12 @@ class OutcomeWatch:
             is_in_body = "status" in message or message.get("more_body", False)
             if "status" in message:
                 has_started = True
-                error = sys.exc_info()[1]  # Starlette sends the response for an exception while it still handles that.
+                # Starlette sends the response for an exception while it still handles that.
+                error = sys.exc_info()[1]
                 if tracked.answer:
-                    is_answer_hidden = bool(error) and (_hides_answer(error) or _is_about_placeholder(error, message["status"]))
+                    is_answer_hidden = bool(error) and (
+                        _hides_answer(error) or _is_about_placeholder(error, message["status"])
+                    )
                 elif tracked.run and message["status"] < 400:
                     tracked.run.has_succeeded = True
                 elif tracked.run:
@@ -71,7 +94,9 @@ class OutcomeWatch:
         except Exception as error:
             if is_in_body:
                 tracked.responder.has_failed_in_body = True
-            is_about_answer = _hides_answer(error) or (not has_started and _is_about_placeholder(error, 500))
+            is_about_answer = _hides_answer(error) or (
+                not has_started and _is_about_placeholder(error, 500)
+            )
             if not (tracked and tracked.answer and is_about_answer):
                 raise
             is_answer_hidden |= not has_started
@@ -80,7 +105,10 @@ class OutcomeWatch:
 
 
 class Refusal:
-    """Stands in for an application with a misplaced guard. uvicorn would take a mere exception for a missing lifespan, and start."""
+    """Stands in for an application with a misplaced guard.
+
+    uvicorn would take a mere exception for a missing lifespan, and start.
+    """
 
     def __init__(self, error: TypeError) -> None:
         self._error = error
@@ -88,7 +116,12 @@ class Refusal:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
             await receive()
-            await send({"type": "lifespan.startup.failed", "message": "".join(traceback.format_exception(self._error))})
+            await send(
+                {
+                    "type": "lifespan.startup.failed",
+                    "message": "".join(traceback.format_exception(self._error)),
+                }
+            )
         raise TypeError(*self._error.args) from self._error
 
 

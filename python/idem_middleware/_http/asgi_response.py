@@ -11,7 +11,15 @@ from starlette.types import Message, Send
 
 from .._route import Route
 from .._wire import Command, Fields, Kind, Reply, find_field
-from .answers import SERVER_ERROR, Answer, complete_answer, has_body, make_placeholder, read_answer, read_replacement
+from .answers import (
+    SERVER_ERROR,
+    Answer,
+    complete_answer,
+    has_body,
+    make_placeholder,
+    read_answer,
+    read_replacement,
+)
 from .recording import ONLY_FOR_IDEM, HandlerRun, ResponseRecording
 from .tracked import TrackedRequest
 
@@ -38,15 +46,22 @@ def _complete(answer: Answer, status: int, fields: Fields) -> Answer | None:
 
 
 def _comes_from_background(error: BaseException) -> bool:
-    return any(frame.f_globals.get("__name__") == BackgroundTask.__module__ for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(
+        frame.f_globals.get("__name__") == BackgroundTask.__module__
+        for frame, _ in traceback.walk_tb(error.__traceback__)
+    )
 
 
 class Responder:
     def __init__(self, tracked: TrackedRequest, send: Send) -> None:
-        self._tracked: TrackedRequest = weakref.proxy(tracked)  # A cycle would keep each body until the collector runs.
+        # A cycle would keep each body until the collector runs.
+        self._tracked: TrackedRequest = weakref.proxy(tracked)
         self._send = send
         self.background: object = None
-        """The tasks that follow the response. If there are any, the response cannot wait until the application returns."""
+        """The tasks that follow the response.
+
+        If there are any, the response cannot wait until the application returns.
+        """
         self._is_finished = False
         self.has_failed_in_body = False
         """The route has raised within its response. Middleware may still end that normally."""
@@ -90,7 +105,13 @@ class Responder:
 
     async def _send_answer(self, answer: Answer) -> None:
         self._is_answered = True
-        await self._write({"type": "http.response.start", "status": answer.status, "headers": _lower(answer.fields)})
+        await self._write(
+            {
+                "type": "http.response.start",
+                "status": answer.status,
+                "headers": _lower(answer.fields),
+            }
+        )
         await self._write({"type": "http.response.body", "body": answer.body})
 
     # ---- the response ----
@@ -104,18 +125,30 @@ class Responder:
             self.find_closing().set()
 
     def _ends_before_tasks(self, recording: ResponseRecording) -> bool:
-        """Tells whether a client would have the whole body. An older BaseHTTPMiddleware sends the last message after the tasks."""
-        return self._has_tasks() and (recording.length == self._held_size or not has_body(recording.status))
+        """Tells whether a client would have the whole body.
+
+        An older BaseHTTPMiddleware sends the last message after the tasks.
+        """
+        return self._has_tasks() and (
+            recording.length == self._held_size or not has_body(recording.status)
+        )
 
     async def _take_message(self, message: Message) -> None:
         kind = message["type"]
         if self._tracked.run and kind == "http.response.start":
-            self._recording = ResponseRecording(self._tracked.run, message["status"], list(message.get("headers", ())))
+            self._recording = ResponseRecording(
+                self._tracked.run, message["status"], list(message.get("headers", ()))
+            )
             self._has_ended = self._ends_before_tasks(self._recording)
-            if (find_field(self._recording.fields, b"content-type") or b"").lower().startswith(b"text/event-stream"):
+            content_type = find_field(self._recording.fields, b"content-type") or b""
+            if content_type.lower().startswith(b"text/event-stream"):
                 await self._begin_stream(self._recording)
         elif self._recording and kind == "http.response.body":
-            await self._take_chunk(self._recording, bytes(message.get("body", b"")), not message.get("more_body", False))
+            await self._take_chunk(
+                self._recording,
+                bytes(message.get("body", b"")),
+                not message.get("more_body", False),
+            )
         elif kind == "http.response.start":
             await self._start_unrecorded(message)
         elif not self._is_answered:
@@ -127,9 +160,17 @@ class Responder:
             if answer := _complete(self._tracked.answer, status, fields):
                 await self._send_answer(answer)
                 return
-            message = {**message, "headers": [field for field in fields if field[0].lower() not in ONLY_FOR_IDEM]}
-        elif self._tracked.watches_unguarded and (cookies := self._tracked.pass_unguarded(status, fields)):
-            message = {**message, "headers": [*fields, *((b"set-cookie", cookie) for cookie in cookies)]}
+            message = {
+                **message,
+                "headers": [field for field in fields if field[0].lower() not in ONLY_FOR_IDEM],
+            }
+        elif self._tracked.watches_unguarded and (
+            cookies := self._tracked.pass_unguarded(status, fields)
+        ):
+            message = {
+                **message,
+                "headers": [*fields, *((b"set-cookie", cookie) for cookie in cookies)],
+            }
         await self._send(message)
 
     async def _begin_stream(self, recording: ResponseRecording) -> None:
@@ -137,11 +178,20 @@ class Responder:
         self.has_client &= not self._is_answered
         if not self.has_client:
             recording.run.exchange.send(Command.LINGER)
-        await self._write({"type": "http.response.start", "status": recording.status, "headers": _lower(recording.list_client_fields([]))})
+        await self._write(
+            {
+                "type": "http.response.start",
+                "status": recording.status,
+                "headers": _lower(recording.list_client_fields([])),
+            }
+        )
 
     async def _take_chunk(self, recording: ResponseRecording, chunk: bytes, is_last: bool) -> None:
-        if recording.run.exchange.must_close or (self._is_streaming and recording.run.exchange.has_ended):
-            # The disconnect gets some time to cancel the generator itself. An exception here leaves that to the collector.
+        if recording.run.exchange.must_close or (
+            self._is_streaming and recording.run.exchange.has_ended
+        ):
+            # The disconnect gets some time to cancel the generator itself. An exception here leaves
+            # that to the collector.
             self.find_closing().set()
             self._raises_from = self._raises_from or time.monotonic() + _DISCONNECT_SECONDS
             if time.monotonic() < self._raises_from:
@@ -152,19 +202,27 @@ class Responder:
         self._has_ended = is_last or self._ends_before_tasks(recording)
         if self._has_ended:
             return
-        if not self._is_streaming and (self._tracked.route.always_streams or self._held_size > self._tracked.route.max_response):
+        if not self._is_streaming and (
+            self._tracked.route.always_streams or self._held_size > self._tracked.route.max_response
+        ):
             await self._begin_stream(recording)
         if not self._is_streaming:
             recording.note_progress()
             return
         chunk, self._held = b"".join(self._held), []
         if self.has_client:
-            await self._write({"type": "http.response.body", "body": recording.pass_on(chunk), "more_body": True})
+            await self._write(
+                {"type": "http.response.body", "body": recording.pass_on(chunk), "more_body": True}
+            )
         else:
             recording.keep(chunk)
 
     def _has_tasks(self) -> bool:
-        return bool(self.background.tasks if isinstance(self.background, BackgroundTasks) else self.background)
+        return bool(
+            self.background.tasks
+            if isinstance(self.background, BackgroundTasks)
+            else self.background
+        )
 
     def has_ended_before_tasks(self) -> bool:
         return self._has_ended and self._has_tasks()
@@ -179,7 +237,8 @@ class Responder:
             recording = ResponseRecording.of_answer(run, SERVER_ERROR)
             recording.respond()
             reply = await run.exchange.wait_async()
-            if reply.kind != Kind.RELEASE or reply.fields:  # Otherwise the application's own error page follows.
+            # Otherwise the application's own error page follows.
+            if reply.kind != Kind.RELEASE or reply.fields:
                 await self._release(recording, SERVER_ERROR.body, reply)
 
     async def finish(self, run: HandlerRun) -> None:
@@ -188,7 +247,8 @@ class Responder:
         recording = self._recording or ResponseRecording(run, 0, [])
         rest = b"".join(self._held)
         recording.keep(rest)
-        if self.has_failed_in_body and recording.status < 400:  # Middleware may have put a whole error in its place.
+        # Middleware may have put a whole error in its place.
+        if self.has_failed_in_body and recording.status < 400:
             self._has_ended = False
         recording.respond(self._has_ended)
         reply = await run.exchange.wait_async()
@@ -196,12 +256,20 @@ class Responder:
         if not self._is_streaming:
             await self._release(recording, rest, reply)
         elif self.has_client and self._has_ended:
-            await self._write({"type": "http.response.body", "body": recording.finish_stream(reply) + rest})
+            await self._write(
+                {"type": "http.response.body", "body": recording.finish_stream(reply) + rest}
+            )
 
     async def _release(self, recording: ResponseRecording, body: bytes, reply: Reply) -> None:
         if self._late_answer:
             await self._late_answer
         elif reply.kind == Kind.RELEASE:
-            await self._send_answer(Answer(recording.status, recording.list_client_fields(reply.fields), body))
+            await self._send_answer(
+                Answer(recording.status, recording.list_client_fields(reply.fields), body)
+            )
         else:
-            await self._send_answer(read_replacement(self._tracked.route, reply, recording.status, recording.list_client_fields([])))
+            await self._send_answer(
+                read_replacement(
+                    self._tracked.route, reply, recording.status, recording.list_client_fields([])
+                )
+            )

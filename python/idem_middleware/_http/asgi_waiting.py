@@ -11,7 +11,10 @@ from anyio import to_thread
 SHORT_WAIT_SECONDS: Final = 0.25
 """Any number of duplicates may wait this long, so a burst on a quick route gets only replays."""
 WAITERS: Final = 4
-"""The default for each key. Twice that leaves about half of SQLAlchemy's default pool for other requests."""
+"""The default for each key.
+
+Twice that leaves about half of SQLAlchemy's default pool for other requests.
+"""
 
 _waiters: collections.Counter[Hashable] = collections.Counter()
 _lock = threading.Lock()  # Each thread can have an event loop.
@@ -21,7 +24,8 @@ _lock = threading.Lock()  # Each thread can have an event loop.
 def admit_waiter(operation: Hashable, waiters: int | None, holds_thread: bool) -> Iterator[bool]:
     """Yields whether a duplicate may wait on, and counts it meanwhile.
 
-    Duplicates get at most a quarter of the framework's threads, because first requests need threads to finish.
+    Duplicates get at most a quarter of the framework's threads, because first requests need threads
+    to finish.
     """
     limits: dict[Hashable, float] = {operation: waiters, "all keys": 2 * waiters} if waiters else {}
     if holds_thread:

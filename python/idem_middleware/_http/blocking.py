@@ -1,4 +1,7 @@
-"""What Django and Flask share: requests in the form of WSGI, and guards and streams that block their thread."""
+"""What Django and Flask share.
+
+Their requests have the form of WSGI, and their guards and streams block their thread.
+"""
 
 import abc
 import contextlib
@@ -18,8 +21,8 @@ from .tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Tracked
 
 CHUNK_BYTES = 64 * 1024
 _WAIVED = (
-    "A request without a key has passed a guard that requires one, because an outer guard does not. "
-    "Give both guards the same option required."
+    "A request without a key has passed a guard that requires one, "
+    "because an outer guard does not. Give both guards the same option required."
 )
 _QUOTED = re.compile(rb'"(?:[^"\\]|\\.)*"')
 
@@ -40,18 +43,29 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
     fields = []
     for variable, text in environ.items():
         is_field = variable.startswith("HTTP_") or (
-            variable in ("CONTENT_TYPE", "CONTENT_LENGTH") and text and f"HTTP_{variable}" not in environ
+            variable in ("CONTENT_TYPE", "CONTENT_LENGTH")
+            and text
+            and f"HTTP_{variable}" not in environ
         )
         if is_field and isinstance(text, str):
-            name, value = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower(), encode(text)
-            # The server has joined the lines of a header with commas. The driver notices that only if they are equal.
-            is_repeated = name == key_header and len({line.strip() for line in _QUOTED.sub(b"", value).split(b",")}) > 1
+            name = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower()
+            value = encode(text)
+            # The server has joined the lines of a header with commas. The driver notices that only
+            # if they are equal.
+            is_repeated = (
+                name == key_header
+                and len({line.strip() for line in _QUOTED.sub(b"", value).split(b",")}) > 1
+            )
             fields += [(name, value)] * (2 if is_repeated else 1)
     return fields
 
 
 class Tap(io.IOBase):
-    """A request's body. It keeps what the application reads before the guard, and gives it later what the guard has read."""
+    """A request's body.
+
+    It keeps what the application reads before the guard, and gives it later what the guard has
+    read.
+    """
 
     def __init__(self, source: Any, length: int | None, tracked: TrackedRequest) -> None:
         """Without a length, the source ends by itself."""
@@ -63,7 +77,8 @@ class Tap(io.IOBase):
 
     def _take(self, data: bytes) -> bytes:
         self._size += len(data)
-        if self._copy and max(self._size, self._length or 0) <= max(self._limit, Guard.largest_body):
+        known_size = max(self._size, self._length or 0)
+        if self._copy and known_size <= max(self._limit, Guard.largest_body):
             self._copy.append(data)
         return data
 
@@ -74,8 +89,14 @@ class Tap(io.IOBase):
 
     def _read_source(self, method: Callable[..., bytes], size: int | None) -> bytes:
         if self._length is not None:
-            size = self._length - self._size if size is None or size < 0 else min(size, self._length - self._size)
-        return b"" if size == 0 else self._take(method() if size is None or size < 0 else method(size))
+            size = (
+                self._length - self._size
+                if size is None or size < 0
+                else min(size, self._length - self._size)
+            )
+        return (
+            b"" if size == 0 else self._take(method() if size is None or size < 0 else method(size))
+        )
 
     def read(self, size: int | None = -1) -> bytes:
         if size is None or size < 0:
@@ -104,7 +125,9 @@ class Tap(io.IOBase):
             self.drop_copy()
         position = self._read_ahead.tell()
         try:
-            while self._size <= limit and (chunk := self._read_source(self._source.read, CHUNK_BYTES)):
+            while self._size <= limit and (
+                chunk := self._read_source(self._source.read, CHUNK_BYTES)
+            ):
                 self._read_ahead.write(chunk)
         except OSError as error:
             raise BodyCutOffError from error
@@ -133,22 +156,33 @@ class TrackedBlockingRequest(TrackedRequest):
         """Takes what a view has returned, which need not be a response yet."""
 
     def is_covered(self, needs_transaction: bool) -> bool:
-        """A guarded view may call another, as through super(). The outer guard covers both if it has claimed a key."""
+        """A guarded view may call another, as through super().
+
+        The outer guard covers both if it has claimed a key.
+        """
         if self.run and needs_transaction and not self.has_transaction:
-            raise TypeError("idem: a guard with a transaction lies within one without: give the option to the outer guard")
+            raise TypeError(
+                "idem: a guard with a transaction lies within one without: "
+                "give the option to the outer guard"
+            )
         return self.run is not None
 
     def is_open_to(self, guard: Guard, has_transaction: bool) -> bool:
-        """Returns whether no guard has decided on the request yet, and this one takes its method."""
+        """Returns whether no guard has decided yet, and this one takes the request's method."""
         if self.is_guarded and not self._is_keyless and self.route.values["store_error"] == "pass":
             return False  # The outer guard lets the request pass even if the store has failed.
-        return not self.run and not self.answer and self.method in guard.find_route(self.store, has_transaction).methods
+        return (
+            not self.run
+            and not self.answer
+            and self.method in guard.find_route(self.store, has_transaction).methods
+        )
 
     @contextlib.contextmanager
     def watch(self, *, may_overlap: bool = False) -> Iterator[Callable[[Any], Any]]:
         """Notes a view's exception, or the result that passes through the yielded function.
 
-        If a guarded view calls another, only the outer one's result counts. Asynchronous views may overlap, so each of them counts.
+        If a guarded view calls another, only the outer one's result counts. Asynchronous views may
+        overlap, so each of them counts.
         """
         if self._is_watching:
             yield lambda result: result
@@ -170,7 +204,9 @@ class TrackedBlockingRequest(TrackedRequest):
 
     def claim(self, guard: Guard, call: Callable[[Callable[..., Any]], Any]) -> None:
         """call() calls a function from the options."""
-        if self.environ.get("wsgi.multiprocess") and ("SERVER_SOFTWARE" in self.environ or "uwsgi.version" in self.environ):
+        if self.environ.get("wsgi.multiprocess") and (
+            "SERVER_SOFTWARE" in self.environ or "uwsgi.version" in self.environ
+        ):
             self.store.refuse_replicas()  # Django's test client says multiprocess too.
         head, key = self.read_head(), guard.find_key and call(guard.find_key)
         is_inner, self._has_met_guard = self._has_met_guard, True
@@ -203,9 +239,17 @@ class TrackedBlockingRequest(TrackedRequest):
 
 
 class Stream:
-    """Passes a body on while it is recorded. If the client leaves, close() reads the rest, for as long as the option linger says."""
+    """Passes a body on while it is recorded.
 
-    def __init__(self, recording: ResponseRecording, chunks: Iterator[bytes], close_source: Callable[[], object]) -> None:
+    If the client leaves, close() reads the rest, for as long as the option linger says.
+    """
+
+    def __init__(
+        self,
+        recording: ResponseRecording,
+        chunks: Iterator[bytes],
+        close_source: Callable[[], object],
+    ) -> None:
         self._recording, self._chunks, self._close_source = recording, chunks, close_source
         self._rest = memoryview(b"")  # of the last chunk
         self._exchange = recording.run.exchange

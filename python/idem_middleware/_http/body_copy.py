@@ -8,7 +8,10 @@ _MEMORY_BYTES: Final = 256 * 1024
 
 
 class BodyCopy:
-    """A large body goes to a temporary file, as the frameworks' own uploads do. What the disk refuses stays in memory."""
+    """Keeps a large body in a temporary file, as the frameworks do with their own uploads.
+
+    What the disk refuses stays in memory.
+    """
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None

@@ -22,7 +22,14 @@ from .._store import Store
 from .._wire import Command, Fields, Kind, Reply
 from . import ninja
 from .answers import CLIENT_LEFT, SERVER_ERROR, Answer, complete_answer, read_replacement
-from .blocking import Stream, Tap, TrackedBlockingRequest, decode_fields, encode, list_request_fields
+from .blocking import (
+    Stream,
+    Tap,
+    TrackedBlockingRequest,
+    decode_fields,
+    encode,
+    list_request_fields,
+)
 from .recording import ONLY_FOR_IDEM, HandlerRun, ResponseRecording
 from .stranded import finish_at_exit
 from .tracked import BodyTooLargeError, Head
@@ -37,17 +44,23 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
         super().__init__(store, request.META)
         self._request = self.view_request = request
         self.is_cancelled = False
-        """The client has left, so the recorder may have stopped. A thread can still reach the guard."""
+        """The client has left, so the recorder may have stopped.
+
+        A thread can still reach the guard.
+        """
         self._claiming: Exchange | None = None
         self._file: Any = None
         self.tap: Tap | None = None
         if request._read_started:
             return
-        if isinstance(request, ASGIRequest) and not isinstance(request._stream, LimitedStream):  # AsyncClient has no file.
+        # AsyncClient has no file.
+        if isinstance(request, ASGIRequest) and not isinstance(request._stream, LimitedStream):
             self._file = request._stream
         else:  # request.body would limit uploads, and fails after request.POST.
             length = str(request.META.get("CONTENT_LENGTH") or "")
-            self.tap = request._stream = Tap(request._stream, int(length) if length.isdecimal() else 0, self)
+            self.tap = request._stream = Tap(
+                request._stream, int(length) if length.isdecimal() else 0, self
+            )
 
     def read_head(self) -> Head:
         request, meta = self._request, self.environ
@@ -56,7 +69,10 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
             query = request.scope.get("query_string")
             target = raw_path + b"?" + query if query else raw_path
         return Head(
-            target, list_request_fields(meta, self.store.route.key_header), encode(meta.get("REMOTE_ADDR") or ""), request.is_secure()
+            target,
+            list_request_fields(meta, self.store.route.key_header),
+            encode(meta.get("REMOTE_ADDR") or ""),
+            request.is_secure(),
         )
 
     def read_body(self, limit: int) -> bytes:
@@ -64,7 +80,10 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
             return self.tap.read_whole(limit)
         body: bytes | None = getattr(self._request, "_body", None)
         if body is None and self._file is None:
-            raise ImproperlyConfigured("idem: earlier middleware has consumed the body: put Idem's first in the setting MIDDLEWARE")
+            raise ImproperlyConfigured(
+                "idem: earlier middleware has consumed the body: "
+                "put Idem's first in the setting MIDDLEWARE"
+            )
         if body is None:
             position = self._file.tell()
             self._file.seek(0)
@@ -94,7 +113,8 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
             super().take_verdict(exchange, verdict)
 
     def render(self, response: Any) -> Any:
-        if view := getattr(self.view_request, "parser_context", {}).get("view"):  # REST framework chooses a renderer there.
+        # REST framework chooses a renderer there.
+        if view := getattr(self.view_request, "parser_context", {}).get("view"):
             response = view.finalize_response(self.view_request, response)
         return response.render() if hasattr(response, "render") else response
 
@@ -103,7 +123,11 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
         return Answer(response.status_code, _list_fields(response), response.content)
 
     def is_success(self, result: Any) -> bool:
-        status = result.status_code if isinstance(result, HttpResponseBase) else ninja.read_status(result)
+        status = (
+            result.status_code
+            if isinstance(result, HttpResponseBase)
+            else ninja.read_status(result)
+        )
         return status < 400
 
     def tell_handler(self) -> None:
@@ -115,7 +139,10 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
 
 
 class _Cookie(http.cookies.Morsel):  # type: ignore[type-arg]
-    """A cookie that is sent as it was recorded. Parsing would lose the attributes that Python does not know."""
+    """A cookie that is sent as it was recorded.
+
+    Parsing would lose the attributes that Python does not know.
+    """
 
     def __init__(self, line: str) -> None:
         super().__init__()
@@ -129,7 +156,9 @@ class _Cookie(http.cookies.Morsel):  # type: ignore[type-arg]
 
 
 def _list_fields(response: Any) -> Fields:
-    cookies = [(b"Set-Cookie", encode(cookie.OutputString())) for cookie in response.cookies.values()]
+    cookies = [
+        (b"Set-Cookie", encode(cookie.OutputString())) for cookie in response.cookies.values()
+    ]
     return [(encode(name), encode(value)) for name, value in response.items()] + cookies
 
 
@@ -138,18 +167,23 @@ def _add_fields(response: Any, fields: Fields) -> None:
     for name, value in decode_fields(fields):
         if name.lower() == "set-cookie":
             cookie = _Cookie(value)
-            response.cookies[cookie.key if cookie.key and cookie.key not in response.cookies else value] = cookie
+            response.cookies[
+                cookie.key if cookie.key and cookie.key not in response.cookies else value
+            ] = cookie
         else:
             response[name] = f"{response[name]}, {value}" if name.lower() in added else value
             added.add(name.lower())
 
 
 def make_response(answer: Answer) -> HttpResponse:
-    response = HttpResponse(answer.body, status=answer.status, reason=answer.phrase.decode("latin-1") or None)
+    response = HttpResponse(
+        answer.body, status=answer.status, reason=answer.phrase.decode("latin-1") or None
+    )
     del response["Content-Type"]
     _add_fields(response, answer.fields)
     if 300 <= answer.status < 400 and "Location" in response:
-        response.url = response["Location"]  # type: ignore[attr-defined]  # as in HttpResponseRedirect
+        # as in HttpResponseRedirect
+        response.url = response["Location"]  # type: ignore[attr-defined]
     return response
 
 
@@ -169,13 +203,17 @@ def _pass_unrecorded(tracked: TrackedDjangoRequest, response: Any) -> Any:
         if answer := complete_answer(tracked.answer, response.status_code, _list_fields(response)):
             return _replace(response, answer)
         _hide_fields(response)
-    elif tracked.watches_unguarded and (cookies := tracked.pass_unguarded(response.status_code, _list_fields(response))):
+    elif tracked.watches_unguarded and (
+        cookies := tracked.pass_unguarded(response.status_code, _list_fields(response))
+    ):
         _add_fields(response, [(b"Set-Cookie", cookie) for cookie in cookies])
     return response
 
 
 def _begin_recording(run: HandlerRun, response: Any) -> ResponseRecording:
-    recording = ResponseRecording(run, response.status_code, _list_fields(response), encode(response.reason_phrase))
+    recording = ResponseRecording(
+        run, response.status_code, _list_fields(response), encode(response.reason_phrase)
+    )
     _hide_fields(response)
     if not response.streaming:
         recording.keep(response.content)
@@ -185,7 +223,10 @@ def _begin_recording(run: HandlerRun, response: Any) -> ResponseRecording:
 
 def _release(run: HandlerRun, response: Any, reply: Reply) -> Any:
     if reply.kind != Kind.RELEASE:
-        return _replace(response, read_replacement(run.route, reply, response.status_code, _list_fields(response)))
+        return _replace(
+            response,
+            read_replacement(run.route, reply, response.status_code, _list_fields(response)),
+        )
     _add_fields(response, reply.fields)
     return response
 
@@ -225,7 +266,9 @@ class _AsyncStream:
         if self._chunks.full():
             self._chunks.get_nowait()
         task, loop = reading or asyncio.ensure_future(self._read()), asyncio.get_running_loop()
-        self._exchange.watch_time(lambda reply: reply.kind == Kind.CLOSE and loop.call_soon_threadsafe(task.cancel))
+        self._exchange.watch_time(
+            lambda reply: reply.kind == Kind.CLOSE and loop.call_soon_threadsafe(task.cancel)
+        )
         self._exchange.send(Command.LINGER)
         await asyncio.wait([task])
 
@@ -264,14 +307,17 @@ def _record(tracked: TrackedDjangoRequest, get_response: Callable[[], Any]) -> A
         _record_stream(recording, response)
         return response
     except BaseException as error:
-        if tracked.run and isinstance(error, Exception):  # The setting DEBUG_PROPAGATE_EXCEPTIONS lets it through.
+        # The setting DEBUG_PROPAGATE_EXCEPTIONS lets it through.
+        if tracked.run and isinstance(error, Exception):
             ResponseRecording.of_answer(tracked.run, SERVER_ERROR).respond()
             tracked.run.exchange.wait()
         tracked.abandon()
         raise
 
 
-async def _record_async(tracked: TrackedDjangoRequest, answering: Awaitable[Any]) -> tuple[Any, _AsyncStream | None]:
+async def _record_async(
+    tracked: TrackedDjangoRequest, answering: Awaitable[Any]
+) -> tuple[Any, _AsyncStream | None]:
     try:
         response = await answering
         if not tracked.run:
@@ -311,7 +357,9 @@ async def _record_despite_hang_up(tracked: TrackedDjangoRequest, answering: Awai
 
 
 def _only_reads(request: HttpRequest) -> bool:
-    return request.method in ("GET", "HEAD", "OPTIONS") and "HTTP_IDEMPOTENCY_KEY" not in request.META
+    return (
+        request.method in ("GET", "HEAD", "OPTIONS") and "HTTP_IDEMPOTENCY_KEY" not in request.META
+    )
 
 
 @contextlib.contextmanager
@@ -326,12 +374,17 @@ def _arrive(store: Store, request: HttpRequest) -> Iterator[TrackedDjangoRequest
                 tracked.tap.drop_copy()
 
 
-def make_recorder(get_response: Callable[[HttpRequest], Any], find_store: Callable[[], Store]) -> Callable[[HttpRequest], Any]:
+def make_recorder(
+    get_response: Callable[[HttpRequest], Any], find_store: Callable[[], Store]
+) -> Callable[[HttpRequest], Any]:
     def record(request: HttpRequest) -> Any:
         with _arrive(find_store(), request) as tracked:
             if isinstance(request, ASGIRequest) and not _only_reads(request):
-                # Some later middleware is not asynchronous. A cancellation would pass through this thread to the view.
-                record_there = _record_despite_hang_up if _THREADS_PASS_CANCELLATION else _record_in_this_task
+                # Some later middleware is not asynchronous. A cancellation would pass through this
+                # thread to the view.
+                record_there = (
+                    _record_despite_hang_up if _THREADS_PASS_CANCELLATION else _record_in_this_task
+                )
                 return async_to_sync(record_there)(tracked, sync_to_async(get_response)(request))
             return _record(tracked, lambda: get_response(request))
 
@@ -355,7 +408,9 @@ def _complete(request: Any) -> Any:
     return request
 
 
-def record_view(store: Store, request: HttpRequest, call_view: Callable[..., Any], arguments: dict[str, Any]) -> Any:
+def record_view(
+    store: Store, request: HttpRequest, call_view: Callable[..., Any], arguments: dict[str, Any]
+) -> Any:
     def respond() -> Any:
         try:
             response = ninja.render(request, call_view(**arguments), arguments)
@@ -370,7 +425,9 @@ def record_view(store: Store, request: HttpRequest, call_view: Callable[..., Any
         return _record(tracked, respond)
 
 
-async def record_async_view(store: Store, request: HttpRequest, call_view: Callable[..., Any], arguments: dict[str, Any]) -> Any:
+async def record_async_view(
+    store: Store, request: HttpRequest, call_view: Callable[..., Any], arguments: dict[str, Any]
+) -> Any:
     async def respond() -> Any:
         response = ninja.render(request, await call_view(**arguments), arguments)
         return await sync_to_async(tracked.render)(response) if tracked.run else response

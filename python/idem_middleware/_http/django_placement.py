@@ -11,7 +11,10 @@ from django.views import View
 from . import ninja
 from .guard import refuse_inner_login
 
-_ABOVE_LOGIN = "idem: REST framework logs the user in after this guard: put @idempotent() below @api_view, or on a method such as post()"
+_ABOVE_LOGIN = (
+    "idem: REST framework logs the user in after this guard: "
+    "put @idempotent() below @api_view, or on a method such as post()"
+)
 
 
 def _is_api_view(view_class: object) -> bool:
@@ -26,19 +29,29 @@ def _find_class(view: object) -> Any:
 
 def check_view(view: Any, has_transaction: bool) -> None:
     if isinstance(view, type) or not callable(view):
-        raise TypeError("idem: idempotent() takes a function. In a class, decorate a method such as post().")
+        raise TypeError(
+            "idem: idempotent() takes a function. In a class, decorate a method such as post()."
+        )
     refuse_inner_login(view)
     ninja.refuse_registered(view)
     if _is_api_view(_find_class(view)):
         raise TypeError(_ABOVE_LOGIN)
     if inspect.isasyncgenfunction(view):
-        raise TypeError("idem: idempotent() cannot guard an asynchronous generator: return it in a StreamingHttpResponse")
+        raise TypeError(
+            "idem: idempotent() cannot guard an asynchronous generator: "
+            "return it in a StreamingHttpResponse"
+        )
     if has_transaction and iscoroutinefunction(view):
-        raise TypeError("idem: Django has no transactions in asynchronous views: use def instead of async def")
+        raise TypeError(
+            "idem: Django has no transactions in asynchronous views: use def instead of async def"
+        )
 
 
 def list_inner_classes(view: Any, args: tuple[Any, ...], request: Any) -> tuple[type, ...]:
-    """Returns the classes whose dispatch() runs within the guard. Raises TypeError if REST framework's does."""
+    """Returns the classes whose dispatch() runs within the guard.
+
+    Raises TypeError if REST framework's does.
+    """
     owner = args[0] if args and isinstance(args[0], View) else None
     if isinstance(request, HttpRequest) and _is_api_view(type(owner)):
         raise TypeError(_ABOVE_LOGIN)
@@ -46,24 +59,34 @@ def list_inner_classes(view: Any, args: tuple[Any, ...], request: Any) -> tuple[
         return getattr(_find_class(view), "__mro__", ())
     # method_decorator() hides the instance in a partial. Without that, the route names the class.
     owner = owner or getattr(getattr(view, "func", None), "__self__", None)
-    view_class = type(owner) if owner else _find_class(getattr(request.resolver_match, "func", None))
+    view_class = (
+        type(owner) if owner else _find_class(getattr(request.resolver_match, "func", None))
+    )
     if _is_api_view(view_class):
         raise TypeError(_ABOVE_LOGIN)
     classes: tuple[type, ...] = getattr(view_class, "__mro__", ())
     for position, each in enumerate(classes):
-        if "dispatch" in vars(each) and inspect.unwrap(vars(each)["dispatch"]) is inspect.unwrap(view):
+        own = vars(each)
+        if "dispatch" in own and inspect.unwrap(own["dispatch"]) is inspect.unwrap(view):
             return classes[position:]
     return classes
 
 
-def describe_skipped_check(view: Any, inner_classes: tuple[type, ...], method: str, has_user: bool) -> str:
+def describe_skipped_check(
+    view: Any, inner_classes: tuple[type, ...], method: str, has_user: bool
+) -> str:
     """Returns a warning if a replay may skip a check, and else an empty text."""
-    if "ninja" in sys.modules and ninja.is_operation(getattr(inspect.unwrap(view), "__self__", None)):
-        return "A replay skips django-ninja's authentication. Put @idempotent() below @api.post(), without decorate_view()."
+    owner = getattr(inspect.unwrap(view), "__self__", None)
+    if "ninja" in sys.modules and ninja.is_operation(owner):
+        return (
+            "A replay skips django-ninja's authentication. "
+            "Put @idempotent() below @api.post(), without decorate_view()."
+        )
     if not inner_classes:
         return ""
     harmless = [View.dispatch]
-    if has_user and (mixins := sys.modules.get("django.contrib.auth.mixins")):  # A guest cannot get a user's replay.
+    # A guest cannot get a user's replay.
+    if has_user and (mixins := sys.modules.get("django.contrib.auth.mixins")):
         harmless.append(mixins.LoginRequiredMixin.dispatch)
     dispatchers = [vars(each)["dispatch"] for each in inner_classes if "dispatch" in vars(each)]
     if dispatchers and getattr(view, "__name__", "") == "dispatch":
@@ -72,6 +95,7 @@ def describe_skipped_check(view: Any, inner_classes: tuple[type, ...], method: s
     if not is_decorated and all(each in harmless for each in dispatchers):
         return ""
     return (
-        f"A replay of {inner_classes[0].__name__} skips any check in its dispatch() or its decorators, so a user who has lost "
-        "access may still get the response. Put @idempotent() on post(), below those decorators."
+        f"A replay of {inner_classes[0].__name__} skips any check in its dispatch() or "
+        "its decorators, so a user who has lost access may still get the response. "
+        "Put @idempotent() on post(), below those decorators."
     )

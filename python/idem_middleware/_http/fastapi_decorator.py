@@ -1,4 +1,4 @@
-"""FastAPI's guard around an endpoint, which claims the key after all dependencies and validation."""
+"""FastAPI's guard around an endpoint. It claims the key after all dependencies and validation."""
 
 import asyncio
 import functools
@@ -37,10 +37,15 @@ class _Call(NamedTuple):
     thread: int
 
     def make_response(self, answer: Answer) -> Response:
-        """Dependencies have run again, so their headers and cookies count like the defaults of middleware."""
+        """Dependencies have run again.
+
+        So their headers and cookies count like the defaults of middleware.
+        """
         response = make_response(answer)
         recorded = {name for name, _ in response.raw_headers}
-        response.raw_headers += [field for field in self.response.raw_headers if field[0] not in recorded]
+        response.raw_headers += [
+            field for field in self.response.raw_headers if field[0] not in recorded
+        ]
         return response
 
     def take_result(self, result: object) -> object:
@@ -54,19 +59,28 @@ class _Call(NamedTuple):
 
 
 def guard_endpoint(guard: FastapiGuard, endpoint: Callable[..., Any]) -> Callable[..., Any]:
-    """Returns a function of the same kind, plain or asynchronous, since other decorators and direct callers rely on that."""
+    """Returns a function of the same kind, plain or asynchronous.
+
+    Other decorators and direct callers rely on that.
+    """
     signature = _read_signature(endpoint)
     if yields(endpoint):
-        raise TypeError(f"idem: {get_name(endpoint)}() yields, so guard its route with dependencies=[idempotent(...)]")
+        raise TypeError(
+            f"idem: {get_name(endpoint)}() yields, "
+            "so guard its route with dependencies=[idempotent(...)]"
+        )
     refuse_inner_login(endpoint)
     _refuse_early_fields(signature)
     parameter = PARAMETER
     while parameter in signature.parameters:  # An inner guard has that name.
         parameter += "_"
 
-    async def prepare(request: HTTPConnection, tasks: BackgroundTasks, response: Response, **values: object) -> _Call:
+    async def prepare(
+        request: HTTPConnection, tasks: BackgroundTasks, response: Response, **values: object
+    ) -> _Call:
         tracked = find_tracked(request)
-        tracked.has_transaction = has_transaction(request)  # An outer decorator may answer before the guard.
+        # An outer decorator may answer before the guard.
+        tracked.has_transaction = has_transaction(request)
         return _Call(tracked, request, tasks, response, values, find_loop(), threading.get_ident())
 
     async def guarded_async(*args: Any, **kwargs: Any) -> object:
@@ -85,7 +99,10 @@ def guard_endpoint(guard: FastapiGuard, endpoint: Callable[..., Any]) -> Callabl
             _note_direct_call(guard, endpoint)
             return endpoint(*args, **kwargs)
         if threading.get_ident() == call.thread:
-            raise TypeError(f"idem: a decorator calls {get_name(endpoint)}() in the event loop, where it cannot wait: write async def")
+            raise TypeError(
+                f"idem: a decorator calls {get_name(endpoint)}() in the event loop, "
+                "where it cannot wait: write async def"
+            )
         claim = guard.claim(call.tracked, call.request, call.values, holds_thread=True)
         asyncio.run_coroutine_threadsafe(claim, call.loop).result()
         if call.tracked.answer:
@@ -95,10 +112,16 @@ def guard_endpoint(guard: FastapiGuard, endpoint: Callable[..., Any]) -> Callabl
     guard.declare_values(prepare)
     prepare.idem_guard = guard.core  # type: ignore[attr-defined]
     added = inspect.Parameter(parameter, inspect.Parameter.KEYWORD_ONLY, default=Depends(prepare))
-    guarded: Any = guarded_async if any(map(inspect.iscoroutinefunction, list_layers(endpoint))) else guarded_plain
+    guarded: Any = (
+        guarded_async
+        if any(map(inspect.iscoroutinefunction, list_layers(endpoint)))
+        else guarded_plain
+    )
     functools.update_wrapper(guarded, endpoint)
     guarded.__name__ = get_name(endpoint)
-    guarded.__signature__ = signature.replace(parameters=sorted([*signature.parameters.values(), added], key=lambda each: each.kind))
+    guarded.__signature__ = signature.replace(
+        parameters=sorted([*signature.parameters.values(), added], key=lambda each: each.kind)
+    )
     return cast("Callable[..., Any]", guarded)
 
 
@@ -107,7 +130,7 @@ def has_decorator(endpoint: Callable[..., Any]) -> bool:
 
 
 def _read_signature(endpoint: Callable[..., Any]) -> inspect.Signature:
-    """Evaluates postponed annotations, whose names an older FastAPI would look up in this module."""
+    """Evaluates postponed annotations, whose names an older FastAPI would look up here."""
     try:
         return inspect.signature(endpoint, eval_str=True)
     except NameError:  # Only a newer FastAPI allows that, and it looks in the endpoint's module.
@@ -121,19 +144,27 @@ def _read_signature(endpoint: Callable[..., Any]) -> inspect.Signature:
 def _refuse_early_fields(signature: inspect.Signature) -> None:
     for name, parameter in signature.parameters.items():
         for marker in (parameter.default, *getattr(parameter.annotation, "__metadata__", ())):
-            if isinstance(marker, params.Header) and (marker.alias or name).lower().replace("_", "-").encode() in HANDLER_FIELDS:
+            if (
+                isinstance(marker, params.Header)
+                and (marker.alias or name).lower().replace("_", "-").encode() in HANDLER_FIELDS
+            ):
                 raise TypeError(
-                    f"idem: FastAPI fills the parameter {name} before Idem sets that header: read it from request.headers in the function"
+                    f"idem: FastAPI fills the parameter {name} before Idem sets that header: "
+                    "read it from request.headers in the function"
                 )
 
 
 def _note_direct_call(guard: FastapiGuard, endpoint: Callable[..., Any]) -> None:
-    """A test or a guarded endpoint may call the function itself. In an unguarded write, that may be a mistake."""
+    """A test or a guarded endpoint may call the function itself.
+
+    In an unguarded write, that may be a mistake.
+    """
     tracked = current_tracked.get(lambda: None)()
     if tracked and not tracked.is_guarded and tracked.method not in READS:
         warn(
             guard.core.find_route(tracked.store, has_transaction=False),
             "wrong-form",
-            f"{get_name(endpoint)}() ran unguarded, because FastAPI did not call it. Put @idempotent() on the route's own function. "
+            f"{get_name(endpoint)}() ran unguarded, because FastAPI did not call it. "
+            "Put @idempotent() on the route's own function. "
             "For a route of Starlette, import it from idem_middleware.starlette.",
         )

@@ -23,7 +23,9 @@ class _DependencyAnsweredError(AnsweredError, HTTPException):
 
 
 def make_dependency(guard: FastapiGuard) -> Callable[..., Any]:
-    async def run_once(request: HTTPConnection, background: BackgroundTasks, **values: object) -> None:
+    async def run_once(
+        request: HTTPConnection, background: BackgroundTasks, **values: object
+    ) -> None:
         if request.scope["type"] != "http":
             return
         tracked = find_tracked(request)
@@ -40,7 +42,9 @@ def make_dependency(guard: FastapiGuard) -> Callable[..., Any]:
 
     shown = {}  # in OpenAPI
     if guard.core.reads_key_header:
-        shown["idempotency_key"] = Header(None, alias="Idempotency-Key", description=KEY_DESCRIPTION)
+        shown["idempotency_key"] = Header(
+            None, alias="Idempotency-Key", description=KEY_DESCRIPTION
+        )
     guard.declare_values(run_once, **shown)
     run_once.idem_claims = True  # type: ignore[attr-defined]
     return run_once
@@ -49,32 +53,41 @@ def make_dependency(guard: FastapiGuard) -> Callable[..., Any]:
 def _raise_pending_errors() -> None:
     """Raises the faults that FastAPI has found in the parameters of earlier dependencies.
 
-    FastAPI skips such a dependency, which may be a permission check, and answers 422 only after the last one. A replay must
-    not come first. FastAPI has the list only in a local variable.
+    FastAPI skips such a dependency, which may be a permission check, and answers 422 only after the
+    last one. A replay must not come first. FastAPI has the list only in a local variable.
     """
     lists: list[Any] = []
     frame = inspect.currentframe()
     while frame:
-        if frame.f_code.co_name == "solve_dependencies" and frame.f_globals["__name__"].startswith("fastapi."):
+        is_solver = frame.f_code.co_name == "solve_dependencies"
+        if is_solver and frame.f_globals["__name__"].startswith("fastapi."):
             lists.append(frame.f_locals.get("errors"))
         frame = frame.f_back
     # OutcomeWatch looks for run_endpoint_function() in tracebacks.
     if not lists or None in lists or not hasattr(routing, "run_endpoint_function"):
         raise RuntimeError(
-            "idem: this version of FastAPI hides whether it has skipped a permission check, so nothing is replayed: "
-            "use @idempotent() as a decorator, or upgrade Idem"
+            "idem: this version of FastAPI hides whether it has skipped a permission check, "
+            "so nothing is replayed: use @idempotent() as a decorator, or upgrade Idem"
         )
     if errors := [error for each in lists for error in each]:
         raise RequestValidationError(errors)
 
 
 def postpones(background: BackgroundTasks) -> bool:
-    """Tells whether a dependency has claimed the key, and so runs these tasks after the application has returned."""
+    """Tells whether a dependency has claimed the key.
+
+    If so, these tasks run after the application has returned.
+    """
     return bool(background.tasks) and background.tasks[0].func is _postpone
 
 
-async def _postpone(background: BackgroundTasks, request: HTTPConnection, tracked: TrackedAsgiRequest) -> None:
-    """Is the first background task. The others would delay the response, which waits until the dependencies have ended."""
+async def _postpone(
+    background: BackgroundTasks, request: HTTPConnection, tracked: TrackedAsgiRequest
+) -> None:
+    """Is the first background task.
+
+    The others would delay the response, which waits until the dependencies have ended.
+    """
     tasks = background.tasks[1:]
     background.tasks.clear()  # This ends the loop that has called us.
     if not tasks:
@@ -86,17 +99,21 @@ async def _postpone(background: BackgroundTasks, request: HTTPConnection, tracke
         warn(
             tracked.route,
             "wrong-form",
-            f"The background task {getattr(task.func, '__name__', type(task.func).__name__)}() gets a database session. With "
-            "dependencies=[idempotent()], it runs after the dependencies have closed their sessions, so its changes can be lost. "
+            f"The background task {getattr(task.func, '__name__', type(task.func).__name__)}() "
+            "gets a database session. With dependencies=[idempotent()], it runs after "
+            "the dependencies have closed their sessions, so its changes can be lost. "
             "Use @idempotent() as a decorator, or open a session in the task.",
         )
 
 
 def _has_session(task: BackgroundTask) -> bool:
-    """Looks at what a task is given, and at the attributes of that, such as a repository's session."""
+    """Looks at a task's arguments and at their attributes, such as a repository's session."""
     for value in (*task.args, *task.kwargs.values(), *_list_bound_values(task.func)):
         attributes = vars(value).values() if type(value).__dictoffset__ else ()
-        if any(hasattr(type(each), "commit") and hasattr(type(each), "rollback") for each in (value, *attributes)):
+        if any(
+            hasattr(type(each), "commit") and hasattr(type(each), "rollback")
+            for each in (value, *attributes)
+        ):
             return True
     return False
 
@@ -113,7 +130,10 @@ def _list_bound_values(function: object) -> Iterator[object]:
 
 
 def _keep_uploads_open(request: HTTPConnection, tracked: TrackedAsgiRequest) -> None:
-    """FastAPI would close them before the postponed tasks. request.form() would parse a body that is no form yet."""
+    """FastAPI would close them before the postponed tasks.
+
+    request.form() would parse a body that is no form yet.
+    """
     for form in (value for value in vars(request).values() if isinstance(value, FormData)):
         for _, value in form.multi_items():
             if isinstance(value, UploadFile):

@@ -1,4 +1,7 @@
-"""What the two forms of FastAPI's guard share: the functions among their options are dependencies."""
+"""What the two forms of FastAPI's guard share.
+
+The functions among their options are dependencies.
+"""
 
 import inspect
 from collections.abc import Callable, Mapping
@@ -21,28 +24,53 @@ def has_transaction(request: HTTPConnection) -> bool:
 class FastapiGuard:
     def __init__(self, core: Guard, waiters: int | None) -> None:
         if waiters is not None and (type(waiters) is not int or waiters < 1):
-            raise TypeError("idem: the option waiters must be a number above 0. To let no duplicate wait, write wait=0.")
+            raise TypeError(
+                "idem: the option waiters must be a number above 0. "
+                "To let no duplicate wait, write wait=0."
+            )
         self.core, self._waiters = core, waiters
-        functions = {"caller": core.find_caller, "former_caller": core.find_former_caller, "key": core.find_key}
+        functions = {
+            "caller": core.find_caller,
+            "former_caller": core.find_former_caller,
+            "key": core.find_key,
+        }
         self._dependencies = {name: function for name, function in functions.items() if function}
 
     def declare_values(self, function: Callable[..., Any], **more: object) -> None:
-        """Makes FastAPI call the options' functions, and pass their results in the **values of this function."""
+        """Makes FastAPI call the options' functions.
+
+        It passes their results in the **values of this function.
+        """
         *parameters, _ = inspect.signature(function).parameters.values()
-        defaults = {name: Depends(dependency) for name, dependency in self._dependencies.items()} | more
+        defaults = {
+            name: Depends(dependency) for name, dependency in self._dependencies.items()
+        } | more
         for name, default in defaults.items():
-            parameters.append(inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=str))
+            parameters.append(
+                inspect.Parameter(
+                    name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=str
+                )
+            )
         function.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
 
     async def claim(
-        self, tracked: TrackedAsgiRequest, request: HTTPConnection, values: Mapping[str, object], *, holds_thread: bool = False
+        self,
+        tracked: TrackedAsgiRequest,
+        request: HTTPConnection,
+        values: Mapping[str, object],
+        *,
+        holds_thread: bool = False,
     ) -> None:
         async def call(function: Callable[..., Any]) -> object:
             for name, dependency in self._dependencies.items():
                 if function is dependency:
                     return values[name]
             # All shared threads may be waiting for claims, as ours is.
-            return await call_anyhow(function, request, CapacityLimiter(1) if holds_thread else None)
+            return await call_anyhow(
+                function, request, CapacityLimiter(1) if holds_thread else None
+            )
 
         if tracked.enter(self.core, has_transaction(request)):
-            await tracked.claim(self.core, request, call, waiters=self._waiters, holds_thread=holds_thread)
+            await tracked.claim(
+                self.core, request, call, waiters=self._waiters, holds_thread=holds_thread
+            )

@@ -6,13 +6,25 @@ from typing import Any
 
 from .._route import Route
 from .._warnings import warn
-from .fastapi_routes import READS, find_flattener, find_mounted, get_name, is_of_fastapi, list_dependencies, list_guards, list_routes
+from .fastapi_routes import (
+    READS,
+    find_flattener,
+    find_mounted,
+    get_name,
+    is_of_fastapi,
+    list_dependencies,
+    list_guards,
+    list_routes,
+)
 
 decorated: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
 """Each function that @idempotent() has wrapped, by its id. No route should call it directly."""
 unused_route_classes: set[type] = set()
 
-_NOT_INHERITED = "FastAPI does not pass a route class on to included routers. Give each router route_class=idempotent(...).routes()."
+_NOT_INHERITED = (
+    "FastAPI does not pass a route class on to included routers. "
+    "Give each router route_class=idempotent(...).routes()."
+)
 
 
 def check_placement(app: Any, settings: Route) -> None:
@@ -21,12 +33,21 @@ def check_placement(app: Any, settings: Route) -> None:
         if is_of_fastapi(route):
             _check_function(route, settings)
             _refuse_decorated_dependencies(route)
-            if id(getattr(route, "original_route", route)) in expected and _is_unguarded_write(route):
-                warn(settings, "wrong-form", f"The route {route.path} is unguarded, although an outer router has a guard. {_NOT_INHERITED}")
+            original = getattr(route, "original_route", route)
+            if id(original) in expected and _is_unguarded_write(route):
+                warn(
+                    settings,
+                    "wrong-form",
+                    f"The route {route.path} is unguarded, although an outer router has a guard. "
+                    f"{_NOT_INHERITED}",
+                )
         elif mounted := find_mounted(route):
             check_placement(mounted, settings)
-    if unused_route_classes and not find_flattener():  # An older FastAPI forgets which router has included a route.
-        warn(settings, "wrong-form", f"A route class from routes() guards no write. {_NOT_INHERITED}")
+    # An older FastAPI forgets which router has included a route.
+    if unused_route_classes and not find_flattener():
+        warn(
+            settings, "wrong-form", f"A route class from routes() guards no write. {_NOT_INHERITED}"
+        )
     unused_route_classes.clear()
 
 
@@ -40,29 +61,34 @@ def _list_routes_below_class(router: Any, has_class: bool) -> Iterator[Any]:
 
 
 def _is_unguarded_write(route: Any) -> bool:
-    has_dependency = any(hasattr(each.call, "idem_claims") for each in list_dependencies(route.dependant))
+    has_dependency = any(
+        hasattr(each.call, "idem_claims") for each in list_dependencies(route.dependant)
+    )
     return bool(route.methods - READS) and not has_dependency and not list_guards(route.dependant)
 
 
 def _check_function(route: Any, settings: Route) -> None:
-    registered = getattr(route.endpoint, "idem_registered", route.endpoint)  # A route class wraps what the route's decorator got.
+    # A route class wraps what the route's decorator got.
+    registered = getattr(route.endpoint, "idem_registered", route.endpoint)
     if id(registered) in decorated:
         raise TypeError(
-            f"idem: the route {route.path} calls {get_name(registered)}() without its guard: put @idempotent() below the "
-            "route's decorator. A route that should stay unguarded needs a function of its own."
+            f"idem: the route {route.path} calls {get_name(registered)}() without its guard: "
+            "put @idempotent() below the route's decorator. "
+            "A route that should stay unguarded needs a function of its own."
         )
     if registered is not route.endpoint and hasattr(registered, "__wrapped__"):
         warn(
             settings,
             "check-skipped",
-            f"A replay of {route.path} skips the decorators of {get_name(registered)}(), because the route class puts its guard "
-            "around them. Give that function its own @idempotent(), below any decorator that checks a permission.",
+            f"A replay of {route.path} skips the decorators of {get_name(registered)}(), "
+            "because the route class puts its guard around them. Give that function "
+            "its own @idempotent(), below any decorator that checks a permission.",
         )
 
 
 def _refuse_decorated_dependencies(route: Any) -> None:
     for each in filter(list_guards, list_dependencies(route.dependant)):
         raise TypeError(
-            f"idem: {get_name(each.call)}() is a dependency, so its @idempotent() cannot stop the route's function: "
-            "put dependencies=[idempotent(...)] on the route instead"
+            f"idem: {get_name(each.call)}() is a dependency, so its @idempotent() cannot stop "
+            "the route's function: put dependencies=[idempotent(...)] on the route instead"
         )

@@ -1,4 +1,7 @@
-"""Reads FastAPI's routes and their dependencies, without importing FastAPI, which Starlette's users lack."""
+"""Reads FastAPI's routes and their dependencies.
+
+It does not import FastAPI, which Starlette's users lack.
+"""
 
 import inspect
 import sys
@@ -24,7 +27,10 @@ def list_layers(function: Callable[..., Any]) -> list[object]:
 
 
 def yields(function: Callable[..., Any]) -> bool:
-    return any(inspect.isgeneratorfunction(each) or inspect.isasyncgenfunction(each) for each in list_layers(function))
+    return any(
+        inspect.isgeneratorfunction(each) or inspect.isasyncgenfunction(each)
+        for each in list_layers(function)
+    )
 
 
 def find_flattener() -> Callable[[Any], Iterator[Any]] | None:
@@ -61,8 +67,26 @@ def is_of_fastapi(route: Any) -> bool:
 
 
 def list_lifetimes(scope: Scope) -> set[str]:
-    """Returns "function" or "request" for the request's dependencies that yield. It searches all routes, so call it rarely."""
-    own: Any = scope.get("route")  # This route lacks the dependencies that include_router() has added.
-    routes = [route for route in list_routes(scope["app"]) if getattr(route, "original_route", None) is own] if own else []
-    dependencies = (each for route in filter(is_of_fastapi, [own, *routes]) for each in list_dependencies(route.dependant))
-    return {getattr(each, "scope", None) or "request" for each in dependencies if yields(each.call)} - {"lifespan"}
+    """Returns "function" or "request" for the request's dependencies that yield.
+
+    It searches all routes, so call it rarely.
+    """
+    # This route lacks the dependencies that include_router() has added.
+    own: Any = scope.get("route")
+    routes = (
+        [
+            route
+            for route in list_routes(scope["app"])
+            if getattr(route, "original_route", None) is own
+        ]
+        if own
+        else []
+    )
+    dependencies = (
+        each
+        for route in filter(is_of_fastapi, [own, *routes])
+        for each in list_dependencies(route.dependant)
+    )
+    return {
+        getattr(each, "scope", None) or "request" for each in dependencies if yields(each.call)
+    } - {"lifespan"}

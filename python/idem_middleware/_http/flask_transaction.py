@@ -19,13 +19,20 @@ def is_response(result: object) -> bool:
 
 
 def applies_schema(caller: FrameType) -> bool:
-    """A transaction waits only for these callers. Others expect a commit, since they may commit or enqueue work of their own."""
+    """A transaction waits only for these callers.
+
+    Others expect a commit, since they may commit or enqueue work of their own.
+    """
     module = read_module(caller)
     if module == "apiflask.scaffold":
         return caller.f_code.co_name == "_response"
     if module == "flask_restful":
         return type(caller.f_locals.get("self")).__name__.startswith("marshal_with")
-    return module in ("flask_smorest.response", "flask_smorest.pagination", "flask_restx.marshalling")
+    return module in (
+        "flask_smorest.response",
+        "flask_smorest.pagination",
+        "flask_restx.marshalling",
+    )
 
 
 class Transaction:
@@ -46,18 +53,26 @@ class Transaction:
             raise
 
     def adopt(self, session: Any, verdict: Reply) -> None:
-        """Takes the key that an inner guard has claimed, after the outer one had begun without a key."""
+        """Takes the key that an inner guard has claimed, after the outer one began without one."""
         if session is not self.session:
-            raise TypeError("idem: a guard lies within one whose transaction has another session: give both the same")
+            raise TypeError(
+                "idem: a guard lies within one whose transaction has another session: "
+                "give both the same"
+            )
         self._guard.detach()
         self._begin(verdict)
 
     def conclude(self, result: Any) -> Response:
         response = make_response(result)
         body = _whole(response).get_data() if self.holds_key else b""
-        headers = response.get_wsgi_headers(request.environ) if self._commit.claim else response.headers
-        self._commit.conclude_response(self.session, self._guard, request.headers, response.status_code, headers, body)
-        if "Idempotency-Outcome" in headers:  # The commit can add it, and the headers may be a copy.
+        headers = (
+            response.get_wsgi_headers(request.environ) if self._commit.claim else response.headers
+        )
+        self._commit.conclude_response(
+            self.session, self._guard, request.headers, response.status_code, headers, body
+        )
+        # The commit can add it, and the headers may be a copy.
+        if "Idempotency-Outcome" in headers:
             response.headers["Idempotency-Outcome"] = headers["Idempotency-Outcome"]
         self._guard.detach()
         return response

@@ -1,22 +1,31 @@
-"""Recognizes a status that comes from another API. Its 401 or 429 does not prove that our handler has done nothing."""
+"""Recognizes a status that comes from another API.
+
+Its 401 or 429 does not prove that our handler has done nothing.
+"""
 
 
 def _find_status(error: BaseException) -> object:
     if type(error).__module__.startswith("werkzeug."):  # abort() can carry our own response.
         return None
-    response = getattr(error, "response", None)  # requests, HTTPX, and the clients that build on them
+    # requests, HTTPX, and the clients that build on them
+    response = getattr(error, "response", None)
     if isinstance(response, dict):  # boto
         metadata = response.get("ResponseMetadata")
         return metadata.get("HTTPStatusCode") if isinstance(metadata, dict) else None
     if response is not None:
         return getattr(response, "status_code", None)
-    if hasattr(error, "request_info") or hasattr(error, "url") or hasattr(error, "uri"):  # aiohttp, urllib, Twilio
+    # aiohttp, urllib, Twilio
+    if hasattr(error, "request_info") or hasattr(error, "url") or hasattr(error, "uri"):
         return getattr(error, "status", None)
     return getattr(error, "http_status", None)  # Stripe
 
 
 def has_foreign_status(error: BaseException | None, status: int) -> bool:
-    """Looks at the error, at its causes, at those that were being handled when it was raised, and at the members of groups."""
+    """Looks at the error and at those behind it.
+
+    These are its causes, those that were being handled when it was raised, and the members of
+    groups.
+    """
     seen, pending = set(), [error]
     while pending:
         error = pending.pop()
@@ -25,6 +34,11 @@ def has_foreign_status(error: BaseException | None, status: int) -> bool:
         if _find_status(error) == status:
             return True
         seen.add(id(error))
-        members = getattr(error, "exceptions", ())  # Before Python 3.11, an ExceptionGroup comes from a library.
-        pending += [error.__cause__, error.__context__, *(members if isinstance(members, tuple) else ())]
+        # Before Python 3.11, an ExceptionGroup comes from a library.
+        members = getattr(error, "exceptions", ())
+        pending += [
+            error.__cause__,
+            error.__context__,
+            *(members if isinstance(members, tuple) else ()),
+        ]
     return False

@@ -11,15 +11,24 @@ from .._store import RECOMMENDED, Store
 
 Option: TypeAlias = Callable[..., Any] | None
 
-_LOGIN_MODULES = "django.contrib.auth.decorators", "flask_login.utils", "flask_jwt_extended.view_decorators", "starlette.authentication"
+_LOGIN_MODULES = (
+    "django.contrib.auth.decorators",
+    "flask_login.utils",
+    "flask_jwt_extended.view_decorators",
+    "starlette.authentication",
+)
 NO_CALLER = (
-    "idem: give idempotent() the option user, which returns the id that your login has checked. Without it, one caller "
-    'could get the response of another. For callers without a login, use scope or contract="double-submit".'
+    "idem: give idempotent() the option user, which returns the id that your login has checked. "
+    "Without it, one caller could get the response of another. "
+    'For callers without a login, use scope or contract="double-submit".'
 )
 
 
 class Guard:
-    """A guard checks its options at once. Its store is that of the application which a request comes through."""
+    """A guard checks its options at once.
+
+    Its store is that of the application which a request comes through.
+    """
 
     # The recorder needs these before it knows the route.
     largest_body: ClassVar[int] = 0
@@ -37,31 +46,55 @@ class Guard:
         default_user: Option = None,
     ) -> None:
         self._options = options = dict(options)
-        former_user, former_scope = options.pop("former_user", None), options.pop("former_scope", None)
-        functions = {"user": user, "scope": scope, "key": key, "ask": ask, "former_user": former_user, "former_scope": former_scope}
+        former_user = options.pop("former_user", None)
+        former_scope = options.pop("former_scope", None)
+        functions = {
+            "user": user,
+            "scope": scope,
+            "key": key,
+            "ask": ask,
+            "former_user": former_user,
+            "former_scope": former_scope,
+        }
         for name, function in functions.items():
             if function is not None and not callable(function):
-                raise TypeError(f"idem: the option {name} must be a function, not {type(function).__name__}")
+                raise TypeError(
+                    f"idem: the option {name} must be a function, not {type(function).__name__}"
+                )
         if user and scope:
-            raise TypeError("idem: give user or scope, not both. Either may return a tuple, such as (tenant, user).")
+            raise TypeError(
+                "idem: give user or scope, not both. "
+                "Either may return a tuple, such as (tenant, user)."
+            )
         if former_user and former_scope:
             raise TypeError("idem: give former_user or former_scope, not both")
         self.find_former_caller: Option = former_user or former_scope
         self.was_verified = bool(former_user)
         self._layer = make_layer(options, GuardOptions) + [
-            (name, b"on") for name, given in ((b"computed_key", key), (b"ask", ask), (b"former_scope", self.find_former_caller)) if given
+            (name, b"on")
+            for name, given in (
+                (b"computed_key", key),
+                (b"ask", ask),
+                (b"former_scope", self.find_former_caller),
+            )
+            if given
         ]
         # The option ignore needs JSON, which the store's options may still choose.
         store_layer = [(b"fingerprint_body", b"json")] if "ignore" in options else []
         route = Route(FOR_REQUESTS, "", [RECOMMENDED, store_layer, self._layer])
-        needs_scope, is_for_forms = (route.values[name] == "on" for name in ("needs_scope", "double_submit"))
+        needs_scope, is_for_forms = (
+            route.values[name] == "on" for name in ("needs_scope", "double_submit")
+        )
         if not scope and (needs_scope or is_for_forms):
             user = user or default_user
         if user or scope:
             self._layer.append((b"scope", b"on"))
         elif needs_scope:
             raise TypeError(NO_CALLER)
-        self.find_caller, self.is_verified, self.find_key, self.ask = user or scope, bool(user), key, ask
+        self.find_caller = user or scope
+        self.is_verified = bool(user)
+        self.find_key = key
+        self.ask = ask
         self.reads_key_header = not key and not route.has_contract
         self._blocks = blocks
         self._routes: dict[tuple[Store, bool, bool], Route] = {}
@@ -73,7 +106,9 @@ class Guard:
         route = self._routes.get((store, has_transaction, may_wait))
         if not route:
             layer = self._layer if may_wait else list((dict(self._layer) | {b"wait": b"0"}).items())
-            route = store.make_route(FOR_REQUESTS, layer, blocks=self._blocks, has_transaction=has_transaction)
+            route = store.make_route(
+                FOR_REQUESTS, layer, blocks=self._blocks, has_transaction=has_transaction
+            )
             route.adopt_functions([{}, store.options, self._options])
             self._routes[store, has_transaction, may_wait] = route
         return route
@@ -83,7 +118,10 @@ def refuse_inner_login(view: object) -> None:
     """A replay would skip a check that lies within the guard."""
     while hasattr(view, "__wrapped__"):
         if getattr(view, "__globals__", {}).get("__name__") in _LOGIN_MODULES:
-            raise TypeError("idem: put @idempotent() below the decorators that check the login or a permission, or a replay skips them")
+            raise TypeError(
+                "idem: put @idempotent() below the decorators that "
+                "check the login or a permission, or a replay skips them"
+            )
         view = view.__wrapped__
 
 
@@ -100,6 +138,7 @@ def refuse_bare_views(views: Iterable[Any]) -> None:
     for view in views:
         if any(view is each for each in _bare_views):
             raise TypeError(
-                f"idem: a route calls {getattr(view, '__name__', 'a view')}() without its guard: put @idempotent() below the "
-                "route's decorator. A route that should stay unguarded needs a function of its own."
+                f"idem: a route calls {getattr(view, '__name__', 'a view')}() without its guard: "
+                "put @idempotent() below the route's decorator. "
+                "A route that should stay unguarded needs a function of its own."
             )

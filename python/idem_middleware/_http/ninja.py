@@ -1,4 +1,7 @@
-"""What the operations of django-ninja need besides Django's guard. The library is never imported here."""
+"""What the operations of django-ninja need besides Django's guard.
+
+The library is never imported here.
+"""
 
 import contextlib
 import inspect
@@ -20,11 +23,17 @@ def is_operation(value: object) -> bool:
 
 def refuse_registered(view: object) -> None:
     if any(map(is_operation, getattr(view, "__dict__", {}).values())):
-        raise TypeError("idem: django-ninja calls this function without its guard: put @idempotent() below @api.post() or the like")
+        raise TypeError(
+            "idem: django-ninja calls this function without its guard: "
+            "put @idempotent() below @api.post() or the like"
+        )
 
 
 def resolve_annotations(guarded: Any) -> None:
-    """Evaluates postponed annotations in the view's module, because django-ninja would look for their names in the guard's."""
+    """Evaluates postponed annotations in the view's module.
+
+    django-ninja would look for their names in the guard's.
+    """
     view = inspect.unwrap(guarded)
     if "ninja" not in sys.modules or not inspect.isfunction(guarded.__wrapped__):
         return
@@ -37,7 +46,9 @@ def resolve_annotations(guarded: Any) -> None:
 
     with contextlib.suppress(NameError):  # Python 3.14 evaluates annotations here.
         signature = inspect.signature(guarded)
-        guarded.__signature__ = signature.replace(parameters=list(map(resolve, signature.parameters.values())))
+        guarded.__signature__ = signature.replace(
+            parameters=list(map(resolve, signature.parameters.values()))
+        )
 
 
 def read_status(result: Any) -> int:
@@ -57,7 +68,7 @@ def _find_operation() -> Any:
 
 
 def render(request: Any, result: Any, arguments: dict[str, Any]) -> Any:
-    """Makes a response of a view's result, with the schema of the operation that has called the view."""
+    """Makes a response of a view's result, with the schema of the operation that has called it."""
     if isinstance(result, HttpResponseBase):
         return result
     operation = _find_operation()
@@ -74,7 +85,9 @@ def render_results(view: Callable[..., Any], request: Any, route: Route) -> Call
         response = render(request, result, kwargs)
         if response is not result:
             frames = (frame for frame, _ in traceback.walk_stack(inspect.currentframe()))
-            callers = itertools.takewhile(lambda frame: not is_operation(frame.f_locals.get("self")), frames)
+            callers = itertools.takewhile(
+                lambda frame: not is_operation(frame.f_locals.get("self")), frames
+            )
             warn_of_wrappers(route, getattr(view, "__qualname__", "a view"), callers)
         return response
 

@@ -7,7 +7,9 @@ from .._route import Route
 from .._store import Store
 from .fastapi_routes import find_mounted, is_of_fastapi, list_guards, list_routes
 
-KEY_DESCRIPTION: Final = "A new random value for each operation, such as a UUID. Repeat it in every retry."
+KEY_DESCRIPTION: Final = (
+    "A new random value for each operation, such as a UUID. Repeat it in every retry."
+)
 
 _ERRORS: Final = {
     "400": "The idempotency key is missing or invalid, or the caller is not known.",
@@ -22,7 +24,10 @@ _PROBLEM: Final = {
     "type": "object",
     "required": ["code", "status", "title"],
     "properties": {
-        "code": {"type": "string", "description": "Names the error for programs, such as key-reused or in-progress."},
+        "code": {
+            "type": "string",
+            "description": "Names the error for programs, such as key-reused or in-progress.",
+        },
         "status": {"type": "integer"},
         "title": {"type": "string"},
         "detail": {"type": "string"},
@@ -32,7 +37,10 @@ _PROBLEM: Final = {
 
 
 def extend_openapi(app: Any, store: Store) -> None:
-    """Wraps openapi() of an application and of those that it mounts. Where it is wrapped twice, the inner wrapper decides."""
+    """Wraps openapi() of an application and of those that it mounts.
+
+    Where it is wrapped twice, the inner wrapper decides.
+    """
     for route in app.routes:
         if mounted := find_mounted(route):
             extend_openapi(mounted, store)
@@ -44,23 +52,33 @@ def extend_openapi(app: Any, store: Store) -> None:
         document = make_document(*args, **kwargs)
         for route in filter(is_of_fastapi, list_routes(app)):
             for guard in list_guards(route.dependant):
-                _describe_route(document, route, guard.find_route(store, has_transaction=False), guard.reads_key_header)
+                _describe_route(
+                    document,
+                    route,
+                    guard.find_route(store, has_transaction=False),
+                    guard.reads_key_header,
+                )
         return document
 
     app.openapi = openapi
 
 
 def _describe_route(document: Any, route: Any, settings: Route, reads_key_header: bool) -> None:
-    if settings.has_contract or not route.include_in_schema:  # A contract has keys and errors of its own.
+    # A contract has keys and errors of its own.
+    if settings.has_contract or not route.include_in_schema:
         return
     operations = document.get("paths", {}).get(route.path_format, {})
     for method in route.methods & settings.methods.keys():
         if operation := operations.get(method.lower()):
             if reads_key_header:
-                is_required = settings.values["required"] == "on" and not settings.methods[method].is_optional
+                is_required = (
+                    settings.values["required"] == "on" and not settings.methods[method].is_optional
+                )
                 _add_key(operation.setdefault("parameters", []), is_required)
             _add_errors(operation.setdefault("responses", {}), settings)
-            document.setdefault("components", {}).setdefault("schemas", {}).setdefault(_PROBLEM_NAME, copy.deepcopy(_PROBLEM))
+            document.setdefault("components", {}).setdefault("schemas", {}).setdefault(
+                _PROBLEM_NAME, copy.deepcopy(_PROBLEM)
+            )
 
 
 def _add_key(parameters: list[Any], is_required: bool) -> None:
@@ -70,12 +88,23 @@ def _add_key(parameters: list[Any], is_required: bool) -> None:
                 parameter["required"] = parameter.get("required") or is_required
             return
     parameters.append(
-        {"name": "Idempotency-Key", "in": "header", "required": is_required, "description": KEY_DESCRIPTION, "schema": {"type": "string"}}
+        {
+            "name": "Idempotency-Key",
+            "in": "header",
+            "required": is_required,
+            "description": KEY_DESCRIPTION,
+            "schema": {"type": "string"},
+        }
     )
 
 
 def _add_errors(responses: Any, settings: Route) -> None:
     errors = {settings.values["conflict_status"]: _IN_PROGRESS} | _ERRORS
     for status, description in sorted(errors.items()):
-        content = responses.setdefault(status, {"description": description}).setdefault("content", {})
-        content.setdefault("application/problem+json", {"schema": {"$ref": f"#/components/schemas/{_PROBLEM_NAME}"}})
+        content = responses.setdefault(status, {"description": description}).setdefault(
+            "content", {}
+        )
+        content.setdefault(
+            "application/problem+json",
+            {"schema": {"$ref": f"#/components/schemas/{_PROBLEM_NAME}"}},
+        )

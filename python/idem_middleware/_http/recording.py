@@ -21,13 +21,21 @@ _PROGRESS_PER_TIMEOUT: Final = 100
 class HandlerRun:
     """One execution of a handler, and what its guard has seen of it."""
 
-    def __init__(self, route: Route, exchange: Exchange, *, has_plain_transaction: bool = False) -> None:
+    def __init__(
+        self, route: Route, exchange: Exchange, *, has_plain_transaction: bool = False
+    ) -> None:
         self.route, self.exchange = route, exchange
         self.error: BaseException | None = None
         self.has_succeeded = False
-        """The handler has succeeded, so the error of an outer layer does not say that nothing was done."""
+        """The handler has succeeded.
+
+        So the error of an outer layer does not say that nothing was done.
+        """
         self.errors_are_harmless = has_plain_transaction
-        """After a 5xx, nothing has been done. With a claim, the driver asks the database instead."""
+        """After a 5xx, nothing has been done.
+
+        With a claim, the driver asks the database instead.
+        """
 
     async def watch_async(self, handler: Awaitable[Any]) -> Any:
         try:
@@ -48,7 +56,10 @@ class ResponseRecording:
         self.length = int(length) if length.isdigit() else None
         self.size = 0
         self.final_byte = b""
-        """The end of a stream with a Content-Length. This byte would tell the client that all is done, so it waits for the store."""
+        """The end of a stream with a Content-Length.
+
+        This byte would tell the client that all is done, so it waits for the store.
+        """
         self._chunks: list[bytes] = []
         self._progress_due = 0.0
 
@@ -84,20 +95,27 @@ class ResponseRecording:
         """Returns the outcome's word, or nothing if the driver is to judge by the status."""
         run = self.run
         if run.errors_are_harmless and run.has_succeeded:
-            return b"executed"  # An ordinary transaction has committed, and has left no record that says so.
+            # An ordinary transaction has committed, and has left no record that says so.
+            return b"executed"
         if run.errors_are_harmless and self.status >= 500:
             return b"not-executed"
-        if not run.route.judge or not run.exchange.has_started:  # A response of ask() is not judged.
+        # A response of ask() is not judged.
+        if not run.route.judge or not run.exchange.has_started:
             return b""
-        if run.has_succeeded and self.status >= 400:  # An outer layer has failed after the work was done.
+        # An outer layer has failed after the work was done.
+        if run.has_succeeded and self.status >= 400:
             return b""
         if body and find_field(self.fields, b"content-encoding"):
             body = decompress(body, DECODED_MAX)
-        headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in self.fields}
+        headers = {
+            name.decode("latin-1").lower(): value.decode("latin-1") for name, value in self.fields
+        }
         try:
             outcome = run.route.judge(HandlerResponse(self.status, headers, body))
             if outcome and outcome not in get_args(Outcome):
-                raise TypeError(f"idem: outcome() must return None, or one of {', '.join(get_args(Outcome))}")
+                raise TypeError(
+                    f"idem: outcome() must return None, or one of {', '.join(get_args(Outcome))}"
+                )
         except Exception as error:
             warn_by_row(run.route, "OUTCOME_THREW", error=error)
             return b"unknown"
@@ -115,15 +133,26 @@ class ResponseRecording:
         run.error = None  # Its traceback refers to us.
         numbers = map(number, (status, has_ended, is_foreign, size & 0xFFFF_FFFF, size >> 32))
         texts = map(sized, (outcome, self._phrase, body))
-        run.exchange.queue(Command.RESPOND, b"".join((*numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS)))
+        run.exchange.queue(
+            Command.RESPOND,
+            b"".join((*numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS)),
+        )
 
     def list_client_fields(self, added: Fields) -> Fields:
         """added has those of RELEASE."""
-        dropped = ONLY_FOR_IDEM + tuple(name.lower() for name, _ in added if name.lower() != b"set-cookie")
+        dropped = ONLY_FOR_IDEM + tuple(
+            name.lower() for name, _ in added if name.lower() != b"set-cookie"
+        )
         return [field for field in self.fields if field[0].lower() not in dropped] + added
 
     def finish_stream(self, reply: Reply) -> bytes:
-        """Takes the last reply, and returns the rest for the client. Its exception makes the server close the connection."""
+        """Takes the last reply, and returns the rest for the client.
+
+        Its exception makes the server close the connection.
+        """
         if reply.kind != Kind.RELEASE:
-            raise IdemError(reply.code.decode() or "outcome-unknown", "a stream was cut off, because its record is missing or is another")
+            raise IdemError(
+                reply.code.decode() or "outcome-unknown",
+                "a stream was cut off, because its record is missing or is another",
+            )
         return self.final_byte

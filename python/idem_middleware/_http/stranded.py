@@ -1,7 +1,8 @@
 """Ends the requests that a server has left in its stopped event loop.
 
-Daphne stops its loop as soon as one cancelled request has ended. A guarded request outlives its cancellation, so
-the thread of blocking middleware would wait for that loop for ever, and Python would wait for the thread.
+Daphne stops its loop as soon as one cancelled request has ended. A guarded request outlives its
+cancellation, so the thread of blocking middleware would wait for that loop for ever, and Python
+would wait for the thread.
 """
 
 import asyncio

@@ -37,7 +37,11 @@ class Head(NamedTuple):
 
 
 class TrackedRequest(abc.ABC):
-    """After a guard, it has a run to record, or an answer to send, or neither if the request passes unguarded."""
+    """A request that the recorder follows.
+
+    After a guard, it has a run to record, or an answer to send, or neither if the request passes
+    unguarded.
+    """
 
     route: Route
     """The route of the guard that has taken the request."""
@@ -78,15 +82,23 @@ class TrackedRequest(abc.ABC):
         return self.is_guarded
 
     def needs_claim(self, guard: Guard, head: Head, key: object) -> bool:
-        has_key = key is not None if guard.find_key else find_field(head.fields, self.route.key_header) is not None
+        if guard.find_key:
+            has_key = key is not None
+        else:
+            has_key = find_field(head.fields, self.route.key_header) is not None
         self._is_keyless = not has_key and not self.route.methods[self.method].needs_exchange
         self._owes_result = True
-        if self.store.on_result:  # The framework may have left its context by the time of the result.
+        # The framework may have left its context by the time of the result.
+        if self.store.on_result:
             self._hook_context = contextvars.copy_context()
         return not self._is_keyless
 
     def refuse_body(self, error: BodyTooLargeError | BodyCutOffError) -> None:
-        self.answer = BODY_CUT_OFF if isinstance(error, BodyCutOffError) else read_answer(self.route, self.route.too_large)
+        self.answer = (
+            BODY_CUT_OFF
+            if isinstance(error, BodyCutOffError)
+            else read_answer(self.route, self.route.too_large)
+        )
         self._report_result()
 
     def begin(self, guard: Guard, head: Head, key: object, caller: object, body: bytes) -> Exchange:
@@ -96,15 +108,23 @@ class TrackedRequest(abc.ABC):
         identity = Identity(
             line=b"%s %s" % (self.method.encode(), head.target),
             key=NO_NAME if key is None else encode_name("the result of key()", key),
-            scope=encode_name(f"the result of {'user' if guard.is_verified else 'scope'}()", caller) if guard.find_caller else NO_NAME,
+            scope=encode_name(f"the result of {'user' if guard.is_verified else 'scope'}()", caller)
+            if guard.find_caller
+            else NO_NAME,
             is_verified=guard.is_verified,
             peer=head.peer if route.has_contract else b"",
             fields=fields,
         )
         if guard.find_former_caller:
             former_name = encode_name("the former caller", self.former_caller)
-            identity = identity._replace(former_scope=former_name + (VERIFIED if guard.was_verified else ANY_TRUST))
-        is_packed = route.has_contract and len(body) <= UNPACKED_MAX and find_field(fields, b"content-encoding")
+            identity = identity._replace(
+                former_scope=former_name + (VERIFIED if guard.was_verified else ANY_TRUST)
+            )
+        is_packed = (
+            route.has_contract
+            and len(body) <= UNPACKED_MAX
+            and find_field(fields, b"content-encoding")
+        )
         self._exchange = exchange = Exchange(self.store.connect(), route)
         exchange.begin(identity, body, decompress(body, UNPACKED_MAX) if is_packed else None)
         return exchange
@@ -118,7 +138,9 @@ class TrackedRequest(abc.ABC):
                     raise TypeError('idem: ask() must return a response, "not-executed" or None')
                 exchange.queue(Command.RETRY if found else Command.RESPOND)
             else:
-                ResponseRecording.of_answer(HandlerRun(self.route, exchange), self.describe_response(found)).respond()
+                ResponseRecording.of_answer(
+                    HandlerRun(self.route, exchange), self.describe_response(found)
+                ).respond()
         except Exception as error:
             warn_by_row(self.route, "ASK_THREW", error=error)
             exchange.queue(Command.RESPOND)
@@ -129,7 +151,11 @@ class TrackedRequest(abc.ABC):
             exchange.on_end = self._report_result
             if self.store.is_memory:
                 verdict.fields = []  # Without a schema, the transaction writes no record.
-            self.run = HandlerRun(self.route, exchange, has_plain_transaction=self.has_transaction and self.store.is_memory)
+            self.run = HandlerRun(
+                self.route,
+                exchange,
+                has_plain_transaction=self.has_transaction and self.store.is_memory,
+            )
         elif verdict.kind == Kind.PASS:
             self._is_keyless = verdict.reason == b"keyless"
         elif verdict.code == b"name-invalid":
@@ -160,18 +186,31 @@ class TrackedRequest(abc.ABC):
         if self._is_keyless and not self.route.methods[self.method].is_optional:
             line = b"%s %s" % (self.method.encode(), head.target)
             channel = self.store.connect()
-            channel.queue(frame(Command.KEYLESS, 0, self.route.encoded + number(status) + sized(line) + encode_fields(head.fields)))
+            channel.queue(
+                frame(
+                    Command.KEYLESS,
+                    0,
+                    self.route.encoded + number(status) + sized(line) + encode_fields(head.fields),
+                )
+            )
             channel.wake()
         if not Guard.wants_visitor_cookie or self.store.route.values["visitor_cookie"] != "on":
             return []
         # These tests spare most responses the call to the engine.
         cookies = find_field(head.fields, b"cookie")
-        if find_field(fields, b"set-cookie") is None and (cookies is None or b"idem_visitor=" in cookies):
+        if find_field(fields, b"set-cookie") is None and (
+            cookies is None or b"idem_visitor=" in cookies
+        ):
             return []
-        return make_visitor_cookie(status, head.has_tls, head.target, head.fields, fields).splitlines()
+        return make_visitor_cookie(
+            status, head.has_tls, head.target, head.fields, fields
+        ).splitlines()
 
     def _report_result(self) -> None:
-        """Counts the request's result and calls the hook, unless that was done or no guard has taken the request."""
+        """Counts the request's result and calls the hook.
+
+        It does so only once, and only if a guard has taken the request.
+        """
         if not self._owes_result:
             return
         self._owes_result = False
@@ -184,10 +223,15 @@ class TrackedRequest(abc.ABC):
         context, self._hook_context = self._hook_context, None
         if context is not None:
             path = self.read_head().target.partition(b"?")[0].decode(errors="replace")
-            context.run(self.store.call_hook, self.route, result, last, method=self.method, path=path)
+            context.run(
+                self.store.call_hook, self.route, result, last, method=self.method, path=path
+            )
 
     def abandon(self) -> None:
-        """Ends the exchange after an interruption. The key is released, or is in doubt if the handler had started."""
+        """Ends the exchange after an interruption.
+
+        The key is released, or is in doubt if the handler had started.
+        """
         if self._exchange:
             self._exchange.watch_time(None)  # That function refers to us.
             self._exchange.abandon()

@@ -1,4 +1,7 @@
-"""Warns of a decorator above a transaction's guard, which gets a finished response instead of the view's data."""
+"""Warns of a decorator above a transaction's guard.
+
+Such a decorator gets a finished response instead of the view's data.
+"""
 
 from collections.abc import Iterable
 from types import FrameType
@@ -38,8 +41,8 @@ def warn_of_wrappers(route: Route, view: object, callers: Iterable[FrameType]) -
     for frame in callers:
         if read_module(frame).partition(".")[0] not in _KNOWN_PACKAGES:
             message = (
-                f"A transaction has recorded the data of {view} before {frame.f_code.co_name}() in line "
-                f"{frame.f_code.co_firstlineno} of {read_module(frame)} could change it. "
+                f"A transaction has recorded the data of {view} before {frame.f_code.co_name}() "
+                f"in line {frame.f_code.co_firstlineno} of {read_module(frame)} could change it. "
                 "If that function filters or formats data, put @idempotent() above it. "
                 'Otherwise give the guard silence=["check-skipped"].'
             )
