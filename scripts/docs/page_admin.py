@@ -50,12 +50,12 @@ def describe_route(api: Json, route: Json, inherited: list[Json], described: lis
     known = [each["name"] for each in parameters if each in described]
     yield bullets(describe_item(each["name"], [each["in"], describe_type(each["schema"])], each.get("required", False), each["description"])
                   for each in parameters if each not in described)
-    yield f"This route also takes {codes(known)}, which the routes above describe." if known else ""
+    yield f"This route also takes {codes(known)}." if known else ""
     described += parameters
     for status, response in route["responses"].items():
         if status < "400":
             response = resolve(api, response)
-            yield f"On success, the status is {status}. {describe_body(response, 'The body is') or response['description']}"
+            yield describe_body(response, f"It answers {status} with") or f"It answers {status}. {response['description']}"
 
 
 def describe_object(schema: Json) -> str:
