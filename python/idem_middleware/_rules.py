@@ -36,7 +36,7 @@ def _encode_part(what: str, part: object) -> bytes:
 
 
 def encode_name(what: str, name: object) -> bytes:
-    if isinstance(name, tuple | list):
+    if isinstance(name, (tuple, list)):
         return b"".join(
             (LIST, number(len(name)), *(_encode_part(f"a part of {what}", part) for part in name))
         )

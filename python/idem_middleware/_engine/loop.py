@@ -30,6 +30,7 @@ class Loop:
         self._watched: dict[int, int] = {}
         self._results: collections.deque[Callable[[], None]] = collections.deque()
         self._is_waiting = self._is_closed = False
+        self._waits = self._rung_wait = 0  # Waits are numbered, because each needs only one ring.
         self._bell, self._ringer = socket.socketpair()
         self._bell.setblocking(False)
         self._ringer.setblocking(False)
@@ -77,16 +78,19 @@ class Loop:
             then(error)
 
     def wake(self) -> None:
-        """Ends a wait. This changes no state, so a signal's exception cannot leave it half done."""
-        if self._is_waiting:
+        """Ends a wait. If a signal's exception interrupts this, the next call rings again."""
+        wait = self._waits
+        if self._is_waiting and wait != self._rung_wait:
             with contextlib.suppress(OSError):  # The bell is full, or the loop has ended.
                 self._ringer.send(b".")
+                self._rung_wait = wait
 
     def wait(self, seconds: float, has_work: Callable[[], bool]) -> None:
         """Waits for events, and handles them.
 
         A thread that makes has_work() true must call wake() afterwards.
         """
+        self._waits += 1
         self._is_waiting = True
         ready = self._selector.select(
             0 if self.news or self._results or has_work() else max(0, seconds)

@@ -1,5 +1,6 @@
 """Whole responses that Idem sends in place of a handler's."""
 
+import functools
 import re
 import zlib
 from typing import Final, NamedTuple
@@ -92,6 +93,7 @@ def _protects_body(name: bytes, value: bytes) -> bool:
     return name.startswith(b"content-security-policy") or name == b"x-frame-options"
 
 
+@functools.lru_cache(maxsize=256)
 def _is_shown(name: bytes) -> bool:
     if _is_about_body(name):
         return name in (b"content-type", b"content-encoding", b"location")

@@ -101,6 +101,9 @@ def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
 class TrackedAsgiRequest(TrackedRequest):
     """Stands between the server and the application, and hides a hang-up from a guarded handler."""
 
+    _wait_watch: asyncio.TimerHandle | asyncio.Task[None]
+    """Exists while the request waits for its verdict."""
+
     def __init__(self, store: Store, scope: Scope, receive: Receive, send: Send) -> None:
         super().__init__(store, scope["method"])
         self._scope = scope
@@ -131,12 +134,9 @@ class TrackedAsgiRequest(TrackedRequest):
         return Answer(response.status_code, response.raw_headers, bytes(response.body))
 
     async def receive(self) -> Message:
-        if self._body.unread or self.responder.has_client:
-            message = (
-                self._body.unread.popleft()
-                if self._body.unread
-                else await self._body.receive(self.body_limit)
-            )
+        unread = self._body.unread
+        if unread or self.responder.has_client:
+            message = unread.popleft() if unread else await self._body.receive(self.body_limit)
             if message["type"] != "http.disconnect" or not self.run:
                 return message
             self.responder.lose_client()
@@ -191,11 +191,11 @@ class TrackedAsgiRequest(TrackedRequest):
             self.run.exchange.watch_time(
                 lambda reply: loop.call_soon_threadsafe(self.responder.take_time, self.route, reply)
             )
-            for name in _HIDDEN_EXTENSIONS:
-                (request.scope.get("extensions") or {}).pop(name, None)
-        fields = [
-            field for field in head.fields if field[0] not in HANDLER_FIELDS
-        ] + self.start_handler()
+            if extensions := request.scope.get("extensions"):
+                for name in _HIDDEN_EXTENSIONS:
+                    extensions.pop(name, None)
+        fields = [field for field in head.fields if field[0] not in HANDLER_FIELDS]
+        fields += self.start_handler()
         if not _replace_fields(request, fields):
             if self.run:
                 self.run.errors_are_harmless = True  # The handler will not be called.
@@ -221,20 +221,10 @@ class TrackedAsgiRequest(TrackedRequest):
             self.refuse_body(error)
             return
 
-        watch: asyncio.TimerHandle | asyncio.Task[None]
-
-        def watch_long_wait() -> None:
-            nonlocal watch
-            given_key = (
-                repr(key) if guard.find_key else find_field(head.fields, self.route.key_header)
-            )
-            operation = self.store, repr(caller), head.target, given_key or hash(body)
-            watch = asyncio.create_task(
-                self._limit_wait(exchange, operation, waiters, holds_thread)
-            )
-
         exchange = self.begin(guard, head, key, caller, body)
-        watch = find_loop().call_later(SHORT_WAIT_SECONDS, watch_long_wait)
+        self._wait_watch = find_loop().call_later(
+            SHORT_WAIT_SECONDS, self._watch_long_wait, key, caller, body, waiters, holds_thread
+        )
         try:
             verdict = await self._await_verdict(exchange, guard, call)
             # The wait was ended, and the driver has no answer for that.
@@ -243,7 +233,8 @@ class TrackedAsgiRequest(TrackedRequest):
                 exchange = self.begin(guard, head, key, caller, body)
                 verdict = await self._await_verdict(exchange, guard, call)
         finally:
-            watch.cancel()
+            self._wait_watch.cancel()
+            del self._wait_watch
         self.take_verdict(exchange, verdict)
 
     async def _await_verdict(self, exchange: Exchange, guard: Guard, call: Call) -> Reply:
@@ -253,8 +244,16 @@ class TrackedAsgiRequest(TrackedRequest):
             self.answer_question(exchange, asking.result)
         return reply
 
+    def _watch_long_wait(
+        self, key: object, caller: object, body: bytes, waiters: int | None, holds_thread: bool
+    ) -> None:
+        head = self.read_head()
+        given_key = find_field(head.fields, self.route.key_header) if key is None else repr(key)
+        operation = self.store, repr(caller), head.target, given_key or hash(body)
+        self._wait_watch = asyncio.create_task(self._limit_wait(operation, waiters, holds_thread))
+
     async def _limit_wait(
-        self, exchange: Exchange, operation: Hashable, waiters: int | None, holds_thread: bool
+        self, operation: Hashable, waiters: int | None, holds_thread: bool
     ) -> None:
         """Ends a duplicate's wait if too many others wait, or when its client leaves.
 
@@ -265,7 +264,8 @@ class TrackedAsgiRequest(TrackedRequest):
         with admit_waiter(operation, waiters, holds_thread) as is_admitted:
             if is_admitted:
                 await self._body.wait_for_disconnect()
-        exchange.send(Command.LEAVE)
+        if self._exchange:
+            self._exchange.send(Command.LEAVE)
 
     # ---- at the recorder ----
 

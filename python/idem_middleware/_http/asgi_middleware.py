@@ -3,7 +3,6 @@
 import sys
 import traceback
 from collections.abc import Iterator
-from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -57,6 +56,36 @@ def _is_about_placeholder(error: BaseException | None, status: int) -> bool:
     )
 
 
+class _RouteOutput:
+    """Passes a route's response on, unless that is an error in place of Idem's answer."""
+
+    def __init__(self, tracked: TrackedAsgiRequest, send: Send) -> None:
+        self._tracked, self._send = tracked, send
+        self.has_started = self.is_in_body = self.hides_answer = False
+
+    async def send(self, message: Message) -> None:
+        self.is_in_body = "status" in message or message.get("more_body", False)
+        if "status" in message:
+            self._note_status(message["status"])
+        if not self.hides_answer:
+            await self._send(message)
+
+    def _note_status(self, status: int) -> None:
+        self.has_started = True
+        # Starlette sends the response for an exception while it still handles that.
+        error = sys.exc_info()[1]
+        run = self._tracked.run
+        if self._tracked.answer:
+            self.hides_answer = bool(error) and (
+                _hides_answer(error) or _is_about_placeholder(error, status)
+            )
+        elif run and status < 400:
+            run.has_succeeded = True
+        elif run:
+            run.error = run.error or error
+            run.has_succeeded |= _follows_success(run.error)
+
+
 class OutcomeWatch:
     """Notes the route's own success or exception before other middleware changes the status.
 
@@ -67,40 +96,21 @@ class OutcomeWatch:
         self.app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        has_started = is_in_body = is_answer_hidden = False
-
-        async def watch(message: Message) -> None:
-            nonlocal has_started, is_in_body, is_answer_hidden
-            is_in_body = "status" in message or message.get("more_body", False)
-            if "status" in message:
-                has_started = True
-                # Starlette sends the response for an exception while it still handles that.
-                error = sys.exc_info()[1]
-                if tracked.answer:
-                    is_answer_hidden = bool(error) and (
-                        _hides_answer(error) or _is_about_placeholder(error, message["status"])
-                    )
-                elif tracked.run and message["status"] < 400:
-                    tracked.run.has_succeeded = True
-                elif tracked.run:
-                    tracked.run.error = tracked.run.error or error
-                    tracked.run.has_succeeded |= _follows_success(tracked.run.error)
-            if not is_answer_hidden:
-                await send(message)
-
-        tracked: Any = scope.get(TRACKED)
+        tracked = scope.get(TRACKED)
+        if not tracked:
+            await self.app(scope, receive, send)
+            return
+        output = _RouteOutput(tracked, send)
         try:
-            await self.app(scope, receive, watch if tracked else send)
+            await self.app(scope, receive, output.send)
         except Exception as error:
-            if is_in_body:
+            if output.is_in_body:
                 tracked.responder.has_failed_in_body = True
-            is_about_answer = _hides_answer(error) or (
-                not has_started and _is_about_placeholder(error, 500)
-            )
-            if not (tracked and tracked.answer and is_about_answer):
+            has_failed_on_placeholder = not output.has_started and _is_about_placeholder(error, 500)
+            if not (tracked.answer and (_hides_answer(error) or has_failed_on_placeholder)):
                 raise
-            is_answer_hidden |= not has_started
-        if is_answer_hidden:
+            output.hides_answer |= not output.has_started
+        if output.hides_answer:
             await make_response(tracked.answer)(scope, receive, send)
 
 

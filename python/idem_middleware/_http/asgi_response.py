@@ -45,6 +45,11 @@ def _complete(answer: Answer, status: int, fields: Fields) -> Answer | None:
     return complete_answer(answer, status, fields)
 
 
+def _is_event_stream(fields: Fields) -> bool:
+    content_type = find_field(fields, b"content-type") or b""
+    return content_type.lower().startswith(b"text/event-stream")
+
+
 def _comes_from_background(error: BaseException) -> bool:
     return any(
         frame.f_globals.get("__name__") == BackgroundTask.__module__
@@ -119,7 +124,20 @@ class Responder:
     async def send(self, message: Message) -> None:
         if self._is_finished:
             return
-        await self._take_message(message)
+        kind = message["type"]
+        if kind == "http.response.start" and (run := self._tracked.run):
+            fields = list(message.get("headers", ()))
+            self._recording = ResponseRecording(run, message["status"], fields)
+            self._has_ended = self._ends_before_tasks(self._recording)
+            if _is_event_stream(fields):
+                await self._begin_stream(self._recording)
+        elif kind == "http.response.start":
+            await self._start_unrecorded(message)
+        elif self._recording and kind == "http.response.body":
+            chunk, is_last = bytes(message.get("body", b"")), not message.get("more_body", False)
+            await self._take_chunk(self._recording, chunk, is_last)
+        elif not self._is_answered:
+            await self._send(message)
         if self._recording and self.has_ended_before_tasks():
             await self.finish(self._recording.run)
             self.find_closing().set()
@@ -132,27 +150,6 @@ class Responder:
         return self._has_tasks() and (
             recording.length == self._held_size or not has_body(recording.status)
         )
-
-    async def _take_message(self, message: Message) -> None:
-        kind = message["type"]
-        if self._tracked.run and kind == "http.response.start":
-            self._recording = ResponseRecording(
-                self._tracked.run, message["status"], list(message.get("headers", ()))
-            )
-            self._has_ended = self._ends_before_tasks(self._recording)
-            content_type = find_field(self._recording.fields, b"content-type") or b""
-            if content_type.lower().startswith(b"text/event-stream"):
-                await self._begin_stream(self._recording)
-        elif self._recording and kind == "http.response.body":
-            await self._take_chunk(
-                self._recording,
-                bytes(message.get("body", b"")),
-                not message.get("more_body", False),
-            )
-        elif kind == "http.response.start":
-            await self._start_unrecorded(message)
-        elif not self._is_answered:
-            await self._send(message)
 
     async def _start_unrecorded(self, message: Message) -> None:
         status, fields = message["status"], list(message.get("headers", ()))

@@ -42,10 +42,9 @@ class _Call(NamedTuple):
         So their headers and cookies count like the defaults of middleware.
         """
         response = make_response(answer)
-        recorded = {name for name, _ in response.raw_headers}
-        response.raw_headers += [
-            field for field in self.response.raw_headers if field[0] not in recorded
-        ]
+        if defaults := self.response.raw_headers:
+            recorded = {name for name, _ in response.raw_headers}
+            response.raw_headers += [field for field in defaults if field[0] not in recorded]
         return response
 
     def take_result(self, result: object) -> object:

@@ -3,6 +3,7 @@
 The functions among their options are dependencies.
 """
 
+import functools
 import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -61,16 +62,21 @@ class FastapiGuard:
         *,
         holds_thread: bool = False,
     ) -> None:
-        async def call(function: Callable[..., Any]) -> object:
-            for name, dependency in self._dependencies.items():
-                if function is dependency:
-                    return values[name]
-            # All shared threads may be waiting for claims, as ours is.
-            return await call_anyhow(
-                function, request, CapacityLimiter(1) if holds_thread else None
-            )
-
         if tracked.enter(self.core, has_transaction(request)):
+            call = functools.partial(self._call_option, request, values, holds_thread)
             await tracked.claim(
                 self.core, request, call, waiters=self._waiters, holds_thread=holds_thread
             )
+
+    async def _call_option(
+        self,
+        request: HTTPConnection,
+        values: Mapping[str, object],
+        holds_thread: bool,
+        function: Callable[..., Any],
+    ) -> object:
+        for name, dependency in self._dependencies.items():
+            if function is dependency:
+                return values[name]
+        # All shared threads may be waiting for claims, as ours is.
+        return await call_anyhow(function, request, CapacityLimiter(1) if holds_thread else None)

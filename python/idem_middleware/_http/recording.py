@@ -1,5 +1,6 @@
 """Collects a handler's response for the driver, which judges it."""
 
+import struct
 import time
 from collections.abc import Awaitable
 from typing import Any, Final, get_args
@@ -9,13 +10,14 @@ from .._exchange import Exchange
 from .._options import HandlerResponse, Outcome
 from .._route import Route
 from .._warnings import warn_by_row
-from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, number, sized
+from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, sized
 from .answers import DECODED_MAX, Answer, decompress, has_body
 from .foreign import has_foreign_status
 
 ONLY_FOR_IDEM: Final = b"idempotency-outcome", b"idempotent-replayed"
 _NO_EARLIER_FIELDS: Final = encode_fields([])
 _PROGRESS_PER_TIMEOUT: Final = 100
+_pack_numbers: Final = struct.Struct("<3IQ").pack
 
 
 class HandlerRun:
@@ -131,18 +133,17 @@ class ResponseRecording:
         is_foreign = status >= 400 and (run.has_succeeded or has_foreign_status(run.error, status))
         outcome = self._choose_outcome(body)
         run.error = None  # Its traceback refers to us.
-        numbers = map(number, (status, has_ended, is_foreign, size & 0xFFFF_FFFF, size >> 32))
-        texts = map(sized, (outcome, self._phrase, body))
-        run.exchange.queue(
-            Command.RESPOND,
-            b"".join((*numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS)),
-        )
+        numbers = _pack_numbers(status, has_ended, is_foreign, size)
+        texts = sized(outcome), sized(self._phrase), sized(body)
+        message = b"".join((numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS))
+        run.exchange.queue(Command.RESPOND, message)
 
     def list_client_fields(self, added: Fields) -> Fields:
         """added has those of RELEASE."""
-        dropped = ONLY_FOR_IDEM + tuple(
-            name.lower() for name, _ in added if name.lower() != b"set-cookie"
-        )
+        dropped = list(ONLY_FOR_IDEM)
+        for name, _ in added:
+            if name.lower() != b"set-cookie":
+                dropped.append(name.lower())
         return [field for field in self.fields if field[0].lower() not in dropped] + added
 
     def finish_stream(self, reply: Reply) -> bytes:

@@ -105,21 +105,16 @@ class TrackedRequest(abc.ABC):
         route, fields = self.route, head.fields
         if guard.find_key:
             fields = [field for field in fields if field[0] != route.key_header]
-        identity = Identity(
-            line=b"%s %s" % (self.method.encode(), head.target),
-            key=NO_NAME if key is None else encode_name("the result of key()", key),
-            scope=encode_name(f"the result of {'user' if guard.is_verified else 'scope'}()", caller)
-            if guard.find_caller
-            else NO_NAME,
-            is_verified=guard.is_verified,
-            peer=head.peer if route.has_contract else b"",
-            fields=fields,
-        )
+        line = b"%s %s" % (self.method.encode(), head.target)
+        key_name = NO_NAME if key is None else encode_name("the result of key()", key)
+        source = "the result of user()" if guard.is_verified else "the result of scope()"
+        scope = encode_name(source, caller) if guard.find_caller else NO_NAME
+        peer = head.peer if route.has_contract else b""
+        identity = Identity(line, key_name, scope, guard.is_verified, peer, fields)
         if guard.find_former_caller:
             former_name = encode_name("the former caller", self.former_caller)
-            identity = identity._replace(
-                former_scope=former_name + (VERIFIED if guard.was_verified else ANY_TRUST)
-            )
+            former_trust = VERIFIED if guard.was_verified else ANY_TRUST
+            identity = identity._replace(former_scope=former_name + former_trust)
         is_packed = (
             route.has_contract
             and len(body) <= UNPACKED_MAX
