@@ -39,7 +39,7 @@ options:
   # defaults: "0.5"
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
-  # Hold requests while the API fails HEAD for this path, and let its Service move connections to new pods.
+  # Hold requests while the API fails GET for this path, and let its Service move connections to new pods.
   # probe: /health
   # upstream-idle: 50ms
   # upstream-age: 2s
