@@ -74,8 +74,7 @@ def describe_method(method: Member) -> str:
 
 
 def list_members(owner: str) -> str:
-    return bullets(f"**{code(member.name)}** ({code(member.type.replace('(): ', '() => '))})" + (f": {member.text}" if member.text else "")
-                   for member in read_members(owner))
+    return bullets(f"**{code(member.name)}**: {member.text}" for member in read_members(owner))
 
 
 def blocks() -> dict[str, str]:
@@ -90,8 +89,6 @@ def blocks() -> dict[str, str]:
     methods = {method.name: method for method in read_members("Idem") if method.text}  # The last overload is the plain one.
     return {
         "Job": paragraphs(list_members("Job"), f"A job can also set these options of routes: {shared}.", inherited),
-        "createIdem": read_comment("createIdem"),
         "Idem": bullets(describe_method(method) for method in methods.values()),
-        "types": bullets(f"**{code(name)}**: {read_comment(name)}" for name in ("Time", "Size", "Scope", "ScopeParts", "Caller")),
-        **{name: list_members(name) for name in ("StoreOptions", "Result", "Response", "Run", "RequestEvent", "IdemError")},
+        "IdemError": list_members("IdemError"),
     }
