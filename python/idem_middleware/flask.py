@@ -34,6 +34,7 @@ from ._http.blocking import (
     encode,
     list_request_fields,
 )
+from ._http.flask_callers import need_response
 from ._http.flask_transaction import Transaction, applies_schema, is_response
 from ._http.guard import Guard, note_bare_view, refuse_bare_views, refuse_inner_login
 from ._http.recording import HandlerRun, ResponseRecording
@@ -159,15 +160,13 @@ def idempotent(
                 return _make_placeholder(tracked.answer)
             with tracked.watch() as note:
                 if has_transaction and not is_covered:
-                    return note(
-                        _run_transaction(
-                            call_view,
-                            transaction,
-                            tracked,
-                            guard.find_route(tracked.store, has_transaction),
-                        )
-                    )
-                return note(call_view())
+                    route = guard.find_route(tracked.store, has_transaction)
+                    return note(_run_transaction(call_view, transaction, tracked, route))
+                result = call_view()
+                if tracked.run and need_response(_list_callers(), result):
+                    warn(tracked.route, "wrong-form", _EXPECTS_RESPONSE)
+                    result = make_response(result)
+                return note(result)
 
         guarded._idem_check = functools.partial(guard.find_route, has_transaction=has_transaction)  # type: ignore[attr-defined]
         return cast("View", guarded)

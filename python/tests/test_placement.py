@@ -1,5 +1,7 @@
 """The guards of Django and Flask among other guards, decorators and permission checks."""
 
+import concurrent.futures
+import contextvars
 import functools
 import http
 import types
@@ -143,6 +145,98 @@ def test_a_decorator_that_answers_any_error_with_400_denies_no_replay(open_shop,
     shop.work = dict
     decorate_route(shop, wrap_in_envelope)
     assert [shop.post(), shop.post()] == ["200", "200 replayed"]
+
+
+def add_header(view):
+    response = view()
+    response.headers["X-Shop"] = "1"
+    return response
+
+
+def set_status(view):
+    response: flask.Response = flask.current_app.ensure_sync(view)()
+    if flask.request.method == "POST":
+        response.status_code = 202
+    return response
+
+
+def convert(view):
+    return flask.make_response(view())
+
+
+def hide_secret(result):
+    return {"name": result["name"]} if isinstance(result, dict) else result
+
+
+def filter_by_helper(view):
+    result = hide_secret(view())
+    if "debug" in flask.request.args:
+        result.headers["X-Shop"] = "1"
+    return result
+
+
+def filter_unless_response(view):
+    result = view()
+    try:
+        result.headers["X-Shop"] = "1"
+    except AttributeError:
+        result.pop("secret")
+    return result
+
+
+def add_header_to_debug(view):
+    response = view()
+    if "debug" in flask.request.args:
+        response.headers["X-Shop"] = "1"
+    return response
+
+
+def call_in_thread(view):
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return pool.submit(contextvars.copy_context().run, view).result()
+
+
+def wrap_route(shop, *wrappers):
+    """The innermost comes first."""
+    (endpoint,) = shop.app.view_functions.keys() - {"static"}
+    for wrapper in wrappers:
+        shop.app.view_functions[endpoint] = functools.partial(wrapper, shop.app.view_functions[endpoint])
+
+
+@only("flask")
+@pytest.mark.parametrize("result", [{}, [], "done", b"done", ({}, 201), (flask.Response(), 201)])
+@pytest.mark.parametrize("wrappers", [(add_header, set_status), (set_status, convert, add_header)])
+def test_decorators_that_need_a_response_get_one_and_run_once(open_shop, result, wrappers):
+    def commit(view):
+        events.append("begin")
+        result = view()
+        events.append("commit")
+        return result
+
+    shop, events = open_shop(), []
+    shop.work = lambda: events.append("work") or result
+    wrap_route(shop, commit, *wrappers)
+    assert (shop.post(), events) == ("202", ["begin", "work", "commit"])
+    assert (shop.post(), list_codes()) == ("202 replayed", ["wrong-form"])
+
+
+@only("flask")
+@pytest.mark.parametrize(
+    "wrappers",
+    [
+        (filter_by_helper,),
+        (filter_unless_response,),
+        (add_header_to_debug, filter_by_helper),
+        (filter_by_helper, convert, add_header),
+        (add_header_to_debug, call_in_thread, filter_by_helper),
+        (add_header_to_debug, eval("lambda view: hide_secret(view())")),  # It has no source.
+    ],
+)
+def test_a_filter_gets_the_data_even_if_a_decorator_might_need_a_response(open_shop, wrappers):
+    shop = open_shop()
+    shop.work = lambda: {"name": "Ada", "secret": "1"}
+    wrap_route(shop, *wrappers)
+    assert (shop.request().body, list_codes()) == (b'{"name":"Ada"}\n', [])
 
 
 @only("flask")

@@ -36,10 +36,14 @@ def read_module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", ""))
 
 
+def is_known(frame: FrameType) -> bool:
+    return read_module(frame).partition(".")[0] in _KNOWN_PACKAGES
+
+
 def warn_of_wrappers(route: Route, view: object, callers: Iterable[FrameType]) -> None:
     """Takes the view's name, and the frames between the guard and the framework."""
     for frame in callers:
-        if read_module(frame).partition(".")[0] not in _KNOWN_PACKAGES:
+        if not is_known(frame):
             message = (
                 f"A transaction has recorded the data of {view} before {frame.f_code.co_name}() "
                 f"in line {frame.f_code.co_firstlineno} of {read_module(frame)} could change it. "
