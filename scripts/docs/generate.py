@@ -20,7 +20,7 @@ import page_node
 import page_options
 import page_settings
 import page_warnings
-from source_text import ROOT, Mismatch
+from source_text import ROOT, Mismatch, find, read
 from tables import Setting, read_tables
 
 # Each matches a block's name, its content, and what ends it.
@@ -41,6 +41,10 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     results = {"results": "\n".join(f'    "{row["name"]}",' for row in tables["results"])}
     yield "python/idem_middleware/_wire.py", messages.blocks(messages.OF_DRIVER, messages.IN_PYTHON) | results
     yield "python/idem_middleware/_engine/messages.py", messages.blocks(messages.OF_ENGINE, messages.IN_PYTHON)
+    # The library has more codes, which only a gateway gives.
+    codes = re.findall(r'"([a-z-]+)"', find(r"^export type ProblemCode =[^;]+", read("node/index.d.ts"))[0])
+    yield "node/lib/answers.js", {"codes": "\n".join(f'  "{code}",' for code in codes)}
+    yield "python/idem_middleware/_own_answers.py", {"codes": "\n".join(f'    "{code}",' for code in codes)}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
     yield "docs/admin-api.md", page_admin.blocks()
     yield "docs/admin.md", page_codes.causes(tables["causes"])
