@@ -1,5 +1,7 @@
 """Refuses or reports misplaced guards of FastAPI when the application starts."""
 
+import inspect
+import sys
 import weakref
 from collections.abc import Iterator
 from typing import Any
@@ -25,9 +27,30 @@ _NOT_INHERITED = (
     "FastAPI does not pass a route class on to included routers. "
     "Give each router route_class=idempotent(...).routes()."
 )
+_UNREADABLE = (
+    "This version of FastAPI hides its routes or their dependencies. So a misplaced guard can go "
+    "unnoticed, OpenAPI can lack the key, and too many duplicates can wait. Upgrade Idem."
+)
+
+
+def _can_read_routes(fastapi: Any) -> bool:
+    """Tries the internals on a sample, since a missing name could also mean an older FastAPI."""
+    outer, inner = fastapi.APIRouter(), fastapi.APIRouter()
+    inner.post("/")(lambda: None)
+    outer.include_router(inner)
+    route = next(filter(is_of_fastapi, list_routes(outer)), None)
+    original = next(_list_routes_below_class(outer, has_class=True), None)
+    has_scopes = "scope" in inspect.signature(fastapi.Depends).parameters
+    return (
+        route is not None
+        and getattr(route, "original_route", route) is original
+        and (hasattr(route.dependant, "scope") or not has_scopes)
+    )
 
 
 def check_placement(app: Any, settings: Route) -> None:
+    if (fastapi := sys.modules.get("fastapi")) and not _can_read_routes(fastapi):
+        warn(settings, "wrong-form", _UNREADABLE)
     expected = set(map(id, _list_routes_below_class(getattr(app, "router", app), has_class=False)))
     for route in list_routes(app):
         if is_of_fastapi(route):

@@ -1,6 +1,8 @@
 """The transaction of a view of Flask, which ends when the view's result has become a response."""
 
-from types import FrameType
+import functools
+import sys
+from types import CodeType, FrameType
 from typing import Any
 
 from flask import Response, make_response, request
@@ -23,16 +25,23 @@ def applies_schema(caller: FrameType) -> bool:
 
     Others expect a commit, since they may commit or enqueue work of their own.
     """
-    module = read_module(caller)
-    if module == "apiflask.scaffold":
-        return caller.f_code.co_name == "_response"
-    if module == "flask_restful":
-        return type(caller.f_locals.get("self")).__name__.startswith("marshal_with")
-    return module in (
-        "flask_smorest.response",
-        "flask_smorest.pagination",
-        "flask_restx.marshalling",
-    )
+    return caller.f_code in _list_schema_wrappers(read_module(caller).partition(".")[0])
+
+
+@functools.cache
+def _list_schema_wrappers(package: str) -> list[CodeType]:
+    """Tries a library's public decorators, to learn which code they put around a view."""
+    library: Any = sys.modules.get(package)
+    if package == "apiflask":
+        decorators = [library.APIBlueprint("idem", __name__).output({})]
+    elif package == "flask_smorest":
+        blueprint = library.Blueprint("idem", __name__)
+        decorators = [blueprint.response(200), blueprint.paginate()]
+    elif package in ("flask_restful", "flask_restx"):
+        decorators = [library.marshal_with({}), library.marshal_with_field(None)]
+    else:
+        return []
+    return [decorate(lambda: None).__code__ for decorate in decorators]
 
 
 class Transaction:

@@ -1,6 +1,8 @@
 """The options of a guarded route."""
 
 import contextlib
+import inspect
+import sys
 import weakref
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, ClassVar, TypeAlias
@@ -11,11 +13,12 @@ from .._store import RECOMMENDED, Store
 
 Option: TypeAlias = Callable[..., Any] | None
 
-_LOGIN_MODULES = (
-    "django.contrib.auth.decorators",
-    "flask_login.utils",
-    "flask_jwt_extended.view_decorators",
-    "starlette.authentication",
+# Each public name stands for all decorators of the module that defines it.
+_LOGINS = (
+    ("django.contrib.auth.decorators", "user_passes_test"),
+    ("flask_login", "login_required"),
+    ("flask_jwt_extended", "jwt_required"),
+    ("starlette.authentication", "requires"),
 )
 NO_CALLER = (
     "idem: give idempotent() the option user, which returns the id that your login has checked. "
@@ -116,8 +119,10 @@ class Guard:
 
 def refuse_inner_login(view: object) -> None:
     """A replay would skip a check that lies within the guard."""
+    logins = (getattr(sys.modules.get(module), name, None) for module, name in _LOGINS)
+    modules = [login.__module__ for login in logins if inspect.isfunction(login)]
     while hasattr(view, "__wrapped__"):
-        if getattr(view, "__globals__", {}).get("__name__") in _LOGIN_MODULES:
+        if getattr(view, "__globals__", {}).get("__name__") in modules:
             raise TypeError(
                 "idem: put @idempotent() below the decorators that "
                 "check the login or a permission, or a replay skips them"

@@ -4,6 +4,7 @@ The library is never imported here.
 """
 
 import contextlib
+import functools
 import inspect
 import itertools
 import sys
@@ -14,6 +15,7 @@ from typing import Any
 from django.http.response import HttpResponseBase
 
 from .._route import Route
+from .._warnings import log
 from .wrappers import warn_of_wrappers
 
 
@@ -21,8 +23,24 @@ def is_operation(value: object) -> bool:
     return issubclass(type(value), getattr(sys.modules.get("ninja.operation"), "Operation", ()))
 
 
+def _is_registered(view: object) -> bool:
+    return any(map(is_operation, getattr(view, "__dict__", {}).values()))
+
+
+@functools.cache
+def _check_version(router_class: Any) -> None:
+    if not _is_registered(router_class().post("/")(lambda request: None)):
+        log(
+            "wrong-form",
+            "This version of django-ninja hides its operations, "
+            "so a guard above @api.post() would go unnoticed. Upgrade Idem.",
+        )
+
+
 def refuse_registered(view: object) -> None:
-    if any(map(is_operation, getattr(view, "__dict__", {}).values())):
+    if router_class := getattr(sys.modules.get("ninja"), "Router", None):
+        _check_version(router_class)
+    if _is_registered(view):
         raise TypeError(
             "idem: django-ninja calls this function without its guard: "
             "put @idempotent() below @api.post() or the like"
