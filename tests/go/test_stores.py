@@ -1,10 +1,12 @@
 """Redis and PostgreSQL through Go's sockets, its TLS and pgx."""
 
+import contextlib
 import functools
 import json
 import os
 import pathlib
 import subprocess
+import threading
 
 import pytest
 
@@ -16,6 +18,7 @@ from harness.outcomes import describe
 from harness.ports import free_port
 from harness.postgres import postgres
 from harness.wait import wait_until
+from harness.wire import Wire
 
 pytestmark = pytest.mark.extra
 check = functools.partial(check_uris, GoWorker)
@@ -147,10 +150,29 @@ def test_a_silent_server_is_given_up_after_connect_timeout_or_with_the_context(k
         assert worker.ask("ready") == WORKS
 
 
-def has_unread_bytes(port, least):
-    """Whether a socket on that port has received at least so many bytes."""
+def has_unread_bytes(port):
+    """Whether a socket on that port has received more than the start of a record."""
     rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
-    return any(int(row[1].partition(":")[2], 16) == port and int(row[4].partition(":")[2], 16) >= least for row in rows)
+    return any(int(row[1].partition(":")[2], 16) == port and int(row[4].partition(":")[2], 16) > 30_000 for row in rows)
+
+
+class CloggingWire(Wire):
+    """Stops reading within the first large record. A frozen server could instead stop at a periodic statement before it."""
+
+    def __init__(self, port):
+        self.has_clogged, self.may_go_on = threading.Event(), threading.Event()
+        super().__init__(port)
+
+    def _hear(self, source, late):
+        heard = 0
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                late.put((0, data))
+                heard += len(data)
+                if heard > 200_000:
+                    self.has_clogged.set()
+                    self.may_go_on.wait()
+        late.put((0, b""))
 
 
 @kinds
@@ -158,14 +180,13 @@ def test_a_large_record_passes_a_full_socket_with_and_without_tls(kind):
     with Hosted(kind) as hosted, GoWorker() as worker:
         plain = hosted.url("sslmode=disable") if kind == "postgres" else hosted.url("prefix=a").replace("rediss:", "redis:")
         for order, uri, port in [("tls", hosted.uri(), hosted.wire.to), ("plain", plain, hosted.server.port)]:
-            uri = uri.replace(f":{hosted.wire.port}/", f":{port}/")  # The wire would take all bytes.
+            wire = hosted.ends.enter_context(contextlib.closing(CloggingWire(port)))
+            uri = uri.replace(f":{hosted.wire.port}/", f":{wire.port}/")
             assert worker.ask("open_store", uri + "&timeout=20s") == WORKS
             assert worker.ask("ship_large", order, 6 << 20) == "working"  # Linux buffers up to 4 MB for a sender.
-            hosted.server.freeze()
             worker.send("go on")
-            # PostgreSQL takes one statement at a time. If a periodic one has met the freeze, the record waits behind it.
-            wait_until(lambda port=port: has_unread_bytes(port, 1 if kind == "postgres" else 30_000), 60, "a full socket")
-            hosted.server.thaw()
+            wait_until(lambda wire=wire: wire.has_clogged.is_set() and has_unread_bytes(wire.port), 60, "a full socket")
+            wire.may_go_on.set()
             assert worker.read() is True
             assert not [text for text in worker.ask("list_warnings") if "appendonly" not in text]  # A second try would hide a fault.
 
