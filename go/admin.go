@@ -28,18 +28,22 @@ const (
 // The handler can be mounted below any path.
 var adminPath = regexp.MustCompile(`(?:^|/)(keys(?:/lookup|/[[:xdigit:]]+)?)$`)
 
-// Admin returns a handler with the admin API, which lists keys and resolves their doubts. docs/admin-api.md describes it.
+// Admin returns a handler with the admin API, which lists keys and resolves their doubts.
+// docs/admin-api.md describes it.
 //
 //	private.Handle("/idem/", i.Admin(os.Getenv("IDEM_ADMIN_TOKEN")))
 //
-// Each request needs "Authorization: Bearer TOKEN". That token can read every caller's responses, and have any request executed
-// again, so serve the handler on a private address. Admin panics unless the token is one word of at least 16 ASCII characters.
+// Each request needs "Authorization: Bearer TOKEN". That token can read every caller's responses,
+// and have any request executed again, so serve the handler on a private address. Admin panics
+// unless the token is one word of at least 16 ASCII characters.
 func (i *Idem) Admin(token string) http.Handler {
 	token = strings.TrimSpace(token) // A token from a file ends with a line break.
 	isInvisible := func(c rune) bool { return c <= ' ' || c > '~' }
-	if len(token) < adminTokenMin || len(token) > adminTokenMax || strings.ContainsFunc(token, isInvisible) ||
+	hasWrongSize := len(token) < adminTokenMin || len(token) > adminTokenMax
+	if hasWrongSize || strings.ContainsFunc(token, isInvisible) ||
 		strings.ContainsAny(token[:1], `"'`) {
-		panic(fmt.Sprintf(`idem: the token of Admin must be one word of %d to %d ASCII characters, without quotes or "Bearer". `+
+		panic(fmt.Sprintf(`idem: the token of Admin must be one word of %d to %d ASCII `+
+			`characters, without quotes or "Bearer". `+
 			"Make one with: openssl rand -hex 32", adminTokenMin, adminTokenMax))
 	}
 	return &admin{store: i.store, route: i.requests, tokenHash: sha256.Sum256([]byte(token))}
@@ -84,7 +88,8 @@ func (a *admin) serve(w http.ResponseWriter, r *http.Request) *adminProblem {
 	}
 	channel := a.store.enter(r.Context())
 	if channel == nil {
-		return &adminProblem{http.StatusServiceUnavailable, codeUnavailable, "Idem is closed. Nothing was changed."}
+		const detail = "Idem is closed. Nothing was changed."
+		return &adminProblem{http.StatusServiceUnavailable, codeUnavailable, detail}
 	}
 	defer a.store.leave()
 
@@ -92,7 +97,8 @@ func (a *admin) serve(w http.ResponseWriter, r *http.Request) *adminProblem {
 	reply := channel.Administer(a.route.Route, request)
 	if reply.Kind != wire.ReplyReplace {
 		a.audit(r, request.Path, http.StatusGatewayTimeout)
-		return &adminProblem{http.StatusGatewayTimeout, "unconfirmed", "Idem has stopped. A change may have taken effect."}
+		const detail = "Idem has stopped. A change may have taken effect."
+		return &adminProblem{http.StatusGatewayTimeout, "unconfirmed", detail}
 	}
 	a.audit(r, request.Path, reply.Status)
 	a.send(w, request.Path, reply)
@@ -105,10 +111,12 @@ func (a *admin) hasToken(r *http.Request) bool {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return false
 	}
-	if hash := sha256.Sum256([]byte(strings.TrimSpace(token))); hmac.Equal(hash[:], a.tokenHash[:]) {
+	hash := sha256.Sum256([]byte(strings.TrimSpace(token)))
+	if hmac.Equal(hash[:], a.tokenHash[:]) {
 		return true
 	}
-	if message := "a request to the admin API has a wrong token"; !a.store.warnings.isRepeat(message) {
+	message := "a request to the admin API has a wrong token"
+	if !a.store.warnings.isRepeat(message) {
 		a.route.logger.write(message)
 	}
 	return false
@@ -117,14 +125,16 @@ func (a *admin) hasToken(r *http.Request) bool {
 func (a *admin) read(r *http.Request) (*driver.AdminRequest, *adminProblem) {
 	path := adminPath.FindStringSubmatch(r.URL.Path)
 	if path == nil {
-		return nil, &adminProblem{http.StatusNotFound, "not-found", "The routes are keys, keys/lookup and keys/ID."}
+		const detail = "The routes are keys, keys/lookup and keys/ID."
+		return nil, &adminProblem{http.StatusNotFound, "not-found", detail}
 	}
 	query, ok := a.openCursor(r.URL.RawQuery)
 	if !ok {
 		return nil, invalidForAdmin(`The cursor must be the member "next" of a page. Start again without one.`)
 	}
 	if len(readRemark(r, "Who")) > adminWhoMax || len(readRemark(r, "Why")) > adminWhyMax {
-		return nil, invalidForAdmin(fmt.Sprintf("Idempotency-Who takes %d bytes, and Idempotency-Why %d.", adminWhoMax, adminWhyMax))
+		const limits = "Idempotency-Who takes %d bytes, and Idempotency-Why %d."
+		return nil, invalidForAdmin(fmt.Sprintf(limits, adminWhoMax, adminWhyMax))
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax+1))
 	if len(body) > adminBodyMax {
@@ -132,7 +142,13 @@ func (a *admin) read(r *http.Request) (*driver.AdminRequest, *adminProblem) {
 	} else if err != nil {
 		return nil, invalidForAdmin("The body cannot be read.")
 	}
-	return &driver.AdminRequest{Method: r.Method, Path: path[1], Query: query, IfMatch: r.Header.Get("If-Match"), Body: body}, nil
+	return &driver.AdminRequest{
+		Method:  r.Method,
+		Path:    path[1],
+		Query:   query,
+		IfMatch: r.Header.Get("If-Match"),
+		Body:    body,
+	}, nil
 }
 
 func readRemark(r *http.Request, name string) string {
@@ -145,7 +161,10 @@ func readRemark(r *http.Request, name string) string {
 
 // audit logs a change, even one that the store has not confirmed.
 func (a *admin) audit(r *http.Request, path string, status int) {
-	deed := map[string]string{http.MethodPut: "given a response", http.MethodDelete: "released"}[r.Method]
+	deed := map[string]string{
+		http.MethodPut:    "given a response",
+		http.MethodDelete: "released",
+	}[r.Method]
 	switch {
 	case deed != "" && status < http.StatusMultipleChoices:
 		deed = "was " + deed
@@ -155,7 +174,8 @@ func (a *admin) audit(r *http.Request, path string, status int) {
 		return
 	}
 	a.route.logger.slog().WarnContext(r.Context(), "idem: a key "+deed+" through the admin API",
-		"id", strings.TrimPrefix(path, "keys/"), "peer", r.RemoteAddr, "who", readRemark(r, "Who"), "why", readRemark(r, "Why"))
+		"id", strings.TrimPrefix(path, "keys/"), "peer", r.RemoteAddr,
+		"who", readRemark(r, "Who"), "why", readRemark(r, "Why"))
 }
 
 func (a *admin) send(w http.ResponseWriter, path string, reply *driver.Reply) {

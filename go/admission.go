@@ -10,8 +10,9 @@ import (
 
 const connectionPatience = 5 * time.Second
 
-// An admission keeps one connection of a pool free of Idem's transactions. If they had all connections, work that also uses the
-// pool itself would wait for ever, and the whole application with it.
+// An admission keeps one connection of a pool free of Idem's transactions. If they had all
+// connections, work that also uses the pool itself would wait for ever, and the whole application
+// with it.
 type admission struct {
 	seats chan struct{}
 	users int
@@ -22,12 +23,14 @@ var (
 	admissions   = map[any]*admission{} // by their pools, while those are in use
 )
 
-// findPoolSize returns 0 for no known limit. Importing pgxpool would give every user of Idem its dependencies.
+// findPoolSize returns 0 for no known limit. Importing pgxpool would give every user of Idem its
+// dependencies.
 func findPoolSize(db any) int {
 	if opened, ok := db.(interface{ Stats() sql.DBStats }); ok {
 		return opened.Stats().MaxOpenConnections
 	}
-	if stat := reflect.ValueOf(db).MethodByName("Stat"); stat.IsValid() && stat.Type().NumIn() == 0 && stat.Type().NumOut() == 1 {
+	stat := reflect.ValueOf(db).MethodByName("Stat")
+	if stat.IsValid() && stat.Type().NumIn() == 0 && stat.Type().NumOut() == 1 {
 		if counts, ok := stat.Call(nil)[0].Interface().(interface{ MaxConns() int32 }); ok {
 			return int(counts.MaxConns())
 		}
@@ -66,7 +69,8 @@ func admit(ctx context.Context, db any) (leave func(), err error) {
 }
 
 func (r *route) reportWaitForConnection() {
-	r.logger.Warn("store", "A transaction has waited five seconds for a connection of your pool. If work within GuardTx or OnceTx "+
-		"also uses the pool, it can wait for ever: give it the transaction, and put GuardTx after middleware that uses the "+
-		"database. Otherwise enlarge the pool.", nil)
+	r.logger.Warn("store", "A transaction has waited five seconds for a connection of your pool. "+
+		"If work within GuardTx or OnceTx also uses the pool, it can wait for ever: "+
+		"give it the transaction, and put GuardTx after middleware that uses the database. "+
+		"Otherwise enlarge the pool.", nil)
 }

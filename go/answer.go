@@ -16,11 +16,13 @@ import (
 
 const decodedMax = 32 << 20 // as IDEM_HTTP_DECODED_MAX
 
-// answer sends a replay or one of Idem's own responses. It keeps the headers of outer middleware, such as those of CORS.
+// answer sends a replay or one of Idem's own responses. It keeps the headers of outer middleware,
+// such as those of CORS.
 func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 	reply = r.changeAnswer(reply)
 	header, body := w.Header(), reply.Body
-	isEncodedLater := header[contentEncoding] != nil // by outer middleware, which changes the length
+	// Outer middleware that encodes the body changes its length.
+	isEncodedLater := header[contentEncoding] != nil
 	mergeFields(header, reply.Fields)
 	if reply.Coding != "" {
 		if decoded := decompress(body, decodedMax); decoded != nil {
@@ -31,7 +33,8 @@ func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 		}
 	}
 	if _, isSet := header["Content-Type"]; !isSet {
-		header["Content-Type"] = nil // The first response had none, so the server must not guess one.
+		// The first response had none, so the server must not guess one.
+		header["Content-Type"] = nil
 	}
 	delete(header, "Content-Length")
 	for _, trailer := range reply.Trailers {
@@ -45,14 +48,17 @@ func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 	_, _ = w.Write(body) // If the answer is lost, the client retries.
 }
 
-// mergeFields lets the fields replace the header's lines of the same name. A cookie replaces only the same cookie.
+// mergeFields lets the fields replace the header's lines of the same name. A cookie replaces only
+// the same cookie.
 func mergeFields(header http.Header, fields []wire.Field) {
 	for _, field := range fields {
 		if name := http.CanonicalHeaderKey(field.Name); name != "Set-Cookie" {
 			delete(header, name)
 		} else if header[name] != nil {
 			cookie, _, _ := strings.Cut(field.Value, "=")
-			header[name] = slices.DeleteFunc(slices.Clone(header[name]), func(line string) bool { return strings.HasPrefix(line, cookie+"=") })
+			header[name] = slices.DeleteFunc(slices.Clone(header[name]), func(line string) bool {
+				return strings.HasPrefix(line, cookie+"=")
+			})
 		}
 	}
 	for _, field := range fields {

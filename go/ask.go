@@ -8,14 +8,17 @@ import (
 	"idem.invalid/middleware/idem/internal/driver"
 )
 
-// An Attempt is the execution that has left a key in doubt, for the functions of [Ask] and [AskJob].
+// An Attempt is the execution that has left a key in doubt, for the functions of [Ask] and
+// [AskJob].
 type Attempt struct {
 	ID     string // The key's id, as in Idem's log.
 	Number int    // The first execution has the number 1.
 }
 
 // askAboutRequest answers the driver's question, and returns its next reply.
-func (g *guard) askAboutRequest(r *http.Request, body []byte, exchange *driver.Exchange, question *driver.Reply) *driver.Reply {
+func (g *guard) askAboutRequest(
+	r *http.Request, body []byte, exchange *driver.Exchange, question *driver.Reply,
+) *driver.Reply {
 	answer := &driver.Response{}
 	mayRetry := g.callAsk(r.Context(), question, func(ctx context.Context, attempt Attempt) error {
 		copied := copyWithBody(ctx, r, body)
@@ -54,7 +57,9 @@ func (r *route) describeFound(found Response) *driver.Response {
 }
 
 // askAboutJob answers the driver's question, and returns its next reply.
-func (r *route) askAboutJob(ctx context.Context, job Job, exchange *driver.Exchange, question *driver.Reply) *driver.Reply {
+func (r *route) askAboutJob(
+	ctx context.Context, job Job, exchange *driver.Exchange, question *driver.Reply,
+) *driver.Reply {
 	var answer driver.Result
 	mayRetry := r.callAsk(ctx, question, func(ctx context.Context, attempt Attempt) error {
 		found, err := r.askJob(ctx, job, attempt)
@@ -69,14 +74,18 @@ func (r *route) askAboutJob(ctx context.Context, job Job, exchange *driver.Excha
 	switch {
 	case mayRetry:
 		return exchange.Retry()
-	case answer.Value == nil || (!answer.IsBytes && string(answer.Value) == "null"): // A nil pointer proves nothing either.
+	case answer.Value == nil || (!answer.IsBytes && string(answer.Value) == "null"):
+		// A nil pointer proves nothing either.
 		return exchange.Respond(&driver.Response{})
 	}
 	return exchange.Finish(&answer)
 }
 
-// callAsk reports whether the function has shown that the attempt was not executed. It logs any other error.
-func (r *route) callAsk(ctx context.Context, question *driver.Reply, ask func(context.Context, Attempt) error) (mayRetry bool) {
+// callAsk reports whether the function has shown that the attempt was not executed. It logs any
+// other error.
+func (r *route) callAsk(
+	ctx context.Context, question *driver.Reply, ask func(context.Context, Attempt) error,
+) (mayRetry bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	err := callSafely(func() error {

@@ -40,7 +40,8 @@ func (r *route) chooseOutcome(response Response) (outcome string) {
 		return ""
 	}
 	err := callSafely(func() error {
-		switch outcome = r.outcome(Response{response.Status, response.Header.Clone(), bytes.Clone(response.Body)}); outcome {
+		copied := Response{response.Status, response.Header.Clone(), bytes.Clone(response.Body)}
+		switch outcome = r.outcome(copied); outcome {
 		case "", "executed", "refused", "not-executed", "unknown":
 			return nil
 		}
@@ -53,7 +54,8 @@ func (r *route) chooseOutcome(response Response) (outcome string) {
 	return outcome
 }
 
-// changeAnswer applies the option Answers to one of Idem's own errors. It returns any other reply as it is.
+// changeAnswer applies the option Answers to one of Idem's own errors. It returns any other reply
+// as it is.
 func (r *route) changeAnswer(reply *driver.Reply) *driver.Reply {
 	if len(r.answers) == 0 || reply.Code == "" {
 		return reply
@@ -81,5 +83,6 @@ func (r *route) changeAnswer(reply *driver.Reply) *driver.Reply {
 		r.logger.warnByRow("ANSWER_FAILED", reply.Code, err)
 		return reply
 	}
-	return &driver.Reply{Status: answer.Status, Fields: listResponseFields(answer.Header), Body: answer.Body}
+	fields := listResponseFields(answer.Header)
+	return &driver.Reply{Status: answer.Status, Fields: fields, Body: answer.Body}
 }

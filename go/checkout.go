@@ -1,6 +1,7 @@
 package idem
 
-// Only a clone of Idem has this file. "go generate" adds the engine, and what else the module lacks to compile.
+// Only a clone of Idem has this file. "go generate" adds the engine, and what else the module lacks
+// to compile.
 
 //go:generate python3 -B pack.py --in-place
 
@@ -14,14 +15,16 @@ import (
 	"strings"
 )
 
-// An old engine only gets a warning, because a program must still start after a "git pull" in the clone that it was built from.
+// An old engine only gets a warning, because a program must still start after a "git pull" in the
+// clone that it was built from.
 func init() {
 	if err := checkEngine(); err != nil {
 		slog.Warn(err.Error())
 	}
 }
 
-// checkEngine compares the engine with the sources in the clone. A vendored or deployed copy has no clone, and passes.
+// checkEngine compares the engine with the sources in the clone. A vendored or deployed copy has no
+// clone, and passes.
 func checkEngine() error {
 	_, file, _, _ := runtime.Caller(0)
 	module := filepath.Dir(file)

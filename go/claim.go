@@ -10,8 +10,8 @@ import (
 
 // A claim lets the transaction of a handler or a job write its record.
 //
-// The driver applies the same rules on a memory: store, so that tests answer as production does. No transaction can write to that
-// store, so the claim tells the driver what has been committed.
+// The driver applies the same rules on a memory: store, so that tests answer as production does. No
+// transaction can write to that store, so the claim tells the driver what has been committed.
 type claim struct {
 	secret string // is empty for work that runs unguarded
 	rules  string // the responses to roll back
@@ -51,8 +51,8 @@ func (w *work) takeClaim(verdict *driver.Reply, header http.Header) {
 	}
 }
 
-// judgeTransaction completes a response for the driver, and warns of a handler that can run twice. status is what the handler
-// has written, which differs from the response's after a panic.
+// judgeTransaction completes a response for the driver, and warns of a handler that can run twice.
+// status is what the handler has written, which differs from the response's after a panic.
 func (w *work) judgeTransaction(status int, response *driver.Response) {
 	switch {
 	case !w.route.hasTransaction:
@@ -60,11 +60,14 @@ func (w *work) judgeTransaction(status int, response *driver.Response) {
 		response.Outcome = "executed"
 	case w.usesHelper.Load():
 	case response.Status >= http.StatusInternalServerError:
-		w.route.logger.Warn("not-finished", "A handler with the option Transaction has failed outside of ExactlyOnce. Its retry "+
-			"runs, and repeats whatever it has committed by itself. Use GuardTx instead of the option.", nil)
+		w.route.logger.Warn("not-finished", "A handler with the option Transaction has failed "+
+			"outside of ExactlyOnce. Its retry runs, "+
+			"and repeats whatever it has committed by itself. "+
+			"Use GuardTx instead of the option.", nil)
 	case w.route.isOrdinary && (status < http.StatusMultipleChoices || status == http.StatusSeeOther):
 		// With PostgreSQL, the driver notices the missing record.
-		w.route.logger.Warn("not-finished", "A handler with the option Transaction has succeeded without ExactlyOnce or Finish, "+
-			"so its work can run twice. Use GuardTx instead of the option.", nil)
+		w.route.logger.Warn("not-finished", "A handler with the option Transaction has succeeded "+
+			"without ExactlyOnce or Finish, so its work can run twice. "+
+			"Use GuardTx instead of the option.", nil)
 	}
 }

@@ -30,7 +30,8 @@ const (
 	anAnswer
 )
 
-// sendHead sends the handler's head, with the fields that the driver adds. It returns how many cookies those set.
+// sendHead sends the handler's head, with the fields that the driver adds. It returns how many
+// cookies those set.
 func (c *client) sendHead(status int, head http.Header, added []wire.Field) (cookies int) {
 	header := c.Header()
 	clear(header)
@@ -64,11 +65,12 @@ func (c *client) try(write func() error) (hasJustLeft bool) {
 	return c.hasLeft
 }
 
-// findTrailers takes the handler's header when its head was complete, and at its end. A trailer's name
-// keeps its [http.TrailerPrefix].
+// findTrailers takes the handler's header when its head was complete, and at its end. A trailer's
+// name keeps its [http.TrailerPrefix].
 func findTrailers(head, header http.Header) (trailers http.Header) {
 	add := func(name string) {
-		if len(header[name]) == 0 { // With only such trailers, Go's HTTP/2 server would never end the response.
+		// With only such trailers, Go's HTTP/2 server would never end the response.
+		if len(header[name]) == 0 {
 			return
 		}
 		if trailers == nil {
@@ -102,13 +104,16 @@ func (c *client) addFields(fields http.Header) {
 	header := c.Header()
 	for name, values := range fields {
 		plain := strings.TrimPrefix(name, http.TrailerPrefix)
-		if !strings.EqualFold(plain, outcomeHeader) && !strings.EqualFold(plain, "Idempotent-Replayed") {
+		isIdems := strings.EqualFold(plain, outcomeHeader) ||
+			strings.EqualFold(plain, "Idempotent-Replayed")
+		if !isIdems {
 			header[name] = values
 		}
 	}
 }
 
-// dismiss answers while the handler still runs. The connection is busy until then, so the client must not use it again.
+// dismiss answers while the handler still runs. The connection is busy until then, so the client
+// must not use it again.
 func (c *client) dismiss(r *route, reply *driver.Reply, isHTTP1 bool) {
 	c.got = anAnswer
 	if isHTTP1 {
@@ -118,7 +123,8 @@ func (c *client) dismiss(r *route, reply *driver.Reply, isHTTP1 bool) {
 	c.flush()
 }
 
-// cutOff makes writes fail, also one that is under way. So outer middleware that recovers from a panic cannot make a stream look complete.
+// cutOff makes writes fail, also one that is under way. So outer middleware that recovers from a
+// panic cannot make a stream look complete.
 func (c *client) cutOff() {
 	_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Unix(1, 0))
 }

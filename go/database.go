@@ -11,11 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A Database is where [Idem.GuardTx] and [OnceTx] begin their transactions. It is a *pgxpool.Pool, a *sql.DB, a type that embeds
-// one of those, a *gorm.DB, or the result of [Isolated].
+// A Database is where [Idem.GuardTx] and [OnceTx] begin their transactions. It is a *pgxpool.Pool,
+// a *sql.DB, a type that embeds one of those, a *gorm.DB, or the result of [Isolated].
 type Database any
 
-// Isolated gives the transactions in db an isolation level. A conflict fails the work, and its retry runs.
+// Isolated gives the transactions in db an isolation level. A conflict fails the work, and its
+// retry runs.
 func Isolated(db Database, level sql.IsolationLevel) Database { return isolated{db, level} }
 
 type isolated struct {
@@ -55,7 +56,8 @@ func findPool(db Database) (pool, error) {
 		return pool{}, errors.New("a *sql.Conn has only one transaction at a time: use its *sql.DB")
 	case sqlPool:
 		if isWithinTransaction(db) {
-			return pool{}, errors.New("the database is the transaction of other work, which commits later: use its pool")
+			return pool{}, errors.New("the database is the transaction of other work, " +
+				"which commits later: use its pool")
 		}
 		return pool{sql: db}, nil
 	case interface{ DB() (*sql.DB, error) }:

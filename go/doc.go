@@ -1,7 +1,8 @@
-// Package idem runs an HTTP handler or a job at most once for each key, and gives every retry the first result.
+// Package idem runs an HTTP handler or a job at most once for each key, and gives every retry the
+// first result.
 //
-// A client sends the header Idempotency-Key with a POST, and repeats it when it retries. Put a guard between your login and
-// your handler:
+// A client sends the header Idempotency-Key with a POST, and repeats it when it retries. Put a
+// guard between your login and your handler:
 //
 //	i, err := idem.Open(os.Getenv("IDEM_STORE_URI"), idem.User(userID))
 //	if err != nil {
@@ -11,18 +12,19 @@
 //
 //	mux.Handle("POST /charges", login(i.Guard(charge)))
 //
-// userID returns the id that your login has checked, or "" for a guest. The store is redis://HOST or
-// postgres://HOST/DATABASE, and all replicas must share it. In tests, use "memory:".
+// userID returns the id that your login has checked, or "" for a guest. The store is redis://HOST
+// or postgres://HOST/DATABASE, and all replicas must share it. In tests, use "memory:".
 //
 // # Keys in doubt
 //
-// If the process dies in a handler, Idem cannot know whether the work was done. The key is then in doubt, and its retries get
-// 409 until an operator resolves it with [Idem.Admin], or its [TTL] ends. If all the work is in PostgreSQL, [Idem.GuardTx]
-// and [OnceTx] avoid that.
+// If the process dies in a handler, Idem cannot know whether the work was done. The key is then in
+// doubt, and its retries get 409 until an operator resolves it with [Idem.Admin], or its [TTL]
+// ends. If all the work is in PostgreSQL, [Idem.GuardTx] and [OnceTx] avoid that.
 //
 // # Beyond keys
 //
-// [Contract] recognizes the duplicates of webhooks and of double clicks, which have no key. [Once] runs a job from a queue.
+// [Contract] recognizes the duplicates of webhooks and of double clicks, which have no key. [Once]
+// runs a job from a queue.
 //
 // The page docs/go.md of Idem's manual has a complete program, and recipes for Gin and Echo.
 package idem

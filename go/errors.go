@@ -8,11 +8,12 @@ import (
 
 const codeUnavailable = "store-unavailable"
 
-// An Error says why Idem has not run a job, or cannot give its result. docs/errors.md explains each code.
+// An Error says why Idem has not run a job, or cannot give its result. docs/errors.md explains each
+// code.
 type Error struct {
 	Code   string // such as "in-progress", "key-reused" or "outcome-unknown"
-	Detail string // for people; it says what to do
-	ID     string // of the key, for "idem resolve --id"; it is empty if the job has not reached the store
+	Detail string // The detail tells a person what to do.
+	ID     string // The key's id, for "idem resolve --id", or "" if no key has reached the store.
 }
 
 // Error returns the code and the detail.
@@ -33,27 +34,31 @@ func (e *Error) Is(target error) bool {
 
 // These match an [*Error] by its code.
 var (
-	// ErrTryLater says that another call still runs the job, or that the store is down. Deliver the job again.
+	// ErrTryLater says that another call still runs the job, or that the store is down. Deliver the
+	// job again.
 	ErrTryLater = errors.New("idem: try again later")
 
-	// ErrInDoubt says that an earlier run has failed or crashed, and may have had an effect. An operator must resolve the key.
+	// ErrInDoubt says that an earlier run has failed or crashed, and may have had an effect. An
+	// operator must resolve the key.
 	ErrInDoubt = errors.New("idem: the key is in doubt")
 
 	// ErrKeyReused says that the key was used with another input.
 	ErrKeyReused = errors.New("idem: the key was used with another input")
 )
 
-// ErrNotExecuted is for the work of [Once]. Wrap it in an error after which nothing has had an effect, so that the next call
-// runs the job again:
+// ErrNotExecuted is for the work of [Once]. Wrap it in an error after which nothing has had an
+// effect, so that the next call runs the job again:
 //
 //	return Label{}, fmt.Errorf("%w: %w", idem.ErrNotExecuted, err)
 //
-// A timeout never proves that, even if a later try fails harmlessly. If you combine errors with [errors.Join], each of them
-// must wrap ErrNotExecuted. Otherwise the key is in doubt, although [errors.Is] matches. An error type of your own must return it
-// from Unwrap, because Once ignores a method Is.
+// A timeout never proves that, even if a later try fails harmlessly. If you combine errors with
+// [errors.Join], each of them must wrap ErrNotExecuted. Otherwise the key is in doubt, although
+// [errors.Is] matches. An error type of your own must return it from Unwrap, because Once ignores a
+// method Is.
 var ErrNotExecuted = errors.New("not executed")
 
-// explainEnd returns the error of a context that has ended. Its cause may be another job's error, so errors.Is does not match that.
+// explainEnd returns the error of a context that has ended. Its cause may be another job's error,
+// so errors.Is does not match that.
 func explainEnd(ctx context.Context) error {
 	if cause := context.Cause(ctx); cause != ctx.Err() {
 		return fmt.Errorf("%w: %v", ctx.Err(), cause)

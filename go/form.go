@@ -13,10 +13,11 @@ import (
 	"slices"
 )
 
-// Middleware for CSRF or for a field "_method" consumes the body of a form. The parsed form is then all that the handler can
-// see, so the guard compares that.
+// Middleware for CSRF or for a field "_method" consumes the body of a form. The parsed form is then
+// all that the handler can see, so the guard compares that.
 
-// encodeParsedForm returns nil unless a parsed form has taken the place of the body. unread is what was left of that body.
+// encodeParsedForm returns nil unless a parsed form has taken the place of the body. unread is what
+// was left of that body.
 func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, error) {
 	if len(r.PostForm) == 0 && r.MultipartForm == nil {
 		return nil, nil
@@ -29,9 +30,11 @@ func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, erro
 			return nil, errTooLarge
 		}
 		return []byte(r.PostForm.Encode()), nil
-	case r.MultipartForm == nil || bytes.Contains(unread, []byte(boundary)): // The parser leaves only what follows the last boundary.
+	case r.MultipartForm == nil || bytes.Contains(unread, []byte(boundary)):
+		// The parser leaves only what follows the last boundary.
 		return nil, nil
-	case r.ParseMultipartForm(0) != nil: // This parses nothing anew. It fails after MultipartReader, which keeps no parts.
+	case r.ParseMultipartForm(0) != nil:
+		// That call parses nothing anew. It fails after MultipartReader, which keeps no parts.
 		return nil, errConsumed
 	case measureForm(r.MultipartForm) > limit:
 		return nil, errTooLarge
@@ -43,8 +46,9 @@ func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, erro
 	return body, nil
 }
 
-var errMalformed = errors.New("a form had no fields after middleware before the guard had parsed it, so it got 400. Either its " +
-	"client has sent a malformed form, or other middleware had read the body first, and must restore r.Body")
+var errMalformed = errors.New("a form had no fields after middleware before the guard had parsed " +
+	"it, so it got 400. Either its client has sent a malformed form, " +
+	"or other middleware had read the body first, and must restore r.Body")
 
 // hasFailedToParse reports whether middleware has tried to parse a form, and has found no field.
 func hasFailedToParse(r *http.Request) bool {
@@ -71,8 +75,10 @@ func measureForm(form *multipart.Form) (size int64) {
 func encodeParts(form *multipart.Form, boundary string) ([]byte, error) {
 	var body bytes.Buffer
 	parts := multipart.NewWriter(&body)
-	if parts.SetBoundary(boundary) != nil { // Go reads boundaries that it refuses to write, and its own would be random.
-		if err := parts.SetBoundary(fmt.Sprintf("%x", sha256.Sum256([]byte(boundary)))); err != nil {
+	// Go reads boundaries that it refuses to write, and its own would be random.
+	if parts.SetBoundary(boundary) != nil {
+		hashed := fmt.Sprintf("%x", sha256.Sum256([]byte(boundary)))
+		if err := parts.SetBoundary(hashed); err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"sync"
 )
 
-// The obvious ways to use a guard in Echo, Fiber, Huma and Gin fail silently. This file recognizes them, without importing any.
+// The obvious ways to use a guard in Echo, Fiber, Huma and Gin fail silently. This file recognizes
+// them, without importing any.
 
 // refuseAdapter panics for a handler that cannot be guarded.
 func refuseAdapter(next http.Handler) {
@@ -18,11 +19,13 @@ func refuseAdapter(next http.Handler) {
 		panic("idem: the handler of Guard is nil")
 	}
 	if isEchosAdapter(next) {
-		panic("idem: with echo.WrapMiddleware, the error of a handler would be recorded as 200: use the recipe in docs/go.md")
+		panic("idem: with echo.WrapMiddleware, the error of a handler would be recorded as 200: " +
+			"use the recipe in docs/go.md")
 	}
 }
 
-// isEchosAdapter recognizes the handler that echo.WrapMiddleware makes. Echo writes an error only after that has returned.
+// isEchosAdapter recognizes the handler that echo.WrapMiddleware makes. Echo writes an error only
+// after that has returned.
 func isEchosAdapter(next http.Handler) bool {
 	adapter, ok := next.(http.HandlerFunc)
 	if !ok || adapter == nil {
@@ -30,14 +33,17 @@ func isEchosAdapter(next http.Handler) bool {
 	}
 	function := runtime.FuncForPC(reflect.ValueOf(adapter).Pointer())
 	file, _ := function.FileLine(function.Entry())
-	return strings.Contains(file, "labstack/echo") && strings.Contains(function.Name(), "WrapMiddleware")
+	return strings.Contains(file, "labstack/echo") &&
+		strings.Contains(function.Name(), "WrapMiddleware")
 }
 
-var errFibersAdapter = errors.New("with Fiber's adaptor.HTTPMiddleware, the handler runs after the guard has ended, so every " +
-	"response would be replayed as an empty 200: use the recipe for Fiber in docs/go.md")
+var errFibersAdapter = errors.New("with Fiber's adaptor.HTTPMiddleware, " +
+	"the handler runs after the guard has ended, " +
+	"so every response would be replayed as an empty 200: use the recipe for Fiber in docs/go.md")
 
-// isInFibersAdapter reports whether Fiber's adaptor.HTTPMiddleware is making the guard, perhaps within a chain of middleware.
-// That happens for each request, and Fiber recovers from no panic by default.
+// isInFibersAdapter reports whether Fiber's adaptor.HTTPMiddleware is making the guard, perhaps
+// within a chain of middleware. That happens for each request, and Fiber recovers from no panic by
+// default.
 func isInFibersAdapter() bool {
 	var callers [6]uintptr
 	count := runtime.Callers(3, callers[:])
@@ -65,11 +71,13 @@ func leadsToFibersAdapter(callers []uintptr) bool {
 	}
 }
 
-const outerWriterFix = "A handler has answered through a writer from before the guard, so its response cannot be recorded, and its " +
-	"key is in doubt. Give the handler the writer and the request that the guard passes on. For Huma, docs/go.md has a recipe."
+const outerWriterFix = "A handler has answered through a writer from before the guard, " +
+	"so its response cannot be recorded, and its key is in doubt. " +
+	"Give the handler the writer and the request that the guard passes on. For Huma, " +
+	"docs/go.md has a recipe."
 
-// hasSentHead reports whether w, or a writer that it wraps, is known to have got a status. net/http has no function for that, so
-// this reads private fields of its writers.
+// hasSentHead reports whether w, or a writer that it wraps, is known to have got a status. net/http
+// has no function for that, so this reads private fields of its writers.
 func hasSentHead(w http.ResponseWriter) bool {
 	const depthMax = 50 // A writer may refer to itself.
 	state := reflect.ValueOf(w)
@@ -88,19 +96,21 @@ func hasSentHead(w http.ResponseWriter) bool {
 	return false
 }
 
-// findWrapped returns the first field that is a writer, or the zero Value. Many wrappers have no method Unwrap.
+// findWrapped returns the first field that is a writer, or the zero Value. Many wrappers have no
+// method Unwrap.
 func findWrapped(wrapper reflect.Value) reflect.Value {
 	writer := reflect.TypeFor[http.ResponseWriter]()
 	for index := range wrapper.NumField() {
-		if field := wrapper.Field(index); field.Type().Implements(writer) || reflect.PointerTo(field.Type()).Implements(writer) {
+		field := wrapper.Field(index)
+		if field.Type().Implements(writer) || reflect.PointerTo(field.Type()).Implements(writer) {
 			return field
 		}
 	}
 	return reflect.Value{}
 }
 
-// readWroteHeader ignores a writer that has another header than the guard's. Middleware between the two then holds the response
-// back, and may have answered a timeout by itself.
+// readWroteHeader ignores a writer that has another header than the guard's. Middleware between the
+// two then holds the response back, and may have answered a timeout by itself.
 func readWroteHeader(state reflect.Value, header http.Header) bool {
 	if ofHTTP2 := reflect.Indirect(state.FieldByName("rws")); ofHTTP2.Kind() == reflect.Struct {
 		state = ofHTTP2
@@ -120,10 +130,12 @@ type ginWriter interface {
 	WriteHeaderNow()
 }
 
-const bypassFix = "A handler has answered through Gin's own writer, past the guard. Its response cannot be recorded, and Gin would " +
-	"run it again after a replay. So this guard now fails on all of Gin's routes. Use the recipe for Gin in docs/go.md."
+const bypassFix = "A handler has answered through Gin's own writer, past the guard. " +
+	"Its response cannot be recorded, and Gin would run it again after a replay. " +
+	"So this guard now fails on all of Gin's routes. Use the recipe for Gin in docs/go.md."
 
-var errAnswered = errors.New("the response has begun before the guard, so a retry runs the handler again: put the guard before it")
+var errAnswered = errors.New("the response has begun before the guard, " +
+	"so a retry runs the handler again: put the guard before it")
 
 // noteBypass makes checkGin stop all further requests.
 func (r *route) noteBypass() {

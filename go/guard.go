@@ -23,37 +23,48 @@ const (
 
 var handlerHeaders = []string{attemptHeader, claimHeader, rollbackHeader}
 
-// Connect and gRPC cancel a handler at its client's deadline. The guard hides that like a hang-up, so that the handler finishes.
+// Connect and gRPC cancel a handler at its client's deadline. The guard hides that like a hang-up,
+// so that the handler finishes.
 var deadlineHeaders = []string{"Connect-Timeout-Ms", "Grpc-Timeout"}
 
-// Guard returns a handler that runs next at most once for each key, and replays its response to every retry. It has the
-// signature of middleware, so chi takes it as r.With(i.Guard). POST and PATCH need a key. PUT and DELETE are guarded if they
-// have one, and other methods pass.
+// Guard returns a handler that runs next at most once for each key, and replays its response to
+// every retry. It has the signature of middleware, so chi takes it as r.With(i.Guard). POST and
+// PATCH need a key. PUT and DELETE are guarded if they have one, and other methods pass.
 //
-// A replay does not run next, so check the login and all permissions before the guard. Earlier middleware may parse a
-// form, but must leave any other body readable. If the guard sees that such a body was consumed, it answers 500.
+// A replay does not run next, so check the login and all permissions before the guard. Earlier
+// middleware may parse a form, but must leave any other body readable. If the guard sees that such
+// a body was consumed, it answers 500.
 //
-// The context of next keeps its values and its deadline, but a client's hang-up does not cancel it. So next finishes, and the
-// retry gets its response.
+// The context of next keeps its values and its deadline, but a client's hang-up does not cancel it.
+// The handler thus finishes, and the retry gets its response.
 //
-// The client gets the response once the store has it. A response that next flushes is passed on at once instead, and only its
-// end waits for the store. Most responses are recorded, including a 500 and, as a 500, a panic. After a status that says that
-// nothing was done, such as 401 or 429, the retry runs. After 502, 504, or 503 without Retry-After, the key is in doubt.
+// The client gets the response once the store has it. A response that next flushes is passed on at
+// once instead, and only its end waits for the store. Most responses are recorded, including a 500
+// and, as a 500, a panic. After a status that says that nothing was done, such as 401 or 429, the
+// retry runs. After 502, 504, or 503 without Retry-After, the key is in doubt.
 //
-// The key is also in doubt after a panic in a stream or with [net/http.ErrAbortHandler], and if middleware behind the guard
-// writes a 5xx after a 2xx has begun. chi's Timeout does that whenever a handler ends late, so put it before the guard.
+// The key is also in doubt after a panic in a stream or with [net/http.ErrAbortHandler], and if
+// middleware behind the guard writes a 5xx after a 2xx has begun. chi's Timeout does that whenever
+// a handler ends late, so put it before the guard.
 //
-// If next is a [net/http/httputil.ReverseProxy], give its transport DisableKeepAlives. Otherwise Go sends a request without a body
-// again when a connection breaks, because it has the header Idempotency-Key.
+// If next is a [net/http/httputil.ReverseProxy], give its transport DisableKeepAlives. Otherwise Go
+// sends a request without a body again when a connection breaks, because it has the header
+// Idempotency-Key.
 //
 // Guard panics unless i has [User], [Scope], or a [Contract] that needs neither.
 func (i *Idem) Guard(next http.Handler) http.Handler {
 	refuseAdapter(next)
 	if i.requests.caller == nil && i.requests.IsOn("needs_scope") {
-		panic("idem: give Open the option User, which returns the id that your login has checked. Without it, one caller could " +
-			`get the response of another. For callers without a login, use Scope or Contract("double-submit").`)
+		panic("idem: give Open the option User, which returns the id that your login has checked. " +
+			"Without it, one caller could get the response of another. " +
+			`For callers without a login, use Scope or Contract("double-submit").`)
 	}
-	return &guard{route: i.requests, store: i.store, next: next, isInFibersAdapter: isInFibersAdapter()}
+	return &guard{
+		route:             i.requests,
+		store:             i.store,
+		next:              next,
+		isInFibersAdapter: isInFibersAdapter(),
+	}
 }
 
 type guard struct {
@@ -116,7 +127,8 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	t.exchange = channel.Begin(g.Route, g.logger, request)
 	switch verdict := g.awaitVerdict(r, compared, t.exchange); {
 	case verdict == nil:
-		http.Error(w, "The request's time has run out. Nothing was executed.", http.StatusServiceUnavailable)
+		http.Error(w, "The request's time has run out. Nothing was executed.",
+			http.StatusServiceUnavailable)
 	case verdict.Kind == wire.ReplyExecute:
 		g.execute(w, r, body, request, t.exchange, verdict)
 	case verdict.Kind == wire.ReplyPass:
@@ -128,7 +140,8 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	}
 }
 
-// findPattern names the route for outer metrics, if the guard has answered in the place of a ServeMux.
+// findPattern names the route for outer metrics, if the guard has answered in the place of a
+// ServeMux.
 func (g *guard) findPattern(r *http.Request, outerPattern string) {
 	if mux, isMux := g.next.(*http.ServeMux); isMux && r.Pattern == outerPattern {
 		_, r.Pattern = mux.Handler(r)
@@ -142,21 +155,27 @@ func (g *guard) findKey(r *http.Request, request *driver.Request) string {
 	return r.Header.Get(g.keyHeader)
 }
 
-// watchCallers warns if a request has a credential, but neither it nor any earlier request has had a caller.
+// watchCallers warns if a request has a credential, but neither it nor any earlier request has had
+// a caller.
 func (g *guard) watchCallers(request *driver.Request) {
 	switch {
 	case g.hasSeenCaller.Load() || !g.IsOn("needs_scope"):
 	case !slices.Contains(request.Scope, ""):
 		g.hasSeenCaller.Store(true)
-	case wire.Find(request.Fields, "Authorization") != "" || wire.Find(request.Fields, "Cookie") != "":
-		g.logger.Warn("caller-not-found", `The function of User or Scope has returned "" for every request so far, although one had `+
-			"credentials. If they were valid, put the guard after your login.", nil)
+	case wire.Find(request.Fields, "Authorization") != "" ||
+		wire.Find(request.Fields, "Cookie") != "":
+		g.logger.Warn("caller-not-found", `The function of User or Scope has returned "" for `+
+			"every request so far, although one had credentials. "+
+			"If they were valid, put the guard after your login.", nil)
 	}
 }
 
-// awaitVerdict lets a request run even if its client has left. It returns nil if the request's deadline has passed, because the
-// handler would fail at once, and all retries would get that failure.
-func (g *guard) awaitVerdict(r *http.Request, body []byte, exchange *driver.Exchange) (verdict *driver.Reply) {
+// awaitVerdict lets a request run even if its client has left. It returns nil if the request's
+// deadline has passed, because the handler would fail at once, and all retries would get that
+// failure.
+func (g *guard) awaitVerdict(
+	r *http.Request, body []byte, exchange *driver.Exchange,
+) (verdict *driver.Reply) {
 	ctx := r.Context()
 	select {
 	case verdict = <-exchange.Replies:
@@ -167,14 +186,22 @@ func (g *guard) awaitVerdict(r *http.Request, body []byte, exchange *driver.Exch
 	if verdict.Kind == wire.ReplyAsk {
 		verdict = g.askAboutRequest(r, body, exchange, verdict)
 	}
-	if deadline, ok := ctx.Deadline(); ok && verdict.Kind == wire.ReplyExecute && time.Until(deadline) <= 0 {
+	deadline, hasDeadline := ctx.Deadline()
+	if hasDeadline && verdict.Kind == wire.ReplyExecute && time.Until(deadline) <= 0 {
 		exchange.Withdraw()
 		return nil
 	}
 	return verdict
 }
 
-func (g *guard) execute(w http.ResponseWriter, r *http.Request, body []byte, request *driver.Request, exchange *driver.Exchange, verdict *driver.Reply) {
+func (g *guard) execute(
+	w http.ResponseWriter,
+	r *http.Request,
+	body []byte,
+	request *driver.Request,
+	exchange *driver.Exchange,
+	verdict *driver.Reply,
+) {
 	running := &work{
 		line:    request.Line,
 		key:     g.findKey(r, request),
@@ -182,7 +209,9 @@ func (g *guard) execute(w http.ResponseWriter, r *http.Request, body []byte, req
 		earlier: listResponseFields(w.Header()),
 	}
 	if g.IsForForms { // A second click must get all cookies of the first.
-		running.earlier = slices.DeleteFunc(running.earlier, func(field wire.Field) bool { return field.Name == "Set-Cookie" })
+		running.earlier = slices.DeleteFunc(running.earlier, func(field wire.Field) bool {
+			return field.Name == "Set-Cookie"
+		})
 	}
 	ctx := context.WithValue(context.WithoutCancel(r.Context()), workKey{}, running)
 	if deadline, ok := r.Context().Deadline(); ok {
@@ -216,8 +245,11 @@ func (g *guard) execute(w http.ResponseWriter, r *http.Request, body []byte, req
 	rec.run(g.next, inner)
 }
 
-// pass calls the handler unguarded. body is nil unless the guard has read it. isKeyless says that a key was expected.
-func (g *guard) pass(w http.ResponseWriter, original *http.Request, body []byte, isKeyless bool, t *trail) {
+// pass calls the handler unguarded. body is nil unless the guard has read it. isKeyless says that a
+// key was expected.
+func (g *guard) pass(
+	w http.ResponseWriter, original *http.Request, body []byte, isKeyless bool, t *trail,
+) {
 	r := g.prepareUnguarded(original, body)
 	defer endCopy(r, original)
 	t.passed = findWork(r.Context())
@@ -245,13 +277,16 @@ func (g *guard) reportKeyless(r *http.Request, status int) {
 	}
 }
 
-// addVisitorCookie adds the cookie by which "double-submit" tells browsers apart, if the driver says so.
+// addVisitorCookie adds the cookie by which "double-submit" tells browsers apart, if the driver
+// says so.
 func (g *guard) addVisitorCookie(header http.Header, r *http.Request, status int) {
 	cookies := strings.Join(r.Header["Cookie"], ";")
-	if header["Set-Cookie"] == nil && (cookies == "" || strings.Contains(cookies, "idem_visitor=")) {
+	lacksVisitor := cookies != "" && !strings.Contains(cookies, "idem_visitor=")
+	if header["Set-Cookie"] == nil && !lacksVisitor {
 		return // This spares most responses the call to the engine.
 	}
-	cookie, err := driver.MakeVisitorCookie(status, r.TLS != nil, findTarget(r), listRequestFields(r), listResponseFields(header))
+	request, response := listRequestFields(r), listResponseFields(header)
+	cookie, err := driver.MakeVisitorCookie(status, r.TLS != nil, findTarget(r), request, response)
 	if err != nil {
 		g.logger.Warn("stopped", "Idem cannot make the cookie idem_visitor.", err)
 	} else if cookie != "" {
@@ -268,7 +303,8 @@ func (g *guard) refuseMistake(w http.ResponseWriter, r *http.Request, err error)
 }
 
 func (g *guard) logMistake(r *http.Request, err error) {
-	g.logger.slog().ErrorContext(r.Context(), "idem: "+err.Error(), "method", r.Method, "pattern", r.Pattern)
+	g.logger.slog().ErrorContext(r.Context(), "idem: "+err.Error(),
+		"method", r.Method, "pattern", r.Pattern)
 }
 
 func (g *guard) refuseBody(w http.ResponseWriter, r *http.Request, err error) {
@@ -282,13 +318,17 @@ func (g *guard) refuseBody(w http.ResponseWriter, r *http.Request, err error) {
 		if !g.logger.warnings.isRepeat(err.Error()) {
 			g.logger.write(err.Error())
 		}
-		http.Error(w, "The request's form cannot be read. Nothing was executed.", http.StatusBadRequest)
+		http.Error(w, "The request's form cannot be read. Nothing was executed.",
+			http.StatusBadRequest)
 	case errors.As(err, &ofOuterLimit):
-		http.Error(w, "The request's body is too large. Nothing was executed.", http.StatusRequestEntityTooLarge)
+		http.Error(w, "The request's body is too large. Nothing was executed.",
+			http.StatusRequestEntityTooLarge)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		http.Error(w, "The request's body has arrived too slowly. Nothing was executed.", http.StatusRequestTimeout)
+		http.Error(w, "The request's body has arrived too slowly. Nothing was executed.",
+			http.StatusRequestTimeout)
 	default:
-		http.Error(w, "The request's body has ended early. Nothing was executed.", http.StatusBadRequest)
+		http.Error(w, "The request's body has ended early. Nothing was executed.",
+			http.StatusBadRequest)
 	}
 }
 
@@ -303,11 +343,16 @@ func copyWithoutClaim(header http.Header) http.Header {
 	return copied
 }
 
-// prepareUnguarded returns r itself if nothing needs to change. Within an outer guard, the claim is that guard's.
+// prepareUnguarded returns r itself if nothing needs to change. Within an outer guard, the claim is
+// that guard's.
 func (g *guard) prepareUnguarded(r *http.Request, body []byte) *http.Request {
-	hasClaim := slices.ContainsFunc(handlerHeaders, func(name string) bool { return r.Header[name] != nil })
+	hasClaim := slices.ContainsFunc(handlerHeaders, func(name string) bool {
+		return r.Header[name] != nil
+	})
 	_, isGuarded := g.Methods[r.Method]
-	if outer := findWork(r.Context()); (isGuarded || hasClaim || g.hasTransaction) && (outer == nil || outer.line != describeLine(r)) {
+	needsWork := isGuarded || hasClaim || g.hasTransaction
+	outer := findWork(r.Context())
+	if needsWork && (outer == nil || outer.line != describeLine(r)) {
 		r = r.WithContext(context.WithValue(r.Context(), workKey{}, &work{route: g.route}))
 		if hasClaim {
 			r.Header = copyWithoutClaim(r.Header)
@@ -320,7 +365,8 @@ func (g *guard) prepareUnguarded(r *http.Request, body []byte) *http.Request {
 	return r
 }
 
-// endCopy follows the handler. Outer middleware, such as otelhttp, reads the pattern that a router has set in its request.
+// endCopy follows the handler. Outer middleware, such as otelhttp, reads the pattern that a router
+// has set in its request.
 func endCopy(copied, original *http.Request) {
 	if original.Pattern != copied.Pattern {
 		original.Pattern = copied.Pattern
@@ -328,7 +374,8 @@ func endCopy(copied, original *http.Request) {
 	removeUploads(copied, original)
 }
 
-// removeUploads removes the temporary files of a copy's form. The server removes only those of its own request.
+// removeUploads removes the temporary files of a copy's form. The server removes only those of its
+// own request.
 func removeUploads(copied, original *http.Request) {
 	if copied.MultipartForm != nil && copied.MultipartForm != original.MultipartForm {
 		_ = copied.MultipartForm.RemoveAll()

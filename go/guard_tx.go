@@ -12,21 +12,26 @@ import (
 )
 
 var (
-	errStreamed = errors.New("GuardTx cannot commit a stream, trailers or gRPC: use Guard for this route, and OnceTx in its handler")
+	errStreamed = errors.New("GuardTx cannot commit a stream, trailers or gRPC: " +
+		"use Guard for this route, and OnceTx in its handler")
 	errHalfway  = errors.New("the handler has failed within its response, so its work is rolled back")
-	errBypassed = errors.New("the handler has answered past GuardTx, so its work is rolled back: use the recipe in docs/go.md")
+	errBypassed = errors.New("the handler has answered past GuardTx, so its work is rolled back: " +
+		"use the recipe in docs/go.md")
 )
 
-// GuardTx returns middleware like [Idem.Guard] that also runs each request in a transaction of db. The handler gets that
-// transaction from [Tx] or [DB]. Its writes and its response commit together, so after an error or a crash, the retry either
-// gets that response or runs again. No key needs an operator. Effects outside the transaction, such as a mail, can happen twice.
+// GuardTx returns middleware like [Idem.Guard] that also runs each request in a transaction of db.
+// The handler gets that transaction from [Tx] or [DB]. Its writes and its response commit together,
+// so after an error or a crash, the retry either gets that response or runs again. No key needs an
+// operator. Effects outside the transaction, such as a mail, can happen twice.
 //
-// Only a success commits. A panic or a status from 400 on rolls back all writes, even those that the handler has committed. To
-// keep the writes of a 4xx, send the header "Idempotency-Outcome: executed". The client gets nothing before the commit, so the
-// response cannot be a stream. GET, HEAD and OPTIONS pass without a transaction.
+// Only a success commits. A panic or a status from 400 on rolls back all writes, even those that
+// the handler has committed. To keep the writes of a 4xx, send the header "Idempotency-Outcome:
+// executed". The client gets nothing before the commit, so the response cannot be a stream. GET,
+// HEAD and OPTIONS pass without a transaction.
 //
-// The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can then be SQLite.
-// GuardTx panics if the store or db does not fit, so call it when the program starts.
+// The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can
+// then be SQLite. GuardTx panics if the store or db does not fit, so call it when the program
+// starts.
 func (i *Idem) GuardTx(db Database) func(http.Handler) http.Handler {
 	source, err := findPool(db)
 	if err != nil {
@@ -39,7 +44,8 @@ func (i *Idem) GuardTx(db Database) func(http.Handler) http.Handler {
 	}
 }
 
-// A transactor is the handler between a guard and the application. It passes a response on once its transaction has ended.
+// A transactor is the handler between a guard and the application. It passes a response on once its
+// transaction has ended.
 type transactor struct {
 	route *route
 	pool  pool
@@ -48,7 +54,10 @@ type transactor struct {
 
 func (x *transactor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, isGuarded := x.route.Methods[r.Method]
-	if !isGuarded && (r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions) {
+	onlyReads := r.Method == http.MethodGet ||
+		r.Method == http.MethodHead ||
+		r.Method == http.MethodOptions
+	if !isGuarded && onlyReads {
 		x.next.ServeHTTP(w, r)
 		return
 	}
@@ -98,7 +107,8 @@ func (x *transactor) transact(response *pendingResponse, r *http.Request) error 
 	return err
 }
 
-// commits decides between commit and rollback. The guard judges a response that is rolled back as it judges any other.
+// commits decides between commit and rollback. The guard judges a response that is rolled back as
+// it judges any other.
 func (x *transactor) commits(t *transaction, from host, r *http.Request, held *heldResponse) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,7 +124,8 @@ func (x *transactor) commits(t *transaction, from host, r *http.Request, held *h
 			stated = from.chooseOutcome(held)
 		}
 		if stated == "" && t.hasCommitted && t.mayHaveWritten(r.Context()) {
-			x.route.logger.Warn("commit-undone", "A handler behind GuardTx has committed and then answered with a 4xx, so its "+
+			x.route.logger.Warn("commit-undone", "A handler behind GuardTx has committed "+
+				"and then answered with a 4xx, so its "+
 				`writes are rolled back. To keep them, send "Idempotency-Outcome: executed".`, nil)
 		}
 		return stated == "executed"
@@ -129,11 +140,13 @@ func (x *transactor) commits(t *transaction, from host, r *http.Request, held *h
 	return !isRolledBack(outcome)
 }
 
-// watchUse warns of a handler that may still write through its pool. A rejection often comes before any use of the database.
+// watchUse warns of a handler that may still write through its pool. A rejection often comes before
+// any use of the database.
 func (x *transactor) watchUse(t *transaction, response *pendingResponse) {
 	if !t.isTaken.Load() && response.status/100 != 4 {
-		x.route.logger.Warn("not-finished", "A handler behind GuardTx has not taken its transaction, and a retry can repeat "+
-			"what it writes elsewhere. Let it begin with idem.Tx(r) or idem.DB(r), or give it Guard instead.", nil)
+		x.route.logger.Warn("not-finished", "A handler behind GuardTx has not taken its "+
+			"transaction, and a retry can repeat what it writes elsewhere. "+
+			"Let it begin with idem.Tx(r) or idem.DB(r), or give it Guard instead.", nil)
 	}
 }
 
@@ -177,7 +190,9 @@ func (p *pendingResponse) SetReadDeadline(deadline time.Time) error {
 // isStream recognizes the types of responses that have the status 200 even after a failure.
 func (p *pendingResponse) isStream() bool {
 	kind := p.header.Get("Content-Type")
-	return isEventStream(p.header) || strings.HasPrefix(kind, "application/grpc") || strings.HasPrefix(kind, "application/connect+")
+	return isEventStream(p.header) ||
+		strings.HasPrefix(kind, "application/grpc") ||
+		strings.HasPrefix(kind, "application/connect+")
 }
 
 // isBypassed reports whether the handler has answered through a writer from before the guard.

@@ -7,15 +7,18 @@ import (
 	"slices"
 )
 
-// The build adds the files of helpers/go, which have ExactlyOnce and Finish. This file takes the place of their host.go.
+// The build adds the files of helpers/go, which have ExactlyOnce and Finish. This file takes the
+// place of their host.go.
 
-// findHost tells the helper how the guard has passed a request on. Without a guard, the request may come from a gateway.
+// findHost tells the helper how the guard has passed a request on. Without a guard, the request may
+// come from a gateway.
 func findHost(r *http.Request) (host, error) {
 	switch w := findWork(r.Context()); {
 	case w == nil || w.route == nil:
 		return describeGateway(r), nil
 	case !w.route.hasTransaction:
-		return host{}, errors.New("ExactlyOnce and Finish need a guard with the option Transaction, as in i.With(idem.Transaction())")
+		return host{}, errors.New("ExactlyOnce and Finish need a guard with the option " +
+			"Transaction, as in i.With(idem.Transaction())")
 	default:
 		w.usesHelper.Store(true)
 		return w.describeHost(), nil
@@ -36,8 +39,9 @@ func (w *work) describeHost() host {
 	}
 }
 
-// isEarlier reports whether outer middleware has set this line of a header, and so sets it anew for a replay. If the handler has
-// changed a header, the record needs all its lines, except for cookies.
+// isEarlier reports whether outer middleware has set this line of a header, and so sets it anew for
+// a replay. If the handler has changed a header, the record needs all its lines, except for
+// cookies.
 func (w *work) isEarlier(header http.Header, name, value string) bool {
 	var lines []string
 	for _, field := range w.earlier {

@@ -15,7 +15,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// An Idem is an open store of keys, with options for its guards and jobs. Many goroutines may use it at once.
+// An Idem is an open store of keys, with options for its guards and jobs. Many goroutines may use
+// it at once.
 type Idem struct {
 	store  *store
 	layers []*layer // the recommended defaults, the options of Open, and those of each With
@@ -24,8 +25,8 @@ type Idem struct {
 	jobs, txJobs func() (*route, error)
 }
 
-// Open checks the store's URI and the options, and connects in the background. While the store is down, guarded requests get
-// 503 and are not executed.
+// Open checks the store's URI and the options, and connects in the background. While the store is
+// down, guarded requests get 503 and are not executed.
 //
 // The URI is one of these:
 //
@@ -33,8 +34,8 @@ type Idem struct {
 //	postgres://HOST/DATABASE, after Init
 //	memory:
 //
-// Each memory: store is new and belongs to its Idem, so it is only for development and tests. Under Kubernetes and on AWS
-// Lambda, Open refuses it outside of tests.
+// Each memory: store is new and belongs to its Idem, so it is only for development and tests. Under
+// Kubernetes and on AWS Lambda, Open refuses it outside of tests.
 func Open(uri string, options ...Option) (*Idem, error) {
 	i, err := open(uri, options)
 	if err != nil {
@@ -52,11 +53,13 @@ func open(uri string, options []Option) (*Idem, error) {
 		return nil, err
 	}
 	if own.hasTransaction {
-		return nil, errors.New("with the option Transaction, a handler without ExactlyOnce can run twice: give it to With, for the routes that need it")
+		return nil, errors.New("with the option Transaction, a handler without ExactlyOnce can " +
+			"run twice: give it to With, for the routes that need it")
 	}
 	if own.ask != nil || own.askJob != nil {
-		return nil, errors.New("the function of Ask or AskJob would answer for all work, and so could let some run twice: " +
-			"give it to With, for the routes or jobs that it knows")
+		return nil, errors.New("the function of Ask or AskJob would answer for all work, " +
+			"and so could let some run twice: give it to With, " +
+			"for the routes or jobs that it knows")
 	}
 	s := newStore(uri, own.hooks)
 	i, err := s.derive([]*layer{recommended, own})
@@ -88,8 +91,9 @@ func seemsReplicated() bool {
 	return os.Getenv("KUBERNETES_SERVICE_HOST") != "" || os.Getenv("AWS_LAMBDA_FUNCTION_NAME") != ""
 }
 
-// With returns an Idem that shares the store, and has further options. They override those of i, which stays as it is.
-// Like [net/http.ServeMux.Handle], it panics at a wrong option. So call it when the program starts, not for each request.
+// With returns an Idem that shares the store, and has further options. They override those of i,
+// which stays as it is. Like [net/http.ServeMux.Handle], it panics at a wrong option. So call it
+// when the program starts, not for each request.
 func (i *Idem) With(options ...Option) *Idem {
 	own, err := makeLayer(options)
 	if err == nil && own.hooks != nil {
@@ -114,8 +118,9 @@ func (s *store) derive(layers []*layer) (*Idem, error) {
 	return &Idem{store: s, layers: layers, requests: requests, jobs: jobs, txJobs: txJobs}, nil
 }
 
-// Ready returns nil once the store has answered. Otherwise its error is that of ctx, or an [*Error] with the reason.
-// Call it when the program starts, to stop a deployment whose store cannot be reached.
+// Ready returns nil once the store has answered. Otherwise its error is that of ctx, or an [*Error]
+// with the reason. Call it when the program starts, to stop a deployment whose store cannot be
+// reached.
 func (i *Idem) Ready(ctx context.Context) error {
 	channel := i.store.enter(ctx)
 	if channel == nil {
@@ -137,15 +142,18 @@ func (i *Idem) Ready(ctx context.Context) error {
 	}
 }
 
-// Close refuses new requests and jobs, waits for those that run, and closes the store. That applies to every Idem that shares
-// the store through [Idem.With]. Call it after [net/http.Server.Shutdown].
+// Close refuses new requests and jobs, waits for those that run, and closes the store. That applies
+// to every Idem that shares the store through [Idem.With]. Call it after
+// [net/http.Server.Shutdown].
 //
-// If ctx ends first, Close cancels the contexts of the unfinished handlers and jobs, leaves their keys in doubt, and returns
-// the error of ctx. It then still waits for the store's last answers, for a few seconds at most.
+// If ctx ends first, Close cancels the contexts of the unfinished handlers and jobs, leaves their
+// keys in doubt, and returns the error of ctx. It then still waits for the store's last answers,
+// for a few seconds at most.
 func (i *Idem) Close(ctx context.Context) error { return i.store.close(ctx) }
 
-// Init creates Idem's schema in a PostgreSQL database, unless that has it already. The role in the URI needs the right to
-// create a schema. The command "idem init" does the same, and can also print the SQL for a migration.
+// Init creates Idem's schema in a PostgreSQL database, unless that has it already. The role in the
+// URI needs the right to create a schema. The command "idem init" does the same, and can also print
+// the SQL for a migration.
 func Init(ctx context.Context, uri string) error {
 	if err := driver.MakeSchema(ctx, uri); err != nil {
 		return fmt.Errorf("idem: %w", err)

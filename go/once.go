@@ -14,33 +14,39 @@ import (
 
 // A Job names one piece of work for [Once].
 type Job struct {
-	// Queue keeps these keys apart from those of other jobs, such as "ship". If you change it, old messages run again.
-	// For the command idem and for Node, the job's scope has the two parts "jobs" and Queue.
+	// Queue keeps these keys apart from those of other jobs, such as "ship". If you change it, old
+	// messages run again. The command idem and Node see the job's scope as the two parts "jobs" and
+	// Queue.
 	Queue string
 
 	// Key is the same in every delivery, such as the id of the order. It has up to 255 bytes.
 	Key string
 
-	// Input is optional. If a later call has an input whose JSON differs, it fails with [ErrKeyReused].
+	// Input is optional. If a later call has an input whose JSON differs, it fails with
+	// [ErrKeyReused].
 	Input any
 }
 
 var errGivenUp = errors.New("idem: the work has exceeded its time, or Idem was closed")
 
-// Once runs work at most once for the job's key, and returns its result to every call. While work runs, other calls wait for
-// up to the time of [Wait].
+// Once runs work at most once for the job's key, and returns its result to every call. While work
+// runs, other calls wait for up to the time of [Wait].
 //
-// The result is stored as JSON, or as it is if T is []byte. The first call gets it from that form too, so unexported fields
-// are always empty, and a number in an interface is a float64.
+// The result is stored as JSON, or as it is if T is []byte. The first call gets it from that form
+// too, so unexported fields are always empty, and a number in an interface is a float64.
 //
-// If work returns an error, Once returns it. Idem cannot know what was done before the error, so later calls fail with
-// [ErrInDoubt], unless the error wraps [ErrNotExecuted]. A panic leaves a doubt too. With [Repeatable], the next call
-// runs work again instead.
+// If work returns an error, Once returns it. Idem cannot know what was done before the error, so
+// later calls fail with [ErrInDoubt], unless the error wraps [ErrNotExecuted]. A panic leaves a
+// doubt too. With [Repeatable], the next call runs work again instead.
 //
-// work gets a child of ctx, so use [context.WithoutCancel] if a shutdown or a client's hang-up should not interrupt it.
+// work gets a child of ctx, so use [context.WithoutCancel] if a shutdown or a client's hang-up
+// should not interrupt it.
 //
-// If Once does not call work, its error is an [*Error], that of ctx, or one about a mistake in the call.
-func Once[T any](ctx context.Context, i *Idem, job Job, work func(context.Context) (T, error)) (T, error) {
+// If Once does not call work, its error is an [*Error], that of ctx, or one about a mistake in the
+// call.
+func Once[T any](
+	ctx context.Context, i *Idem, job Job, work func(context.Context) (T, error),
+) (T, error) {
 	outer := findWork(ctx)
 	return runJob(ctx, i, i.jobs, job, func(ctx context.Context, run *jobRun) (T, driver.Result, error) {
 		if outer != nil && outer.usesHelper.Load() {
@@ -61,7 +67,9 @@ func Once[T any](ctx context.Context, i *Idem, job Job, work func(context.Contex
 // A jobWork returns its result twice: for the caller, and for the driver.
 type jobWork[T any] func(context.Context, *jobRun) (T, driver.Result, error)
 
-func runJob[T any](ctx context.Context, i *Idem, findRoute func() (*route, error), job Job, work jobWork[T]) (T, error) {
+func runJob[T any](
+	ctx context.Context, i *Idem, findRoute func() (*route, error), job Job, work jobWork[T],
+) (T, error) {
 	var result, zero T
 	r, err := findRoute()
 	if err != nil {
@@ -81,7 +89,8 @@ func runJob[T any](ctx context.Context, i *Idem, findRoute func() (*route, error
 			return ending, err
 		})
 		// A commit can succeed although its answer is lost.
-		isCommitted := r.hasTransaction && (reply.Answer == wire.AnswerJson || reply.Answer == wire.AnswerBytes)
+		hasValue := reply.Answer == wire.AnswerJson || reply.Answer == wire.AnswerBytes
+		isCommitted := r.hasTransaction && hasValue
 		if err != nil && !isCommitted {
 			return zero, err
 		}
@@ -145,16 +154,21 @@ func encodeInput(input any) ([]byte, error) {
 	if _, encodesItself := input.(json.Marshaler); encodesItself {
 		return data, err
 	}
-	if value := reflect.Indirect(reflect.ValueOf(input)); string(data) == "{}" && value.Kind() == reflect.Struct {
-		if fields := reflect.VisibleFields(value.Type()); len(fields) > 0 && !slices.ContainsFunc(fields, reflect.StructField.IsExported) {
+	value := reflect.Indirect(reflect.ValueOf(input))
+	if string(data) == "{}" && value.Kind() == reflect.Struct {
+		fields := reflect.VisibleFields(value.Type())
+		if len(fields) > 0 && !slices.ContainsFunc(fields, reflect.StructField.IsExported) {
 			return nil, fmt.Errorf("%v has no exported field", value.Type())
 		}
 	}
 	return data, err
 }
 
-// execute returns the last reply, and the error of the work. A panic goes on after the driver has learned of it.
-func (run *jobRun) execute(ctx context.Context, do func(context.Context) (driver.Result, error)) (last *driver.Reply, err error) {
+// execute returns the last reply, and the error of the work. A panic goes on after the driver has
+// learned of it.
+func (run *jobRun) execute(
+	ctx context.Context, do func(context.Context) (driver.Result, error),
+) (last *driver.Reply, err error) {
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, workKey{}, &work{}))
 	defer cancel(nil)
 	ending := driver.Result{HasFailed: true, ErrorNames: []string{"panic"}}
@@ -168,7 +182,11 @@ func (run *jobRun) execute(ctx context.Context, do func(context.Context) (driver
 		ending = success
 		return last, nil
 	}
-	ending = driver.Result{HasFailed: true, IsHarmless: provesNoEffect(err), ErrorNames: listTypeNames(err)}
+	ending = driver.Result{
+		HasFailed:  true,
+		IsHarmless: provesNoEffect(err),
+		ErrorNames: listTypeNames(err),
+	}
 	if ending.IsHarmless {
 		err = &releasedError{err}
 	}
@@ -177,7 +195,8 @@ func (run *jobRun) execute(ctx context.Context, do func(context.Context) (driver
 
 // ---- results ----
 
-// encodeResult returns the result as later calls get it. After an error, it returns the result as it is.
+// encodeResult returns the result as later calls get it. After an error, it returns the result as
+// it is.
 func encodeResult[T any](result T) (T, driver.Result, error) {
 	if data, isBytes := any(&result).(*[]byte); isBytes {
 		return result, driver.Result{IsBytes: true, Value: append([]byte{}, *data...)}, nil
@@ -202,7 +221,8 @@ func readResult[T any](reply *driver.Reply) (T, error) {
 		*data = reply.Body
 	} else if len(reply.Body) > 0 {
 		if err := json.Unmarshal(reply.Body, &result); err != nil {
-			detail := fmt.Sprintf("The job is done, but its record is no %v: %v. The key's id is %s.", reflect.TypeFor[T](), err, reply.ID)
+			detail := fmt.Sprintf("The job is done, but its record is no %v: %v. The key's id is %s.",
+				reflect.TypeFor[T](), err, reply.ID)
 			return zero, &Error{Code: "response-not-kept", Detail: detail, ID: reply.ID}
 		}
 	}
@@ -215,13 +235,15 @@ func readError(reply *driver.Reply) error {
 	return &Error{Code: wire.Find(reply.Fields, "code"), Detail: string(reply.Body), ID: reply.ID}
 }
 
-// A releasedError has released the key of its own job. It proves nothing about an outer job that passes it on.
+// A releasedError has released the key of its own job. It proves nothing about an outer job that
+// passes it on.
 type releasedError struct{ error }
 
 func (e *releasedError) Unwrap() error { return e.error }
 
 func unwrap(err error) []error {
-	if list, ok := err.(interface{ WrappedErrors() []error }); ok { // The Unwrap of such a list shows only one member.
+	// The Unwrap of such a list shows only one member.
+	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
 		return list.WrappedErrors()
 	}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
@@ -233,8 +255,9 @@ func unwrap(err error) []error {
 	return nil
 }
 
-// provesNoEffect is like errors.Is with ErrNotExecuted. But it skips the errors of inner jobs, and of several failures each must
-// prove it. It ignores the method Is, by which some lists of errors match if a single member does.
+// provesNoEffect is like errors.Is with ErrNotExecuted. But it skips the errors of inner jobs, and
+// of several failures each must prove it. It ignores the method Is, by which some lists of errors
+// match if a single member does.
 func provesNoEffect(err error) bool {
 	if _, isOfInnerJob := err.(*releasedError); isOfInnerJob {
 		return false
@@ -243,10 +266,12 @@ func provesNoEffect(err error) bool {
 		return true
 	}
 	inner := unwrap(err)
-	if findType(err).PkgPath() == "fmt" && slices.Contains(inner, ErrNotExecuted) { // It marks the errors beside it.
+	// In fmt.Errorf, ErrNotExecuted marks the errors beside it.
+	if findType(err).PkgPath() == "fmt" && slices.Contains(inner, ErrNotExecuted) {
 		return true
 	}
-	return len(inner) > 0 && !slices.ContainsFunc(inner, func(each error) bool { return each == nil || !provesNoEffect(each) })
+	lacksProof := func(each error) bool { return each == nil || !provesNoEffect(each) }
+	return len(inner) > 0 && !slices.ContainsFunc(inner, lacksProof)
 }
 
 func findType(err error) reflect.Type {
@@ -257,12 +282,15 @@ func findType(err error) reflect.Type {
 	return kind
 }
 
-// listTypeNames returns names such as "net.OpError", the outermost first. A message is never stored, because it can hold secrets.
+// listTypeNames returns names such as "net.OpError", the outermost first. A message is never
+// stored, because it can hold secrets.
 func listTypeNames(err error) (names []string) {
 	if err == nil {
 		return nil
 	}
-	if kind := findType(err); kind.PkgPath() != "errors" && kind.PkgPath() != "fmt" && kind != reflect.TypeFor[releasedError]() {
+	kind := findType(err)
+	isPlain := kind.PkgPath() == "errors" || kind.PkgPath() == "fmt"
+	if !isPlain && kind != reflect.TypeFor[releasedError]() {
 		names = append(names, kind.String())
 	}
 	for _, inner := range unwrap(err) {

@@ -10,15 +10,18 @@ import (
 	"idem.invalid/middleware/idem/internal/driver"
 )
 
-// OnceTx is like [Once], and runs work in a transaction of db. The writes and the result commit together, so after an error or
-// a crash, the next call either gets that result or runs work again. No key needs an operator. Effects outside the transaction,
-// such as a mail, can happen twice.
+// OnceTx is like [Once], and runs work in a transaction of db. The writes and the result commit
+// together, so after an error or a crash, the next call either gets that result or runs work again.
+// No key needs an operator. Effects outside the transaction, such as a mail, can happen twice.
 //
-// With a pgxpool, work takes a pgx.Tx like that of [Tx]. With database/sql or GORM, it takes a *sql.DB like that of [DB].
+// With a pgxpool, work takes a pgx.Tx like that of [Tx]. With database/sql or GORM, it takes a
+// *sql.DB like that of [DB].
 //
-// The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can then be SQLite.
+// The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can
+// then be SQLite.
 func OnceTx[T, Handle any](
-	ctx context.Context, i *Idem, db Database, job Job, work func(context.Context, Handle) (T, error),
+	ctx context.Context, i *Idem, db Database, job Job,
+	work func(context.Context, Handle) (T, error),
 ) (T, error) {
 	var zero T
 	source, err := findPool(db)
@@ -26,11 +29,13 @@ func OnceTx[T, Handle any](
 		return zero, fmt.Errorf("idem: %w", err)
 	}
 	if outer := findTransaction(ctx); outer != nil && !outer.isOver.Load() {
-		return zero, errors.New("idem: OnceTx would commit by itself, within the transaction of GuardTx or of another job: " +
-			"write in that transaction, or use Guard or Once for the outer work")
+		return zero, errors.New("idem: OnceTx would commit by itself, " +
+			"within the transaction of GuardTx or of another job: write in that transaction, " +
+			"or use Guard or Once for the outer work")
 	}
 	if given, taken := source.handleType(), reflect.TypeFor[Handle](); !given.AssignableTo(taken) {
-		return zero, fmt.Errorf("idem: with this database, the work of OnceTx must take a %v, not a %v", given, taken)
+		return zero, fmt.Errorf("idem: with this database, "+
+			"the work of OnceTx must take a %v, not a %v", given, taken)
 	}
 	return runJob(ctx, i, i.txJobs, job, func(ctx context.Context, run *jobRun) (T, driver.Result, error) {
 		t, err := source.begin(ctx, run.route)
@@ -57,7 +62,9 @@ func OnceTx[T, Handle any](
 	})
 }
 
-func (t *transaction) finishJob(ctx context.Context, from host, ending driver.Result, limit int64) error {
+func (t *transaction) finishJob(
+	ctx context.Context, from host, ending driver.Result, limit int64,
+) error {
 	if int64(len(ending.Value)) > limit {
 		return errors.New("the job's result exceeds MaxResponse, so its work is rolled back")
 	}

@@ -17,23 +17,26 @@ import (
 // An Option is given to [Open] or [Idem.With]. The type [Options] is only for [ExactlyOnce].
 type Option func(*layer) error
 
-// User names the caller of a request by the id that your login has checked. Each caller has its own keys, so nobody gets
-// another's response. Put the guard after the login.
+// User names the caller of a request by the id that your login has checked. Each caller has its own
+// keys, so nobody gets another's response. Put the guard after the login.
 //
-// id returns "" for a guest, whose request gets 400. Do not return a token, which can change before a retry. If an id is
-// unique only within a tenant, give a function for each part, as in User(tenantID, userID).
+// id returns "" for a guest, whose request gets 400. Do not return a token, which can change before
+// a retry. If an id is unique only within a tenant, give a function for each part, as in
+// User(tenantID, userID).
 func User(id func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(id, more, true).asCurrent
 }
 
-// Scope is like [User], for a name that no login has checked, such as an API key in a header. A caller that later sends
-// another name has other keys. For a guest's cart on a route with "double-submit", add Set("trust", "unverified").
+// Scope is like [User], for a name that no login has checked, such as an API key in a header. A
+// caller that later sends another name has other keys. For a guest's cart on a route with
+// "double-submit", add Set("trust", "unverified").
 func Scope(name func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(name, more, false).asCurrent
 }
 
-// FormerUser takes the functions that [User] had before you changed your callers' ids. Without it, the retry of an earlier
-// request misses its response and runs again. Remove it once the [TTL] has passed.
+// FormerUser takes the functions that [User] had before you changed your callers' ids. Without it,
+// the retry of an earlier request misses its response and runs again. Remove it once the [TTL] has
+// passed.
 func FormerUser(id func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(id, more, true).asFormer
 }
@@ -49,7 +52,9 @@ type caller struct {
 	isVerified bool
 }
 
-func makeCaller(first func(*http.Request) string, more []func(*http.Request) string, isVerified bool) *caller {
+func makeCaller(
+	first func(*http.Request) string, more []func(*http.Request) string, isVerified bool,
+) *caller {
 	return &caller{append([]func(*http.Request) string{first}, more...), isVerified}
 }
 
@@ -73,14 +78,15 @@ func (c *caller) check(options string, earlier *caller) error {
 	if earlier != nil {
 		return fmt.Errorf("give only one %s: it takes several functions, as in User(tenantID, userID)", options)
 	}
-	if slices.ContainsFunc(c.parts, func(part func(*http.Request) string) bool { return part == nil }) {
+	isNil := func(part func(*http.Request) string) bool { return part == nil }
+	if slices.ContainsFunc(c.parts, isNil) {
 		return fmt.Errorf("the function of %s is nil", options)
 	}
 	return nil
 }
 
-// Key takes the key from a function, instead of the header Idempotency-Key. The function returns "" if the request has no
-// key. It may read the body, which the handler still gets whole.
+// Key takes the key from a function, instead of the header Idempotency-Key. The function returns ""
+// if the request has no key. It may read the body, which the handler still gets whole.
 func Key(find func(*http.Request) string) Option {
 	return func(l *layer) error {
 		if find == nil {
@@ -91,8 +97,8 @@ func Key(find func(*http.Request) string) Option {
 	}
 }
 
-// Required says whether a POST or a PATCH without a key gets 400, which is the default. If live clients send no keys yet,
-// give Required(false), and their requests pass unguarded.
+// Required says whether a POST or a PATCH without a key gets 400, which is the default. If live
+// clients send no keys yet, give Required(false), and their requests pass unguarded.
 func Required(isRequired bool) Option {
 	if isRequired {
 		return Set("required", "on")
@@ -102,17 +108,20 @@ func Required(isRequired bool) Option {
 
 // Contract applies a preset that recognizes duplicates without a key.
 //
-// "stripe-webhooks", "github-webhooks" and the like run each event once. They need no [User]. Check the sender's signature
-// before the guard, or answer a wrong one with 400 before any work.
+// "stripe-webhooks", "github-webhooks" and the like run each event once. They need no [User]. Check
+// the sender's signature before the guard, or answer a wrong one with 400 before any work.
 //
-// "double-submit" treats equal requests from one user or browser within a [Window] as one, even if both were intended. Put
-// that guard outside the middleware of your sessions. Wrap the page with the form in it too, so that browsers get Idem's cookie.
+// "double-submit" treats equal requests from one user or browser within a [Window] as one, even if
+// both were intended. Put that guard outside the middleware of your sessions. Wrap the page with
+// the form in it too, so that browsers get Idem's cookie.
 func Contract(name string) Option { return Set("contract", name) }
 
-// Transaction is for a handler from [ExactlyOnce], or one that calls [Finish]. New code uses [Idem.GuardTx] instead of all three.
+// Transaction is for a handler from [ExactlyOnce], or one that calls [Finish]. New code uses
+// [Idem.GuardTx] instead of all three.
 //
-// With this option, the retry runs after an error or a crash. Any other handler can then do its work twice, so only [Idem.With]
-// takes it. The store must be the PostgreSQL database of the work, or memory: in tests.
+// With this option, the retry runs after an error or a crash. Any other handler can then do its
+// work twice, so only [Idem.With] takes it. The store must be the PostgreSQL database of the work,
+// or memory: in tests.
 func Transaction() Option {
 	return func(l *layer) error {
 		l.hasTransaction = true
@@ -120,21 +129,26 @@ func Transaction() Option {
 	}
 }
 
-// Repeatable says that running the work again is better than leaving it unfinished. After a 5xx, a job's error, a panic or a
-// crash, the next retry runs. Another body or input stays refused.
+// Repeatable says that running the work again is better than leaving it unfinished. After a 5xx, a
+// job's error, a panic or a crash, the next retry runs. Another body or input stays refused.
 //
-// Each effect of the work must be safe to repeat, as a call with the provider's own key is. So only [Idem.With] takes this
-// option. It applies to all routes and jobs that use the result of that call.
+// Each effect of the work must be safe to repeat, as a call with the provider's own key is. So only
+// [Idem.With] takes this option. It applies to all routes and jobs that use the result of that
+// call.
 func Repeatable() Option { return Set("repeatable", "on") }
 
-// Ask gives a function that Idem calls when the retry of a request finds its key in doubt. It gets that retry, and looks in your
-// data whether the earlier attempt did its work:
+// Ask gives a function that Idem calls when the retry of a request finds its key in doubt. It gets
+// that retry, and looks in your data whether the earlier attempt did its work:
 //
-//   - If so, return the 2xx response that all retries should get. For another status, add the header Idempotency-Status.
-//   - If the attempt had no effect and can have none later, return [ErrNotExecuted]. The retry then runs.
-//   - If you cannot tell, return nil or another error. The key stays in doubt, and the next retry asks again.
+//   - If so, return the 2xx response that all retries should get. For another status, add the
+//     header Idempotency-Status.
+//   - If the attempt had no effect and can have none later, return [ErrNotExecuted]. The retry
+//     then runs.
+//   - If you cannot tell, return nil or another error. The key stays in doubt, and the next retry
+//     asks again.
 //
-// The request's context ends after [Timeout]. Only [Idem.With] takes this option, because each route needs its own lookup.
+// The request's context ends after [Timeout]. Only [Idem.With] takes this option, because each
+// route needs its own lookup.
 func Ask(ask func(*http.Request, Attempt) (*Response, error)) Option {
 	return func(l *layer) error {
 		if ask == nil {
@@ -156,9 +170,10 @@ func AskJob(ask func(context.Context, Job, Attempt) (any, error)) Option {
 	}
 }
 
-// Outcome gives a function that judges each whole response of a handler or of [Ask]. It returns "executed" to replay the response,
-// "not-executed" to let the retry run, "refused", "unknown", or "" to let the status decide. docs/outcomes.md explains these
-// words. Any other word, or a panic, leaves the key in doubt. The Body is nil if it exceeds [MaxResponse].
+// Outcome gives a function that judges each whole response of a handler or of [Ask]. It returns
+// "executed" to replay the response, "not-executed" to let the retry run, "refused", "unknown", or
+// "" to let the status decide. docs/outcomes.md explains these words. Any other word, or a panic,
+// leaves the key in doubt. The Body is nil if it exceeds [MaxResponse].
 func Outcome(choose func(Response) string) Option {
 	return func(l *layer) error {
 		if choose == nil {
@@ -169,8 +184,9 @@ func Outcome(choose func(Response) string) Option {
 	}
 }
 
-// Answers gives a function that can change the status, the header and the body of Idem's own errors, such as "key-reused".
-// The function of [Open] runs before that of [Idem.With]. After a panic, the usual answer is sent.
+// Answers gives a function that can change the status, the header and the body of Idem's own
+// errors, such as "key-reused". The function of [Open] runs before that of [Idem.With]. After a
+// panic, the usual answer is sent.
 func Answers(change func(problem *Error, answer *Response)) Option {
 	return func(l *layer) error {
 		if change == nil || l.answers != nil {
@@ -184,23 +200,27 @@ func Answers(change func(problem *Error, answer *Response)) Option {
 // TTL sets how long a response is kept, or a key stays in doubt. The default is 24 hours.
 func TTL(d time.Duration) Option { return setTime("ttl", d) }
 
-// Lease sets how long the keys of a dead process stay in progress. The default is a minute. A live process renews its leases,
-// so this does not limit the time of a handler.
+// Lease sets how long the keys of a dead process stay in progress. The default is a minute. A live
+// process renews its leases, so this does not limit the time of a handler.
 func Lease(d time.Duration) Option { return setTime("lease", d) }
 
-// Wait sets how long a duplicate waits for the first result, before it is refused with in-progress. The default is 20 seconds.
+// Wait sets how long a duplicate waits for the first result, before it is refused with in-progress.
+// The default is 20 seconds.
 func Wait(d time.Duration) Option { return setTime("wait", d) }
 
-// Timeout sets how long a handler may write nothing before its client gets 504. The default is a minute. The handler goes
-// on, and its response is still recorded if it comes within ten more minutes. Then its context is canceled. Over HTTP/2, the
-// client gets the 504 in time, but its stream stays open until the handler returns. The 504 is written from another goroutine,
-// so a handler that runs that long must not use a writer from before the guard, as gin-contrib/sessions does to save a session.
+// Timeout sets how long a handler may write nothing before its client gets 504. The default is a
+// minute. The handler goes on, and its response is still recorded if it comes within ten more
+// minutes. Then its context is canceled. Over HTTP/2, the client gets the 504 in time, but its
+// stream stays open until the handler returns. The 504 is written from another goroutine, so a
+// handler that runs that long must not use a writer from before the guard, as gin-contrib/sessions
+// does to save a session.
 //
-// A job has a timeout only from [Idem.With]. At that time its context is canceled. The default is a day.
+// A job has a timeout only from [Idem.With]. At that time its context is canceled. The default is a
+// day.
 func Timeout(d time.Duration) Option { return setTime("timeout", d) }
 
-// Window sets for how long after a response an equal request is its duplicate, with the contract "double-submit".
-// The default is five seconds.
+// Window sets for how long after a response an equal request is its duplicate, with the contract
+// "double-submit". The default is five seconds.
 func Window(d time.Duration) Option { return setTime("window", d) }
 
 func setTime(name string, d time.Duration) Option {
@@ -212,14 +232,16 @@ func setTime(name string, d time.Duration) Option {
 	return Set(name, strconv.FormatInt(d.Milliseconds(), 10)+"ms")
 }
 
-// MaxBody limits the bytes of a request's body, which Idem holds in memory. A larger body gets 413. The default is 16 MB.
+// MaxBody limits the bytes of a request's body, which Idem holds in memory. A larger body gets 413.
+// The default is 16 MB.
 func MaxBody(bytes int64) Option { return Set("max_body", strconv.FormatInt(bytes, 10)) }
 
-// MaxResponse limits the bytes of a response or result that is recorded. A larger one reaches only the first caller, and
-// retries are refused with response-not-kept. The default is 1 MB.
+// MaxResponse limits the bytes of a response or result that is recorded. A larger one reaches only
+// the first caller, and retries are refused with response-not-kept. The default is 1 MB.
 func MaxResponse(bytes int64) Option { return Set("max_response", strconv.FormatInt(bytes, 10)) }
 
-// Logger takes Idem's warnings, instead of [slog.Default]. Each has the attribute "code", which docs/warnings.md explains.
+// Logger takes Idem's warnings, instead of [slog.Default]. Each has the attribute "code", which
+// docs/warnings.md explains.
 func Logger(logger *slog.Logger) Option {
 	return func(l *layer) error {
 		l.logger = logger
@@ -227,9 +249,10 @@ func Logger(logger *slog.Logger) Option {
 	}
 }
 
-// OnResult gives a function that Idem calls once for each job, and for each request with a guarded method, even without a key.
-// It runs in the caller's goroutine and context, just before the guard or [Once] returns, so keep it quick. A panic in it is
-// logged, and changes no response. Only [Open] takes this option, and takes it several times.
+// OnResult gives a function that Idem calls once for each job, and for each request with a guarded
+// method, even without a key. The hook runs in the caller's goroutine and context, just before the
+// guard or [Once] returns, so keep it quick. A panic in it is logged, and changes no response. Only
+// [Open] takes this option, and takes it several times.
 func OnResult(hook func(context.Context, Result)) Option {
 	return func(l *layer) error {
 		if hook == nil {
@@ -240,14 +263,19 @@ func OnResult(hook func(context.Context, Result)) Option {
 	}
 }
 
-// The driver knows these settings, but they stand for functions. Each has what replaces it, if Go has that.
+// The driver knows these settings, but they stand for functions. Each has what replaces it, if Go
+// has that.
 var functionSettings = map[string]string{
 	"scope": "User or Scope", "computed_key": "Key", "key": "Key", "transaction": "Transaction",
-	"answers": "Answers", "ask": "Ask", "former_scope": "FormerUser or FormerScope", "outcome": "Outcome",
-	"fingerprint": "", "first_result": "", "label": "", "not_executed": "", "sources": "",
+	"answers":      "Answers",
+	"ask":          "Ask",
+	"former_scope": "FormerUser or FormerScope",
+	"outcome":      "Outcome",
+	"fingerprint":  "", "first_result": "", "label": "", "not_executed": "", "sources": "",
 }
 
-// Set gives a setting that has no function of its own, by its name and value. docs/options.md lists them. For example:
+// Set gives a setting that has no function of its own, by its name and value. docs/options.md lists
+// them. For example:
 //
 //	idem.Set("fingerprint-body", "json")   // A retry may order and space its JSON differently.
 //	idem.Set("store-error", "pass")        // Requests run unguarded while the store is down.
@@ -265,7 +293,8 @@ func Set(name, value string) Option {
 	}
 }
 
-// A layer has the options of one call of Open or With. The driver decides which layer's option counts.
+// A layer has the options of one call of Open or With. The driver decides which layer's option
+// counts.
 type layer struct {
 	hooks                []func(context.Context, Result)
 	settings             []wire.Field
@@ -279,7 +308,10 @@ type layer struct {
 	logger               *slog.Logger
 }
 
-var recommended = &layer{settings: []wire.Field{{Name: "defaults", Value: "0.5"}, {Name: "ask_rule", Value: "gateway"}}}
+var recommended = &layer{settings: []wire.Field{
+	{Name: "defaults", Value: "0.5"},
+	{Name: "ask_rule", Value: "gateway"},
+}}
 
 func makeLayer(options []Option) (*layer, error) {
 	l := &layer{}

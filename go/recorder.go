@@ -21,14 +21,15 @@ const (
 	// A handler that writes restarts its timeout, at most this often within that time.
 	progressPerTimeout = 100
 
-	// A stream is sent in pieces of this size, so that a slow client's progress shows within one long write.
+	// A stream is sent in pieces of this size, so that a slow client's progress shows within one
+	// long write.
 	pieceSize = 64 << 10
 )
 
 var errOver = errors.New("idem: the handler has returned, so its response is complete")
 
-// A recorder is the ResponseWriter of a guarded handler. It holds the response until the store has it, unless that is a
-// stream. It has neither Unwrap nor Hijack, which would lead past it.
+// A recorder is the ResponseWriter of a guarded handler. It holds the response until the store has
+// it, unless that is a stream. It has neither Unwrap nor Hijack, which would lead past it.
 type recorder struct {
 	route    *route
 	exchange *driver.Exchange
@@ -41,7 +42,8 @@ type recorder struct {
 	header  http.Header
 	earlier []wire.Field // from outer middleware
 
-	// The state of the client's writer before the handler. A handler may have got that writer from outer middleware.
+	// The state of the client's writer before the handler. A handler may have got that writer from
+	// outer middleware.
 	outerCookies, ginStatus int
 	outerType               string
 
@@ -55,7 +57,7 @@ type recorder struct {
 	body         []byte      // is nil above MaxResponse
 	finalByte    []byte      // would complete a stream's length, so it waits for the store
 	progressAt   time.Time
-	stopWatching func() bool // of a stream's client
+	stopWatching func() bool // ends the watch for a hang-up of a stream's client
 	isStream     bool        // even if its client has got a 504 instead
 	hasFailed    bool        // a 5xx has followed the head of a success
 	isOver       bool
@@ -65,15 +67,17 @@ type recorder struct {
 
 func (rec *recorder) Header() http.Header { return rec.header }
 
-// WriteHeader drops informational responses, such as 103. A 5xx after a 2xx comes from inner middleware, which reports that the
-// handler has failed within its response. So the body may be only half a success.
+// WriteHeader drops informational responses, such as 103. A 5xx after a 2xx comes from inner
+// middleware, which reports that the handler has failed within its response. So the body may be
+// only half a success.
 func (rec *recorder) WriteHeader(status int) {
 	if status < 100 || status > 999 {
 		panic("invalid WriteHeader code " + strconv.Itoa(status)) // as net/http does
 	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	if !rec.isOver && rec.status/100 == 2 && hasBody(rec.status) && status >= http.StatusInternalServerError {
+	hasBegunSuccess := rec.status/100 == 2 && hasBody(rec.status)
+	if !rec.isOver && hasBegunSuccess && status >= http.StatusInternalServerError {
 		rec.hasFailed = true
 	}
 	if status >= http.StatusOK {
@@ -81,7 +85,8 @@ func (rec *recorder) WriteHeader(status int) {
 	}
 }
 
-// Write does not fail for a client that has left. It fails once the driver has given up, so that an endless stream ends.
+// Write does not fail for a client that has left. It fails once the driver has given up, so that an
+// endless stream ends.
 func (rec *recorder) Write(data []byte) (int, error) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -135,7 +140,8 @@ func (rec *recorder) Flush() {
 	}
 }
 
-// SetWriteDeadline is for [http.ResponseController], by which a long stream lifts the server's WriteTimeout.
+// SetWriteDeadline is for [http.ResponseController], by which a long stream lifts the server's
+// WriteTimeout.
 func (rec *recorder) SetWriteDeadline(deadline time.Time) error {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -151,7 +157,8 @@ func (rec *recorder) SetReadDeadline(time.Time) error { return nil }
 // EnableFullDuplex has no effect either.
 func (rec *recorder) EnableFullDuplex() error { return nil }
 
-// CloseNotify is for Gin's Stream, which needs it. It follows the handler's context, and so hides a hang-up too.
+// CloseNotify is for Gin's Stream, which needs it. It follows the handler's context, and so hides a
+// hang-up too.
 func (rec *recorder) CloseNotify() <-chan bool {
 	closed := make(chan bool, 1)
 	context.AfterFunc(rec.handlerCtx, func() { closed <- true })
@@ -161,13 +168,15 @@ func (rec *recorder) CloseNotify() <-chan bool {
 // completeHead ignores all but its first call. It returns an error after the handler has returned.
 func (rec *recorder) completeHead(status int) error {
 	if rec.isOver {
-		rec.route.logger.Warn("not-sent", "A response was written after the guarded handler had returned, so it was neither "+
-			"recorded nor sent. Write it before the handler returns, also for an error.", nil)
+		rec.route.logger.Warn("not-sent", "A response was written after the guarded handler had "+
+			"returned, so it was neither recorded nor sent. Write it before the handler returns, "+
+			"also for an error.", nil)
 		return errOver
 	}
 	if rec.status == 0 {
 		rec.status, rec.head, rec.length = status, rec.header.Clone(), unknownLength
-		// Middleware for sessions can keep the client's writer, and set the handler's cookies there.
+		// Middleware for sessions can keep the client's writer, and set the handler's cookies
+		// there.
 		if rec.client.got == nothing {
 			lines := rec.client.Header()["Set-Cookie"]
 			for _, line := range lines[min(rec.outerCookies, len(lines)):] {
@@ -188,7 +197,8 @@ func isEventStream(head http.Header) bool {
 	return strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream")
 }
 
-// chooseType does what net/http does as it sends a head, so that a replay has the same type. start begins the body.
+// chooseType does what net/http does as it sends a head, so that a replay has the same type. start
+// begins the body.
 func (rec *recorder) chooseType(start []byte) {
 	if _, isSet := rec.head["Content-Type"]; isSet {
 		return
@@ -213,7 +223,8 @@ func (rec *recorder) beginStream(next []byte) {
 		return
 	}
 	const sniffedSize = 512
-	rec.chooseType(slices.Concat(rec.body[:min(len(rec.body), sniffedSize)], next[:min(len(next), sniffedSize)]))
+	held := rec.body[:min(len(rec.body), sniffedSize)]
+	rec.chooseType(slices.Concat(held, next[:min(len(next), sniffedSize)]))
 	rec.client.got = aStream
 	rec.client.sendHead(rec.status, rec.head, nil)
 	rec.stopWatching = context.AfterFunc(rec.clientCtx, rec.linger)
@@ -256,10 +267,12 @@ func (rec *recorder) run(handler http.Handler, r *http.Request) {
 		if hasReturned {
 			return
 		}
-		reason := recover() // It is nil after runtime.Goexit.
+		reason := recover() // The reason is nil after runtime.Goexit.
 		rec.settlePanic(reason == http.ErrAbortHandler)
 		if reason != nil {
-			panic(reason) // The handler's frames are still on the stack, so outer middleware or the server reports them.
+			// The handler's frames are still on the stack, so outer middleware or the server
+			// reports them.
+			panic(reason)
 		}
 	}()
 	handler.ServeHTTP(rec, r)
@@ -319,9 +332,11 @@ func (rec *recorder) settle() {
 		Earlier:  rec.earlier,
 		Trailers: listTrailers(trailers),
 	}
-	// A handler whose context has ended may have stopped in its stream, or returned without any response.
+	// A handler whose context has ended may have stopped in its stream, or returned without any
+	// response.
 	if rec.handlerCtx.Err() != nil {
-		wasRefused := context.Cause(rec.handlerCtx) == errGivenUp // Its writes have failed.
+		// The handler's writes have failed.
+		wasRefused := context.Cause(rec.handlerCtx) == errGivenUp
 		response.HasEnded = hasHead && (rec.size == rec.length || (!rec.isStream && !wasRefused))
 	}
 	if rec.hasFailed && rec.size != rec.length {
@@ -349,31 +364,36 @@ func (rec *recorder) settle() {
 	}
 }
 
-// matchesRecord reports whether the reply is what a transaction has recorded of this response. That record lacks the trailers, and
-// the headers that inner middleware has added after the commit.
+// matchesRecord reports whether the reply is what a transaction has recorded of this response. That
+// record lacks the trailers, and the headers that inner middleware has added after the commit.
 func (rec *recorder) matchesRecord(last *driver.Reply) bool {
-	return last.Kind == wire.ReplyReplace && last.Code == "" && !rec.isStream && last.Status == rec.status && bytes.Equal(last.Body, rec.body)
+	isRecord := last.Kind == wire.ReplyReplace && last.Code == ""
+	return isRecord && !rec.isStream &&
+		last.Status == rec.status && bytes.Equal(last.Body, rec.body)
 }
 
-// isBypassed is for a transaction whose handler has written nothing. If it is true, the work must not be committed as a 200.
+// isBypassed is for a transaction whose handler has written nothing. If it is true, the work must
+// not be committed as a 200.
 func (rec *recorder) isBypassed() bool {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	return rec.reportBypass(false)
 }
 
-// reportBypass warns and returns true if the handler has answered through the client's own writer. The recorder then holds an
-// empty 200, which may be a false success.
+// reportBypass warns and returns true if the handler has answered through the client's own writer.
+// The recorder then holds an empty 200, which may be a false success.
 func (rec *recorder) reportBypass(hasHead bool) bool {
 	if rec.status > http.StatusOK || rec.size > 0 || rec.client.got != nothing {
 		return false
 	}
-	// Outer middleware may answer a deadline or a hang-up by itself, and after a deadline it may still be using its writer.
+	// Outer middleware may answer a deadline or a hang-up by itself, and after a deadline it may
+	// still be using its writer.
 	ended := rec.clientCtx.Err()
 	if ended == context.DeadlineExceeded || (ended != nil && hasHead) {
 		return false
 	}
-	if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins && !hasHead && (w.Written() || w.Status() != rec.ginStatus) {
+	w, isGins := rec.client.ResponseWriter.(ginWriter)
+	if isGins && !hasHead && (w.Written() || w.Status() != rec.ginStatus) {
 		if ended == nil || w.Status() < http.StatusBadRequest {
 			rec.route.noteBypass()
 		}
@@ -394,14 +414,16 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 		rec.client.send(rec.finalByte)
 	} else {
 		for name, values := range trailers {
-			if strings.HasPrefix(name, http.TrailerPrefix) { // This makes an HTTP/1 server send even a short body in chunks.
+			// Such a name makes an HTTP/1 server send even a short body in chunks.
+			if strings.HasPrefix(name, http.TrailerPrefix) {
 				rec.head[name] = values
 			}
 		}
 		cookies := rec.client.sendHead(rec.status, rec.head, last.Fields)
 		rec.client.send(rec.body)
 		if _, isGins := rec.client.ResponseWriter.(ginWriter); isGins && len(rec.body) == 0 {
-			_, _ = rec.client.Write(nil) // As in a replay. Until a write, Gin lets outer middleware change the status.
+			// As in a replay. Until a write, Gin lets outer middleware change the status.
+			_, _ = rec.client.Write(nil)
 		}
 		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies {
 			rec.warnOfUnseenCookie()
@@ -411,15 +433,18 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 
 func (rec *recorder) warnOfUnseenCookie() {
 	fix := "Put the guard outside the middleware of your sessions."
-	if rec.route.hasTransaction { // With one pool, each request would hold a connection while it waits for another.
-		fix = "Put GuardTx outside the middleware of your sessions only if that does not use the same pool. Otherwise silence this warning."
+	// With one pool, each request would hold a connection while it waits for another.
+	if rec.route.hasTransaction {
+		fix = "Put GuardTx outside the middleware of your sessions only if that does not use the " +
+			"same pool. Otherwise silence this warning."
 	}
-	rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that Idem cannot record, so a "+
-		"second click lacks it. "+fix, nil)
+	rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that "+
+		"Idem cannot record, so a second click lacks it. "+fix, nil)
 }
 
-// settlePanic records a plain 500, because the handler may have had an effect. It leaves a doubt in a stream, and if the handler
-// has aborted its response, as a reverse proxy does when it loses the rest of a success.
+// settlePanic records a plain 500, because the handler may have had an effect. It leaves a doubt in
+// a stream, and if the handler has aborted its response, as a reverse proxy does when it loses the
+// rest of a success.
 func (rec *recorder) settlePanic(isAborted bool) {
 	rec.end()
 	if rec.client.got == aStream || (isAborted && rec.client.got == nothing) {
@@ -441,7 +466,8 @@ func (rec *recorder) settlePanic(isAborted bool) {
 	rec.exchange.Respond(response)
 }
 
-// listResponseFields has the lines as net/http sends them. That drops invalid names, and line breaks within values.
+// listResponseFields has the lines as net/http sends them. That drops invalid names, and line
+// breaks within values.
 func listResponseFields(header http.Header) []wire.Field {
 	var fields []wire.Field
 	for name, values := range header {
@@ -449,7 +475,8 @@ func listResponseFields(header http.Header) []wire.Field {
 			continue
 		}
 		for _, value := range values {
-			fields = append(fields, wire.Field{Name: name, Value: strings.Trim(lineJoiner.Replace(value), " \t")})
+			value = strings.Trim(lineJoiner.Replace(value), " \t")
+			fields = append(fields, wire.Field{Name: name, Value: value})
 		}
 	}
 	sortFields(fields)

@@ -25,12 +25,13 @@ const (
 
 var (
 	errTooLarge = errors.New("the body exceeds MaxBody")
-	errConsumed = errors.New("middleware before the guard has read the body, so different requests would look equal: " +
-		"put the guard before it, or let it restore r.Body. If it changes the body, let it set r.ContentLength")
+	errConsumed = errors.New("middleware before the guard has read the body, " +
+		"so different requests would look equal: put the guard before it, " +
+		"or let it restore r.Body. If it changes the body, let it set r.ContentLength")
 )
 
-// readBody returns the body that the handler gets, which is never nil, and the one that the driver compares. They differ for a
-// form that earlier middleware has parsed.
+// readBody returns the body that the handler gets, which is never nil, and the one that the driver
+// compares. They differ for a form that earlier middleware has parsed.
 func readBody(r *http.Request, limit int64) (unread, compared []byte, err error) {
 	unread, err = readUpTo(r, limit)
 	wasClosed := errors.Is(err, http.ErrBodyReadAfterClose)
@@ -70,13 +71,16 @@ func readUpTo(r *http.Request, limit int64) ([]byte, error) {
 	return body, nil
 }
 
-// wasConsumed takes the size of what was left. A client that stops early causes an error instead of a short body.
+// wasConsumed takes the size of what was left. A client that stops early causes an error instead of
+// a short body.
 func wasConsumed(r *http.Request, size int) bool {
 	if size == 0 {
 		return r.ContentLength > 0 || len(r.PostForm) > 0 || r.MultipartForm != nil
 	}
-	// Middleware that decompresses a body leaves the first header or removes the second, and may leave r.ContentLength.
-	return int64(size) < r.ContentLength && r.Header[contentEncoding] == nil && r.Header["Content-Length"] != nil
+	// Middleware that decompresses a body leaves the first header or removes the second, and may
+	// leave r.ContentLength.
+	return int64(size) < r.ContentLength &&
+		r.Header[contentEncoding] == nil && r.Header["Content-Length"] != nil
 }
 
 type bodyReader struct{ bytes.Reader }
@@ -92,7 +96,8 @@ func openBody(body []byte) io.ReadCloser {
 	return reader
 }
 
-// findTarget returns the path and the query as the client has sent them. Routers may have changed r.URL.
+// findTarget returns the path and the query as the client has sent them. Routers may have changed
+// r.URL.
 func findTarget(r *http.Request) string {
 	if strings.HasPrefix(r.RequestURI, "/") {
 		return r.RequestURI
@@ -100,14 +105,15 @@ func findTarget(r *http.Request) string {
 	if absolute, err := url.ParseRequestURI(r.RequestURI); err == nil {
 		return absolute.RequestURI()
 	}
-	return r.URL.RequestURI() // It has come from no server.
+	return r.URL.RequestURI() // The request has come from no server.
 }
 
 func describeLine(r *http.Request) string { return r.Method + " " + findTarget(r) }
 
 // listRequestFields sorts the names, so that equal requests have equal fields.
 func listRequestFields(r *http.Request) []wire.Field {
-	fields := append(make([]wire.Field, 0, len(r.Header)+1), wire.Field{Name: "Host", Value: r.Host})
+	fields := make([]wire.Field, 0, len(r.Header)+1)
+	fields = append(fields, wire.Field{Name: "Host", Value: r.Host})
 	for name, values := range r.Header {
 		for _, value := range values {
 			fields = append(fields, wire.Field{Name: name, Value: value})
@@ -118,25 +124,31 @@ func listRequestFields(r *http.Request) []wire.Field {
 }
 
 func sortFields(fields []wire.Field) {
-	slices.SortStableFunc(fields, func(a, b wire.Field) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(fields, func(a, b wire.Field) int {
+		return strings.Compare(a.Name, b.Name)
+	})
 }
 
 // describe calls the functions of the options.
 func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 	request := &driver.Request{Line: describeLine(r), Fields: listRequestFields(r), Body: body}
 	request.Scope, request.IsVerified = g.caller.find(r, body)
-	if g.HasContract || !slices.Contains(request.Scope, "") { // Otherwise it is refused, and the old function may need a login.
+	// The old function may need a login, so skip it if a missing caller refuses the request.
+	if g.HasContract || !slices.Contains(request.Scope, "") {
 		request.FormerScope, request.WasVerified = g.formerCaller.find(r, body)
 	}
 	if g.key != nil {
-		request.Fields = slices.DeleteFunc(request.Fields, func(field wire.Field) bool { return field.Name == g.keyHeader })
+		request.Fields = slices.DeleteFunc(request.Fields, func(field wire.Field) bool {
+			return field.Name == g.keyHeader
+		})
 		if key := callWithBody(g.key, r, body); key != "" {
 			request.Key = driver.Name{key}
 		}
 	}
 	if g.HasContract {
 		request.Peer = r.RemoteAddr
-		if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil { // Middleware for proxies leaves no port.
+		// Middleware for proxies leaves no port.
+		if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 			request.Peer = host
 		}
 		if r.Header[contentEncoding] != nil && len(body) <= unpackedMax {
@@ -163,9 +175,11 @@ func callWithBody(find func(*http.Request) string, r *http.Request, body []byte)
 	return find(copied)
 }
 
-// copyWithBody makes a request for an option's function, which can then read the body or parse the form.
+// copyWithBody makes a request for an option's function, which can then read the body or parse the
+// form.
 func copyWithBody(ctx context.Context, r *http.Request, body []byte) *http.Request {
 	copied := r.WithContext(ctx)
-	copied.Body, copied.Form, copied.PostForm = openBody(body), maps.Clone(r.Form), maps.Clone(r.PostForm)
+	copied.Body = openBody(body)
+	copied.Form, copied.PostForm = maps.Clone(r.Form), maps.Clone(r.PostForm)
 	return copied
 }

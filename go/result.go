@@ -10,9 +10,10 @@ import (
 
 // A Result tells the function of [OnResult] how a request or a job has ended.
 type Result struct {
-	// Result is "executed", "replayed", "in_progress", "mismatch", "missing", "invalid", "in_doubt", "released", "not_kept",
-	// "store_error" or "bypass", as in the gateway's metric idempotency_requests_total. It is "none" if Idem has decided nothing,
-	// for example because the caller has left first, or the body was refused.
+	// Result is "executed", "replayed", "in_progress", "mismatch", "missing", "invalid",
+	// "in_doubt", "released", "not_kept", "store_error" or "bypass", as in the gateway's metric
+	// idempotency_requests_total. It is "none" if Idem has decided nothing, for example because the
+	// caller has left first, or the body was refused.
 	Result string
 
 	Code       string // The code of Idem's own error, such as "key-reused", or "".
@@ -29,12 +30,13 @@ var (
 	keylessReply = &driver.Reply{Result: uint32(slices.Index(driver.Results[:], "bypass"))}
 )
 
-// A trail collects what becomes of a request or job, so that its result is reported even after a panic.
+// A trail collects what becomes of a request or job, so that its result is reported even after a
+// panic.
 type trail struct {
 	exchange *driver.Exchange
 	standIn  *driver.Reply // takes the place of an exchange's last reply
 
-	// Of two guards on a route, only one reports.
+	// Only one of two guards on a route reports.
 	isLeftToOuter bool
 	passed        *work // is that of an unguarded handler, or of the outer guard that executes it
 }
@@ -55,7 +57,8 @@ func (s *store) report(ctx context.Context, r *route, t *trail, result Result) {
 	if len(s.hooks) == 0 {
 		return
 	}
-	result.Result, result.Code, result.ID, result.Attempt = driver.Results[last.Result], last.Code, last.ID, last.Attempt
+	result.Result = driver.Results[last.Result]
+	result.Code, result.ID, result.Attempt = last.Code, last.ID, last.Attempt
 	result.Repeatable = r.IsOn("repeatable")
 	for _, hook := range s.hooks {
 		if err := callSafely(func() error { hook(ctx, result); return nil }); err != nil {

@@ -52,7 +52,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 		}
 		settings = append(settings, own)
 	}
-	// The driver warns of idle options in the last layer, but those of Open may be meant for what With makes.
+	// The driver warns of idle options in the last layer, but those of Open may be meant for what
+	// With makes.
 	if len(layers) == firstLayerOfWith {
 		settings = append(settings, nil)
 	}
@@ -73,7 +74,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 	return r, nil
 }
 
-// makeJobRoute treats all options of With as the job's own. Of those of Open, a job inherits none that could run it twice.
+// makeJobRoute treats all options of With as the job's own. Of those of Open, a job inherits none
+// that could run it twice.
 func (s *store) makeJobRoute(layers []*layer, hasTransaction bool) (*route, error) {
 	own := slices.Clone(jobDefaults)
 	var ask func(context.Context, Job, Attempt) (any, error)
@@ -89,11 +91,14 @@ func (s *store) makeJobRoute(layers []*layer, hasTransaction bool) (*route, erro
 	if hasTransaction {
 		own = append(own, wire.Field{Name: "transaction", Value: "on"})
 	}
-	own = slices.DeleteFunc(own, func(setting wire.Field) bool { return slices.Contains(requestFunctions, setting.Name) })
+	own = slices.DeleteFunc(own, func(setting wire.Field) bool {
+		return slices.Contains(requestFunctions, setting.Name)
+	})
 	if ask != nil {
 		own = append(own, wire.Field{Name: "ask", Value: "on"})
 	}
-	r, err := s.makeRoute(wire.UseJobs, layers, [][]wire.Field{layers[0].settings, layers[1].settings, own})
+	settings := [][]wire.Field{layers[0].settings, layers[1].settings, own}
+	r, err := s.makeRoute(wire.UseJobs, layers, settings)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,8 @@ var (
 		"cast coalesce count sum min max lower upper now")
 )
 
-// readStatement judges SQL by its text. The cursor of declareGuard stops a COMMIT that this misses, but only in PostgreSQL.
+// readStatement judges SQL by its text. The cursor of declareGuard stops a COMMIT that this misses,
+// but only in PostgreSQL.
 func readStatement(text string) (endsTransaction, mayWrite bool) {
 	text = commentsAndTexts.ReplaceAllLiteralString(strings.ToLower(text), " ")
 	if !readingSQL.MatchString(text) {

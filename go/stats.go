@@ -11,25 +11,34 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// Stats has what this process has counted since [Open]. Its JSON has the same names as that of Node's stats().
+// Stats has what this process has counted since [Open]. Its JSON has the same names as that of
+// Node's stats().
 type Stats struct {
-	Requests         map[string]int64 `json:"requests"`       // Finished requests and jobs, by their [Result].
-	Executions       map[string]int64 `json:"executions"`     // Runs of a key: "first" or "again".
-	Asks             map[string]int64 `json:"asks"`           // Answers of [Ask]: "executed", "not_executed" or "unknown".
-	LateExecutions   int64            `json:"lateExecutions"` // Handlers that have exceeded [Timeout].
-	RequestsInFlight int64            `json:"requestsInFlight"`
-	Waiters          int64            `json:"waiters"`    // Duplicates that wait for a first response.
-	LeasesLost       int64            `json:"leasesLost"` // Executions that have lost the lock on their key.
-	Store            StoreStats       `json:"store"`
-	Doubts           *Doubts          `json:"doubts,omitempty"` // Nil before the first count.
+	// Requests counts finished requests and jobs, by their [Result].
+	Requests map[string]int64 `json:"requests"`
+	// Executions counts the runs of a key: "first" or "again".
+	Executions map[string]int64 `json:"executions"`
+	// Asks counts the answers of [Ask]: "executed", "not_executed" or "unknown".
+	Asks map[string]int64 `json:"asks"`
+
+	LateExecutions   int64 `json:"lateExecutions"` // Handlers that have exceeded [Timeout].
+	RequestsInFlight int64 `json:"requestsInFlight"`
+	Waiters          int64 `json:"waiters"`    // Duplicates that wait for a first response.
+	LeasesLost       int64 `json:"leasesLost"` // Executions that have lost their key's lock.
+
+	Store  StoreStats `json:"store"`
+	Doubts *Doubts    `json:"doubts,omitempty"` // Nil before the first count.
 }
 
 // StoreStats describes the store in [Stats].
 type StoreStats struct {
-	Kind             string  `json:"kind"`
-	Up               bool    `json:"up"`
-	Error            string  `json:"error,omitempty"`      // Why the store is not up.
-	Full             bool    `json:"full"`                 // The store has refused a write for lack of room, and taken no key since.
+	Kind  string `json:"kind"`
+	Up    bool   `json:"up"`
+	Error string `json:"error,omitempty"` // Why the store is not up.
+
+	// Full says that the store has refused a write for lack of room, and taken no key since.
+	Full bool `json:"full"`
+
 	UsedBytes        int64   `json:"usedBytes,omitempty"`  // 0 if unknown.
 	LimitBytes       int64   `json:"limitBytes,omitempty"` // 0 if unknown.
 	Operations       int64   `json:"operations"`
@@ -43,12 +52,16 @@ type Doubts struct {
 	Exact bool  `json:"exact"`
 }
 
-// Stats probes the store as [Idem.Ready] does, and returns the counters. A failure shows in the field Store.
+// Stats probes the store as [Idem.Ready] does, and returns the counters. A failure shows in the
+// field Store.
 func (i *Idem) Stats(ctx context.Context) Stats {
 	counters := &i.store.counters
 	stats := Stats{
-		Requests:   map[string]int64{},
-		Executions: map[string]int64{"first": counters.FirstRuns.Load(), "again": counters.LaterRuns.Load()},
+		Requests: map[string]int64{},
+		Executions: map[string]int64{
+			"first": counters.FirstRuns.Load(),
+			"again": counters.LaterRuns.Load(),
+		},
 		Asks: map[string]int64{
 			"executed":     counters.AsksExecuted.Load(),
 			"not_executed": counters.AsksNotExecuted.Load(),
@@ -76,12 +89,14 @@ type Sample struct {
 	Value  float64           `json:"value"`
 }
 
-// Metrics returns the samples on doubts and on the store that Idem's alert rules need. It does not wait for the store, so call
-// it for each scrape. If Idem is closed or ctx ends first, the only sample is idempotency_store_up with the value 0.
+// Metrics returns the samples on doubts and on the store that Idem's alert rules need. It does not
+// wait for the store, so call it for each scrape. If Idem is closed or ctx ends first, the only
+// sample is idempotency_store_up with the value 0.
 func (i *Idem) Metrics(ctx context.Context) []Sample {
 	var samples []Sample
 	if i.query(ctx, wire.MessageMetrics, &samples) != nil {
-		return []Sample{{Name: "idempotency_store_up", Labels: map[string]string{"store": i.requests.Values["store"]}}}
+		labels := map[string]string{"store": i.requests.Values["store"]}
+		return []Sample{{Name: "idempotency_store_up", Labels: labels}}
 	}
 	return samples
 }

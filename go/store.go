@@ -11,7 +11,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A store is what an Idem shares with those that With has made of it. It counts the work that Close must wait for.
+// A store is what an Idem shares with those that With has made of it. It counts the work that Close
+// must wait for.
 type store struct {
 	uri      string
 	warnings *warnings
@@ -91,7 +92,8 @@ func (s *store) close(ctx context.Context) error {
 	var err error
 	if unfinished > 0 {
 		s.base.logger.warnByRow("CLOSED_EARLY", strconv.Itoa(unfinished), nil)
-		err = fmt.Errorf("idem: closed before %d requests or jobs had finished: %w", unfinished, explainEnd(ctx))
+		err = fmt.Errorf("idem: closed before %d requests or jobs had finished: %w",
+			unfinished, explainEnd(ctx))
 	}
 	channel.Close(ctx)
 	s.warnings.flush()

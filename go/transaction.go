@@ -16,18 +16,21 @@ import (
 )
 
 var (
-	errEndedInSQL = errors.New("the work must not send COMMIT or ROLLBACK, because Idem commits it together with its " +
-		"record: use the methods Begin, Commit and Rollback")
-	errOverlap = errors.New("the work has begun a second transaction beside its first. Idem makes both savepoints on one " +
-		"connection, so end the first before")
-	errBeside = errors.New("a Rollback of the work has also undone a write beside that transaction, because both share one " +
-		"connection: write before its Begin, or after its Rollback")
+	errEndedInSQL = errors.New("the work must not send COMMIT or ROLLBACK, " +
+		"because Idem commits it together with its record: use the methods Begin, " +
+		"Commit and Rollback")
+	errOverlap = errors.New("the work has begun a second transaction beside its first. " +
+		"Idem makes both savepoints on one connection, so end the first before")
+	errBeside = errors.New("a Rollback of the work has also undone a write beside that " +
+		"transaction, because both share one connection: write before its Begin, " +
+		"or after its Rollback")
 	errClosed   = errors.New("the work has used a transaction after its Commit or Rollback: call idem.Tx again")
-	errLeftOpen = errors.New("the work has succeeded, but has left a transaction of its own open: call Commit or Rollback")
-	errUndone   = errors.New("the work has succeeded, but has rolled its writes back: call Commit first, or call Begin for " +
-		"the part that may be rolled back")
-	errCaught = errors.New("the work has gone on after a failed statement, which undoes all its writes: call Begin for " +
-		"the part that may fail")
+	errLeftOpen = errors.New("the work has succeeded, but has left a transaction of its own " +
+		"open: call Commit or Rollback")
+	errUndone = errors.New("the work has succeeded, but has rolled its writes back: " +
+		"call Commit first, or call Begin for the part that may be rolled back")
+	errCaught = errors.New("the work has gone on after a failed statement, " +
+		"which undoes all its writes: call Begin for the part that may fail")
 )
 
 // A session is an open transaction of pgx or of database/sql.
@@ -83,18 +86,20 @@ func (t *transaction) end(ctx context.Context) {
 		t.rollBack(ctx)
 	}
 	if t.db != nil {
-		_ = t.db.Close() // Its connections own nothing.
+		_ = t.db.Close() // The connections of t.db own nothing.
 	}
 }
 
-// findTransaction also takes a *gin.Context, which by default hides the values of its request's context.
+// findTransaction also takes a *gin.Context, which by default hides the values of its request's
+// context.
 func findTransaction(ctx context.Context) *transaction {
 	const ginContextKey = "_gin-gonic/gin/contextkey"
 	t, _ := ctx.Value(transactionKey{}).(*transaction)
 	if t != nil {
 		return t
 	}
-	if gins := reflect.Indirect(reflect.ValueOf(ctx.Value(ginContextKey))); gins.Kind() == reflect.Struct {
+	gins := reflect.Indirect(reflect.ValueOf(ctx.Value(ginContextKey)))
+	if gins.Kind() == reflect.Struct {
 		if r, _ := gins.FieldByName("Request").Interface().(*http.Request); r != nil {
 			t, _ = r.Context().Value(transactionKey{}).(*transaction)
 		}
@@ -111,7 +116,8 @@ func findHandle[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	return handle, ok
 }
 
-// findUncommitted is for code that otherwise uses its pool. After a rollback, that code must fail, because the retry repeats it.
+// findUncommitted is for code that otherwise uses its pool. After a rollback, that code must fail,
+// because the retry repeats it.
 func findUncommitted[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	if t := findTransaction(ctx); t == nil || t.isCommitted.Load() {
 		return handle, false
@@ -119,8 +125,8 @@ func findUncommitted[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	return findHandle[Handle](ctx)
 }
 
-// abandon makes all later statements fail. After a COMMIT or ROLLBACK, the database would commit each of them at once.
-// It needs the lock.
+// abandon makes all later statements fail. After a COMMIT or ROLLBACK, the database would commit
+// each of them at once. The caller must hold the lock.
 func (t *transaction) abandon(ctx context.Context, fault error) {
 	if t.fault == nil {
 		t.fault = fault
@@ -128,9 +134,11 @@ func (t *transaction) abandon(ctx context.Context, fault error) {
 	t.rollBack(ctx)
 }
 
-// note is called with the lock, before a statement that the work sends through point, or through no savepoint of its own.
-// Call retract with the lock if the statement fails.
-func (t *transaction) note(ctx context.Context, point *savepoint, statement string) (retract func()) {
+// note is called with the lock, before a statement that the work sends through point, or through no
+// savepoint of its own. Call retract with the lock if the statement fails.
+func (t *transaction) note(
+	ctx context.Context, point *savepoint, statement string,
+) (retract func()) {
 	t.isUsed = true
 	endsTransaction, mayWrite := readStatement(statement)
 	if endsTransaction {
@@ -148,7 +156,9 @@ func (t *transaction) note(ctx context.Context, point *savepoint, statement stri
 }
 
 // run sends a statement whose result is known when send returns.
-func (t *transaction) run(ctx context.Context, point *savepoint, statement string, send func() error) error {
+func (t *transaction) run(
+	ctx context.Context, point *savepoint, statement string, send func() error,
+) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	retract := t.note(ctx, point, statement)
@@ -177,7 +187,8 @@ func (t *transaction) hasNoWrites(ctx context.Context) bool {
 	return t.scan(context.WithoutCancel(ctx), findWrites, &hasID) == nil && !hasID
 }
 
-// mayHaveWritten is true for a database that cannot be asked. The writes of an aborted transaction are lost already.
+// mayHaveWritten is true for a database that cannot be asked. The writes of an aborted transaction
+// are lost already.
 func (t *transaction) mayHaveWritten(ctx context.Context) bool {
 	var hasID bool
 	if err := t.scan(ctx, findWrites, &hasID); err != nil {
@@ -187,11 +198,14 @@ func (t *transaction) mayHaveWritten(ctx context.Context) bool {
 }
 
 // finish commits the work together with its record.
-func (t *transaction) finish(ctx context.Context, from host, status int, header http.Header, body []byte) error {
+func (t *transaction) finish(
+	ctx context.Context, from host, status int, header http.Header, body []byte,
+) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.isOver.Store(true)
-	if point := t.innermost(); point.ctx != nil && point.ctx.Err() != nil { // database/sql is about to roll it back.
+	// database/sql is about to roll back a savepoint whose context has ended.
+	if point := t.innermost(); point.ctx != nil && point.ctx.Err() != nil {
 		_ = t.closeSavepoint(ctx, point, false) // A failure sets the fault.
 	}
 	switch {
@@ -205,7 +219,9 @@ func (t *transaction) finish(ctx context.Context, from host, status int, header 
 	fields, err := from.encodeHeader(header, body)
 	if err == nil && t.isPostgres {
 		closing := closeGuard
-		if t.isUsed { // Work may only read. finish() would then suspect autocommit, unless the transaction has an id.
+		// Work may only read. finish() would then suspect autocommit, unless the transaction has an
+		// id.
+		if t.isUsed {
 			closing += "; SELECT pg_current_xact_id()"
 		}
 		err = t.exec(ctx, closing)
@@ -225,7 +241,8 @@ func (t *transaction) finish(ctx context.Context, from host, status int, header 
 	case hasSQLState(err, noSchema, noFunction):
 		return fmt.Errorf("cannot write the record, which needs Idem's store in the database of the work: %w", err)
 	case hasSQLState(err, noPermission):
-		return fmt.Errorf("cannot write the record: end a SET LOCAL ROLE, or let the role call Idem's finish(): %w", err)
+		return fmt.Errorf("cannot write the record: end a SET LOCAL ROLE, "+
+			"or let the role call Idem's finish(): %w", err)
 	case err != nil:
 		return fmt.Errorf("cannot commit: %w", err)
 	case from.isOrdinary:
@@ -242,7 +259,8 @@ type savepoint struct {
 	name string
 	ctx  context.Context // In database/sql, its end rolls the savepoint back.
 
-	// The statements that may have written. On a pool, a rollback would not undo those beside the transaction.
+	// The statements that may have written. On a pool, a rollback would not undo those beside the
+	// transaction.
 	writes, writesBeside int
 }
 
@@ -271,8 +289,11 @@ func (t *transaction) openSavepoint(ctx context.Context, parent *savepoint) (*sa
 	return point, nil
 }
 
-// closeSavepoint takes an open savepoint, and also closes those within it. Like a real commit, a failed one rolls back.
-func (t *transaction) closeSavepoint(ctx context.Context, point *savepoint, commits bool) (err error) {
+// closeSavepoint takes an open savepoint, and also closes those within it. Like a real commit, a
+// failed one rolls back.
+func (t *transaction) closeSavepoint(
+	ctx context.Context, point *savepoint, commits bool,
+) (err error) {
 	at := slices.Index(t.savepoints, point)
 	for _, inner := range t.savepoints[at+1:] {
 		point.takeWrites(inner)
@@ -295,7 +316,8 @@ func (t *transaction) closeSavepoint(ctx context.Context, point *savepoint, comm
 	return errors.Join(err, t.exec(context.WithoutCancel(ctx), release))
 }
 
-// undo works even after ctx has ended. Programs ignore the error of a rollback, so a failure forbids the commit.
+// undo works even after ctx has ended. Programs ignore the error of a rollback, so a failure
+// forbids the commit.
 func (t *transaction) undo(ctx context.Context, name string) error {
 	err := t.exec(context.WithoutCancel(ctx), "ROLLBACK TO SAVEPOINT "+name)
 	if err != nil && t.fault == nil {

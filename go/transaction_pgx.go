@@ -10,22 +10,25 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Tx returns the transaction of a handler behind [Idem.GuardTx] with a pgxpool, and panics in any other handler.
+// Tx returns the transaction of a handler behind [Idem.GuardTx] with a pgxpool, and panics in any
+// other handler.
 //
 // The handler need not commit. If it calls Begin, Commit or Rollback, those work on savepoints.
 func Tx(r *http.Request) pgx.Tx {
 	tx, ok := findHandle[pgx.Tx](r.Context())
 	if !ok {
-		panic("idem: Tx needs GuardTx with a pgxpool, which gives a GET no transaction. With database/sql or GORM, use DB.")
+		panic("idem: Tx needs GuardTx with a pgxpool, which gives a GET no transaction. " +
+			"With database/sql or GORM, use DB.")
 	}
 	return tx
 }
 
 // TxFrom is like [Tx], for code that has only the context of a handler or of [OnceTx].
-// It reports false without a transaction, and after its commit.
+// TxFrom reports false without a transaction, and after its commit.
 func TxFrom(ctx context.Context) (pgx.Tx, bool) { return findUncommitted[pgx.Tx](ctx) }
 
-// A Rollback of the transaction from Tx returns to this savepoint, and its Commit moves the savepoint on.
+// A Rollback of the transaction from Tx returns to this savepoint, and its Commit moves the
+// savepoint on.
 const baseSavepoint = "idem_work"
 
 func (t *transaction) beginInPgx(ctx context.Context, p pool) (err error) {
@@ -64,7 +67,8 @@ type pgxHandle struct {
 	isClosed bool
 }
 
-// check abandons the transaction if no statement may be sent. pgx then returns ErrTxClosed. It needs the lock.
+// check abandons the transaction if no statement may be sent. pgx then returns ErrTxClosed. It
+// needs the lock.
 func (h *pgxHandle) check(ctx context.Context) {
 	const idle = 'I'
 	switch t := h.owner; {
@@ -86,7 +90,9 @@ func (h *pgxHandle) note(ctx context.Context, statement string) (retract func())
 	return h.owner.note(ctx, h.point, statement)
 }
 
-func (h *pgxHandle) Exec(ctx context.Context, statement string, arguments ...any) (tag pgconn.CommandTag, err error) {
+func (h *pgxHandle) Exec(
+	ctx context.Context, statement string, arguments ...any,
+) (tag pgconn.CommandTag, err error) {
 	err = h.owner.run(ctx, h.point, statement, func() error {
 		h.check(ctx)
 		tag, err = h.Tx.Exec(ctx, statement, arguments...)
@@ -95,14 +101,17 @@ func (h *pgxHandle) Exec(ctx context.Context, statement string, arguments ...any
 	return tag, err
 }
 
-func (h *pgxHandle) Query(ctx context.Context, statement string, arguments ...any) (pgx.Rows, error) {
+func (h *pgxHandle) Query(
+	ctx context.Context, statement string, arguments ...any,
+) (pgx.Rows, error) {
 	h.note(ctx, statement)
 	return h.Tx.Query(ctx, statement, arguments...)
 }
 
 func (h *pgxHandle) QueryRow(ctx context.Context, statement string, arguments ...any) pgx.Row {
 	retract := h.note(ctx, statement)
-	return &pgxRow{Row: h.Tx.QueryRow(ctx, statement, arguments...), owner: h.owner, retract: retract}
+	row := h.Tx.QueryRow(ctx, statement, arguments...)
+	return &pgxRow{Row: row, owner: h.owner, retract: retract}
 }
 
 func (h *pgxHandle) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
@@ -112,7 +121,9 @@ func (h *pgxHandle) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchRe
 	return h.Tx.SendBatch(ctx, batch)
 }
 
-func (h *pgxHandle) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, rows pgx.CopyFromSource) (int64, error) {
+func (h *pgxHandle) CopyFrom(
+	ctx context.Context, table pgx.Identifier, columns []string, rows pgx.CopyFromSource,
+) (int64, error) {
 	h.note(ctx, "COPY")
 	return h.Tx.CopyFrom(ctx, table, columns, rows)
 }
@@ -153,7 +164,8 @@ func (h *pgxHandle) close(ctx context.Context, commits bool) error {
 		h.isClosed, t.hasCommitted, t.base = true, true, savepoint{}
 		return nil
 	}
-	// The writes may be those of other code, or of a handler that has dropped its Commit but kept its deferred Rollback.
+	// The writes may be those of other code, or of a handler that has dropped its Commit but kept
+	// its deferred Rollback.
 	if t.base.writes+t.base.writesBeside > 0 && !t.hasNoWrites(ctx) {
 		t.isUndone = true
 	}

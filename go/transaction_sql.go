@@ -12,20 +12,23 @@ import (
 	"slices"
 )
 
-// DB returns the transaction of a handler behind [Idem.GuardTx] with database/sql or GORM, and panics in any other handler.
+// DB returns the transaction of a handler behind [Idem.GuardTx] with database/sql or GORM, and
+// panics in any other handler.
 //
-// The transaction has the form of a *sql.DB, so that existing code and libraries can use it. The handler need not commit. If it
-// calls Begin, Commit or Rollback, those work on savepoints. A query reads all its rows into memory at once.
+// The transaction has the form of a *sql.DB, so that existing code and libraries can use it. The
+// handler need not commit. If it calls Begin, Commit or Rollback, those work on savepoints. A query
+// reads all its rows into memory at once.
 func DB(r *http.Request) *sql.DB {
 	db, ok := findHandle[*sql.DB](r.Context())
 	if !ok {
-		panic("idem: DB needs GuardTx with database/sql or GORM, which gives a GET no transaction. With a pgxpool, use Tx.")
+		panic("idem: DB needs GuardTx with database/sql or GORM, " +
+			"which gives a GET no transaction. With a pgxpool, use Tx.")
 	}
 	return db
 }
 
 // DBFrom is like [DB], for code that has only the context of a handler or of [OnceTx].
-// It reports false without a transaction, and after its commit.
+// DBFrom reports false without a transaction, and after its commit.
 func DBFrom(ctx context.Context) (*sql.DB, bool) { return findUncommitted[*sql.DB](ctx) }
 
 func (t *transaction) beginInSQL(ctx context.Context, p pool) (err error) {
@@ -61,7 +64,8 @@ func (s sqlSession) rollBack(context.Context) { _ = s.tx.Rollback() }
 
 // ---- connections ----
 
-// A sqlRelay is the driver and the connector, or a connection, of the work's *sql.DB. It passes statements on to tx.
+// A sqlRelay is the driver and the connector, or a connection, of the work's *sql.DB. It passes
+// statements on to tx.
 type sqlRelay struct {
 	tx    *sql.Tx
 	owner *transaction
@@ -76,8 +80,12 @@ func isWithinTransaction(db sqlPool) bool {
 	return ok
 }
 
-func (c *sqlRelay) Driver() driver.Driver                        { return c }
-func (c *sqlRelay) Open(string) (driver.Conn, error)             { return &sqlRelay{tx: c.tx, owner: c.owner}, nil }
+func (c *sqlRelay) Driver() driver.Driver { return c }
+
+func (c *sqlRelay) Open(string) (driver.Conn, error) {
+	return &sqlRelay{tx: c.tx, owner: c.owner}, nil
+}
+
 func (c *sqlRelay) Connect(context.Context) (driver.Conn, error) { return c.Open("") }
 func (c *sqlRelay) Close() error                                 { return nil }
 
@@ -92,7 +100,9 @@ func listArguments(values []driver.NamedValue) []any {
 	return arguments
 }
 
-func (c *sqlRelay) ExecContext(ctx context.Context, text string, values []driver.NamedValue) (result driver.Result, err error) {
+func (c *sqlRelay) ExecContext(
+	ctx context.Context, text string, values []driver.NamedValue,
+) (result driver.Result, err error) {
 	err = c.owner.run(ctx, c.point, text, func() error {
 		result, err = c.tx.ExecContext(ctx, text, listArguments(values)...)
 		return err
@@ -100,7 +110,9 @@ func (c *sqlRelay) ExecContext(ctx context.Context, text string, values []driver
 	return result, err
 }
 
-func (c *sqlRelay) QueryContext(ctx context.Context, text string, values []driver.NamedValue) (rows driver.Rows, err error) {
+func (c *sqlRelay) QueryContext(
+	ctx context.Context, text string, values []driver.NamedValue,
+) (rows driver.Rows, err error) {
 	err = c.owner.run(ctx, c.point, text, func() error {
 		rows, err = readRows(c.tx.QueryContext(ctx, text, listArguments(values)...))
 		return err
@@ -128,7 +140,8 @@ func (c *sqlRelay) BeginTx(ctx context.Context, options driver.TxOptions) (drive
 	return c, nil
 }
 
-// checkIsolation refuses a stricter level than the real transaction has, because a savepoint cannot raise it.
+// checkIsolation refuses a stricter level than the real transaction has, because a savepoint cannot
+// raise it.
 func (c *sqlRelay) checkIsolation(ctx context.Context, wanted sql.IsolationLevel) error {
 	if wanted <= sql.LevelReadCommitted {
 		return nil
@@ -138,7 +151,8 @@ func (c *sqlRelay) checkIsolation(ctx context.Context, wanted sql.IsolationLevel
 	case err != nil && c.owner.isPostgres:
 		return err
 	case err == nil && level != "serializable" && level != spellLevel(wanted):
-		return fmt.Errorf("idem: the work asks for the level %v within a transaction that is %s: use idem.Isolated", wanted, level)
+		return fmt.Errorf("idem: the work asks for the level %v within a transaction that is %s: "+
+			"use idem.Isolated", wanted, level)
 	}
 	return nil
 }
@@ -186,10 +200,18 @@ func (s *sqlStatement) Close() error {
 }
 
 // Exec and Query are never called, because database/sql prefers the methods with a context.
-func (s *sqlStatement) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
-func (s *sqlStatement) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-func (s *sqlStatement) ExecContext(ctx context.Context, values []driver.NamedValue) (result driver.Result, err error) {
+func (s *sqlStatement) Exec([]driver.Value) (driver.Result, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (s *sqlStatement) Query([]driver.Value) (driver.Rows, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (s *sqlStatement) ExecContext(
+	ctx context.Context, values []driver.NamedValue,
+) (result driver.Result, err error) {
 	err = s.relay.owner.run(ctx, s.relay.point, s.text, func() error {
 		result, err = s.prepared.ExecContext(ctx, listArguments(values)...)
 		return err
@@ -197,7 +219,9 @@ func (s *sqlStatement) ExecContext(ctx context.Context, values []driver.NamedVal
 	return result, err
 }
 
-func (s *sqlStatement) QueryContext(ctx context.Context, values []driver.NamedValue) (rows driver.Rows, err error) {
+func (s *sqlStatement) QueryContext(
+	ctx context.Context, values []driver.NamedValue,
+) (rows driver.Rows, err error) {
 	err = s.relay.owner.run(ctx, s.relay.point, s.text, func() error {
 		rows, err = readRows(s.prepared.QueryContext(ctx, listArguments(values)...))
 		return err
@@ -207,7 +231,8 @@ func (s *sqlStatement) QueryContext(ctx context.Context, values []driver.NamedVa
 
 // ---- rows ----
 
-// heldRows is a whole result. Code that was written for a pool runs statements while it reads rows, which one connection cannot.
+// heldRows is a whole result. Code that was written for a pool runs statements while it reads rows,
+// which one connection cannot.
 type heldRows struct {
 	types  []*sql.ColumnType
 	values [][]any

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-var errSecondGuard = errors.New("the request has reached a second guard, where it would wait for itself: keep only one")
+var errSecondGuard = errors.New("the request has reached a second guard, " +
+	"where it would wait for itself: keep only one")
 
 // refuseSecondGuard lets the first guard release its key, if nothing has run between the two.
 func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
@@ -23,8 +24,8 @@ func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
 	g.refuseMistake(w, r, err)
 }
 
-// comesStraightFromGuard reports whether the call stack has only routers above the first guard. Gin does not count as one, because
-// it calls a handler after earlier ones have returned.
+// comesStraightFromGuard reports whether the call stack has only routers above the first guard. Gin
+// does not count as one, because it calls a handler after earlier ones have returned.
 func comesStraightFromGuard() bool {
 	own := reflect.TypeFor[guard]().PkgPath() + "."
 	harmless := []string{own, "net/http.", "github.com/go-chi/chi/v5.", "github.com/gorilla/mux."}
@@ -35,7 +36,8 @@ func comesStraightFromGuard() bool {
 		if frame.Function == own+"(*recorder).run" {
 			return true
 		}
-		if !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(frame.Function, prefix) }) {
+		isItsPrefix := func(prefix string) bool { return strings.HasPrefix(frame.Function, prefix) }
+		if !slices.ContainsFunc(harmless, isItsPrefix) {
 			return false
 		}
 	}

@@ -19,8 +19,8 @@ const (
 	flushTime    = 2 * time.Second
 )
 
-// warnings writes a store's warnings in their order, on a goroutine that runs while there are any. So a log that blocks
-// stalls no request, and lets no lease expire.
+// warnings writes a store's warnings in their order, on a goroutine that runs while there are any.
+// A log that blocks thus stalls no request, and lets no lease expire.
 type warnings struct {
 	mu          sync.Mutex
 	unwritten   []func()
@@ -93,7 +93,9 @@ type logger struct {
 func (l *logger) slog() *slog.Logger { return cmp.Or(l.destination, slog.Default()) }
 
 func (l *logger) write(message string, attributes ...slog.Attr) {
-	l.warnings.add(func() { l.slog().LogAttrs(context.Background(), slog.LevelWarn, "idem: "+message, attributes...) })
+	l.warnings.add(func() {
+		l.slog().LogAttrs(context.Background(), slog.LevelWarn, "idem: "+message, attributes...)
+	})
 }
 
 // Log implements [driver.Logger].

@@ -2,7 +2,8 @@ package driver
 
 import "idem.invalid/middleware/idem/internal/wire"
 
-// An AdminRequest is a request to the admin API. Its texts have no NUL, and its path has no leading slash.
+// An AdminRequest is a request to the admin API. Its texts have no NUL, and its path has no leading
+// slash.
 type AdminRequest struct {
 	Method, Path, Query, IfMatch string
 	Body                         []byte

@@ -21,7 +21,8 @@ const stopGrace = 30 * time.Second
 
 // A Logger takes warnings, on the engine's goroutine. It must not block.
 type Logger interface {
-	// Log takes a warning that the driver has not given within the last minute. id is that of a key, or empty.
+	// Log takes a warning that the driver has not given within the last minute. id is that of a
+	// key, or empty.
 	Log(code, message, id string)
 
 	// Warn takes a warning that may be a repeat, or silenced. err may be nil.
@@ -46,16 +47,23 @@ type Channel struct {
 	lastReport string
 }
 
-// Open begins to open a store, and to count its doubts. route has the store's own options. Exchanges may begin at once.
+// Open begins to open a store, and to count its doubts. route has the store's own options.
+// Exchanges may begin at once.
 func Open(uri string, route *Route, logger Logger, counters *Counters) *Channel {
-	c := &Channel{logger: logger, counters: counters, opened: make(chan struct{}), exchanges: map[uint32]*Exchange{}}
+	c := &Channel{
+		logger:    logger,
+		counters:  counters,
+		opened:    make(chan struct{}),
+		exchanges: map[uint32]*Exchange{},
+	}
 	c.instance = engine.New(c)
 	c.instance.Start(wire.InOpen, wire.Writer{}.Text(uri))
 	c.instance.Send(wire.MessageCensus, 0, route.encoded)
 	return c
 }
 
-// AwaitOpening returns an error unless the URI and its files can be used. It does not wait for the server.
+// AwaitOpening returns an error unless the URI and its files can be used. It does not wait for the
+// server.
 func (c *Channel) AwaitOpening() error {
 	<-c.opened
 	return c.failure
@@ -75,8 +83,8 @@ func (c *Channel) LastReport() string {
 	return c.lastReport
 }
 
-// Close fails all exchanges, and waits until the store has taken the last records. Once ctx has ended, it waits only for the
-// writes that are under way.
+// Close fails all exchanges, and waits until the store has taken the last records. Once ctx has
+// ended, it waits only for the writes that are under way.
 func (c *Channel) Close(ctx context.Context) {
 	c.instance.Send(wire.InStop, stopping, wire.Writer{}.Count(int(stopGrace.Milliseconds())))
 	select {
@@ -89,10 +97,12 @@ func (c *Channel) Close(ctx context.Context) {
 
 // ReportKeyless tells the driver's detectors of a request that has passed for lack of a key.
 func (c *Channel) ReportKeyless(route *Route, status int, line string, fields []wire.Field) {
-	c.instance.Send(wire.MessageKeyless, 0, route.encoded, wire.Writer{}.Count(status).Text(line).Fields(fields))
+	request := wire.Writer{}.Count(status).Text(line).Fields(fields)
+	c.instance.Send(wire.MessageKeyless, 0, route.encoded, request)
 }
 
-// add gives an exchange its number. No number returns soon, so the driver ignores a command that has crossed its last reply.
+// add gives an exchange its number. No number returns soon, so the driver ignores a command that
+// has crossed its last reply.
 func (c *Channel) add(x *Exchange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,7 +180,8 @@ func (c *Channel) report(message string) {
 func (c *Channel) End(err error) {
 	c.finishOpening(err)
 	if err != nil {
-		c.logger.Warn("stopped", "Idem ran out of memory or crashed. The next request or job opens the store again.", err)
+		c.logger.Warn("stopped", "Idem ran out of memory or crashed. "+
+			"The next request or job opens the store again.", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 
 // Results has the name of each Reply.Result, as in src/http/result.h.
 var Results = [...]string{
-	"none", "executed", "replayed", "in_progress", "mismatch", "missing", "invalid", "in_doubt", "released", "not_kept",
+	"none", "executed", "replayed", "in_progress", "mismatch", "missing",
+	"invalid", "in_doubt", "released", "not_kept",
 	"store_error", "bypass",
 }
 

@@ -6,7 +6,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// One goroutine hashes all bodies, so a large one goes in pieces, and other requests can come between them.
+// One goroutine hashes all bodies, so a large one goes in pieces, and other requests can come
+// between them.
 const pieceSize = 256 << 10
 
 // buffers holds the memory in which messages are encoded.
@@ -18,9 +19,10 @@ type Exchange struct {
 	route     *Route
 	logger    Logger
 	number    uint32
-	isCounted bool // It is that of a request or job.
+	isCounted bool // The exchange belongs to a request or job.
 
-	// Replies may get wire.ReplyAsk, then wire.ReplyExecute if the work may run, and then the last reply.
+	// Replies may get wire.ReplyAsk, then wire.ReplyExecute if the work may run, and then the last
+	// reply.
 	Replies chan *Reply
 
 	// The channel's lock guards these.
@@ -39,7 +41,13 @@ func (c *Channel) newExchange(route *Route, logger Logger) *Exchange {
 
 // Begin claims the key of a request or job.
 func (c *Channel) Begin(route *Route, logger Logger, request *Request) *Exchange {
-	x := &Exchange{channel: c, route: route, logger: logger, isCounted: true, Replies: make(chan *Reply, 3)}
+	x := &Exchange{
+		channel:   c,
+		route:     route,
+		logger:    logger,
+		isCounted: true,
+		Replies:   make(chan *Reply, 3),
+	}
 	c.counters.InFlight.Add(1)
 	c.add(x)
 	kind, body := uint32(wire.MessageBegin), request.Body
@@ -58,7 +66,8 @@ func (c *Channel) Begin(route *Route, logger Logger, request *Request) *Exchange
 // Get sends a request to the admin API.
 func (c *Channel) Get(route *Route, path string) *Exchange {
 	x := c.newExchange(route, c.logger)
-	c.instance.Send(wire.MessageAdmin, x.number, wire.Writer{}.Text("GET\x00").Text(path+"\x00").Text("\x00").Text("\x00"))
+	request := wire.Writer{}.Text("GET\x00").Text(path + "\x00").Text("\x00").Text("\x00")
+	c.instance.Send(wire.MessageAdmin, x.number, request)
 	return x
 }
 
@@ -79,8 +88,9 @@ func recycle(buffer *wire.Writer, used wire.Writer) {
 // Command sends one of the commands that have no values, such as wire.CommandLeave.
 func (x *Exchange) Command(command uint32) { x.channel.instance.Send(command, x.number) }
 
-// Watch calls onInterrupt for wire.ReplyLate, for wire.ReplyClose, and for a last reply that comes while the work still runs.
-// That function must neither block nor call the channel. Give it only after wire.ReplyExecute.
+// Watch calls onInterrupt for wire.ReplyLate, for wire.ReplyClose, and for a last reply that comes
+// while the work still runs. That function must neither block nor call the channel. Give it only
+// after wire.ReplyExecute.
 func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	x.channel.mu.Lock()
 	defer x.channel.mu.Unlock()
@@ -90,7 +100,8 @@ func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	}
 }
 
-// Respond gives the driver the response of a handler or of a question, and returns the next reply. It ends the calls of Watch.
+// Respond gives the driver the response of a handler or of a question, and returns the next reply.
+// The calls of Watch end with that.
 func (x *Exchange) Respond(response *Response) *Reply {
 	return x.settle(wire.CommandRespond, len(response.Body), response.appendTo)
 }
@@ -117,7 +128,8 @@ func (x *Exchange) Retry() *Reply {
 	return <-x.Replies
 }
 
-// Withdraw ends an exchange whose work was not begun, and releases its key. It returns the last reply.
+// Withdraw ends an exchange whose work was not begun, and releases its key. It returns the last
+// reply.
 func (x *Exchange) Withdraw() *Reply {
 	x.Command(wire.CommandWithdraw)
 	for {

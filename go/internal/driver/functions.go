@@ -27,9 +27,13 @@ func wordReport(sentence []byte) string {
 	return result.Text()
 }
 
-// MakeVisitorCookie returns a line for each Set-Cookie to add to an unguarded response, or "" if it gets none.
-func MakeVisitorCookie(status int, hasTLS bool, target string, request, response []wire.Field) (string, error) {
-	arguments := wire.Writer{}.Count(status).Flag(hasTLS).Text(target).Fields(request).Fields(response)
+// MakeVisitorCookie returns a line for each Set-Cookie to add to an unguarded response, or "" if it
+// gets none.
+func MakeVisitorCookie(
+	status int, hasTLS bool, target string, request, response []wire.Field,
+) (string, error) {
+	arguments := wire.Writer{}.Count(status).Flag(hasTLS).Text(target)
+	arguments = arguments.Fields(request).Fields(response)
 	cookie, err := engine.Compute(wire.FunctionVisitorCookie, arguments)
 	return string(cookie), err
 }

@@ -8,8 +8,9 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The engine copies a response several times, and its memory never shrinks. The store's timeout also runs while a write waits
-// behind others. So a burst of responses waits here, outside the engine.
+// The engine copies a response several times, and its memory never shrinks. The store's timeout
+// also runs while a write waits behind others. So a burst of responses waits here, outside the
+// engine.
 
 const (
 	// A lane lets so many bytes of bodies be in the engine. A larger body goes alone.
@@ -18,11 +19,12 @@ const (
 	// Larger bodies have their own lane, so that they delay no small ones.
 	smallBodyMax = 64 << 10
 
-	// The engine keeps a record that the store has failed to take. Its room stays taken for this time, so that a short outage
-	// does not let the whole queue in.
+	// The engine keeps a record that the store has failed to take. Its room stays taken for this
+	// time, so that a short outage does not let the whole queue in.
 	failurePause = time.Second
 
-	// A response stops waiting after this time without any record, so that a long outage does not hold its client.
+	// A response stops waiting after this time without any record, so that a long outage does not
+	// hold its client.
 	outagePatience = 10 * time.Second
 )
 
@@ -85,7 +87,8 @@ func (l *lane) admitInOutage(w *waiter) {
 	}
 }
 
-// enterLane waits for room. The driver sees work that still runs, so it renews the lease, and needs signs of progress.
+// enterLane waits for room. The driver sees work that still runs, so it renews the lease, and needs
+// signs of progress.
 func (x *Exchange) enterLane(size int) *lane {
 	l := &x.channel.smallBodies
 	if size > smallBodyMax {

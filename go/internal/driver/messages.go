@@ -6,13 +6,14 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A Reply is a message from the driver. Those from wire.ReplyPass on are the last of their exchange.
+// A Reply is a message from the driver. Those from wire.ReplyPass on are the last of their
+// exchange.
 type Reply struct {
 	Kind             uint32
 	Attempt, Status  int
-	IsRepeat         bool   // of a warning
-	Answer           uint32 // for the caller of a job
-	Result           uint32 // for counters
+	IsRepeat         bool   // The warning was given before.
+	Answer           uint32 // What the caller of a job gets.
+	Result           uint32 // An index of Results.
 	ID, Code, Reason string
 	Fields, Trailers []wire.Field
 	Coding           string
@@ -54,7 +55,7 @@ type Request struct {
 	Line                    string // the method, a space and the target
 	Key                     Name
 	Scope, FormerScope      Name
-	IsVerified, WasVerified bool // of those two scopes
+	IsVerified, WasVerified bool // whether a login has checked Scope, and FormerScope
 	Peer                    string
 	Fields                  []wire.Field
 	Body                    []byte
@@ -92,8 +93,10 @@ type Response struct {
 }
 
 func (r *Response) appendTo(w wire.Writer) wire.Writer {
-	w = w.Count(r.Status).Flag(r.HasEnded).Flag(false).Number(uint32(r.Size)).Number(uint32(r.Size >> 32))
-	return w.Text(r.Outcome).Text("").Bytes(r.Body).Fields(r.Fields).Fields(r.Earlier).Fields(r.Trailers)
+	w = w.Count(r.Status).Flag(r.HasEnded).Flag(false)
+	w = w.Number(uint32(r.Size)).Number(uint32(r.Size >> 32))
+	w = w.Text(r.Outcome).Text("").Bytes(r.Body)
+	return w.Fields(r.Fields).Fields(r.Earlier).Fields(r.Trailers)
 }
 
 // A Result is what the work of a job has ended with.

@@ -1,4 +1,5 @@
-// Package driver talks to the driver in Idem's engine, which has every rule on keys, records and second executions.
+// Package driver talks to the driver in Idem's engine, which has every rule on keys, records and
+// second executions.
 //
 // src/host/channel.h describes the messages, and src/host/driver.h draws the stages of an exchange.
 package driver
@@ -26,7 +27,7 @@ type Route struct {
 
 	Values       map[string]string // each setting, and the further values of IDEM_FUNCTION_CHECK
 	Methods      map[string]Method // those that are guarded
-	Layers       map[string]int    // for each option that counts, the index of its innermost layer
+	Layers       map[string]int    // the index of the innermost layer of each option that counts
 	AnswerLayers []int             // the layers whose option "answers" counts, the outermost first
 	Silenced     map[string]bool   // codes of warnings
 	IdleOptions  []string          // a warning for each option of the last layer that has no effect
@@ -105,7 +106,9 @@ func (r *Route) readValues() (err error) {
 		err = errors.Join(err, failure)
 		return value
 	}
-	r.HasContract, r.IsForForms, r.AlwaysStreams = r.IsOn("has_contract"), r.IsOn("double_submit"), r.IsOn("stream")
+	r.HasContract = r.IsOn("has_contract")
+	r.IsForForms = r.IsOn("double_submit")
+	r.AlwaysStreams = r.IsOn("stream")
 	r.MaxBody, r.MaxResponse = number("max_body"), number("max_response")
 	r.Timeout = time.Duration(number("timeout")) * time.Millisecond
 	return err

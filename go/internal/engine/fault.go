@@ -37,8 +37,8 @@ var errnos = []struct {
 	{syscall.ETIMEDOUT, "ETIMEDOUT"},
 }
 
-// nameErrno returns the name of the system's error, or "". Any failure to connect gets a name, so that the engine tries the
-// server's next address.
+// nameErrno returns the name of the system's error, or "". Any failure to connect gets a name, so
+// that the engine tries the server's next address.
 func nameErrno(err error) string {
 	for _, known := range errnos {
 		if errors.Is(err, known.err) {

@@ -29,15 +29,17 @@ const (
 // S_IFREG, in the engine's C library.
 const regularFile = 0o100000
 
-// imports are the functions that the engine calls during a step. Their numbers are addresses in its memory.
+// imports are the functions that the engine calls during a step. Their numbers are addresses in its
+// memory.
 type imports struct {
 	memory *[]byte
-	hashes map[int32]hash.Hash // of long inputs, by the engine's context
+	hashes map[int32]hash.Hash // the unfinished hashes of long inputs, by the engine's context
 }
 
 func newImports() *imports { return &imports{hashes: map[int32]hash.Hash{}} }
 
-// view returns a part of the memory, which moves when it grows. A wrong address panics, and so ends the step as a trap.
+// view returns a part of the memory, which moves when it grows. A wrong address panics, and so ends
+// the step as a trap.
 func (i *imports) view(address, size int32) []byte { return (*i.memory)[address:][:size:size] }
 
 // Xdigest computes a digest, or writes random bytes.
@@ -60,7 +62,7 @@ func (i *imports) Xdigest(kind, context, data, size, out int32) int32 {
 		i.hashes[context].Sum(i.view(out, sha256.Size)[:0])
 		delete(i.hashes, context)
 	case wire.DigestRandom:
-		rand.Read(i.view(out, size)) // It never fails.
+		rand.Read(i.view(out, size)) // Read never fails.
 	default:
 		return 0
 	}
@@ -102,8 +104,12 @@ func readFile(path string, buffer []byte) (size int, mode uint32, err error) {
 }
 
 // Xaes_gcm encrypts or decrypts a record in place. It returns 0 if the tag is wrong.
-func (i *imports) Xaes_gcm(encrypts, secretsAddress, associatedAddress, associatedSize, dataAddress, dataSize int32) int32 {
-	secrets, associated, data := i.view(secretsAddress, tagEnd), i.view(associatedAddress, associatedSize), i.view(dataAddress, dataSize)
+func (i *imports) Xaes_gcm(
+	encrypts, secretsAddress, associatedAddress, associatedSize, dataAddress, dataSize int32,
+) int32 {
+	secrets := i.view(secretsAddress, tagEnd)
+	associated := i.view(associatedAddress, associatedSize)
+	data := i.view(dataAddress, dataSize)
 	nonce, tag := secrets[keyEnd:nonceEnd], secrets[nonceEnd:]
 	block, err := aes.NewCipher(secrets[:keyEnd])
 	if err != nil {

@@ -1,6 +1,7 @@
 // Package engine runs Idem's engine, and gives it sockets, TLS, PostgreSQL and cryptography.
 //
-// The engine is C that was translated to Go. It takes messages, returns messages, and never waits: see wasm/engine.h.
+// The engine is C that was translated to Go. It takes messages, returns messages, and never waits:
+// see wasm/engine.h.
 package engine
 
 import (
@@ -17,30 +18,35 @@ import (
 )
 
 const (
-	// The engine's clocks stand still in a step, so commands wait while the inbox has this many bytes.
+	// The engine's clocks stand still in a step, so commands wait while the inbox has this many
+	// bytes.
 	inboxLimit = 1 << 20
 
-	// A step that is this late follows a stall of the process. It waits for catchUpTime, so that the goroutines that read
-	// sockets can deliver the replies that arrived meanwhile. Otherwise those would count as overdue.
+	// A step that is this late follows a stall of the process. It waits for catchUpTime, so that
+	// the goroutines that read sockets can deliver the replies that arrived meanwhile. Otherwise
+	// those would count as overdue.
 	stallTime   = 50 * time.Millisecond
 	catchUpTime = 5 * time.Millisecond
 
-	// Before a step, other goroutines get a turn, so that their commands share its write to the store. Behind handlers that
-	// compute, that turn takes long and would delay leases. So after a long one, there is none for a while.
+	// Before a step, other goroutines get a turn, so that their commands share its write to the
+	// store. Behind handlers that compute, that turn takes long and would delay leases. So after a
+	// long one, there is none for a while.
 	longYield  = 10 * time.Millisecond
 	yieldPause = time.Second
 )
 
 // A Listener is called on the engine's goroutine, and must not block.
 type Listener interface {
-	// Receive takes a reply of the driver, or OutDone, OutFailed or OutReport. rest lasts only during the call.
+	// Receive takes a reply of the driver, or OutDone, OutFailed or OutReport. rest lasts only
+	// during the call.
 	Receive(kind, number uint32, rest []byte)
 
 	// End is the last call. The error is nil after Stop.
 	End(err error)
 }
 
-// An Instance is an engine for one store. One goroutine takes its steps, and each step takes all messages that have gathered.
+// An Instance is an engine for one store. One goroutine takes its steps, and each step takes all
+// messages that have gathered.
 type Instance struct {
 	listener Listener
 	wake     chan struct{}
@@ -73,7 +79,8 @@ func New(listener Listener) *Instance {
 	return in
 }
 
-// Start sends InOpen or InInit with the number 0. The arguments follow the description of this process.
+// Start sends InOpen or InInit with the number 0. The arguments follow the description of this
+// process.
 func (in *Instance) Start(kind uint32, arguments []byte) {
 	in.tell(kind, 0, describeProcess(), arguments)
 	var cancel context.CancelFunc
@@ -100,7 +107,8 @@ func (in *Instance) Stop() {
 // Done is closed when all goroutines of the instance have finished their work.
 func (in *Instance) Done() <-chan struct{} { return in.done }
 
-// Send queues a command, whose rest is the parts together. It waits while the inbox is full, so a Listener must not call it.
+// Send queues a command, whose rest is the parts together. It waits while the inbox is full, so a
+// Listener must not call it.
 func (in *Instance) Send(kind, number uint32, parts ...[]byte) {
 	in.mu.Lock()
 	for len(in.inbox) >= inboxLimit {
@@ -111,7 +119,8 @@ func (in *Instance) Send(kind, number uint32, parts ...[]byte) {
 	in.poke()
 }
 
-// tell queues news of a connection. It never waits, because a reply that is held back would count as overdue.
+// tell queues news of a connection. It never waits, because a reply that is held back would count
+// as overdue.
 func (in *Instance) tell(kind, number uint32, parts ...[]byte) {
 	in.mu.Lock()
 	in.queue(kind, number, parts)
@@ -205,16 +214,19 @@ func (in *Instance) dispatch(kind, number uint32, rest []byte) {
 
 var censusVariables = []string{"IDEM_CENSUS", "AWS_LAMBDA_FUNCTION_NAME", "VERCEL"}
 
-// describeProcess leaves out a name or a directory that the system cannot tell. The engine needs neither.
+// describeProcess leaves out a name or a directory that the system cannot tell. The engine needs
+// neither.
 func describeProcess() wire.Writer {
 	host, _ := os.Hostname()
 	directory, _ := os.Getwd()
 	var variables []wire.Field
 	for _, variable := range os.Environ() {
-		if name, value, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "PG") || slices.Contains(censusVariables, name) {
+		name, value, _ := strings.Cut(variable, "=")
+		if strings.HasPrefix(name, "PG") || slices.Contains(censusVariables, name) {
 			variables = append(variables, wire.Field{Name: name, Value: value})
 		}
 	}
-	process := wire.Writer{}.Text(host).Count(os.Getpid()).Count(max(os.Geteuid(), 0)).Text(directory).Fields(variables)
+	process := wire.Writer{}.Text(host).Count(os.Getpid()).Count(max(os.Geteuid(), 0))
+	process = process.Text(directory).Fields(variables)
 	return process.Text("").Text(honouredOptions).Text("is not supported by pgx")
 }

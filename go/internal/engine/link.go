@@ -8,12 +8,18 @@ import (
 	"time"
 )
 
-var dialer = net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}}
+var dialer = net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
+	Enable:   true,
+	Idle:     15 * time.Second,
+	Interval: 5 * time.Second,
+	Count:    3,
+}}
 
-// A link is a connection whose Write never blocks, so the engine's goroutine can write to it, also through TLS.
+// A link is a connection whose Write never blocks, so the engine's goroutine can write to it, also
+// through TLS.
 //
-// What the system does not take at once is written by a goroutine. Write hides the system's failures, because reading reports them after
-// the replies that came before.
+// What the system does not take at once is written by a goroutine. Write hides the system's
+// failures, because reading reports them after the replies that came before.
 type link struct {
 	net.Conn
 	raw   syscall.RawConn
@@ -40,7 +46,8 @@ func dial(ctx context.Context, tasks *sync.WaitGroup, network, address string) (
 	return &link{Conn: conn, raw: raw, tasks: tasks}, nil
 }
 
-// closeAtEnd closes a connection when ctx ends, unless stop is called first. The tasks wait for either.
+// closeAtEnd closes a connection when ctx ends, unless stop is called first. The tasks wait for
+// either.
 func closeAtEnd(ctx context.Context, tasks *sync.WaitGroup, conn net.Conn) (stop func()) {
 	tasks.Add(1)
 	prevent := context.AfterFunc(ctx, func() {

@@ -18,16 +18,22 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The options of libpq that pgconn knows, or that applyOption translates or drops. The engine refuses all others, such as
-// sslcrl, because to ignore one could mean fewer checks of the server.
-const honouredOptions = "application_name channel_binding client_encoding dbname fallback_application_name gssencmode " +
-	"keepalives keepalives_count keepalives_idle keepalives_interval options passfile password require_auth service " +
-	"ssl_max_protocol_version ssl_min_protocol_version sslcert sslcertmode sslcompression sslkey sslmode sslnegotiation " +
+// The options of libpq that pgconn knows, or that applyOption translates or drops. The engine
+// refuses all others, such as sslcrl, because to ignore one could mean fewer checks of the server.
+const honouredOptions = "application_name channel_binding client_encoding dbname " +
+	"fallback_application_name gssencmode keepalives keepalives_count keepalives_idle " +
+	"keepalives_interval options passfile password require_auth service ssl_max_protocol_version " +
+	"ssl_min_protocol_version sslcert sslcertmode sslcompression sslkey sslmode sslnegotiation " +
 	"sslpassword sslrootcert sslsni target_session_attrs tcp_user_timeout user"
 
 var (
 	quoter      = strings.NewReplacer(`\`, `\\`, `'`, `\'`)
-	tlsVersions = map[string]uint16{"TLSv1": tls.VersionTLS10, "TLSv1.1": tls.VersionTLS11, "TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}
+	tlsVersions = map[string]uint16{
+		"TLSv1":   tls.VersionTLS10,
+		"TLSv1.1": tls.VersionTLS11,
+		"TLSv1.2": tls.VersionTLS12,
+		"TLSv1.3": tls.VersionTLS13,
+	}
 
 	// With a service, the engine leaves the variables to the driver. pgconn does not read these.
 	unreadVariables = map[string]string{
@@ -41,7 +47,8 @@ var (
 // configureLogin turns libpq's options into pgconn's. Its errors never have a password.
 func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 	var text strings.Builder
-	text.WriteString("connect_timeout=0") // The engine limits the time, whatever a variable or a service says.
+	// The engine limits the time, whatever a variable or a service says.
+	text.WriteString("connect_timeout=0")
 	for _, option := range options {
 		fmt.Fprintf(&text, " %s='%s'", option.Name, quoter.Replace(option.Value))
 	}
@@ -64,9 +71,11 @@ func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 		}
 	}
 	for _, each := range listTLSConfigs(config) {
-		// Anybody can get a certificate from a public authority, and verify-ca does not check its name.
+		// Anybody can get a certificate from a public authority, and verify-ca does not check its
+		// name.
 		if each.VerifyPeerCertificate != nil && each.RootCAs == nil {
-			return nil, errors.New("sslmode=verify-ca needs a root certificate: set sslrootcert, or use verify-full")
+			return nil, errors.New("sslmode=verify-ca needs a root certificate: set sslrootcert, " +
+				"or use verify-full")
 		}
 		verifies := each.VerifyPeerCertificate != nil || !each.InsecureSkipVerify
 		if path := findRevocationList(); path != "" && verifies {
@@ -76,7 +85,8 @@ func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 	return config, nil
 }
 
-// findRevocationList returns the path of the file that libpq takes without sslcrl, or "" if there is none.
+// findRevocationList returns the path of the file that libpq takes without sslcrl, or "" if there
+// is none.
 func findRevocationList() string {
 	home, err := os.UserHomeDir()
 	path := filepath.Join(home, ".postgresql", "root.crl")
@@ -89,7 +99,8 @@ func findRevocationList() string {
 	return path
 }
 
-// applyOption takes an option that pgconn does not know, and would send to the server. It may come from a service file.
+// applyOption takes an option that pgconn does not know, and would send to the server. It may come
+// from a service file.
 func applyOption(config *pgconn.Config, name string) error {
 	parameters := config.RuntimeParams
 	value := parameters[name]
@@ -97,10 +108,13 @@ func applyOption(config *pgconn.Config, name string) error {
 	case "application_name", "client_encoding", "options", "timezone":
 		return nil
 	case "hostaddr":
-		if network, _ := pgconn.NetworkAddress(config.Host, config.Port); network == "unix" { // pgconn would not ask for the address.
+		// pgconn would not ask for the address of a Unix socket.
+		if network, _ := pgconn.NetworkAddress(config.Host, config.Port); network == "unix" {
 			return errors.New("with a service, hostaddr needs a host beside it")
 		}
-		config.LookupFunc = func(context.Context, string) ([]string, error) { return []string{value}, nil }
+		config.LookupFunc = func(context.Context, string) ([]string, error) {
+			return []string{value}, nil
+		}
 	case "fallback_application_name":
 		parameters["application_name"] = cmp.Or(parameters["application_name"], value)
 	case "ssl_min_protocol_version", "ssl_max_protocol_version":
@@ -119,8 +133,10 @@ func applyOption(config *pgconn.Config, name string) error {
 		if value == "require" {
 			return errors.New("gssencmode=require is not supported by pgx")
 		}
-	case "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval", "tcp_user_timeout", "sslcompression":
-		// Each link has keepalives, the engine limits each statement's time, and Go never compresses.
+	case "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval",
+		"tcp_user_timeout", "sslcompression":
+		// Each link has keepalives, the engine limits each statement's time, and Go never
+		// compresses.
 	default:
 		return fmt.Errorf("the option %s is not supported by pgx", name)
 	}
@@ -137,8 +153,9 @@ func listTLSConfigs(config *pgconn.Config) []*tls.Config {
 	return slices.DeleteFunc(all, func(each *tls.Config) bool { return each == nil })
 }
 
-// describeLoginFault leaves out what pgconn says about the server, because the engine has said that. With sslmode=prefer or
-// allow there can be two tries, and either can have the reason that the user needs.
+// describeLoginFault leaves out what pgconn says about the server, because the engine has said
+// that. With sslmode=prefer or allow there can be two tries, and either can have the reason that
+// the user needs.
 func describeLoginFault(err error) wire.Writer {
 	var failure *pgconn.ConnectError
 	if errors.As(err, &failure) {
@@ -151,7 +168,8 @@ func describeLoginFault(err error) wire.Writer {
 	var code, words string
 	var reasons []string
 	for _, try := range joined.Unwrap() {
-		if strings.HasSuffix(words, "server refused TLS connection") { // That is no fault if another try may follow.
+		// A refusal of TLS is no fault if another try may follow.
+		if strings.HasSuffix(words, "server refused TLS connection") {
 			reasons = reasons[:len(reasons)-1]
 		}
 		code, words = classify(cmp.Or(errors.Unwrap(try), try))

@@ -24,7 +24,7 @@ var errNoMemory = errors.New("the engine is out of memory")
 type module struct {
 	code    *translated.Module
 	imports *imports
-	origin  time.Time // of its monotonic clock
+	origin  time.Time // the start of the engine's monotonic clock
 }
 
 func newModule() *module {
@@ -35,9 +35,11 @@ func newModule() *module {
 	return m
 }
 
-// step returns the engine's messages, which last until the next step, and the time by which that step is due.
-// After an error, the module must not be used again.
-func (m *module) step(now time.Time, messages []byte) (output wire.Reader, wait time.Duration, err error) {
+// step returns the engine's messages, which last until the next step, and the time by which that
+// step is due. After an error, the module must not be used again.
+func (m *module) step(
+	now time.Time, messages []byte,
+) (output wire.Reader, wait time.Duration, err error) {
 	defer func() {
 		if trap := recover(); trap != nil {
 			err = fmt.Errorf("the engine has trapped: %v", trap)
@@ -49,7 +51,8 @@ func (m *module) step(now time.Time, messages []byte) (output wire.Reader, wait 
 		return nil, 0, errNoMemory
 	}
 	input := m.imports.view(address, size)
-	binary.LittleEndian.PutUint64(input, math.Float64bits(float64(now.Sub(m.origin).Microseconds())/1e3))
+	elapsed := now.Sub(m.origin)
+	binary.LittleEndian.PutUint64(input, math.Float64bits(float64(elapsed.Microseconds())/1e3))
 	binary.LittleEndian.PutUint64(input[8:], math.Float64bits(float64(now.UnixMicro())/1e3))
 	copy(input[inputHeadSize:], messages)
 	if address = m.code.Xstep(); address == 0 {
@@ -60,7 +63,8 @@ func (m *module) step(now time.Time, messages []byte) (output wire.Reader, wait 
 	return output, time.Duration(head.Number()) * time.Millisecond, nil
 }
 
-// calculator is the module of Compute. It has no store, so it also serves before one opens and after it has closed.
+// calculator is the module of Compute. It has no store, so it also serves before one opens and
+// after it has closed.
 var calculator struct {
 	sync.Mutex
 	module *module
@@ -74,7 +78,8 @@ func Compute(function uint32, arguments []byte) (wire.Reader, error) {
 		calculator.module = newModule()
 	}
 	call := append(wire.Writer{}.Number(function).Number(wire.LanguageGo), arguments...)
-	output, _, err := calculator.module.step(time.Now(), wire.Writer{}.Number(wire.InCompute).Number(0).Bytes(call))
+	message := wire.Writer{}.Number(wire.InCompute).Number(0).Bytes(call)
+	output, _, err := calculator.module.step(time.Now(), message)
 	if err != nil {
 		calculator.module = nil
 		return nil, err

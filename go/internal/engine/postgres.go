@@ -19,14 +19,15 @@ const cancelTime = 5 * time.Second
 
 // A session is a connection to PostgreSQL. It never connects again, and never repeats a statement.
 //
-// pgconn only logs in and cancels. Its other methods read only while they are called, but a notification or the server's end
-// can come at any time. So the engine's goroutine writes the statements, and the session's goroutine reads all the time.
+// pgconn only logs in and cancels. Its other methods read only while they are called, but a
+// notification or the server's end can come at any time. So the engine's goroutine writes the
+// statements, and the session's goroutine reads all the time.
 type session struct {
 	in     *Instance
 	number uint32
 	end    context.CancelFunc
 	conn   atomic.Pointer[pgconn.PgConn] // is set before InLogin
-	buffer []byte                        // of the engine's goroutine
+	buffer []byte                        // Only the engine's goroutine uses the buffer.
 }
 
 func (in *Instance) serveSession(kind, number uint32, rest wire.Reader) {
@@ -64,7 +65,8 @@ func (in *Instance) beginSession(number uint32, reachTime time.Duration, options
 			return
 		}
 		plain := conn.Conn()
-		if secure, ok := plain.(*tls.Conn); ok { // Closing that would write, perhaps after the instance has ended.
+		// Closing a tls.Conn would write, perhaps after the instance has ended.
+		if secure, ok := plain.(*tls.Conn); ok {
 			plain = secure.NetConn()
 		}
 		defer plain.Close()
@@ -74,10 +76,13 @@ func (in *Instance) beginSession(number uint32, reachTime time.Duration, options
 }
 
 // logIn tells the engine its result, and returns nil after a failure.
-func (s *session) logIn(ctx context.Context, reachTime time.Duration, options []wire.Field) *pgconn.PgConn {
+func (s *session) logIn(
+	ctx context.Context, reachTime time.Duration, options []wire.Field,
+) *pgconn.PgConn {
 	config, err := configureLogin(options)
 	if err != nil {
-		s.in.tell(wire.InNoLogin, s.number, wire.Writer{}.Text(wire.Find(options, "user")).Flag(false), describeFault(err))
+		login := wire.Writer{}.Text(wire.Find(options, "user")).Flag(false)
+		s.in.tell(wire.InNoLogin, s.number, login, describeFault(err))
 		return nil
 	}
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -133,7 +138,8 @@ func (s *session) sendStatement(order wire.Reader) {
 		bind.ParameterFormatCodes = append(bind.ParameterFormatCodes, int16(order.Number()))
 		bind.Parameters = append(bind.Parameters, order.Bytes())
 	}
-	s.send(&parse, &bind, &pgproto3.Describe{ObjectType: 'P'}, &pgproto3.Execute{}, &pgproto3.Sync{})
+	describe := pgproto3.Describe{ObjectType: 'P'}
+	s.send(&parse, &bind, &describe, &pgproto3.Execute{}, &pgproto3.Sync{})
 }
 
 // cancel may fail, and the statement then ends with its connection.
@@ -174,9 +180,11 @@ func (s *session) read(server *pgproto3.Frontend) error {
 			}
 			results.fail(message)
 		case *pgproto3.ReadyForQuery: // Only now has the server committed.
-			s.in.tell(wire.InAnswer, s.number, wire.Writer{}.Number(uint32(message.TxStatus)), results.take())
+			status := wire.Writer{}.Number(uint32(message.TxStatus))
+			s.in.tell(wire.InAnswer, s.number, status, results.take())
 		case *pgproto3.NoticeResponse:
-			s.in.tell(wire.InNotice, s.number, appendReport(nil, (*pgproto3.ErrorResponse)(message)))
+			report := appendReport(nil, (*pgproto3.ErrorResponse)(message))
+			s.in.tell(wire.InNotice, s.number, report)
 		case *pgproto3.NotificationResponse:
 			s.in.tell(wire.InNotification, s.number, []byte(message.Payload))
 		}

@@ -12,7 +12,7 @@ import (
 type results struct {
 	encoded wire.Writer
 
-	// Of the table that is being read.
+	// These fields describe the table that is being read.
 	hasTable   bool
 	tableStart int
 	rowCountAt int
@@ -64,7 +64,8 @@ func (r *results) take() []byte {
 }
 
 func appendReport(w wire.Writer, report *pgproto3.ErrorResponse) wire.Writer {
-	return w.Text(cmp.Or(report.SeverityUnlocalized, report.Severity)).Text(report.Code).Text(report.Message).Text(formatReport(report))
+	severity := cmp.Or(report.SeverityUnlocalized, report.Severity)
+	return w.Text(severity).Text(report.Code).Text(report.Message).Text(formatReport(report))
 }
 
 // formatReport has libpq's layout.

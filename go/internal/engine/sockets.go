@@ -19,7 +19,8 @@ type socket struct {
 	number uint32
 	shut   context.CancelFunc
 
-	// Redis never speaks first, so reading begins with the first order. That gives the settings of TLS, or nil for none.
+	// Redis never speaks first, so reading begins with the first order. That gives the settings of
+	// TLS, or nil for none.
 	firstOrder chan *tls.Config
 	hasOrder   bool
 
@@ -62,7 +63,8 @@ func lookUp(ctx context.Context, name string) (found wire.Writer) {
 
 func (in *Instance) loadTrust(number uint32, order wire.Reader) {
 	var err error
-	if in.trust, err = loadCertificates(order.Flag(), order.Text(), order.Text(), order.Text()); err != nil {
+	in.trust, err = loadCertificates(order.Flag(), order.Text(), order.Text(), order.Text())
+	if err != nil {
 		in.tell(wire.InEnded, number, describeFault(err))
 	} else {
 		in.tell(wire.InReady, number)

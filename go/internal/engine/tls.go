@@ -8,7 +8,8 @@ import (
 	"os"
 )
 
-// loadCertificates returns what all connections to Redis share. Without ca, the system's authorities count.
+// loadCertificates returns what all connections to Redis share. Without ca, the system's
+// authorities count.
 func loadCertificates(verifies bool, ca, cert, key string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verifies}
 	if ca != "" {
@@ -26,18 +27,23 @@ func loadCertificates(verifies bool, ca, cert, key string) (*tls.Config, error) 
 			return nil, fmt.Errorf("cannot use cert=%s with key=%s: %s", cert, key, explain(err))
 		}
 		// Like OpenSSL, it sends the certificate whichever authorities the server names.
-		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &pair, nil
+		}
 	}
 	return config, nil
 }
 
-// configureHandshake accepts a certificate with any of the names. Without names, only its authority counts.
+// configureHandshake accepts a certificate with any of the names. Without names, only its authority
+// counts.
 func configureHandshake(trust *tls.Config, sentName string, names []string) *tls.Config {
 	config := trust.Clone()
 	config.ServerName = sentName
 	if !trust.InsecureSkipVerify {
 		config.InsecureSkipVerify = true // Go's own check takes only the name that is sent.
-		config.VerifyConnection = func(state tls.ConnectionState) error { return verify(state.PeerCertificates, trust.RootCAs, names) }
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			return verify(state.PeerCertificates, trust.RootCAs, names)
+		}
 	}
 	return config
 }

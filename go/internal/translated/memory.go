@@ -3,13 +3,15 @@ package translated
 
 const minimumSpare = 4 << 20
 
-// resize makes and grows the engine's memory, in the place of the translator's append. That writes zeros to all new memory,
-// while make gets them from the system as pages are used. So an empty memory: store of 64 MB costs little.
+// resize makes and grows the engine's memory, in the place of the translator's append. That writes
+// zeros to all new memory, while make gets them from the system as pages are used. So an empty
+// memory: store of 64 MB costs little.
 func resize(memory []byte, size int) []byte {
 	if size <= cap(memory) { // The memory never shrinks, so these bytes are still zero.
 		return memory[:size]
 	}
-	grown := make([]byte, size, max(size, size+max(size/4, minimumSpare))) // The sum can overflow on 32 bits.
+	// The sum can overflow on 32 bits.
+	grown := make([]byte, size, max(size, size+max(size/4, minimumSpare)))
 	copy(grown, memory)
 	return grown
 }

@@ -1,4 +1,5 @@
-// Package wire encodes the values that Idem's engine takes and gives. src/host/channel.h describes them.
+// Package wire encodes the values that Idem's engine takes and gives. src/host/channel.h describes
+// them.
 //
 // The build adds protocol.go, which has the members of the C headers' enums as constants.
 package wire
@@ -67,7 +68,8 @@ func (w Writer) Fields(fields []Field) Writer {
 // Patch replaces the number at an offset.
 func (w Writer) Patch(offset int, n uint32) { binary.LittleEndian.PutUint32(w[offset:], n) }
 
-// A Reader takes values from the front of a message. Values that are missing at the end are 0 or empty.
+// A Reader takes values from the front of a message. Values that are missing at the end are 0 or
+// empty.
 type Reader []byte
 
 func (r *Reader) take(n uint32) []byte {

@@ -1,4 +1,5 @@
-// Opens a memory: store outside of a test, and prints the errors without and with the setting local-store.
+// Opens a memory: store outside of a test, and prints the errors without and with the setting
+// local-store.
 package main
 
 import (
