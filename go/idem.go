@@ -122,24 +122,22 @@ func (s *store) derive(layers []*layer) (*Idem, error) {
 // with the reason. Call it when the program starts, to stop a deployment whose store cannot be
 // reached.
 func (i *Idem) Ready(ctx context.Context) error {
-	channel := i.store.enter(ctx)
-	if channel == nil {
-		return &Error{Code: codeUnavailable, Detail: "Idem is closed."}
+	probe := func(channel *driver.Channel) *driver.Exchange {
+		return channel.Get(i.requests.Route, "keys/"+strings.Repeat("0", 64))
 	}
-	defer i.store.leave()
-	select {
-	case <-ctx.Done():
-		return fmt.Errorf("idem: the store has not answered: %w", explainEnd(ctx))
-	case reply := <-channel.Get(i.requests.Route, "keys/"+strings.Repeat("0", 64)).Replies:
-		var problem struct{ Code, Detail string }
-		if reply.Kind == wire.ReplyReplace && json.Unmarshal(reply.Body, &problem) == nil && problem.Code == "no-such-key" {
-			return nil
-		}
-		if report := channel.LastReport(); report != "" {
-			problem.Detail = report
-		}
-		return &Error{Code: codeUnavailable, Detail: "the store is not ready: " + problem.Detail}
+	reply, channel, err := i.store.awaitReply(ctx, "the store", probe)
+	if err != nil {
+		return err
 	}
+	var problem struct{ Code, Detail string }
+	isProblem := reply.Kind == wire.ReplyReplace && json.Unmarshal(reply.Body, &problem) == nil
+	if isProblem && problem.Code == "no-such-key" {
+		return nil
+	}
+	if report := channel.LastReport(); report != "" {
+		problem.Detail = report
+	}
+	return &Error{Code: codeUnavailable, Detail: "the store is not ready: " + problem.Detail}
 }
 
 // Close refuses new requests and jobs, waits for those that run, and closes the store. That applies

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 
 	"idem.invalid/middleware/idem/internal/driver"
@@ -103,18 +102,15 @@ func (i *Idem) Metrics(ctx context.Context) []Sample {
 
 // query decodes the driver's answer to a message without values.
 func (i *Idem) query(ctx context.Context, message uint32, answer any) error {
-	channel := i.store.enter(ctx)
-	if channel == nil {
-		return &Error{Code: codeUnavailable, Detail: "Idem is closed."}
+	send := func(channel *driver.Channel) *driver.Exchange {
+		return channel.Query(i.requests.Route, message)
 	}
-	defer i.store.leave()
-	select {
-	case <-ctx.Done():
-		return fmt.Errorf("idem: the engine has not answered: %w", explainEnd(ctx))
-	case reply := <-channel.Query(i.requests.Route, message).Replies:
-		if reply.Status != http.StatusOK {
-			return &Error{Code: codeUnavailable, Detail: "Idem's engine has stopped."}
-		}
-		return json.Unmarshal(reply.Body, answer)
+	reply, _, err := i.store.awaitReply(ctx, "the engine", send)
+	if err != nil {
+		return err
 	}
+	if reply.Status != http.StatusOK {
+		return &Error{Code: codeUnavailable, Detail: "Idem's engine has stopped."}
+	}
+	return json.Unmarshal(reply.Body, answer)
 }

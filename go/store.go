@@ -71,6 +71,24 @@ func (s *store) leave() {
 	}
 }
 
+// awaitReply sends one message, and returns its reply with the channel that has given it. If ctx
+// ends first, the error names the addressee.
+func (s *store) awaitReply(
+	ctx context.Context, addressee string, send func(*driver.Channel) *driver.Exchange,
+) (*driver.Reply, *driver.Channel, error) {
+	channel := s.enter(ctx)
+	if channel == nil {
+		return nil, nil, &Error{Code: codeUnavailable, Detail: "Idem is closed."}
+	}
+	defer s.leave()
+	select {
+	case <-ctx.Done():
+		return nil, nil, fmt.Errorf("idem: %s has not answered: %w", addressee, explainEnd(ctx))
+	case reply := <-send(channel).Replies:
+		return reply, channel, nil
+	}
+}
+
 func (s *store) close(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.isClosing && s.running == 0 {
