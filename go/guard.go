@@ -152,7 +152,7 @@ func (g *guard) findKey(r *http.Request, request *driver.Request) string {
 	if g.key != nil {
 		return strings.Join(request.Key, "")
 	}
-	return r.Header.Get(g.keyHeader)
+	return findFirst(r.Header, g.keyHeader)
 }
 
 // watchCallers warns if a request has a credential, but neither it nor any earlier request has had

@@ -193,7 +193,7 @@ func (rec *recorder) completeHead(status int) error {
 }
 
 func isEventStream(head http.Header) bool {
-	mediaType, _, _ := strings.Cut(head.Get("Content-Type"), ";")
+	mediaType, _, _ := strings.Cut(findFirst(head, "Content-Type"), ";")
 	return strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream")
 }
 
@@ -257,7 +257,8 @@ func (rec *recorder) linger() { rec.exchange.Command(wire.CommandLinger) }
 
 func (rec *recorder) run(handler http.Handler, r *http.Request) {
 	isHTTP1 := r.ProtoMajor < 2
-	rec.outerCookies, rec.outerType = len(rec.header["Set-Cookie"]), rec.header.Get("Content-Type")
+	rec.outerCookies = len(rec.header["Set-Cookie"])
+	rec.outerType = findFirst(rec.header, "Content-Type")
 	if w, isGins := rec.client.ResponseWriter.(ginWriter); isGins {
 		rec.ginStatus = w.Status()
 	}
@@ -486,5 +487,9 @@ func listResponseFields(header http.Header) []wire.Field {
 var lineJoiner = strings.NewReplacer("\r", " ", "\n", " ")
 
 func isNotInToken(c rune) bool {
-	return c <= ' ' || c > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, c)
+	switch c {
+	case '"', '(', ')', ',', '/', ':', ';', '<', '=', '>', '?', '@', '[', '\\', ']', '{', '}':
+		return true
+	}
+	return c <= ' ' || c > '~'
 }

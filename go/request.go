@@ -110,6 +110,14 @@ func findTarget(r *http.Request) string {
 
 func describeLine(r *http.Request) string { return r.Method + " " + findTarget(r) }
 
+// findFirst is like [http.Header.Get], but spares the check that the name is canonical.
+func findFirst(header http.Header, canonicalName string) string {
+	if values := header[canonicalName]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
 // listRequestFields sorts the names, so that equal requests have equal fields.
 func listRequestFields(r *http.Request) []wire.Field {
 	fields := make([]wire.Field, 0, len(r.Header)+1)
