@@ -1,9 +1,12 @@
 """The guards of Django and Flask among other guards, decorators and permission checks."""
 
 import concurrent.futures
+import contextlib
 import contextvars
 import functools
 import http
+import runpy
+import sys
 import types
 
 import django.test
@@ -18,6 +21,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse, HttpResponseRedirect
 from django.utils.decorators import method_decorator
 from django.views import View
+from flask import make_response
 from sqlalchemy import orm
 
 import idem_middleware.django
@@ -164,8 +168,32 @@ def convert(view):
     return flask.make_response(view())
 
 
+def convert_later(view):
+    result = view()
+    result = flask.make_response(result)
+    return result
+
+
+def pass_arguments(view):
+    return view(*flask.request.args.getlist("none"))
+
+
 def hide_secret(result):
     return {"name": result["name"]} if isinstance(result, dict) else result
+
+
+def convert_by_name(view):
+    return make_response(view())
+
+
+filter_by_namesake = types.FunctionType(convert_by_name.__code__, {"make_response": hide_secret})
+
+
+def add_header_if_possible(view):
+    result = view()
+    with contextlib.suppress(AttributeError):
+        result.headers["X-Shop"] = "1"
+    return result
 
 
 def filter_by_helper(view):
@@ -205,7 +233,7 @@ def wrap_route(shop, *wrappers):
 
 @only("flask")
 @pytest.mark.parametrize("result", [{}, [], "done", b"done", ({}, 201), (flask.Response(), 201)])
-@pytest.mark.parametrize("wrappers", [(add_header, set_status), (set_status, convert, add_header)])
+@pytest.mark.parametrize("wrappers", [(add_header, set_status), (set_status, convert, add_header), (set_status, convert_later)])
 def test_decorators_that_need_a_response_get_one_and_run_once(open_shop, result, wrappers):
     def commit(view):
         events.append("begin")
@@ -226,6 +254,7 @@ def test_decorators_that_need_a_response_get_one_and_run_once(open_shop, result,
     [
         (filter_by_helper,),
         (filter_unless_response,),
+        (add_header_to_debug, filter_by_namesake),
         (add_header_to_debug, filter_by_helper),
         (filter_by_helper, convert, add_header),
         (add_header_to_debug, call_in_thread, filter_by_helper),
@@ -237,6 +266,49 @@ def test_a_filter_gets_the_data_even_if_a_decorator_might_need_a_response(open_s
     shop.work = lambda: {"name": "Ada", "secret": "1"}
     wrap_route(shop, *wrappers)
     assert (shop.request().body, list_codes()) == (b'{"name":"Ada"}\n', [])
+
+
+@only("flask")
+def test_a_decorator_that_can_do_without_a_response_gets_the_data(open_shop):
+    shop = open_shop()
+    shop.work = dict
+    wrap_route(shop, add_header_if_possible)
+    assert (shop.post(), list_codes()) == ("200", [])
+
+
+@only("flask")
+def test_a_second_call_in_a_decorators_line_is_told_apart_from_python_3_11(open_shop):
+    shop = open_shop()
+    shop.work = dict
+    wrap_route(shop, pass_arguments, set_status)
+    assert shop.post() == ("202" if sys.version_info >= (3, 11) else "500")
+
+
+@only("flask")
+def test_reading_a_decorator_survives_lazy_modules_and_unindented_comments(open_shop, tmp_path, monkeypatch):
+    class Lazy(types.ModuleType):
+        def __getattr__(self, name):
+            raise ImportError
+
+    (tmp_path / "own.py").write_text("if True:\n    def wrap(view):\n# comment\n        return view()\n")
+    shop = open_shop()
+    shop.work = dict
+    wrap_route(shop, runpy.run_path(str(tmp_path / "own.py"))["wrap"], set_status)
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, "lazy", Lazy("lazy"))
+        answer = shop.post()
+    assert answer == "202"
+
+
+@only("flask")
+def test_a_filter_gets_the_data_after_its_file_was_edited(open_shop, tmp_path):
+    source, file = "def wrap(view):\n    result = view()\n    {}\n    return result\n", tmp_path / "own.py"
+    file.write_text(source.format("if type(result) is dict: result.clear()"))
+    shop = open_shop()
+    shop.work = lambda: {"secret": "1"}
+    wrap_route(shop, runpy.run_path(str(file))["wrap"])
+    file.write_text(source.format("result.status_code = 202"))
+    assert shop.request().body == b"{}\n"
 
 
 @only("flask")

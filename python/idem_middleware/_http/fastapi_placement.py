@@ -29,7 +29,8 @@ _NOT_INHERITED = (
 )
 _UNREADABLE = (
     "This version of FastAPI hides its routes or their dependencies. So a misplaced guard can go "
-    "unnoticed, OpenAPI can lack the key, and too many duplicates can wait. Upgrade Idem."
+    "unnoticed, OpenAPI can lack the key, and too many duplicates can wait. "
+    "Upgrade FastAPI and Idem."
 )
 
 

@@ -9,18 +9,20 @@ Waiting for their AttributeError would be too late, since it can roll back the v
 import ast
 import functools
 import inspect
-import textwrap
-import tokenize
+import itertools
+import linecache
+import sys
 from collections.abc import Iterable, Iterator
 from types import CodeType, FrameType
 from typing import Final
 
-from flask import Response
+from flask import Response, make_response
 
 from .flask_transaction import applies_schema
 from .wrappers import is_known
 
 _ATTRIBUTES: Final = frozenset(dir(Response()))
+_CONVERTERS: Final = "make_response", "flask.make_response", "current_app.make_response"
 # A use of a result is the name of an attribute, or one of these. Returning it is no use.
 _CONVERSION: Final = "(conversion)"
 _UNKNOWN: Final = "(unknown)"
@@ -35,8 +37,9 @@ def need_response(callers: Iterable[FrameType], result: object) -> bool:
         if is_known(caller):
             libraries.append(caller)
             continue
-        own = _read_uses(caller.f_code, caller.f_lineno)
-        if own == {_CONVERSION}:
+        own = _read_uses(caller.f_code, caller.f_lineno, caller.f_lasti)
+        is_flasks = caller.f_globals.get("make_response", make_response) is make_response
+        if own == {_CONVERSION} and is_flasks:
             break
         uses |= own
     return (
@@ -47,40 +50,65 @@ def need_response(callers: Iterable[FrameType], result: object) -> bool:
 
 
 @functools.lru_cache(maxsize=1024)
-def _read_uses(code: CodeType, line: int) -> set[str]:
-    """Returns what a function does with the result of its call in this line."""
-    try:
-        lines, first = inspect.getsourcelines(code)
-        (function,) = ast.parse(textwrap.dedent("".join(lines))).body
-    except (OSError, IndexError, SyntaxError, ValueError, tokenize.TokenError):
+def _read_uses(code: CodeType, line: int, offset: int) -> set[str]:
+    """Returns what a function does with the result of the call at this offset of its bytecode."""
+    function = _parse(code)
+    call = function and _find_call(function, code, line, offset)
+    if not function or not call:
         return {_UNKNOWN}
-    if not isinstance(function, ast.FunctionDef) or function.name != code.co_name:
-        return {_UNKNOWN}
-    ast.increment_lineno(function, first - 1)
     parents = {child: node for node in ast.walk(function) for child in ast.iter_child_nodes(node)}
-    calls = [
-        node
-        for node in parents
-        if isinstance(node, ast.Call)
-        and node.lineno <= line <= (node.end_lineno or line)
-        and not _calls(node, "make_response", "ensure_sync")
-    ]
-    if len(calls) != 1:
-        return {_UNKNOWN}
-    match parents[calls[0]]:
+    match parents[call]:
         case ast.Assign(targets=[ast.Name() as target]) | ast.AnnAssign(ast.Name() as target):
+            if _is_converted_next(target.id, parents[call], parents[parents[call]]):
+                return {_CONVERSION}
             names = (node for node in parents if isinstance(node, ast.Name) and node is not target)
             users = [parents[name] for name in names if name.id == target.id]
-        case user if _calls(user, "make_response"):
+        case ast.Call(func=converter) if ast.unparse(converter) in _CONVERTERS:
             return {_CONVERSION}
         case user:
             users = [user]
-    return {
-        user.attr if isinstance(user, ast.Attribute) else _UNKNOWN
-        for user in users
-        if not isinstance(user, ast.Return)
-    }
+    return {_name_use(user, code) for user in users if not isinstance(user, ast.Return)}
 
 
-def _calls(node: ast.AST, *names: str) -> bool:
-    return isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in names
+def _name_use(user: ast.AST, code: CodeType) -> str:
+    if "AttributeError" in code.co_names:  # The function can do without a response.
+        return _UNKNOWN
+    # The file may have been edited since it was imported.
+    if isinstance(user, ast.Attribute) and user.attr in code.co_names:
+        return user.attr
+    return _UNKNOWN
+
+
+def _parse(code: CodeType) -> ast.FunctionDef | None:
+    """inspect.getsource() would touch all modules, and so import the lazy ones."""
+    try:
+        lines = linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :]
+        source = "".join(inspect.getblock(lines))
+        tree = ast.parse(("if True:\n" if source[0].isspace() else "\n") + source)
+        function = next(node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
+    except Exception:  # The view has done its work, so nothing here may fail the request.
+        return None
+    ast.increment_lineno(function, code.co_firstlineno - 2)
+    return function if function.name == code.co_name else None
+
+
+def _find_call(function: ast.AST, code: CodeType, line: int, offset: int) -> ast.Call | None:
+    calls = [
+        node
+        for node in ast.walk(function)
+        if isinstance(node, ast.Call)
+        and node.lineno <= line <= (node.end_lineno or line)
+        and not ast.unparse(node.func).endswith(("make_response", "ensure_sync"))
+    ]
+    if sys.version_info >= (3, 11) and len(calls) > 1:
+        _, last_line, _, end = list(code.co_positions())[offset // 2]
+        calls = [
+            call for call in calls if (call.end_lineno, call.end_col_offset) == (last_line, end)
+        ]
+    return calls[0] if len(calls) == 1 else None
+
+
+def _is_converted_next(name: str, statement: ast.AST, block: ast.AST) -> bool:
+    following = dict(itertools.pairwise(getattr(block, "body", ()))).get(statement)
+    conversions = [f"{name} = {converter}({name})" for converter in _CONVERTERS]
+    return following is not None and ast.unparse(following) in conversions
