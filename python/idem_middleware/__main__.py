@@ -29,15 +29,20 @@ class Parser(argparse.ArgumentParser):
         super().error(re.sub(r"(\w:/)[^\s']+", r"\1...", message))
 
 
+def find_version() -> str:
+    try:
+        return importlib.metadata.version("idem-middleware")
+    except importlib.metadata.PackageNotFoundError:
+        return "unknown, because pip has not installed this copy"
+
+
 def make_parser() -> argparse.ArgumentParser:
     parser = Parser(
         "python -m idem_middleware",
         description="Prepares a store, and shows and resolves its keys.",
         epilog=EPILOG,
     )
-    parser.add_argument(
-        "--version", action="version", version=importlib.metadata.version("idem-middleware")
-    )
+    parser.add_argument("--version", action="version", version=find_version())
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add_command(name: str, summary: str, *, takes_key: bool) -> argparse.ArgumentParser:

@@ -189,6 +189,16 @@ def convert_by_name(view):
 filter_by_namesake = types.FunctionType(convert_by_name.__code__, {"make_response": hide_secret})
 
 
+def filter_by_local_namesake(view, make_response=hide_secret):
+    return make_response(view())
+
+
+def filter_and_print(view):
+    result = view()
+    print(f"{' '}")  # noqa: RUF001 (Python 3.11 cannot unparse this no-break space.)
+    return hide_secret(result)
+
+
 def add_header_if_possible(view):
     result = view()
     with contextlib.suppress(AttributeError):
@@ -255,6 +265,8 @@ def test_decorators_that_need_a_response_get_one_and_run_once(open_shop, result,
         (filter_by_helper,),
         (filter_unless_response,),
         (add_header_to_debug, filter_by_namesake),
+        (add_header_to_debug, filter_by_local_namesake),
+        (filter_and_print,),
         (add_header_to_debug, filter_by_helper),
         (filter_by_helper, convert, add_header),
         (add_header_to_debug, call_in_thread, filter_by_helper),

@@ -37,9 +37,11 @@ def need_response(callers: Iterable[FrameType], result: object) -> bool:
         if is_known(caller):
             libraries.append(caller)
             continue
-        own = _read_uses(caller.f_code, caller.f_lineno, caller.f_lasti)
-        is_flasks = caller.f_globals.get("make_response", make_response) is make_response
-        if own == {_CONVERSION} and is_flasks:
+        try:
+            own = _read_uses(caller.f_code, caller.f_lineno, caller.f_lasti)
+        except Exception:  # The view has done its work, so nothing here may fail the request.
+            return False
+        if own == {_CONVERSION} and not _has_own_make_response(caller):
             break
         uses |= own
     return (
@@ -47,6 +49,11 @@ def need_response(callers: Iterable[FrameType], result: object) -> bool:
         and all(use in _ATTRIBUTES and not hasattr(result, use) for use in uses)
         and not any(map(applies_schema, libraries))
     )
+
+
+def _has_own_make_response(caller: FrameType) -> bool:
+    scopes = caller.f_globals, caller.f_locals
+    return any(names.get("make_response", make_response) is not make_response for names in scopes)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -86,7 +93,7 @@ def _parse(code: CodeType) -> ast.FunctionDef | None:
         source = "".join(inspect.getblock(lines))
         tree = ast.parse(("if True:\n" if source[0].isspace() else "\n") + source)
         function = next(node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
-    except Exception:  # The view has done its work, so nothing here may fail the request.
+    except Exception:  # The source is missing or was edited.
         return None
     ast.increment_lineno(function, code.co_firstlineno - 2)
     return function if function.name == code.co_name else None
