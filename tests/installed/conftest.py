@@ -65,7 +65,7 @@ def packages(newcomer):
     shutil.copy(shutil.which("micromamba"), person.machine.path("usr/local/bin"))
     # It uses this machine's network, so it trusts the same authorities.
     run("install", "-D", "-m", "644", "/etc/ssl/certs/ca-certificates.crt", person.machine.path("usr/local/share/ca-certificates/host.crt"))
-    person("make release")
+    person("NODE_EXTRA_CA_CERTS=/usr/local/share/ca-certificates/host.crt make release")
     named = {path.name.partition("_")[0]: path for path in sorted(person.clone.glob("build/release/*.deb"))}
     return {name: path for name, path in named.items() if not name.endswith("-dbgsym")}
 
