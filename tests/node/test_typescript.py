@@ -19,6 +19,9 @@ PROGRAMS = {
     "answers": 'import { createIdem } from "idem-middleware"; %(answers)s',
     "transaction": IDEM + """import express from "express"; import pg from "pg"; import { exactlyOnce } from "idem-transaction";
         const app = express(), pool = new pg.Pool(), charge = (_req: express.Request, res: express.Response) => res.end(); %(transaction)s""",
+    "pin": EXPRESS + """import pg from "pg";
+        declare const client: pg.PoolClient, card: { id: number }, isRightPin: (card: object, pin: string) => boolean;
+        app.post("/pay", async (req, res) => { %(wrong-pin)s });""",
     "fastify": IDEM + 'import make from "fastify"; const fastify = make(), charge = () => "", search = charge; %(fastify)s',
     "hono": IDEM + 'import { Hono, type Handler } from "hono"; const app = new Hono(); declare const login: Handler, charge: Handler; %(hono)s',
     "koa": IDEM + 'import Koa from "koa"; const app = new Koa(); declare const login: Koa.Middleware, charge: Koa.Middleware; %(koa)s',
