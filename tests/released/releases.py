@@ -21,6 +21,7 @@ RELEASES = {
     "0.6.0": "32bc40c5",
     "0.7.0": "7ab36186",
     "0.8.0": "d128ae8a",
+    "0.9.0": "7065ed1e",
 }
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
