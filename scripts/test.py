@@ -9,6 +9,7 @@ ended, and its output if it failed. A skipped test counts as failed.
 --resume leaves out what has passed in an earlier run with --resume, unless the product has changed since.
 IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
 """
+import collections
 import contextlib
 import fnmatch
 import hashlib
@@ -42,6 +43,8 @@ NOT_THE_PRODUCT = ["tests", "python/tests", "node/test", "*_test.go", "bench", "
 Result = tuple[str, bool]
 
 interrupted = threading.Event()
+# The seconds of CPU that have gone into each log. They lack the processes that no parent has waited for.
+cpu_times: dict[pathlib.Path, float] = collections.defaultdict(float)
 
 
 def call(command: Sequence[str], environment: Mapping[str, str], log: pathlib.Path) -> str | None:
@@ -49,9 +52,12 @@ def call(command: Sequence[str], environment: Mapping[str, str], log: pathlib.Pa
     deadline = time.monotonic() + LIMIT_S
     with log.open("wb") as output, subprocess.Popen(command, env={**os.environ, **environment}, stdin=subprocess.DEVNULL,
                                                     stdout=output, stderr=output, start_new_session=True) as process:
-        while time.monotonic() < deadline and not interrupted.is_set():
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                return None if process.wait(1) == 0 else f"ended with status {process.returncode}"
+        while time.monotonic() < deadline and not interrupted.wait(0.1):
+            has_ended, status, usage = os.wait4(process.pid, os.WNOHANG)
+            if has_ended:
+                cpu_times[log] += usage.ru_utime + usage.ru_stime
+                process.returncode = os.waitstatus_to_exitcode(status)
+                return None if process.returncode == 0 else f"ended with status {process.returncode}"
         # Pytest stops its servers at the first of these, Meson at the second.
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGKILL):
             with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
@@ -127,7 +133,7 @@ class Run:
             (self.progress / f"{part.name}.passed").touch()
         output = f"==== {part.name}\n{log.read_text(errors='replace')}" if failed and not interrupted.is_set() else ""
         outcome = f"{failed} of {len(results)} FAILED" if failed else f"{len(results):4} ok"
-        print(f"{output}  {part.name:16} {outcome} ({time.monotonic() - began:.0f} s)\n", end="", flush=True)
+        print(f"{output}  {part.name:16} {outcome} ({time.monotonic() - began:.0f} s, {cpu_times[log]:.0f} s of CPU)\n", end="", flush=True)
         return [(f"{part.name} {name}", passed) for name, passed in results]
 
     def results(self, parts: Sequence[Part]) -> Iterator[Result]:
