@@ -1,4 +1,7 @@
-"""The parts of `make check`, `make test`, `make test-extra`, `make sweep` and `make release-check`. targets.py finds what they need, and test.py runs them."""
+"""The parts of `make test`, `make ci` and `make release-check`, and those of the sweep, which run only on request.
+
+targets.py finds what they need, and test.py runs them.
+"""
 import dataclasses
 import os
 import pathlib
@@ -13,6 +16,8 @@ PACKAGED_MODULE = "packaging/ngx_http_idempotency_module.so"
 # The module over a memory store that answers later, as a store behind a socket does.
 LATE_MODULE = "tests/e2e/tools/ngx_http_idempotency_module_late.so"
 SERVICE = "tests/microhttpd/mhd_service"
+# The dearest first.
+STORES = "postgres", "redis", "lmdb", "memory"
 
 Command = tuple[str, ...]
 
@@ -34,6 +39,10 @@ class Part:
     store: str = "memory"
     # It fills the machine by itself, so it runs after the others.
     alone: bool = False
+    # It hardly computes, so it gets a lane beside the others.
+    waits: bool = False
+    # It exists so that a mark works in its folder, even if no test there has that mark yet.
+    may_be_empty: bool = False
 
 
 def files(names: str) -> list[str]:
@@ -77,16 +86,21 @@ PYTHON = ["tests/python", f"--ignore={PYTHON_ELSEWHERE}"]
 # Keeps a server busy for a minute, so it does not share one with other stories.
 MILLION = "million_keys"
 
-# tests/pytest.ini describes the marks. Each story over each store is selected by exactly one of the three.
-QUICK = ["-m", "not (extra or repeated or slow or retold or sweep)"]
-EXTRA = ["-m", "(extra or repeated or slow) and not (retold or sweep)"]
+# tests/README.md describes the tiers. Each test over each store is selected by exactly one of these five.
+QUICK = ["-m", "not (extra or slow or waits or release or retold or sweep)"]
+EXTRA = ["-m", "(extra or slow) and not (waits or release or retold or sweep)"]
+WAITING = ["-m", "waits and not (release or retold or sweep)"]
+RELEASE = ["-m", "release and not (retold or sweep)"]
 THE_REST = ["-m", "retold or sweep"]
-# The first two together, without and with what needs more tools.
-ONCE = ["-m", "not (extra or retold or sweep)"]
-ONCE_AND_EXTRA = ["-m", "not (retold or sweep)"]
+# The first three together.
+IN_CI = ["-m", "not (release or retold or sweep)"]
+# What the sweep and the mutants repeat, without and with what needs more tools.
+ONCE = ["-m", "not (extra or waits or release or retold or sweep)"]
+ONCE_AND_EXTRA = ["-m", "not (waits or retold or sweep)"]
 # For short_or_full() in tests/support/test.h.
 FULL = {"IDEM_FULL": "1"}
 LINT = Part("lint", "command", ["nice", "scripts/lint"])
+STORE_SANITIZERS = "asan-c", "asan-lmdb", "asan-redis", "asan-postgres", "tsan"
 
 
 def built(directory: str, options: Sequence[str], *targets: str) -> list[Command]:
@@ -157,26 +171,37 @@ def test(build: str) -> Iterator[Part]:
 
 
 def extra(build: str) -> Iterator[Part]:
-    yield Part("node", "pytest", [*NODE, *ONCE_AND_EXTRA])
-    yield Part("python", "pytest", [*PYTHON, *ONCE_AND_EXTRA])
-    yield Part("go", "pytest", ["tests/go", *ONCE_AND_EXTRA])
+    yield Part("node", "pytest", [*NODE, *IN_CI])
+    yield Part("python", "pytest", [*PYTHON, *IN_CI])
+    yield Part("go", "pytest", ["tests/go", *IN_CI])
     for store in ("memory", "postgres"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
     yield Part("extra-installed", "pytest", [*INSTALLED, *EXTRA])
-    yield Part("python-and-go", "pytest", ["tests/packages", *ONCE_AND_EXTRA])
+    yield Part("python-and-go", "pytest", ["tests/packages", *IN_CI])
     yield Part("extra-c", "meson", [build, "--suite=root", "--suite=extra", "--suite=fuzz"])
-    yield Part("checkout", "pytest", ["tests/checkout", *ONCE_AND_EXTRA])
-    yield Part("helpers", "pytest", ["tests/helpers", *ONCE_AND_EXTRA])
+    yield Part("checkout", "pytest", ["tests/checkout", *IN_CI])
+    yield Part("helpers", "pytest", ["tests/helpers", *IN_CI])
     for store in ("redis", "lmdb"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
-    yield Part("extra-late", "pytest", [*LATE, *ONCE_AND_EXTRA], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
-    yield Part("parsers", "pytest", [*PARSERS, *ONCE_AND_EXTRA], asan(build, MODULE))
+    yield Part("extra-late", "pytest", [*LATE, *IN_CI], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
+    yield Part("parsers", "pytest", [*PARSERS, *IN_CI], asan(build, MODULE))
+    for store in STORES:
+        yield Part(f"waits-{store}", "pytest", ["tests/e2e", *WAITING], store=store, waits=True, may_be_empty=True)
+
+
+def marked_for_release() -> Iterator[Part]:
+    folders = {"go": ["tests/go"], "installed": INSTALLED, "python": PYTHON, "node": NODE, "helpers": ["tests/helpers"],
+               "python-and-go": ["tests/packages"], "checkout": ["tests/checkout"]}
+    for name, paths in folders.items():
+        yield Part(f"release-{name}", "pytest", [*paths, *RELEASE], may_be_empty=True)
+    for store in STORES:
+        yield Part(f"release-{store}", "pytest", ["tests/e2e", *RELEASE], store=store, may_be_empty=True)
 
 
 def sweep(build: str) -> Iterator[Part]:
-    for store in ("postgres", "redis", "lmdb", "memory"):
+    for store in STORES:
         yield Part(f"more-{store}", "pytest", ["tests/e2e", *THE_REST, "-k", f"not {MILLION}"], store=store)
-    for store in ("postgres", "redis", "lmdb", "memory"):
+    for store in STORES:
         yield Part(f"no-level-{store}", "pytest", ["tests/e2e", *ONCE_AND_EXTRA], Setting({"IDEM_LEVEL": "off"}), store)
     yield Part("no-level-node", "pytest", [*NODE, *ONCE_AND_EXTRA], Setting({"IDEM_LEVEL": "off"}))
     yield Part("no-level-routes", "pytest", [*files("generated_routes"), *THE_REST], Setting({"IDEM_LEVEL": "off"}))
@@ -252,16 +277,13 @@ def versions(build: str) -> Iterator[Part]:
 
 def sweep_stores(build: str) -> list[Part]:
     parts = {part.name: part for part in sweep(build)}
-    return [parts[name] for name in ("more-c", "chaos", "asan-c", "asan-lmdb", "asan-redis", "asan-postgres", "tsan",
-                                     "postgres-18-c", "redis-8-c", "valkey-9-c")]
+    return [parts[name] for name in ("more-c", "chaos", *STORE_SANITIZERS, "postgres-18-c", "redis-8-c", "valkey-9-c")]
 
 
 def release_check(build: str) -> Iterator[Part]:
-    """The parts readme-* run `make demo` and `make test`."""
     parts = {part.name: part for part in sweep(build)}
-    yield LINT
-    yield from extra(build)
-    yield Part("test-packages", "command", ["scripts/test_packages.py", build, "python", "node", "go"], alone=True)
+    yield from marked_for_release()
+    yield from (parts[name] for name in STORE_SANITIZERS)
     yield Part("package-mutants", "command", ["scripts/mutants", build, "--packages"], alone=True)
     yield Part("notice-mutants", "command", ["scripts/mutants", build, "notice"], alone=True)
     yield from (parts[name] for name in ("packages", "chaos", "released", "doubt", "readme-bookworm", "readme-trixie"))
@@ -269,5 +291,6 @@ def release_check(build: str) -> Iterator[Part]:
 
 def goals(build: str) -> dict[str, list[Part]]:
     """build: the absolute path of the build directory."""
-    return {"check": list(check(build)), "test": list(test(build)), "test-extra": list(extra(build)), "sweep": list(sweep(build)),
-            "sweep-stores": sweep_stores(build), "release-check": list(release_check(build)), "lint": [LINT]}
+    packages = Part("test-packages", "command", ["scripts/test_packages.py", build, "python", "node", "go"], alone=True)
+    return {"test": list(test(build)), "test-packages": [packages], "ci": [LINT, *extra(build)], "release-check": list(release_check(build)),
+            "sweep": list(sweep(build)), "sweep-stores": sweep_stores(build), "check": list(check(build)), "test-extra": list(extra(build))}

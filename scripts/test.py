@@ -34,6 +34,8 @@ from targets import plan_build
 
 # Most tests wait more than they compute, so this suits two processors.
 LANES = 6
+# How pytest ends if it selects no test.
+NOTHING_COLLECTED = "ended with status 5"
 # A command that takes so long hangs. On two processors, the sweep's first parts take more than an hour.
 LIMIT_S = 3 * 3600
 # After a change to only these files, --resume goes on where it was.
@@ -98,6 +100,8 @@ def run_tests(part: Part, environment: Mapping[str, str], log: pathlib.Path, scr
         results = list(results_in(report))
     except (OSError, ValueError, ElementTree.ParseError) as error:
         return [(f"{trouble or 'ended'} and left no report: {error}", False)]
+    if part.may_be_empty and trouble == NOTHING_COLLECTED:
+        return []
     if trouble and all(passed for _, passed in results):
         results.append((trouble, False))
     return results or [("ran no test", False)]
@@ -137,28 +141,32 @@ class Run:
         return [(f"{part.name} {name}", passed) for name, passed in results]
 
     def results(self, parts: Sequence[Part]) -> Iterator[Result]:
-        waiting, free = list(parts), ports_of_lanes()
-        running: dict[Future[list[Result]], str] = {}
-        with ThreadPoolExecutor(1) as builder, ThreadPoolExecutor(LANES) as lanes:
+        waiting, lanes_ports = list(parts), ports_of_lanes()
+        # The free lanes, by whether they are for parts that only wait.
+        free = {False: lanes_ports[:LANES], True: lanes_ports[LANES:]}
+        running: dict[Future[list[Result]], tuple[Part, str]] = {}
+        with ThreadPoolExecutor(1) as builder, ThreadPoolExecutor(len(lanes_ports)) as lanes:
             prepared = {part.name: builder.submit(self.prepare, part)
                         for part in sorted(parts, key=lambda part: bool(part.setting.needs))}
             while (waiting or running) and not interrupted.is_set():
-                for part in [part for part in waiting if prepared[part.name].done()][:len(free)]:
-                    waiting.remove(part)
-                    ports = free.pop()
-                    running[lanes.submit(self.run, part, ports, prepared[part.name].result())] = ports
-                events: list[Future] = [*running, *(prepared[part.name] for part in waiting if free)]
+                for part in list(waiting):
+                    if free[part.waits] and prepared[part.name].done():
+                        waiting.remove(part)
+                        ports = free[part.waits].pop()
+                        running[lanes.submit(self.run, part, ports, prepared[part.name].result())] = part, ports
+                events: list[Future] = [*running, *(prepared[part.name] for part in waiting if free[part.waits])]
                 for ended in wait(events, return_when=FIRST_COMPLETED).done.intersection(running):
-                    free.append(running.pop(ended))
+                    part, ports = running.pop(ended)
+                    free[part.waits].append(ports)
                     yield from ended.result()
             builder.shutdown(cancel_futures=True)
 
 
 def ports_of_lanes() -> list[str]:
-    """Each lane's servers have ports of their own: see tests/e2e/harness/ports.py."""
+    """Each lane's servers have ports of their own: see tests/e2e/harness/ports.py. The last lane is for the parts that only wait."""
     first, last = map(int, os.environ.get("IDEM_PORTS", "10000-29999").split("-"))
-    each = (last + 1 - first) // LANES
-    return [f"{first + lane * each}-{first + (lane + 1) * each - 1}" for lane in range(LANES)]
+    each = (last + 1 - first) // (LANES + 1)
+    return [f"{first + lane * each}-{first + (lane + 1) * each - 1}" for lane in range(LANES + 1)]
 
 
 def select(known: Mapping[str, list[Part]], names: Sequence[str]) -> list[Part]:
@@ -166,7 +174,7 @@ def select(known: Mapping[str, list[Part]], names: Sequence[str]) -> list[Part]:
     for name in names:
         found = known.get(name) or [part for parts in known.values() for part in parts if fnmatch.fnmatch(part.name, name)]
         if not found:
-            lists = (textwrap.fill(f"  {goal:13}" + " ".join(part.name for part in parts), 100, subsequent_indent=" " * 15,
+            lists = (textwrap.fill(f"  {goal:14}" + " ".join(part.name for part in parts), 100, subsequent_indent=" " * 16,
                                    break_on_hyphens=False) for goal, parts in known.items())
             sys.exit("\n".join([f'There is no goal or part "{name}". The goals and their parts are:', *lists]))
         selected.update({part.name: part for part in found})

@@ -32,6 +32,8 @@ ONLY = {"memory_only": {"memory"}, "durable_only": {"lmdb", "redis", "postgres"}
 # In these files, the cases of a scenario are features of their own, such as directives or contracts. `make test` runs them all.
 EACH_CASE = {f"test_{name}.py" for name in """answers config contracts defaults hosts idle_settings jsonrpc key_sources keys policy rooms
              scope_and_fingerprint serve_grammar store_options store_uris stored_ids token_shapes tokens warning_rows webhooks""".split()}
+NOT_IN_MAKE_TEST = {"slow", "extra", "waits", "release", "sweep", "retold"}
+FURTHER_CASES = pytest.StashKey()
 
 
 def pytest_configure():
@@ -45,14 +47,23 @@ def stores_of(item):
 
 
 def mark_further_cases(items):
-    """Leaves `make test` the first case of each scenario."""
-    seen = set()
+    """Leaves `make test` the first case of each scenario. Returns the others."""
+    seen, further = set(), set()
     for item in items:
-        if item.path.name in EACH_CASE or any(mark.name in ("extra", "repeated", "retold", "slow", "sweep") for mark in item.iter_markers()):
+        if item.path.name in EACH_CASE or any(mark.name in NOT_IN_MAKE_TEST for mark in item.iter_markers()):
             continue
         if item.function in seen:
-            item.add_marker("repeated")
+            item.add_marker("slow")
+            further.add(item)
         seen.add(item.function)
+    return further
+
+
+def pytest_report_collectionfinish(config, items):
+    left_out = config.stash.get(FURTHER_CASES, set()).difference(items)
+    if left_out and config.option.markexpr:
+        return f'{len(left_out)} further cases of scenarios count as "slow", and are not selected here. "make ci" runs them.'
+    return []
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
@@ -71,11 +82,11 @@ def pytest_collection_modifyitems(config, items):
             if not each_store:
                 item.add_marker("retold")
             elif not each_store.kwargs.get("basic"):
-                item.add_marker("repeated")
+                item.add_marker("slow")
         if item.get_closest_marker("root") or "browser" in item.fixturenames:
             item.add_marker("extra")
         (told if STORE in stores and (http3 or not item.get_closest_marker("http3_only")) else away).append(item)
-    mark_further_cases(told)
+    config.stash[FURTHER_CASES] = mark_further_cases(told)
     items[:] = told
     config.hook.pytest_deselected(items=away)
 
@@ -92,7 +103,7 @@ def pytest_collection():
 def pytest_runtest_setup(item):
     level.select(item)
     if item.get_closest_marker("root") and os.geteuid() != 0:
-        pytest.fail('this test needs root: run "sudo make test-extra"', pytrace=False)
+        pytest.fail('this test needs root: run "sudo make ci"', pytrace=False)
 
 
 application = apps.application

@@ -14,8 +14,8 @@ HARNESS = "e2e/harness/"
 NAMES_A_FILE = re.compile(r"\b(ROOT|BUILD|APPS?|PROGRAMS|QUICK_TESTS|SOURCES|__file__)\b|\.(md|[cm]?[jt]s|py|go|rb|php)['\"]")
 # In the harness: the manual, the examples, the programs in Python and Go, and the C programs, which have the release's headers compiled in.
 READS_THE_RELEASE = re.compile(r"\.md['\"]|'examples|mhd_service|'calls'|'guarded'|'tests/(python/(jobs|app)|go)'")
-# These marks only choose between `make test` and `make test-extra`.
-GOAL_MARK = re.compile(r"^@pytest\.mark\.(each_store|repeated|slow|extra)\b.*\n", re.M)
+# These marks only choose among `make test`, `make ci` and `make release-check`.
+GOAL_MARK = re.compile(r"^@pytest\.mark\.(each_store|repeated|slow|extra|release)\b.*\n", re.M)
 # The name under which a module keeps what all its users depend on, such as its marks and its automatic fixtures.
 ALWAYS = "*"
 

@@ -91,7 +91,7 @@ memory_with_points = files(
 
 # The test 'FOLDER NAME' is FOLDER/test_NAME.c; for a store on a server, together with servers/test_NAME.c.
 # Its suite is 'stores' and its limit 180 seconds, unless its line says otherwise.
-# The suite 'root' needs root, and `make test-extra` runs it. It also runs the suite 'extra', which takes long.
+# The suite 'root' needs root, and `make ci` runs it. It also runs the suite 'extra', which takes long.
 # The suite 'threads' is for a build with -Db_sanitize=thread.
 racing = {'suite': ['threads', 'counts'], 'timeout': 300}
 counted = {'suite': ['stores', 'counts'], 'timeout': 300}

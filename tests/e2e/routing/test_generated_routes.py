@@ -29,7 +29,7 @@ def seeds():
     if chosen := os.environ.get("IDEM_TEST_SEED"):
         spans = [span.split("-") for span in chosen.split(",")]
         return [seed for span in spans for seed in range(int(span[0]), int(span[-1]) + 1)]
-    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.repeated if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
+    return [*range(SHORT), *(pytest.param(seed, marks=pytest.mark.slow if seed < EXTRA else pytest.mark.sweep) for seed in range(SHORT, FULL))]
 
 
 @contextlib.contextmanager

@@ -14,7 +14,7 @@ from harness.postgres import SCHEMA, Postgres
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
-VERSIONS = pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.repeated), 3])
+VERSIONS = pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.slow), 3])
 BATCHES = pytest.mark.parametrize("function", ["swap_fast", "swap_many"])
 ALL = "idem.swap_fast, idem.swap_one, idem.swap_many, idem.claim_one"
 

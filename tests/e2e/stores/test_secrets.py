@@ -103,7 +103,7 @@ def test_the_table_has_every_command():
     assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "reload", "fetch-jwks", "contract", "defaults", "check", "report", "setup"}
 
 
-@pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.repeated if number % 7 else ())
+@pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.slow if number % 7 else ())
                                                 for number, each in enumerate(UNENCODED + OTHERS)])
 def test_no_command_prints_the_password(spelling, address, serve, nginx, tally):
     quick = [] if spelling in WORKING else ["--timeout", "300ms"]
