@@ -17,7 +17,7 @@ from harness.postgres import Postgres
 from harness.redis import Redis
 from harness.tally import Tally
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

@@ -177,6 +177,7 @@ def test_go_names_the_command_for_an_old_engine(clone):
     assert "WARN idem: the engine is older than helpers/go/idem.go. Run: go generate" in said
 
 
+@pytest.mark.release
 def test_a_changed_header_gets_into_the_engine(clone, tmp_path):
     """The cache has objects of the same C files from another checkout."""
     run(ROOT / "wasm/build.py", tmp_path / "idem.wasm")
@@ -184,6 +185,7 @@ def test_a_changed_header_gets_into_the_engine(clone, tmp_path):
         assert "it has changed" in fail(clone / "wasm/build.py", tmp_path / "idem.wasm")
 
 
+@pytest.mark.release
 def test_an_editable_install_follows_the_clone_and_adds_no_other_module(clone, tmp_path):
     python = tmp_path / "bin/python"
     run(sys.executable, "-m", "venv", "--without-pip", tmp_path)
@@ -195,6 +197,7 @@ def test_an_editable_install_follows_the_clone_and_adds_no_other_module(clone, t
     assert "No module named" in fail(python, "-I", "-c", "import backend")
 
 
+@pytest.mark.release
 def test_make_built_keeps_earlier_commits_and_other_languages(clone, tmp_path):
     def commit(language):
         run("make", "built", f"BUILT={tmp_path}", f"LANGUAGES={language}", cwd=clone)
@@ -209,6 +212,7 @@ def test_make_built_keeps_earlier_commits_and_other_languages(clone, tmp_path):
     assert "no bare repository" in fail("make", "built", "BUILT=.git", cwd=clone)
 
 
+@pytest.mark.release
 def test_make_built_continues_main_in_a_clone_of_a_host_whose_default_is_master(clone, tmp_path):
     def git(*words):
         return run("git", *words, cwd=tmp_path, env=ENVIRONMENT)

@@ -18,6 +18,7 @@ def tests(tmp_path_factory):
     return shutil.copytree(QUICK_TESTS, root / "node/test", ignore=shutil.ignore_patterns("node_modules"))
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("name", sorted(path.name for path in QUICK_TESTS.glob("*.test.js")))
 def test_on_the_memory_store(tests, name):
     run_node(tests / name)

@@ -17,7 +17,11 @@ def test_pools_schemas_and_proxies(uri):
     run_node("transparency/advice.test.js", STORE=uri, DATABASE=postgres().uri("idem", "service"))
 
 
-@pytest.mark.parametrize("framework", ["express", "express4", "fastify", "koa", "hono", "fetch", pytest.param("nest", marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("framework", [
+    "express",
+    *(pytest.param(name, marks=pytest.mark.release) for name in ("express4", "fastify", "koa", "hono", "fetch")),
+    pytest.param("nest", marks=pytest.mark.sweep),
+])
 def test_a_shop_under_load_behaves_as_without_idem(framework):
     """tests/helpers/test_node_libraries.py does the same for the other database libraries."""
     run_on_postgres(postgres(), "production.test.js", "load memory", for_sweep=framework == "nest", FRAMEWORK=framework, LIBRARY="pg")

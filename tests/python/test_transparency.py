@@ -115,7 +115,7 @@ def test_a_guard_changes_nothing_but_duplicates(application, form, request):
 
 # ---- as in production ----
 
-SHOPS = ["fastapi", "fastapi-async", "flask", "django"]
+SHOPS = ["fastapi", *(pytest.param(name, marks=pytest.mark.release) for name in ("fastapi-async", "flask", "django"))]
 RARE_SHOPS = ["django-asgi", "ninja", "fastapi-oldest", "flask-oldest", "django-oldest"]
 
 

@@ -9,6 +9,7 @@ PYTEST = "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "pythonpath="
 NEED_EXTENSIONS = {"test_flask_schemas.py"}  # extensions/with_flask_schemas.py tries those libraries with the wheel's files.
 
 
+@pytest.mark.release
 @both_versions
 def test_on_the_memory_store(versions):
     run_python(*PYTEST, QUICK_TESTS, *(f"--ignore={QUICK_TESTS / name}" for name in NEED_EXTENSIONS), versions=versions, timeout=850)
