@@ -89,6 +89,13 @@ def test_the_examples_of_the_documentation_print_what_they_say():
     run_go_tests(MODULE, ".", GOWORK="off")
 
 
+def test_the_module_passes_gofmt_and_marks_its_generated_files():
+    root = subprocess.check_output([GO, "env", "GOROOT"], env=find_environment(), text=True).strip()
+    assert subprocess.check_output([f"{root}/bin/gofmt", "-l", "."], cwd=MODULE, text=True) == ""
+    marked = {path for path in MODULE.glob("**/*.go") if re.match(r"// Code generated .* DO NOT EDIT\.\n\n", path.read_text("utf-8"))}
+    assert marked == {MODULE / "internal/translated/engine.go", MODULE / "internal/wire/protocol.go", *MODULE.glob("helper_*.go")}
+
+
 @pytest.mark.parametrize("name, text", RECIPES, ids=[name for name, _ in RECIPES])
 def test_a_recipe_is_what_is_tested(name, text):
     def flatten(source):
