@@ -20,7 +20,8 @@ const CHECK_MS = 2500;
 const LONG_WAIT_MS = 5000;
 const DEADLOCK_MS = 30_000;
 const WARN_AGAIN_MS = 60_000;
-const CURE = "Send a transaction's queries through the transaction, hold no connection while you wait for one, or enlarge the pool.";
+const CURE =
+  "Send a transaction's queries through the transaction, hold no connection while you wait for one, or enlarge the pool.";
 const GIVEN_UP = `idem: the transaction was given up, because its pool had no free connection in time. ${CURE}`;
 const QUEUE_AGAIN = new Error("idem: the transaction has taken the last connection of its pool");
 
@@ -210,9 +211,14 @@ class Admission {
     const isStuck = this.#probe !== undefined && now - this.#probe.since >= LONG_WAIT_MS;
     const waiting = [...this.#queued, ...this.#connecting];
     const blocksQuery = isStuck && this.#pool.countWaiting?.() !== 1; // A probe that waits alone harms nobody.
-    if ((blocksQuery || waiting.some(({ since }) => now - since >= LONG_WAIT_MS)) && now - this.#warnedAt >= WARN_AGAIN_MS) {
+    if (
+      (blocksQuery || waiting.some(({ since }) => now - since >= LONG_WAIT_MS)) &&
+      now - this.#warnedAt >= WARN_AGAIN_MS
+    ) {
       this.#warnedAt = now;
-      process.emitWarning(`idem: a transaction or a query has waited five seconds for a connection of your pool. ${CURE}`);
+      process.emitWarning(
+        `idem: a transaction or a query has waited five seconds for a connection of your pool. ${CURE}`,
+      );
     }
     if (isStuck) this.#proven = 1;
     if (isStuck && !this.#pool.endsWaits) waiting.push(...this.#working);
@@ -238,7 +244,8 @@ function move(from, to, count) {
 
 /** @type {(pool: import("./pools").Pool) => Admission} */
 function admissionOf(pool) {
-  if (!pool.owner[ADMISSION]) Object.defineProperty(pool.owner, ADMISSION, { value: new Admission(pool), configurable: true });
+  if (!pool.owner[ADMISSION])
+    Object.defineProperty(pool.owner, ADMISSION, { value: new Admission(pool), configurable: true });
   return pool.owner[ADMISSION];
 }
 

@@ -96,7 +96,9 @@ const kysely = {
         transformResult: async (/** @type {any} */ { result }) => result,
       });
       try {
-        await refusingLateQueries.transaction().execute((/** @type {unknown} */ tx) => work(tx).then(() => gate.prepareCommit()));
+        await refusingLateQueries
+          .transaction()
+          .execute((/** @type {unknown} */ tx) => work(tx).then(() => gate.prepareCommit()));
       } catch (error) {
         isRolledBack = true;
         throw error;

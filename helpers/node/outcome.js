@@ -26,7 +26,9 @@ function leadsTo({ req, res }, [host, path, parameter]) {
   if (!location) return false;
   let target = location[1]?.toLowerCase() ?? "";
   if (target === req.headers.host?.split(":")[0].toLowerCase()) target = "";
-  return target === host.toLowerCase() && strip(location[2], "/") === path && `&${location[3]}`.includes(`&${parameter}`);
+  return (
+    target === host.toLowerCase() && strip(location[2], "/") === path && `&${location[3]}`.includes(`&${parameter}`)
+  );
 }
 
 /** @type {(body: Buffer) => unknown} */
@@ -47,7 +49,8 @@ function testMember(answer, names, test) {
   /** @type {any} */
   let value = answer.json;
   if (!isObject(value)) return false;
-  for (const name of names) value = isObject(value) && Object.prototype.propertyIsEnumerable.call(value, name) ? value[name] : undefined;
+  for (const name of names)
+    value = isObject(value) && Object.prototype.propertyIsEnumerable.call(value, name) ? value[name] : undefined;
   return test(value);
 }
 
@@ -92,14 +95,18 @@ function applyRules(answer, claim) {
  *   hasWritten: () => Promise<boolean>) => Promise<boolean>}
  */
 async function rollsBack(req, res, { status, body }, claim, hasWritten) {
-  const stated = String(res.getHeader(OUTCOME) ?? "").trim().toLowerCase();
-  const decides = (/** @type {string} */ word) => word === "executed" || ROLLED_BACK.includes(word) || (word === "unknown" && status < 300);
+  const stated = String(res.getHeader(OUTCOME) ?? "")
+    .trim()
+    .toLowerCase();
+  const decides = (/** @type {string} */ word) =>
+    word === "executed" || ROLLED_BACK.includes(word) || (word === "unknown" && status < 300);
   if (decides(stated)) return ROLLED_BACK.includes(stated);
   let outcome = Reflect.get(req.headers, Symbol.for("idem.judge"))?.(status, body);
   /** @type {Answer} */
   const answer = { req, res, status, body };
   if (!decides(outcome)) outcome = applyRules(answer, claim);
-  if (answer.leadsToLogin && await hasWritten()) { // as after a sign-up
+  if (answer.leadsToLogin && (await hasWritten())) {
+    // as after a sign-up
     res.setHeader(OUTCOME, "executed");
     return false;
   }

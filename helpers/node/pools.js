@@ -45,7 +45,8 @@ const ofKnex = (db) => ({
 });
 
 /** @type {(db: any) => Pool} */
-const ofTypeorm = (db) => (db.driver.master ? ofDriver(db.driver.master) : { owner: db, probe: async () => db.query(PROBE) });
+const ofTypeorm = (db) =>
+  db.driver.master ? ofDriver(db.driver.master) : { owner: db, probe: async () => db.query(PROBE) };
 
 /** @type {(db: any) => Pool} */
 const ofKysely = (db) => ({
