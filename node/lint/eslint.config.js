@@ -1,4 +1,4 @@
-// The rules for node/ and tests/node/.
+// The rules for the files that the script "run" gives to ESLint.
 "use strict";
 const { configs } = require("@eslint/js");
 const globals = require("globals");
