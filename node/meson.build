@@ -17,7 +17,7 @@ foreach part : [addon, parts['core'], parts['admin'], parts['shared'], parts['se
   addon_objects += part.extract_all_objects(recursive: false)
 endforeach
 
-# Only the second addon needs libpq. lib/binding.js loads it when a PostgreSQL store is opened.
+# Only the second addon needs libpq. lib/engine/binding.js loads it when a PostgreSQL store is opened.
 postgres_objects = [parts['postgres'].extract_all_objects(recursive: false), schema_part.extract_all_objects(recursive: false)]
 node_files = []
 foreach name, has_postgres : {'idem': false, 'idem-postgres': true}

@@ -29,12 +29,21 @@ def gather_engine() -> Files:
 
 
 def gather_helper() -> Files:
-    return {**read_matching(ROOT / "helpers/node", *HELPER), "shared.js": b'module.exports = require("../lib/transaction").shared;\n'}
+    return {**read_matching(ROOT / "helpers/node", *HELPER), "shared.js": b'module.exports = require("../lib/jobs/transaction").shared;\n'}
+
+
+def gather_moved() -> Files:
+    """Returns the modules that the tests of released versions load from the top of lib/."""
+    return {
+        "lib/lane.js": (HERE / "lib/engine/lane.js").read_bytes(),  # It is a copy, because they load it anew with fake timers.
+        "lib/rules.js": b'module.exports = require("./options/rules");\n',
+        "lib/wire.js": b'module.exports = require("./base/wire");\n',
+    }
 
 
 def gather_package() -> Files:
     files = read_matching(HERE, "index.js", "index.d.ts", "README.md", "lib/**/*.js") | read_matching(ROOT, "LICENSE")
-    files |= {**gather_engine(), **move_into("transaction", gather_helper())}
+    files |= {**gather_engine(), **gather_moved(), **move_into("transaction", gather_helper())}
     manifest = json.loads((HERE / "package.json").read_bytes())
     del manifest["scripts"]
     return {**files, "package.json": (json.dumps(manifest, indent=2) + "\n").encode()}

@@ -1,6 +1,6 @@
 /*
  * The Node-API addon.  It runs the driver on a thread of its own, so that a busy event loop neither lets
- * leases expire nor counts against the store's timeout.  lib/binding.js describes its functions.
+ * leases expire nor counts against the store's timeout.  lib/engine/binding.js describes its functions.
  */
 #include "addon.h"
 

@@ -1,4 +1,4 @@
-/* What the addon's files share.  lib/binding.js describes the functions for JavaScript. */
+/* What the addon's files share.  lib/engine/binding.js describes the functions for JavaScript. */
 #ifndef IDEM_NODE_ADDON_H
 #define IDEM_NODE_ADDON_H
 

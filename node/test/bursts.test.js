@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const timers = require("node:timers");
 const { Idem, createIdem } = require("..");
-const { Lane } = require("../lib/lane");
+const { Lane } = require("../lib/engine/lane");
 
 const MB = 1_000_000;
 const open = () => Idem.open("memory:?size=256m", { defaults: "0.5", scope: () => "alice", silence: ["memory-store", "step-missing"] });
@@ -52,8 +52,8 @@ function makeFullLane(t) {
   t.mock.method(timers, "setInterval", (fire) => intervals.add(fire) && fire);
   t.mock.method(timers, "clearInterval", (fire) => intervals.delete(fire));
   t.mock.method(timers, "setTimeout", (fire) => ({ unref: () => timeouts.push(fire) }));
-  delete require.cache[require.resolve("../lib/lane")];
-  const lane = new (require("../lib/lane").Lane)();
+  delete require.cache[require.resolve("../lib/engine/lane")];
+  const lane = new (require("../lib/engine/lane").Lane)();
   t.mock.restoreAll();
   assert.deepEqual([MB, MB, MB].map((size) => lane.tryEnter(size)), [true, true, false]);
   lane.wait({ size: 5 * MB, timeoutMs: 60_000, remind: () => events.push("remind"), enter: () => events.push("enter") });

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { mock, test } = require("node:test");
 const { createIdem } = require("..");
-const { Rules } = require("../lib/rules");
+const { Rules } = require("../lib/options/rules");
 
 const check = mock.method(Rules.prototype, "check");
 const LAYER_OF_CREATE_IDEM = 1;

@@ -15,7 +15,7 @@ const fastify = require("fastify");
 const { Hono } = require("hono");
 const Koa = require("koa");
 const { createIdem } = require("..");
-const { Rules } = require("../lib/rules");
+const { Rules } = require("../lib/options/rules");
 const TABLE = require("../../tests/packages/options.json");
 
 const USUAL_STEP = { method: "POST", query: "", key: "order-1", caller: "alice", body: "{}", padding: 0, status: 201, sets: {} };

@@ -12,7 +12,7 @@ const fastify = require("fastify");
 const { Hono } = require("hono");
 const Koa = require("koa");
 const { createIdem } = require("..");
-const { REPLY, Reader, Writer } = require("../lib/wire");
+const { REPLY, Reader, Writer } = require("../lib/base/wire");
 
 const context = new AsyncLocalStorage();
 const warnings = [];

@@ -34,16 +34,16 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     tables = read_tables(build)
     settings = [Setting(**row) for row in tables["settings"]]
     yield "node/index.d.ts", declarations.node_types(settings) | declarations.node_unions(settings, tables)
-    yield "node/lib/options.js", declarations.node_checks(settings)
-    yield "node/lib/counters.js", {"results": "\n".join(f'  "{row["name"]}",' for row in tables["results"])}
-    yield "node/lib/wire.js", messages.blocks(messages.OF_DRIVER, messages.IN_NODE)
+    yield "node/lib/options/options.js", declarations.node_checks(settings)
+    yield "node/lib/engine/counters.js", {"results": "\n".join(f'  "{row["name"]}",' for row in tables["results"])}
+    yield "node/lib/base/wire.js", messages.blocks(messages.OF_DRIVER, messages.IN_NODE)
     yield "node/lib/wasm/messages.js", messages.blocks(messages.OF_ENGINE, messages.IN_NODE)
     results = {"results": "\n".join(f'    "{row["name"]}",' for row in tables["results"])}
     yield "python/idem_middleware/_wire.py", messages.blocks(messages.OF_DRIVER, messages.IN_PYTHON) | results
     yield "python/idem_middleware/_engine/messages.py", messages.blocks(messages.OF_ENGINE, messages.IN_PYTHON)
     # The library has more codes, which only a gateway gives.
     codes = re.findall(r'"([a-z-]+)"', find(r"^export type ProblemCode =[^;]+", read("node/index.d.ts"))[0])
-    yield "node/lib/answers.js", {"codes": "\n".join(f'  "{code}",' for code in codes)}
+    yield "node/lib/options/answers.js", {"codes": "\n".join(f'  "{code}",' for code in codes)}
     yield "python/idem_middleware/_own_answers.py", {"codes": "\n".join(f'    "{code}",' for code in codes)}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
     yield "docs/admin-api.md", page_admin.blocks()

@@ -113,7 +113,7 @@ def test_every_error_code_has_an_entry():
 
 
 def test_every_error_that_node_throws_is_explained():
-    source = "".join(map(read, ["node/index.js", *ROOT.glob("node/lib/*.js")]))
+    source = "".join(map(read, ["node/index.js", *ROOT.glob("node/lib/**/*.js")]))
     thrown = set(re.findall(r'(?:new IdemError|explain)\(\s*"([a-z-]+)"', source))
     assert thrown and thrown - set(re.findall(r"`([a-z-]+)`", read("docs/errors.md") + read("docs/admin-api.md"))) == set()
 

@@ -88,7 +88,7 @@ def test_a_trap_while_a_warning_is_worded_does_not_end_the_process(tmp_path):
       diagnostics_channel.subscribe("idem:warning", ({ code }) => console.log(code));
       const idem = require(process.env.PACKAGE).createIdem({ store: process.env.STORE });
       const engine = require(`${process.env.PACKAGE}/lib/wasm`), { compute } = engine;
-      const { WARNING, REPORT } = require(`${process.env.PACKAGE}/lib/wire`).FUNCTION;
+      const { WARNING, REPORT } = require(`${process.env.PACKAGE}/lib/base/wire`).FUNCTION;
       engine.compute = (input) => [WARNING, REPORT].includes(input[0]) ? assert.fail("a trap") : compute(input);
       idem.once({ scope: "orders", key: "k" }, () => 1).catch((error) => console.log(error.code)).then(() => idem.close());""",
                     PACKAGE=PACKAGE, STORE=f"unix:{tmp_path}/absent", timeout=60, **WASM)

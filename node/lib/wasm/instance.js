@@ -3,7 +3,7 @@
 const { hostname } = require("node:os");
 // Not the globals, which a test's fake timers replace.
 const { clearImmediate, clearTimeout, setImmediate, setTimeout } = require("node:timers");
-const { Reader, Writer } = require("../wire");
+const { Reader, Writer } = require("../base/wire");
 const { IN, OUT } = require("./messages");
 const { Module, now } = require("./module");
 const { Connections } = require("./postgres/connection");

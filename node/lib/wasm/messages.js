@@ -41,7 +41,7 @@ const OUT = {
   // end
 };
 
-/** @typedef {(out: import("../wire").Writer) => unknown} WriteRest */
+/** @typedef {(out: import("../base/wire").Writer) => unknown} WriteRest */
 /** @typedef {(type: number, number: number, writeRest?: WriteRest) => void} Tell Gives the engine a message in its next step. */
 
 module.exports = { IN, OUT };

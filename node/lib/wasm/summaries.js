@@ -1,6 +1,6 @@
 // Hashes large bodies as they arrive, with the addon's functions for that.
 "use strict";
-const { Reader, Writer } = require("../wire");
+const { Reader, Writer } = require("../base/wire");
 const { IN } = require("./messages");
 const { Module } = require("./module");
 

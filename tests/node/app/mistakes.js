@@ -38,7 +38,7 @@ function installHono(version) {
 }
 
 function runOutOfMemoryOnce() {
-  const { prototype } = require(path.join(require.resolve("idem-middleware"), "../lib/wire")).Writer;
+  const { prototype } = require(path.join(require.resolve("idem-middleware"), "../lib/base/wire")).Writer;
   const { open } = prototype;
   prototype.open = () => {
     prototype.open = open;

@@ -1,6 +1,6 @@
 // The engine's connections to PostgreSQL. Each sends one query at a time, and never connects again or repeats one.
 "use strict";
-const { Reader } = require("../../wire");
+const { Reader } = require("../../base/wire");
 const { IN, OUT } = require("../messages");
 const { describeFault } = require("../tls");
 const { Login } = require("./login");
@@ -10,7 +10,7 @@ const { completeSettings } = require("./settings");
 const RESULT = { ERROR: 0, COMMAND: 1, ROWS: 2 };
 const NULL = 0xffff_ffff;
 
-/** @typedef {import("../../wire").Writer} Writer */
+/** @typedef {import("../../base/wire").Writer} Writer */
 /** @typedef {Record<string, string>} Report */
 /** @typedef {{ names: string[], rows: (Buffer | undefined)[][] }} Table */
 /** @typedef {{ report?: Report, table?: Table }} Result A command has neither. */

@@ -41,7 +41,7 @@ function findDefaultHost() {
   return process.platform === "linux" ? "/var/run/postgresql" : "/tmp";
 }
 
-/** @param {import("../../wire").Writer} out */
+/** @param {import("../../base/wire").Writer} out */
 const describeDriver = (out) =>
   out.bytes(findDefaultHost()).bytes(Object.keys(OPTIONS).join(" ")).bytes("needs the addon");
 

@@ -1,0 +1,154 @@
+// Errors, warnings and events.
+"use strict";
+const { channel } = require("node:diagnostics_channel");
+const { REPLY } = require("./wire");
+
+const requests = channel("idem:request");
+const warnings = channel("idem:warning");
+const REPEAT_MS = 60_000;
+// An operator needs the id of each such key.
+const ABOUT_ONE_KEY = ["in-doubt", "doubt-found"];
+/** @type {Set<string>} */
+const recent = new Set();
+let recentSince = 0;
+let hasNamedLevel = false;
+
+/** @type {WeakSet<object>} Errors of a framework's class that count as an IdemError too. */
+const standIns = new WeakSet();
+
+class IdemError extends Error {
+  /** @param {any} value */
+  static [Symbol.hasInstance](value) {
+    return super[Symbol.hasInstance](value) || standIns.has(value);
+  }
+
+  /** @type {string | undefined} */
+  id;
+  /** @type {string | undefined} */
+  thrown;
+
+  /**
+   * @param {import("../..").ErrorCode} code
+   * @param {string} message
+   * @param {number} status Express and Fastify answer with it, and with the headers. An error that a handler can throw
+   *   must keep 500, or its response would say that the request has had no effect.
+   */
+  constructor(code, message, status = 500) {
+    super(`idem: ${message}`);
+    this.name = "IdemError";
+    this.code = code;
+    this.status = this.statusCode = status;
+    if (status !== 500) this.expose = true; // Otherwise NestJS ignores the status.
+    if (status === 503) this.headers = { "Retry-After": "1" };
+  }
+
+  get isTemporary() {
+    return this.code === "in-progress" || this.code === "store-unavailable";
+  }
+}
+
+/** @type {(other: Error, error: IdemError) => Error} Gives the other error all that callers expect of this one. */
+function makeStandIn(other, error) {
+  standIns.add(other);
+  return Object.assign(other, error, { isTemporary: error.isTemporary });
+}
+
+/**
+ * Frameworks take an error such as undefined or "route" for an order to go on.
+ * @param {unknown} thrown
+ */
+const toError = (thrown) => (typeof thrown === "object" && thrown !== null ? thrown : new Error(String(thrown)));
+
+/**
+ * Publishes a warning, and prints it unless that was done within the last minute.
+ * @param {import("../..").WarningEvent} event
+ * @param {boolean} isRepeat A driver says so of its own warnings. A process can have several drivers.
+ */
+function publishWarning(event, isRepeat) {
+  const { code, message, id, error } = event;
+  warnings.publish(event);
+  if (Math.abs(Date.now() - recentSince) > REPEAT_MS) {
+    recent.clear();
+    recentSince = Date.now();
+  }
+  const line = ABOUT_ONE_KEY.includes(code) ? `${message} ${id}` : message;
+  if (isRepeat || recent.has(line)) return;
+  recent.add(line);
+  const detail = error instanceof Error ? error.stack : id && `The key's id is ${id}.`;
+  process.emitWarning(message, { type: "IdemWarning", code, detail: detail || undefined });
+}
+
+/**
+ * Gives a warning in words that are only for Node. Its code needs a row in src/warnings/warnings.def.
+ * @param {import("../options/options").Settings} settings
+ * @param {import("../..").WarningCode} code
+ * @param {string} message
+ * @param {{ id?: string, error?: unknown }} [about]
+ */
+function warn({ options }, code, message, about) {
+  if (!options.silence?.includes(code)) publishWarning({ code, message, ...about }, false);
+}
+
+/**
+ * Gives a warning in the words of its row in src/warnings/warnings.def.
+ * @param {import("../options/options").Settings} settings
+ * @param {string} row Its name.
+ * @param {{ subject?: string, detail?: string, id?: string, error?: unknown }} [particulars]
+ */
+function warnByRow(settings, row, { subject = "", detail = "", ...about } = {}) {
+  const { code, message } = settings.rules.wordWarning(row, subject, detail);
+  warn(settings, code, message, about);
+}
+
+/** @param {string} fault What is wrong with the options, or "". */
+function refuse(fault) {
+  if (fault) throw new TypeError(`idem: ${fault}`);
+}
+
+/**
+ * Says once that the level was forgotten. It is not published, because older programs raise alerts from that channel.
+ * @param {import("../..").Options} options
+ */
+function nameMissingLevel({ defaults, silence }) {
+  if (defaults !== undefined || silence?.includes("level-missing") || hasNamedLevel) return;
+  hasNamedLevel = true;
+  const message =
+    "Idem runs without the defaults of level 0.5. So a retry can be executed again after its credential was renewed, " +
+    "or after its handler threw another API's error, and PUT and DELETE are not guarded. " +
+    'Use createIdem(), or set defaults: "0.5"; docs/defaults.md lists the changes. To stay as you are, set defaults: "off".';
+  process.emitWarning(message, { type: "IdemWarning", code: "level-missing" });
+}
+
+/**
+ * @param {import("./wire").Reply} reply The last one of its exchange.
+ * @param {boolean} executed
+ * @param {unknown} request
+ */
+function publishResult({ type, code, id, attempt, outcome, status }, executed, request) {
+  if (!requests.hasSubscribers) return;
+  let result = "withdrawn";
+  if (executed) result = "executed";
+  else if (type === REPLY.PASS) result = "passed";
+  else if (type === REPLY.REPLACE) result = code ? "refused" : "replayed";
+  requests.publish({
+    result,
+    code: code || undefined,
+    outcome,
+    status: (type !== REPLY.FAIL && status) || undefined,
+    id: id || undefined,
+    attempt,
+    request,
+  });
+}
+
+module.exports = {
+  IdemError,
+  makeStandIn,
+  nameMissingLevel,
+  publishResult,
+  publishWarning,
+  refuse,
+  toError,
+  warn,
+  warnByRow,
+};

@@ -1,0 +1,299 @@
+// Converts between Node's responses, those that handlers return, and the engine's.
+"use strict";
+const { OutgoingMessage, STATUS_CODES } = require("node:http");
+const { isDeepStrictEqual } = require("node:util");
+const { isUint8Array } = require("node:util").types;
+const { warnByRow } = require("./report");
+const { OUTCOMES } = require("./wire");
+
+/** @typedef {import("node:http").ServerResponse} Response */
+/** @typedef {Map<string, [name: string, value: import("node:http").OutgoingHttpHeader]>} Headers By their names in lower case. */
+/** @typedef {{ status: number, reason: string, headers: Headers }} Head */
+
+const ABOUT_BODY = /^(content-(?!security).*|etag|last-modified|location|transfer-encoding)$/;
+// fetch() asks only for codings that it decodes.
+const DECODED_BY_FETCH = ["gzip", "x-gzip", "deflate", "br"];
+if (Number.parseInt(process.versions.undici ?? "") >= 7) DECODED_BY_FETCH.push("zstd");
+
+/** @param {import("node:http").OutgoingHttpHeader | undefined} value */
+const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
+
+/** Returns the symbol of Node's private table of headers, if that still has the entries of the type Headers. */
+function findTableSymbol() {
+  const sample = /** @type {any} */ (new OutgoingMessage());
+  sample.setHeader("Name", "value");
+  return Object.getOwnPropertySymbols(sample).find((each) => isDeepStrictEqual(sample[each]?.name, ["Name", "value"]));
+}
+
+const TABLE = findTableSymbol();
+const { getHeader } = OutgoingMessage.prototype;
+
+/** @type {(res: any) => any} Reading the table is far cheaper than Node's methods. Other kinds of responses have none. */
+const findTable = (res) => (TABLE && res.getHeader === getHeader ? res[TABLE] : undefined);
+
+/** @type {(value?: import("node:http").OutgoingHttpHeader) => import("node:http").OutgoingHttpHeader} */
+const copyValue = (value) => (Array.isArray(value) ? value.slice() : (value ?? ""));
+
+/** @param {import("node:http").OutgoingMessage & { getRawHeaderNames?(): string[] }} res */
+function getHeaders(res) {
+  /** @type {Headers} */
+  const headers = new Map();
+  const table = findTable(res);
+  if (table !== undefined) {
+    for (const lower in table) headers.set(lower, [table[lower][0], copyValue(table[lower][1])]);
+    return headers;
+  }
+  for (const name of res.getRawHeaderNames?.() ?? res.getHeaderNames())
+    headers.set(name.toLowerCase(), [name, copyValue(res.getHeader(name))]);
+  return headers;
+}
+
+/** @type {(table: any, headers: Headers) => boolean} */
+function holdsExactly(table, headers) {
+  let count = 0;
+  for (const lower in table) {
+    if (table[lower][1] !== headers.get(lower)?.[1]) return false;
+    count++;
+  }
+  return count === headers.size;
+}
+
+/**
+ * Leaves the response with exactly these headers.
+ * @param {Response} res
+ * @param {Headers} headers
+ */
+function resetHeaders(res, headers) {
+  const table = findTable(res);
+  if (table && holdsExactly(table, headers)) return;
+  for (const name of res.getHeaderNames()) if (!headers.has(name)) res.removeHeader(name);
+  for (const [lower, [name, value]] of headers) if (res.getHeader(lower) !== value) res.setHeader(name, value);
+}
+
+/**
+ * Sets headers from an object, pairs, or names and values in turn. A repeated name keeps all its values.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {any} headers
+ */
+function setHeaders(res, headers) {
+  let list = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
+  if (Array.isArray(list[0])) list = list.flat();
+  const seen = new Set();
+  for (let i = 0; i + 1 < list.length; i += 2) {
+    const lower = String(list[i]).toLowerCase();
+    res.setHeader(list[i], seen.has(lower) ? toList(res.getHeader(lower)).concat(list[i + 1]) : list[i + 1]);
+    seen.add(lower);
+  }
+}
+
+/**
+ * Sets headers as setHeaders() does, but keeps the cookies of earlier middleware.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {unknown} headers
+ */
+function mergeHeaders(res, headers) {
+  const cookies = res.getHeader("set-cookie");
+  setHeaders(res, headers);
+  if (cookies !== undefined)
+    res.setHeader("Set-Cookie", [...new Set([...toList(cookies), ...toList(res.getHeader("set-cookie"))])]);
+}
+
+/** @type {(fields: string[], header: [string, import("node:http").OutgoingHttpHeader]) => void} */
+function addLines(fields, { 0: name, 1: value }) {
+  if (Array.isArray(value)) for (const line of value) fields.push(name, String(line));
+  else fields.push(name, String(value));
+}
+
+/** @param {Headers} headers */
+function listFields(headers) {
+  /** @type {string[]} */
+  const fields = [];
+  headers.forEach((header) => addLines(fields, header));
+  return fields;
+}
+
+/** @param {any} status */
+function checkStatus(status) {
+  if (!(status >= 200 && status <= 999)) throw new RangeError("idem: a response's status must be from 200 to 999");
+  return Math.trunc(status);
+}
+
+/** @param {number} status */
+const hasBody = (status) => status !== 204 && status !== 304;
+
+/** @type {(value: any) => value is globalThis.Response} Frameworks replace or extend that class. */
+const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typeof value.status === "number";
+
+/** @type {(response: globalThis.Response) => boolean} fetch() decodes a body, but keeps the headers of its encoded form. */
+function isDecoded(response) {
+  const coding = response.headers.get("content-encoding");
+  return coding !== null && /^(basic|cors)$/.test(response.type) && DECODED_BY_FETCH.includes(coding.toLowerCase());
+}
+
+/**
+ * Lists the headers of a Response that still hold when its body is sent anew.
+ * @param {globalThis.Response} response
+ */
+function listWebHeaders(response) {
+  const stale = ["transfer-encoding", ...(isDecoded(response) ? ["content-encoding", "content-length"] : [])];
+  return [...response.headers].filter(([name]) => !stale.includes(name));
+}
+
+/** @type {(headers: Headers) => boolean} */
+const isEventStream = (headers) => /^text\/event-stream\s*(;|$)/i.test(String(headers.get("content-type")?.[1]));
+
+/**
+ * Gives the message the headers of a response that route() or ask() got, and returns its status and body.
+ * @param {import("node:http").OutgoingMessage} res
+ * @param {import("../..").Response} returned
+ * @param {any} [request] Express's setting "json replacer" applies, because it may hide members.
+ * @returns {{ status: number, body: import("./wire").Bytes | NodeJS.ReadableStream }}
+ */
+function applyReturned(res, returned, request) {
+  if (isWebResponse(returned))
+    returned = { status: returned.status, headers: listWebHeaders(returned), body: returned.body ?? undefined };
+  const names = Object.keys(returned ?? {});
+  if (names.length === 0 || names.some((name) => name !== "status" && name !== "headers" && name !== "body")) {
+    throw new TypeError("idem: return a Response, or { status, headers, body }");
+  }
+  const status = checkStatus(returned.status ?? 200);
+  /** @type {any} */
+  let body = hasBody(status) ? returned.body : undefined;
+  let type = typeof body === "string" ? "text/plain; charset=utf-8" : "application/octet-stream";
+  if (body !== undefined && typeof body !== "string" && !isUint8Array(body) && !body?.[Symbol.asyncIterator]) {
+    body = JSON.stringify(body, request?.app?.settings?.["json replacer"]);
+    type = "application/json; charset=utf-8";
+  }
+  if (body !== undefined) res.setHeader("Content-Type", type);
+  if (returned.headers) mergeHeaders(res, returned.headers);
+  return { status, body: body ?? "" };
+}
+
+/**
+ * Does what applyReturned() does, for a response that resolves a doubt.
+ * @type {(res: import("node:http").OutgoingMessage, returned: import("../..").Response, request?: unknown) => Promise<{ status: number, body: import("./wire").Bytes }>}
+ */
+async function applyWhole(res, returned, request) {
+  const { status, body } = applyReturned(res, returned, request);
+  if (typeof body === "string" || isUint8Array(body)) return { status, body };
+  if (!isWebResponse(returned)) throw new TypeError("idem: ask() and resolve() cannot take a stream");
+  return { status, body: Buffer.from(await returned.arrayBuffer()) };
+}
+
+/**
+ * Gives the response the status and the headers of a reply.
+ * @param {Response} res
+ * @param {import("./wire").Reply} reply
+ */
+function applyReply(res, { status, reason, fields, body }) {
+  res.statusCode = status;
+  if (reason && !("stream" in res) && /^\d+ [\t -~\x80-\xff]+$/.test(reason)) res.statusMessage = reason.slice(4); // HTTP/2 has none.
+  mergeHeaders(res, fields);
+  if (hasBody(status)) res.setHeader("Content-Length", body.length);
+}
+
+/**
+ * Completes a transaction's record for its first client, with the headers that the application has set after the commit.
+ * Any other reply stays as it is.
+ * @param {import("./wire").Reply} reply
+ * @param {Pick<Head, "status" | "headers"> | undefined} head The head of the application's response.
+ * @param {Headers} earlier
+ */
+function addLaterHeaders(reply, head, earlier) {
+  if (reply.code || reply.status !== head?.status || reply.fields[0] === "Idempotent-Replayed") return reply;
+  const message = new OutgoingMessage();
+  setHeaders(message, reply.fields);
+  for (const [lower, header] of head.headers) {
+    const isIdems = lower === "idempotency-outcome" || lower === "idempotent-replayed";
+    if (!isIdems && !ABOUT_BODY.test(lower) && header[1] !== earlier.get(lower)?.[1]) mergeHeaders(message, [header]);
+  }
+  return { ...reply, fields: listFields(getHeaders(message)) };
+}
+
+/**
+ * Returns a reply as the last response of an HTTP/1 connection.
+ * @param {import("./wire").Reply} reply
+ * @param {Headers} earlier
+ */
+function formatReply(reply, earlier) {
+  const message = /** @type {Response} */ (new OutgoingMessage());
+  resetHeaders(message, earlier);
+  applyReply(message.setHeader("Connection", "close"), reply);
+  const lines = listFields(getHeaders(message))
+    .map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`))
+    .join("");
+  return Buffer.concat([
+    Buffer.from(`HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status]}\r\n${lines}\r\n`, "latin1"),
+    reply.body,
+  ]);
+}
+
+/**
+ * Returns what the option outcome says about a complete response, or "" if its status decides.
+ * @param {import("../options/options").Settings} settings
+ * @param {Pick<Head, "status" | "headers">} head
+ * @param {import("./wire").Bytes | undefined} body
+ */
+function chooseOutcome(settings, { status, headers }, body) {
+  if (!settings.options.outcome) return "";
+  try {
+    const named = Object.fromEntries([...headers].map(([lower, [, value]]) => [lower, value]));
+    const outcome =
+      settings.options.outcome({ status, headers: named, body: body === undefined ? body : Buffer.from(body) }) ||
+      undefined;
+    if (!OUTCOMES.includes(outcome))
+      throw new TypeError(`it must return nothing, or one of ${OUTCOMES.slice(1).join(", ")}`);
+    return outcome ?? "";
+  } catch (error) {
+    warnByRow(settings, "OUTCOME_THREW", { error });
+    return "unknown";
+  }
+}
+
+/**
+ * Describes a handler's response to the driver, which judges it.
+ * @param {import("../options/options").Settings} settings
+ * @param {Head} head
+ * @param {Headers} earlier
+ * @param {Pick<import("../engine/exchange").ResponseRecording, "body" | "size" | "hasEnded" | "isForeign">} end
+ * @returns {import("../engine/exchange").ResponseRecording}
+ */
+function describeResponse(settings, head, earlier, { body, size, hasEnded, isForeign }) {
+  const { status, reason, headers } = head;
+  // The option is promised whole responses.
+  const asksOption =
+    hasEnded && settings.options.outcome && !(hasBody(status) && size < Number(headers.get("content-length")?.[1]));
+  const outcome = asksOption ? chooseOutcome(settings, head, body) : "";
+  /** @type {import("../engine/exchange").ResponseRecording} */
+  const recording = { status, reason, fields: [], earlier: [], body, size, hasEnded, isForeign, outcome };
+  // This form needs no iterators.
+  headers.forEach((header, lower) => {
+    const before = earlier.get(lower);
+    // The driver would only drop such a header, and sending a dozen of them twice costs a fifth more CPU.
+    if (before?.[1] === header[1] && lower !== "content-type" && lower !== "content-length") return;
+    addLines(recording.fields, header);
+    if (before) addLines(recording.earlier, before);
+  });
+  return recording;
+}
+
+module.exports = {
+  ABOUT_BODY,
+  addLaterHeaders,
+  applyReply,
+  applyReturned,
+  applyWhole,
+  checkStatus,
+  chooseOutcome,
+  describeResponse,
+  formatReply,
+  getHeaders,
+  hasBody,
+  isEventStream,
+  isWebResponse,
+  mergeHeaders,
+  listFields,
+  listWebHeaders,
+  resetHeaders,
+  setHeaders,
+};

@@ -1,0 +1,113 @@
+// What Next.js keeps outside of the handler's Request and Response.
+"use strict";
+const { AsyncResource } = require("node:async_hooks");
+const { warn } = require("../base/report");
+const { checkVersion } = require("./versions");
+
+const NAVIGATION = /^NEXT_(?:REDIRECT;\w+;(.*)|HTTP_ERROR_FALLBACK);(\d{3});?$/;
+const HAS_PATCHED_FETCH = Symbol.for("next-patch");
+const HOLD = Symbol("idem.hold");
+const CHANGED = Symbol.for("next.mutated.cookies");
+/** @type {Map<string, import("node:async_hooks").AsyncLocalStorage<any> | undefined>} */
+const storages = new Map();
+
+/** @param {Request} request */
+const isFromNext = (request) => "nextUrl" in request;
+const isInNext = () => HAS_PATCHED_FETCH in globalThis;
+
+/** @type {(error: any) => boolean} Recognizes the errors of redirect(), notFound(), unauthorized() and forbidden(). */
+const isNavigation = (error) => typeof error?.digest === "string" && NAVIGATION.test(error.digest);
+
+/**
+ * Returns the response that Next.js makes of such an error.
+ * @param {any} error
+ */
+function readDigest(error) {
+  const [, location, status] = NAVIGATION.exec(error?.digest) ?? [];
+  return status ? new Response(null, { status: Number(status), headers: location ? { location } : {} }) : undefined;
+}
+
+/**
+ * Returns what Next.js knows of the current request. Its bundles share that through such modules.
+ * @type {(file: string, name: string) => any}
+ */
+function findState(file, name) {
+  if (!storages.has(name)) {
+    const path = Object.keys(require.cache).find((each) => each.endsWith(file));
+    if (path) storages.set(name, require.cache[path]?.exports[name]);
+  }
+  return storages.get(name)?.getStore();
+}
+
+/**
+ * Keeps back a request's calls of after() while guarded work runs. Once the client has left, such a call would make
+ * cookies() read-only, and Next.js 15 would never run its task.
+ */
+class Hold {
+  #running = 0;
+  /** @type {(() => void)[]} */
+  #calls = [];
+  #context;
+
+  /**
+   * @param {any} context The request's AfterContext.
+   * @param {boolean} hasLeft
+   */
+  constructor(context, hasLeft) {
+    const after = context.after.bind(context);
+    // Some of its servers throw for a request that is closed already.
+    const closed = Promise.allSettled([hasLeft || new Promise((resolve) => context.onClose(resolve))]);
+    this.#context = Object.assign(context, {
+      onClose: (/** @type {() => void} */ listener) => void closed.then(listener),
+      after: (/** @type {unknown} */ task, /** @type {unknown[]} */ ...more) => {
+        if (this.#running === 0 || !(typeof task === "function" || task instanceof Promise))
+          return after(task, ...more);
+        if (task instanceof Promise) task.catch(() => {}); // Next.js reports it later.
+        this.#calls.push(AsyncResource.bind(() => after(task, ...more)));
+      },
+    });
+  }
+
+  /** @param {Promise<unknown>} work A server that stops waits for it, also without its client. */
+  add(work) {
+    const release = () => {
+      if (--this.#running === 0) for (const call of this.#calls.splice(0)) call();
+    };
+    this.#running++;
+    try {
+      this.#context.waitUntil(work.then(release, release));
+    } catch {
+      // The server has stopped waiting. The work has begun, so its caller must still get the result.
+    }
+  }
+}
+
+/** @type {(settings: import("../options/options").Settings, work: Promise<unknown>, hasLeft?: boolean) => void} */
+function holdRequest(settings, work, hasLeft = false) {
+  checkVersion(settings, "next");
+  const context = findState("work-async-storage.external.js", "workAsyncStorage")?.afterContext;
+  if (context?.waitUntil && context.after && context.onClose) (context[HOLD] ??= new Hold(context, hasLeft)).add(work);
+}
+
+/**
+ * Returns a function that lists what has been set through cookies() since this call, as values of Set-Cookie.
+ * @type {(settings: import("../options/options").Settings, request: Request) => () => string[]}
+ */
+function watchCookies(settings, request) {
+  if (!isFromNext(request)) return () => [];
+  // Next.js has no public way to list the cookies that were set.
+  const cookies = findState("work-unit-async-storage.external.js", "workUnitAsyncStorage")?.mutableCookies;
+  if (!Array.isArray(cookies?.[CHANGED])) {
+    const message =
+      "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response. Then silence this warning.";
+    warn(settings, "cookies-unseen", message);
+    return () => [];
+  }
+  /** @type {() => string[]} */
+  const list = () =>
+    cookies[CHANGED].map((/** @type {unknown} */ cookie) => String(new cookies.constructor(new Headers()).set(cookie)));
+  const earlier = list();
+  return () => list().filter((cookie) => !earlier.includes(cookie));
+}
+
+module.exports = { holdRequest, isFromNext, isInNext, isNavigation, readDigest, watchCookies };

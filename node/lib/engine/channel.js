@@ -1,0 +1,262 @@
+// A store and its driver. It sends commands in batches, and hands each reply to its exchange.
+"use strict";
+const { setImmediate } = require("node:timers");
+const { publishWarning, warn, warnByRow } = require("../base/report");
+const { COMMAND, REPLY, Reader, Writer } = require("../base/wire");
+const { choose } = require("./binding");
+const { Lane } = require("./lane");
+
+const OUTBOX_BYTES = 64 * 1024;
+// An outbox that has grown up to this size is used again, because each new buffer brings a garbage collection nearer.
+const KEPT_BYTES = 1024 * 1024;
+// A batch of this many commands is sent at once, so that the store works while JavaScript reads more requests.
+const BATCH = 32;
+// Bodies up to this size have a lane of their own, so they never wait behind large ones.
+const SMALL_BYTES = 64 * 1024;
+
+/**
+ * @typedef {object} Receiver
+ * @property {(reply: import("../base/wire").Reply) => void} receive
+ * @property {() => void} withdraw
+ * @property {() => void} [giveUp]
+ * @property {(wasOpen: boolean) => import("../base/wire").Reply} findStandIn Returns its last reply if there is no driver.
+ */
+/** @typedef {{ noteEnd(): void }} Owner Is told of the end of each of its exchanges. */
+
+/** @type {Set<Channel>} */
+const running = new Set();
+const stopAll = () => running.forEach((channel) => channel.stop());
+
+class Channel {
+  /** @type {import("./binding").Binding | undefined} */
+  binding;
+  /** What the store has last said about a trouble. */
+  lastReport = "";
+  /** The number of engines that use it. */
+  users = 0;
+  /** The store has failed to open, or is stopped. */
+  hasEnded = false;
+  /** @type {any} Is set while the store is open. */
+  #handle;
+  /** @type {(Receiver | undefined)[]} */
+  #exchanges = [];
+  /** @type {(Owner | undefined)[]} */
+  #owners = [];
+  /** @type {number[]} */
+  #freeNumbers = [];
+  #active = 0;
+  #outbox = new Writer(OUTBOX_BYTES);
+  #queued = 0;
+  #smallLane = new Lane();
+  #largeLane = new Lane();
+  #whenAbandoned = () => {};
+
+  /**
+   * Begins to open the store. Commands wait in the outbox meanwhile, and are refused if that fails.
+   * @param {string | Error} uri Or the reason why no store may be opened.
+   * @param {import("../options/options").Settings} settings The settings for warnings and the census.
+   */
+  constructor(uri, settings) {
+    this.settings = settings;
+    this.opened = this.#open(uri);
+    this.opened.catch((error) => {
+      this.hasEnded = true;
+      if (this.#active > 0) warn(this.settings, "store", `Requests and jobs are refused. ${error.message}`);
+      this.#answerAll(false);
+    });
+  }
+
+  /** @param {string | Error} uri */
+  async #open(uri) {
+    if (typeof uri !== "string") throw uri;
+    try {
+      this.binding = choose(uri);
+      this.#handle = await this.binding.open(uri, this.#receive);
+    } catch (error) {
+      failToOpen(/** @type {Error} */ (error));
+    }
+    if (this.hasEnded) return this.stop();
+    if (running.add(this).size === 1) process.on("exit", stopAll);
+    this.#keepNodeRunning(this.#active > 0);
+    this.send(COMMAND.CENSUS, 0, (out) => out.number(this.settings.route).bytes(this.settings.encoded));
+    this.flush();
+    this.#warnOfLimits();
+  }
+
+  #warnOfLimits() {
+    const whyWasm = this.binding?.whyWasm;
+    if (whyWasm)
+      warn(this.settings, "wasm", `Idem runs as WebAssembly, which needs more CPU than the addon, because ${whyWasm}.`);
+    if (this.settings.storeKind === "memory") warnByRow(this.settings, "MEMORY_STORE");
+  }
+
+  /** @param {boolean} keepsAlive */
+  #keepNodeRunning(keepsAlive) {
+    if (this.#handle) this.binding?.ref(this.#handle, keepsAlive);
+  }
+
+  /**
+   * Returns the number of a new exchange, which keeps Node running until its last reply.
+   * @param {Receiver} exchange
+   * @param {Owner} owner
+   */
+  add(exchange, owner) {
+    const number = this.#freeNumbers.pop() ?? this.#exchanges.length;
+    this.#exchanges[number] = exchange;
+    this.#owners[number] = owner;
+    if (this.#active++ === 0) this.#keepNodeRunning(true);
+    return number;
+  }
+
+  /** @param {number} number The number of an exchange that has ended, or has sent nothing. */
+  remove(number) {
+    this.#owners[number]?.noteEnd();
+    this.#exchanges[number] = this.#owners[number] = undefined;
+    this.#freeNumbers.push(number);
+    if (--this.#active === 0) this.#keepNodeRunning(false);
+  }
+
+  /** @param {number} size The size of a response's body. */
+  chooseLane(size) {
+    return size <= SMALL_BYTES ? this.#smallLane : this.#largeLane;
+  }
+
+  /**
+   * @param {number} command
+   * @param {number} number
+   * @param {(out: Writer) => void} [writeRest]
+   * @param {boolean} [mayThrow] The caller copes with a command that cannot be encoded. Otherwise that stops the channel.
+   */
+  send(command, number, writeRest, mayThrow = false) {
+    const out = this.#outbox;
+    const length = out.length;
+    try {
+      const start = out.number(command).number(number).open();
+      writeRest?.(out);
+      out.close(start);
+    } catch (error) {
+      out.length = length;
+      if (mayThrow) throw error;
+      this.#fail(error);
+    }
+    if (++this.#queued === BATCH || out.length > OUTBOX_BYTES / 2) this.flush();
+    else if (this.#queued === 1) setImmediate(this.flush);
+  }
+
+  flush = () => {
+    if (!this.#handle && !this.hasEnded) return;
+    const { buffer, length } = this.#outbox;
+    this.#outbox.length = this.#queued = 0;
+    if (buffer.length > KEPT_BYTES) this.#outbox = new Writer(OUTBOX_BYTES);
+    try {
+      if (length > 0 && this.#handle) this.binding?.send(this.#handle, buffer, length);
+    } catch (error) {
+      this.#fail(error);
+    }
+  };
+
+  /** @param {Buffer | string | null} message */
+  #receive = async (message) => {
+    if (message === null) return this.#fail();
+    if (typeof message === "string") return this.#report(message);
+    /** @type {Buffer | undefined} */
+    let lastBody;
+    for (const reader = new Reader(message); reader.hasMore;) {
+      const reply = reader.reply();
+      if (reply.type === REPLY.REPLACE) {
+        if (reply.isRepeat && lastBody) reply.body = lastBody;
+        lastBody = reply.body;
+      }
+      this.#dispatch(reply);
+      // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
+      if (reply.type === REPLY.EXECUTE) await undefined;
+    }
+  };
+
+  /** @param {string} sentence */
+  #report(sentence) {
+    const message = this.settings.rules.wordReport(sentence);
+    if (!message) return;
+    this.lastReport = message;
+    warn(this.settings, "store", message);
+  }
+
+  /** @param {import("../base/wire").Reply} reply */
+  #dispatch(reply) {
+    const exchange = this.#exchanges[reply.number];
+    if (reply.type === REPLY.WARN) {
+      return publishWarning(
+        { code: reply.code, message: reply.body.toString(), id: reply.id || undefined },
+        reply.isRepeat,
+      );
+    }
+    exchange?.receive(reply);
+    if (exchange && reply.type >= REPLY.PASS) this.remove(reply.number);
+  }
+
+  /**
+   * After a lost message the two sides disagree about their exchanges, so all of them end.
+   * @param {unknown} [error]
+   */
+  #fail(error) {
+    const message =
+      "Idem ran out of memory or crashed. With createIdem(), the next request opens the store again. " +
+      "With Idem.open(), all requests are refused until you restart the process.";
+    warn(this.settings, "stopped", message, { error });
+    this.hasEnded = true;
+    this.abandon();
+  }
+
+  abandon() {
+    this.stop();
+    this.#whenAbandoned();
+    this.#answerAll(true);
+  }
+
+  /** @param {Owner} owner Its exchanges end, and the keys of its running handlers are left in doubt. */
+  giveUp(owner) {
+    for (const [number, exchange] of this.#exchanges.entries())
+      if (this.#owners[number] === owner) exchange?.giveUp?.();
+  }
+
+  /** @param {boolean} wasOpen */
+  #answerAll(wasOpen) {
+    for (const [number, exchange] of this.#exchanges.entries())
+      if (exchange) this.#dispatch({ ...exchange.findStandIn(wasOpen), number });
+  }
+
+  #takeHandle() {
+    const handle = this.#handle;
+    this.#handle = undefined;
+    if (running.delete(this) && running.size === 0) process.off("exit", stopAll);
+    return handle;
+  }
+
+  /** Closes at once. Running handlers are left in doubt, and so are the responses that the store cannot take in time. */
+  stop() {
+    for (const exchange of this.#exchanges) exchange?.withdraw();
+    if (!this.hasEnded) {
+      this.#smallLane.admitAll();
+      this.#largeLane.admitAll();
+    }
+    this.hasEnded = true;
+    this.flush();
+    this.#keepNodeRunning(false);
+    if (this.#handle) this.binding?.stop(this.#takeHandle());
+  }
+
+  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
+  async close(graceMs) {
+    const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
+    if (!this.#handle && !this.hasEnded) await Promise.race([Promise.allSettled([this.opened]), abandoned]);
+    if (this.#handle) await Promise.race([this.binding?.close(this.#handle, graceMs), abandoned]);
+    this.#takeHandle(); // only now, so that an exit can stop the wait
+  }
+}
+
+/** @type {(error: Error) => never} */
+function failToOpen(error) {
+  throw new Error(`idem: cannot open the store: ${error.message}`);
+}
+
+module.exports = { Channel, failToOpen };

@@ -1,0 +1,169 @@
+// One Idem object's use of a store: when it opens the store, what it needs of it, and when it lets it go.
+"use strict";
+const { AsyncResource } = require("node:async_hooks");
+const cluster = require("node:cluster");
+const { clearTimeout, setTimeout } = require("node:timers");
+const { addUser, removeUser } = require("../base/lifetime");
+const { IdemError, refuse, warnByRow } = require("../base/report");
+const { Channel } = require("./channel");
+const { Counters } = require("./counters");
+const { Hook } = require("./hook");
+
+/** @typedef {import("../options/options").Settings} Settings */
+
+/** @type {Map<string, Channel>} The stores of createIdem() by their URIs, so that a hot reload opens none again. */
+const shared = new Map();
+
+/** @type {(uri: string | Error, settings: Settings) => Channel} A store must not keep its first request's context. */
+const openChannel = AsyncResource.bind((uri, settings) => new Channel(uri, settings));
+
+/** Recognizes node --test, Jest and Vitest. */
+function isUnitTest() {
+  const { NODE_TEST_CONTEXT, JEST_WORKER_ID, VITEST_WORKER_ID } = process.env;
+  return Boolean(NODE_TEST_CONTEXT || JEST_WORKER_ID || VITEST_WORKER_ID) || process.execArgv.includes("--test");
+}
+
+function mayHaveReplicas() {
+  const { KUBERNETES_SERVICE_HOST, NODE_ENV } = process.env;
+  if (KUBERNETES_SERVICE_HOST && !isUnitTest()) return true;
+  return Boolean(NODE_ENV === "production" || Reflect.get(cluster, "isWorker"));
+}
+
+/** @type {(faults: Settings["faults"]) => string} Tells why the store may not be opened, if so. */
+const findFault = ({ store, replicas }) => store || (mayHaveReplicas() ? replicas : "");
+
+class Engine {
+  counters = new Counters();
+  /** @type {Map<string, string>} The source of the work, by the ids of recent jobs. */
+  recentWork = new Map();
+  /** @type {Set<() => void>} Each gives up a job that has exceeded its timeout. */
+  lateJobs = new Set();
+  /** close() has a timeout, so it can wait for late jobs too. */
+  hasDeadline = false;
+  /** @type {Channel | undefined} */
+  #channel;
+  /** @type {Settings["faults"]} Those of all routes. */
+  #faults;
+  #active = 0;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+  #isOverdue = false;
+  #whenIdle = () => {};
+  #uri;
+
+  /**
+   * @param {string} uri Empty if none was given.
+   * @param {Settings} settings
+   * @param {boolean} isLazy For createIdem(): the store is opened whenever it is needed, and is shared.
+   * @param {import("../..").StoreOptions["onResult"]} onResult
+   */
+  constructor(uri, settings, isLazy, onResult) {
+    this.hook = onResult === undefined ? undefined : new Hook(onResult);
+    this.settings = settings;
+    this.#uri = uri;
+    this.isLazy = isLazy;
+    this.#faults = { ...settings.faults, transaction: "" };
+    addUser();
+  }
+
+  // ---- what the store must offer ----
+
+  /** Throws if a route's transactions cannot write this store's records. */
+  refuseUnfitRoutes() {
+    refuse(this.#faults.transaction);
+  }
+
+  /**
+   * Throws if the store does not fit a route. Before its first use, ready() and requests fail instead, since a build
+   * loads the routes without the real store.
+   * @param {Settings} settings
+   */
+  addRoute(settings) {
+    const { faults } = settings;
+    if (this.#channel?.hasEnded === false) refuse(findFault(faults) || faults.transaction);
+    this.#faults.replicas ||= faults.replicas;
+    this.#faults.transaction ||= faults.transaction;
+  }
+
+  // ---- opening ----
+
+  /** Whether close() has been called. */
+  get isClosing() {
+    return this.#closing !== undefined;
+  }
+
+  get isClosed() {
+    return this.isClosing || (!this.isLazy && Boolean(this.#channel?.hasEnded));
+  }
+
+  refuseIfClosed() {
+    if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
+  }
+
+  /** Returns a channel that is open, or is being opened. */
+  connect() {
+    this.refuseIfClosed();
+    if (this.#channel && !this.#channel.hasEnded) return this.#channel;
+    const fault = findFault(this.#faults);
+    const mayShare = this.isLazy && !fault;
+    let channel = mayShare ? shared.get(this.#uri) : undefined;
+    if (!channel || channel.hasEnded)
+      channel = openChannel(fault ? new TypeError(`idem: ${fault}`) : this.#uri, this.settings);
+    if (mayShare) shared.set(this.#uri, channel);
+    channel.settings = this.settings;
+    channel.users++;
+    return (this.#channel = channel);
+  }
+
+  // ---- exchanges ----
+
+  /**
+   * Begins an exchange, for which close() waits.
+   * @param {import("./channel").Receiver} exchange
+   */
+  add(exchange) {
+    const channel = this.connect();
+    this.#active++;
+    return { channel, number: channel.add(exchange, this) };
+  }
+
+  noteEnd() {
+    if (--this.#active === 0) this.#whenIdle();
+  }
+
+  flush() {
+    this.#channel?.flush();
+  }
+
+  // ---- closing ----
+
+  /** @param {number} graceMs */
+  async #close(graceMs) {
+    if (!this.hasDeadline) for (const giveUp of this.lateJobs) giveUp();
+    if (this.#active > 0) await new Promise((resolve) => (this.#whenIdle = () => resolve(undefined)));
+    const channel = this.#channel;
+    if (!channel || --channel.users > 0) return;
+    if (shared.get(this.#uri) === channel) shared.delete(this.#uri);
+    if (this.#isOverdue) channel.abandon();
+    await channel.close(graceMs);
+  }
+
+  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
+  close(graceMs) {
+    return (this.#closing ??= this.#close(graceMs).finally(removeUser));
+  }
+
+  /** @param {number} timeoutMs After it, the keys of running handlers are left in doubt. */
+  closeWithin(timeoutMs) {
+    this.hasDeadline = true;
+    const timer = setTimeout(() => {
+      warnByRow(this.settings, "CLOSED_EARLY", { subject: String(this.counters.requestsInFlight) });
+      this.#isOverdue = true;
+      if (this.#channel && this.#channel.users > 1) this.#channel.giveUp(this);
+      else this.#channel?.abandon();
+    }, timeoutMs);
+    return this.close(timeoutMs + this.settings.lease).finally(() => clearTimeout(timer));
+  }
+}
+
+module.exports = { Engine };

@@ -1,0 +1,331 @@
+// The conversation with the driver about one request or job. src/host/driver.h draws its stages.
+"use strict";
+const { publishResult, refuse, warn, warnByRow } = require("../base/report");
+const { COMMAND, PIECE, REPLY } = require("../base/wire");
+const { changeAnswer } = require("../options/answers");
+const { RESULTS } = require("./counters");
+
+/** @typedef {import("../base/wire").Bytes} Bytes */
+/** @typedef {import("../base/wire").Reply} Reply */
+
+/**
+ * @typedef {object} Identity
+ * @property {Bytes} line The method, a space and the target.
+ * @property {import("../base/wire").Fields} fields
+ * @property {import("../options/names").Scope} scope
+ * @property {import("../options/names").Scope} formerScope
+ * @property {string} user The names from the application's login.
+ * @property {Bytes[] | { summary: Buffer, start?: Buffer }} body
+ * @property {string | undefined} key This and the next two are what the options have computed, if anything.
+ * @property {Bytes | undefined} operation
+ * @property {string | undefined} label
+ * @property {string} [peer] This and the next are for a contract.
+ * @property {Buffer} [unpacked]
+ */
+
+/**
+ * @typedef {ResponseRecording | JobRecording} Recording
+ *
+ * @typedef {object} ResponseRecording
+ * @property {number} status 0: there is no response.
+ * @property {string} reason
+ * @property {import("../base/wire").Fields} fields
+ * @property {import("../base/wire").Fields} earlier Those of them that the response had before the handler.
+ * @property {Bytes | undefined} body Undefined: it is not kept.
+ * @property {number} size The size of all that was written.
+ * @property {boolean} hasEnded
+ * @property {boolean} [isForeign] The status is that of another API's error.
+ * @property {string} outcome The one that the user has chosen, or "".
+ *
+ * @typedef {object} JobRecording
+ * @property {boolean} isBytes
+ * @property {Bytes | undefined} body Undefined: it is not kept.
+ * @property {boolean} [isDenied] The work has called notExecuted().
+ * @property {boolean} [isHarmless]
+ * @property {string[]} [errorNames] If it has thrown.
+ */
+
+/** @typedef {(attempt: import("../..").Attempt) => Promise<Recording | "not-executed" | undefined>} Ask */
+
+/** @type {Recording} */
+const NO_RESPONSE = {
+  status: 0,
+  reason: "",
+  fields: [],
+  earlier: [],
+  body: undefined,
+  size: 0,
+  hasEnded: false,
+  outcome: "",
+};
+// A longer body goes to the driver chunk by chunk, so that it is never copied as a whole.
+const WHOLE_MAX = 1024 * 1024;
+
+/** @type {(body: Identity["body"]) => boolean} */
+const needsPieces = (body) =>
+  Array.isArray(body) && body.length > 1 && body.reduce((size, chunk) => size + chunk.length, 0) > WHOLE_MAX;
+
+/** @type {(out: import("../base/wire").Writer, settings: import("../options/options").Settings, identity: Identity) => void} */
+function writeRequest(out, { route, encoded }, identity) {
+  const { line, key, operation, label, user, scope, formerScope, peer, fields, body, unpacked } = identity;
+  const start = out.number(route).bytes(encoded).open();
+  out.bytes(line).name(key).name(operation).bytes(label).bytes(user);
+  out.name(scope.name).number(scope.trust).name(formerScope.name).number(formerScope.trust);
+  out.bytes(peer).fields(fields).close(start);
+  if ("summary" in body)
+    return void out
+      .number(PIECE.SUMMARY)
+      .bytes(unpacked)
+      .bytes(body.summary)
+      .raw(body.start ?? "");
+  if (needsPieces(body)) return void out.number(PIECE.MORE);
+  out.number(PIECE.LAST).bytes(unpacked);
+  for (const chunk of body) out.raw(chunk);
+}
+
+/** @type {(out: import("../base/wire").Writer, recording: JobRecording) => void} */
+function writeResult(out, { isBytes, body, isDenied = false, isHarmless = false, errorNames }) {
+  out.number(errorNames !== undefined);
+  out.number(isDenied).number(isHarmless).number(isBytes).bytes(body);
+  for (const name of errorNames ?? []) out.bytes(name);
+}
+
+/** @type {(out: import("../base/wire").Writer, recording: ResponseRecording) => void} */
+function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome, reason, body, fields, earlier }) {
+  out.number(status).number(hasEnded).number(isForeign);
+  out.number(size).number(size / 2 ** 32);
+  out.bytes(outcome).bytes(reason, "latin1").bytes(body).fields(fields).fields(earlier);
+}
+
+/**
+ * Tells the driver's detectors of a request that has passed for lack of a key.
+ * @param {import("./engine").Engine} engine
+ * @param {import("../options/options").Settings} settings
+ * @param {number} status
+ * @param {string} line
+ * @param {import("../base/wire").Fields} fields
+ */
+function noteKeyless(engine, { route, encoded }, status, line, fields) {
+  if (engine.isClosed) return;
+  const channel = engine.connect();
+  channel.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).bytes(line).fields(fields));
+}
+
+class Exchange {
+  /** @type {"claiming" | "withdrawn" | "executing" | "settling"} */
+  stage = "claiming";
+  /** @type {((reply: Reply) => void) | undefined} Gets LATE and CLOSE. */
+  onTimeout;
+  /** A second guard has stopped the request before any code of the application. */
+  hasRunNothing = false;
+  #engine;
+  #settings;
+  #channel;
+  #number;
+  #request;
+  #isAsking = false;
+  /** The size of the body that it has brought to a lane. */
+  #laneBytes = 0;
+  /** @type {import("./lane").Waiter | undefined} */
+  #waiter;
+  /** @type {Reply | undefined} */
+  #last;
+  /** @type {((reply: Reply) => void) | undefined} */
+  #wake;
+
+  /**
+   * Begins the exchange. Call claim() at once.
+   * @param {import("./engine").Engine} engine
+   * @param {import("../options/options").Settings} settings
+   * @param {Identity} identity
+   * @param {unknown} request What events and the hook get.
+   */
+  constructor(engine, settings, identity, request) {
+    refuse(settings.faults.transaction);
+    this.#engine = engine;
+    this.#settings = settings;
+    this.#request = request;
+    ({ channel: this.#channel, number: this.#number } = engine.add(this));
+    try {
+      this.#send(COMMAND.BEGIN, (out) => writeRequest(out, settings, identity), true);
+    } catch (error) {
+      this.#channel.remove(this.#number);
+      throw error;
+    }
+    engine.counters.requestsInFlight++;
+    if (needsPieces(identity.body)) this.#sendPieces(/** @type {Bytes[]} */ (identity.body));
+  }
+
+  /** @param {Bytes[]} chunks */
+  #sendPieces(chunks) {
+    for (const chunk of chunks)
+      if (chunk.length > 0) this.#send(COMMAND.BODY, (out) => out.number(PIECE.MORE).bytes(undefined).raw(chunk));
+    this.#send(COMMAND.BODY, (out) => out.number(PIECE.LAST).bytes(undefined));
+  }
+
+  /**
+   * After the last reply, the number belongs to another exchange.
+   * @param {number} command
+   * @param {(out: import("../base/wire").Writer) => void} [writeRest]
+   * @param {boolean} [mayThrow]
+   */
+  #send(command, writeRest, mayThrow) {
+    if (!this.#last) this.#channel.send(command, this.#number, writeRest, mayThrow);
+  }
+
+  /** @param {Recording} recording */
+  #respond(recording) {
+    try {
+      const mayThrow = recording.body !== undefined;
+      if ("isBytes" in recording) this.#send(COMMAND.RESULT, (out) => writeResult(out, recording), mayThrow);
+      else this.#send(COMMAND.RESPOND, (out) => writeResponse(out, recording), mayThrow);
+    } catch (error) {
+      warn(
+        this.#settings,
+        "result-not-kept",
+        "A body or a job's result could not be copied, so its duplicates get response-not-kept.",
+        { error },
+      );
+      this.#respond({ ...recording, body: undefined });
+    }
+  }
+
+  /** @param {Recording} recording */
+  #respondInTurn(recording) {
+    const { body = "" } = recording;
+    const size = (this.#laneBytes = Buffer.byteLength(body));
+    const lane = this.#channel.chooseLane(size);
+    if (size === 0 || lane.tryEnter(size)) return this.#respond(recording);
+    // A job may reuse the buffer that it has returned.
+    if ("isBytes" in recording && typeof body !== "string") recording.body = Buffer.from(body);
+    this.#waiter = {
+      size,
+      timeoutMs: this.#settings.timeout,
+      remind: () => this.progress(),
+      enter: () => {
+        this.#waiter = undefined;
+        this.#respond(recording);
+      },
+    };
+    lane.wait(this.#waiter);
+  }
+
+  /** @param {Reply} last */
+  #leaveLane({ result }) {
+    const lane = this.#channel.chooseLane(this.#laneBytes);
+    if (this.#waiter) lane.cancel(this.#waiter);
+    else lane.leave(this.#laneBytes, RESULTS[result] === "store_error");
+  }
+
+  /** @param {Reply} reply */
+  receive(reply) {
+    if (reply.code) reply = changeAnswer(this.#settings, reply);
+    this.#engine.counters.count(reply, this.#isAsking);
+    this.#isAsking = reply.type === REPLY.ASK;
+    if (reply.type >= REPLY.PASS) this.#last = reply;
+    if (this.#last && this.#laneBytes > 0) this.#leaveLane(reply);
+    if (reply.type !== REPLY.LATE && reply.type !== REPLY.CLOSE) this.#wake?.(reply);
+    else if (this.stage === "executing") this.onTimeout?.(reply);
+  }
+
+  /** Whether its request goes on without a claim. */
+  get hasPassed() {
+    return this.#last?.type === REPLY.PASS;
+  }
+
+  /** @param {boolean} wasOpen */
+  findStandIn(wasOpen) {
+    const { unopened, lostBefore, lostAfter } = this.#settings.standIns;
+    if (!wasOpen) return unopened;
+    return this.stage === "claiming" || this.stage === "withdrawn" ? lostBefore : lostAfter;
+  }
+
+  /** @returns {Reply | Promise<Reply>} */
+  #nextReply() {
+    return this.#last ?? new Promise((resolve) => (this.#wake = resolve));
+  }
+
+  /** @type {(last: Reply, wasExecuted: boolean) => void} */
+  #report(last, wasExecuted) {
+    publishResult(last, wasExecuted, this.#request);
+    this.#engine.hook?.reportReply(this.#settings, this.#request, last);
+  }
+
+  /**
+   * Resolves to EXECUTE, or to the last reply.
+   * @param {Ask} ask
+   * @param {() => boolean} [isWanted] Tells whether anybody still waits for the execution.
+   */
+  async claim(ask, isWanted) {
+    for (;;) {
+      const reply = await this.#nextReply();
+      if (this.#last) {
+        this.#report(this.#last, false);
+        return this.#last;
+      }
+      if (isWanted?.() === false) this.withdraw();
+      if (this.stage === "withdrawn") continue;
+      if (reply.type === REPLY.EXECUTE) {
+        this.stage = "executing";
+        return reply;
+      }
+      this.#ask(ask, reply); // The driver limits its time.
+    }
+  }
+
+  /**
+   * @param {Ask} ask
+   * @param {Reply} reply
+   */
+  async #ask(ask, { id, attempt }) {
+    const answer = await ask({ id, attempt }).catch((error) => warnByRow(this.#settings, "ASK_THREW", { id, error }));
+    if (answer === "not-executed") this.#send(COMMAND.RETRY);
+    else this.#respond(answer ?? NO_RESPONSE);
+  }
+
+  /** Leaves the key as it was, unless the handler has been called. */
+  withdraw() {
+    if (this.stage !== "claiming") return;
+    this.stage = "withdrawn";
+    this.#send(COMMAND.WITHDRAW);
+  }
+
+  /** Ends the exchange without its handler. */
+  giveUp() {
+    this.withdraw();
+    this.settle(NO_RESPONSE);
+    if (this.#waiter) this.#channel.chooseLane(this.#laneBytes).admit(this.#waiter);
+  }
+
+  /** Stops a duplicate's wait. A first request is still executed, as it would be without Idem. */
+  leave() {
+    this.#send(COMMAND.LEAVE);
+  }
+
+  /** Starts the time that a stream may go on without its client. */
+  linger() {
+    this.#send(COMMAND.LINGER);
+  }
+
+  /** Restarts the handler's timeout. */
+  progress() {
+    this.#send(COMMAND.PROGRESS);
+  }
+
+  /** @param {Recording} recording Only the first one counts. */
+  settle(recording) {
+    if (this.stage !== "executing") return;
+    this.stage = "settling";
+    if (this.hasRunNothing && "status" in recording && recording.status === 500) recording.outcome = "not-executed";
+    if (!this.#last) this.#respondInTurn(recording);
+  }
+
+  /** Resolves to the last reply of an execution: after settle(), or when the driver gives up. */
+  async end() {
+    const reply = await this.#nextReply();
+    this.#report(reply, true);
+    return reply;
+  }
+}
+
+module.exports = { Exchange, NO_RESPONSE, noteKeyless };

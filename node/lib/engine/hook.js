@@ -1,0 +1,58 @@
+// The option onResult, which gets the result of each request and job.
+"use strict";
+const { IdemError, warnByRow } = require("../base/report");
+const { RESULTS } = require("./counters");
+
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {Pick<import("../..").Result, "result" | "code" | "id" | "attempt">} Ending */
+
+/** @param {any} request */
+function describeRequest(request) {
+  const { method, url, originalUrl = url } = request.method ? request : request.req; // Hono's context has no method.
+  return { method, path: String(originalUrl).replace(/^https?:\/\/[^/]*|\?.*/g, "") };
+}
+
+/** Its methods take what the options' functions get of a request, or a job. Call them in the context of that. */
+class Hook {
+  #onResult;
+
+  /** @param {NonNullable<import("../..").StoreOptions["onResult"]>} onResult */
+  constructor(onResult) {
+    if (typeof onResult !== "function") throw new TypeError("idem: the option onResult must be a function");
+    this.#onResult = onResult;
+  }
+
+  /** @type {(settings: Settings, request: any, ending: Ending) => Promise<void>} */
+  async #call(settings, request, { result, code, id, attempt }) {
+    try {
+      const subject = settings.isForJobs ? { job: [request.scope].flat().join(" ") } : describeRequest(request);
+      const { isRepeatable: repeatable, hasTransaction: transaction } = settings;
+      await this.#onResult({ result, code, id, attempt, ...subject, repeatable, transaction }, request);
+    } catch (error) {
+      warnByRow(settings, "HOOK_FAILED", { id, error });
+    }
+  }
+
+  /** @type {(settings: Settings, request: unknown, last: import("../base/wire").Reply) => void} */
+  reportReply(settings, request, { result, code, id, attempt }) {
+    const word = /** @type {Ending["result"]} */ (RESULTS[result]);
+    this.#call(settings, request, { result: word, code: code || undefined, id: id || undefined, attempt });
+  }
+
+  /** @type {(settings: Settings, request: unknown) => void} */
+  reportBypass(settings, request) {
+    this.#call(settings, request, { result: "bypass", attempt: 0 });
+  }
+
+  /**
+   * Reports what has ended before the driver saw it: with an error, or because its client has left.
+   * @type {(settings: Settings, request: unknown, error?: unknown) => void}
+   */
+  reportEarlyEnd(settings, request, error) {
+    const code = error instanceof IdemError ? error.code : undefined;
+    if (code === "guarded-twice") return; // The first guard reports that request.
+    this.#call(settings, request, { result: "none", code, attempt: 0 });
+  }
+}
+
+module.exports = { Hook };

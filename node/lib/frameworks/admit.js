@@ -1,0 +1,121 @@
+// A guard that returns a promise, for frameworks whose outer layers go on after the handler: Koa and NestJS.
+//
+// A record has the response as those layers have left it. So they also finish after a replay or a refusal, but what
+// they then send is replaced by that answer. Otherwise an envelope would be put around a body twice.
+"use strict";
+const { warn } = require("../base/report");
+const { ABOUT_BODY, applyReply, getHeaders, listFields } = require("../base/response");
+const { Capture } = require("../http/capture");
+const { decodeBody } = require("../http/coding");
+const { expectErrors } = require("../http/errors");
+const { guardRequest } = require("../http/request");
+
+/** @typedef {import("../base/wire").Reply} Reply */
+/** @typedef {import("../base/response").Response} Response */
+/** @typedef {import("../base/response").Headers} Headers */
+
+/**
+ * @typedef {object} Admission
+ * @property {boolean} runs Whether to call the handler. The others are for outer layers, if not.
+ * @property {number} [status] Undefined: there is nothing to send any more.
+ * @property {Reply["code"]} [code] The code of a refusal.
+ * @property {unknown} [value] Stands for the handler's result.
+ */
+
+const REPLAYED = "Idempotent-Replayed";
+
+/** @type {(reply: Reply) => Promise<unknown>} */
+async function parseBody({ fields, body }) {
+  const coding = fields.find((_, i) => i % 2 === 1 && fields[i - 1].toLowerCase() === "content-encoding");
+  try {
+    return JSON.parse(String(coding ? await decodeBody(coding, body) : body));
+  } catch {
+    return Buffer.from(body);
+  }
+}
+
+/**
+ * Gives the response the reply's head. What outer layers have just set replaces the record's older values, unless it is about their body.
+ * @type {(res: Response, reply: Reply, earlier: Headers) => void}
+ */
+function mergeHead(res, reply, earlier) {
+  for (const name of res.getHeaderNames()) if (ABOUT_BODY.test(name) && !earlier.has(name)) res.removeHeader(name);
+  /** @type {(fields: string[], i: number) => string} */
+  const nameAt = (fields, i) => {
+    const [name, value] = fields.slice(i - (i % 2));
+    return /^set-cookie$/i.test(name) ? `cookie ${value.split("=")[0]}` : name.toLowerCase();
+  };
+  /** @type {(fields: string[], i: number) => string} */
+  const lineAt = (fields, i) => `${nameAt(fields, i)}: ${fields[i | 1]}`;
+  const old = listFields(earlier).map((_, i, all) => lineAt(all, i));
+  const fresh = listFields(getHeaders(res))
+    .flatMap((_, i, all) => (old.includes(lineAt(all, i)) ? [] : nameAt(all, i)))
+    .filter((name) => !ABOUT_BODY.test(name));
+  if (!("stream" in res)) res.statusMessage = "";
+  applyReply(res, { ...reply, fields: reply.fields.filter((_, i, all) => !fresh.includes(nameAt(all, i))) });
+}
+
+/**
+ * An error handler sends such a status when a serializer fails on the replayed value. It may also be a denial, so it stands.
+ * @type {(settings: import("../options/options").Settings, reply: Reply, status: number) => void}
+ */
+function warnOfInvalidReplay(settings, { id }, status) {
+  if (status !== 400 && status !== 422) return;
+  const message =
+    `A layer around the guard has answered a replay with ${status}, although the first request has succeeded. ` +
+    "If it needs your handler's own object, as a serializer can, put it after the guard. To deny a replay, answer 403.";
+  warn(settings, "wrong-form", message, { id });
+}
+
+/**
+ * Sends the reply when the framework ends its own response, unless an outer layer denies a replay with a 4xx.
+ * @type {(settings: import("../options/options").Settings, res: Response, reply: Reply, earlier: Headers) => void}
+ */
+function answerLast(settings, res, reply, earlier) {
+  if (reply.fields[0] === REPLAYED) res.setHeader(REPLAYED, "true");
+  /** @type {Capture} */
+  const capture = new Capture(res, {
+    takeHead({ status }) {
+      capture.isOpen = reply.status < 400 && status >= 400 && status < 500;
+      if (!capture.isOpen) return;
+      res.removeHeader(REPLAYED);
+      warnOfInvalidReplay(settings, reply, status);
+    },
+    takeChunk: (chunk) => !capture.isOpen || capture.callReal("write", chunk),
+    takeEnd(chunk) {
+      if (capture.isOpen) return void capture.callReal("end", chunk);
+      capture.isOpen = true;
+      mergeHead(res, reply, earlier);
+      capture.callReal("end", reply.body);
+    },
+  });
+}
+
+/**
+ * @param {import("../engine/engine").Engine} engine
+ * @param {import("../options/options").Settings} settings
+ * @param {import("../http/request").Request} req
+ * @param {import("../base/response").Response} res
+ * @param {import("../http/identity").View & Pick<import("../http/request").Hooks, "getHeaders">} view
+ * @returns {Promise<Admission>}
+ */
+function admit(engine, settings, req, res, view) {
+  return new Promise((resolve, reject) =>
+    guardRequest(engine, settings, req, res, {
+      ...view,
+      run(execution) {
+        execution?.capture();
+        if (execution) expectErrors(req, execution);
+        resolve({ runs: true });
+      },
+      fail: reject,
+      takeOver: () => void Promise.resolve({ runs: false }).then(resolve), // unless answer() follows
+      answer(reply) {
+        answerLast(settings, res, reply, view.getHeaders?.() ?? getHeaders(res));
+        resolve(parseBody(reply).then((value) => ({ runs: false, status: reply.status, code: reply.code, value })));
+      },
+    }),
+  );
+}
+
+module.exports = { admit };

@@ -1,0 +1,203 @@
+// Takes a Request of the Fetch standard to its verdict. request.js does the same for Node's own requests.
+"use strict";
+const { IdemError, warn } = require("../base/report");
+const { isWebResponse } = require("../base/response");
+const { REPLY } = require("../base/wire");
+const { holdRequest, isFromNext, readDigest, watchCookies } = require("../compat/next");
+const { Exchange } = require("../engine/exchange");
+const { exceeds, tooLarge } = require("../http/body");
+const { decode } = require("../http/coding");
+const { isForeign } = require("../http/errors");
+const { ask, findKey, identify, listRequestFields, passesKeyless, reportKeyless } = require("../http/identity");
+const { noteId, shareId } = require("../http/ids");
+const { Relay, makeResponse, toHeaderMap, toResponse } = require("../http/relay");
+const { ROLLS_BACK_FROM } = require("../http/state");
+const { leaveGuard, markGuarded, refuseSecondGuard } = require("../http/twice");
+const { skipWrites } = require("../http/visitor");
+const { findFramework, refuseCall } = require("./wiring");
+
+/** @typedef {import("../engine/engine").Engine} Engine */
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {import("../base/wire").Reply} Reply */
+
+/**
+ * @typedef {import("../http/identity").View & Hooks} Framework
+ *
+ * @typedef {object} Hooks
+ * @property {(request: Request) => Promise<import("../http/relay").Result>} run Calls the handler.
+ * @property {import("../base/response").Headers} earlier The headers that earlier middleware has set.
+ * @property {() => Promise<BodyInit> | undefined} [findBody] Returns a body that has been read already.
+ * @property {(reply: Reply) => boolean} [dismiss] See Relay.run().
+ */
+
+/** @type {(request: Request) => import("../http/identity").Request} */
+function describe({ method, url, headers }) {
+  const { host, pathname, search } = new URL(url);
+  return { method, url: pathname + search, headers: { host, ...Object.fromEntries(headers) } };
+}
+
+/** @type {(request: Request, framework: Framework, settings: Settings) => Promise<Uint8Array[]>} Reads a copy, and leaves the body to the handler. */
+async function readBody(request, framework, settings) {
+  const limit = settings.maxBody;
+  if (Number(request.headers.get("content-length")) > limit) throw tooLarge(settings);
+  const known = await framework.findBody?.();
+  if (known === undefined && request.bodyUsed) {
+    throw new IdemError(
+      "body-unavailable",
+      "the request's body was read before the guard: read request.clone() there, or put the guard first",
+    );
+  }
+  const reader = (known === undefined ? request.clone() : new Response(known)).body?.getReader();
+  const chunks = [];
+  let size = 0;
+  for (let part = await reader?.read(); part?.value; part = await reader?.read()) {
+    size += part.value.length;
+    if (exceeds(limit, size, chunks.push(part.value))) throw tooLarge(settings);
+  }
+  return chunks;
+}
+
+/**
+ * Gives the handler the headers that a gateway would send, and none of a client's.
+ * @type {(request: Request, verdict?: Reply) => Request}
+ */
+function tellHandler(request, verdict) {
+  const fields = {
+    "idempotency-attempt": verdict?.attempt.toString(),
+    "idempotency-claim": verdict?.body.toString(),
+    "idempotency-rollback": verdict?.reason,
+  };
+  /** @param {Headers} headers */
+  const change = (headers) => {
+    for (const [name, value] of Object.entries(fields)) {
+      if (value) headers.set(name, value);
+      else if (headers.has(name)) headers.delete(name);
+    }
+    return headers;
+  };
+  try {
+    change(request.headers);
+  } catch {
+    const copy = new Request(request, { headers: change(new Headers(request.headers)) }); // Deno's are immutable.
+    shareId(request, copy);
+    request = copy;
+  }
+  if (verdict?.status) Reflect.set(request.headers, ROLLS_BACK_FROM, verdict.status);
+  return request;
+}
+
+/**
+ * Returns the response that frameworks make of what the application throws on purpose. Of an error, only the status is known.
+ * @type {(error: any) => Response | undefined}
+ */
+function readThrown(error) {
+  if (isWebResponse(error)) return error.url ? undefined : error.clone(); // One with a URL is another API's.
+  const status = error?.status ?? error?.statusCode;
+  if (status >= 300 && status <= 308 && typeof error.location === "string")
+    return new Response(null, { status, headers: { location: error.location } });
+  return status >= 400 && !isForeign(error) ? new Response(null, { status }) : undefined;
+}
+
+/** @type {(request: Request, error: unknown) => Response} */
+function foreseeResponse(request, error) {
+  const failure = new Response(null, { status: 500 });
+  try {
+    return readDigest(error) ?? (isFromNext(request) ? undefined : readThrown(error)) ?? failure;
+  } catch {
+    return failure; // The framework cannot send it either.
+  }
+}
+
+/** @type {(relay: Relay, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function execute(relay, settings, request, framework) {
+  // A handler that stopped with its client would leave half of its work done.
+  Object.defineProperty(request, "signal", { configurable: true, value: relay.signal });
+  /** @type {{ error: unknown } | undefined} */
+  let thrown;
+  const produce = async () => {
+    const listCookies = watchCookies(settings, request);
+    try {
+      const result = await leaveGuard(framework.run, request);
+      if (!isWebResponse(result.response)) throw new TypeError("idem: the handler must return a Response");
+      return { ...result, cookies: listCookies() };
+    } catch (error) {
+      thrown = { error };
+      const response = foreseeResponse(request, error);
+      return { response, cookies: response.status < 400 ? listCookies() : [] };
+    }
+  };
+  const response = await relay.run(produce(), framework.dismiss);
+  if (thrown && relay.isOriginal) throw thrown.error;
+  if (thrown) warn(settings, "not-sent", "A handler has thrown, but its client got another answer.", thrown);
+  return response;
+}
+
+/** @type {typeof guardFetch} */
+async function passKeyless(engine, settings, request, framework) {
+  const req = describe(request);
+  const { response } = await framework.run(tellHandler(request));
+  reportKeyless(engine, settings, req, framework, response?.status ?? 500);
+  return response;
+}
+
+/** @type {(engine: Engine, exchange: Exchange, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function follow(engine, exchange, settings, request, framework) {
+  const relay = new Relay(exchange, settings, framework.earlier);
+  const leave = () => {
+    exchange.leave();
+    relay.leave();
+  };
+  if (request.signal.aborted) leave();
+  else request.signal.addEventListener("abort", leave, { once: true });
+  const verdict = await exchange.claim((attempt) => ask(settings, framework.args[0], attempt));
+  noteId(request, verdict);
+  if (verdict.type === REPLY.EXECUTE) return execute(relay, settings, tellHandler(request, verdict), framework);
+  if (verdict.type === REPLY.PASS && verdict.reason === "keyless")
+    return passKeyless(engine, settings, request, framework);
+  if (verdict.type === REPLY.PASS) return (await framework.run(tellHandler(request))).response;
+  return toResponse(verdict.coding ? await decode(settings, verdict) : verdict, framework.earlier);
+}
+
+/** @type {(engine: Engine, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
+async function guardFetch(engine, settings, request, framework) {
+  refuseSecondGuard(framework.args[0]);
+  const req = describe(request);
+  try {
+    const key = await findKey(settings, req, framework);
+    if (key === undefined && passesKeyless(settings, req)) {
+      engine.hook?.reportBypass(settings, framework.args[0]);
+      return passKeyless(engine, settings, request, framework);
+    }
+    const found = await identify(settings, req, framework, key, () => readBody(request, framework, settings));
+    const identity = /** @type {import("../engine/exchange").Identity} */ (found);
+    identity.fields = listRequestFields(settings, req, key);
+    const exchange = new Exchange(engine, settings, identity, framework.args[0]);
+    markGuarded(framework.args[0], exchange);
+    if (settings.contract?.isForForms) skipWrites();
+    const response = follow(engine, exchange, settings, request, framework);
+    if (isFromNext(request)) holdRequest(settings, response, request.signal.aborted);
+    return response;
+  } catch (error) {
+    engine.hook?.reportEarlyEnd(settings, framework.args[0], error);
+    if (!(error instanceof IdemError) || error.status === 500) throw error;
+    // These frameworks would ignore the error's status.
+    return makeResponse(error.status, "", toHeaderMap(framework.earlier.values(), error.headers ?? {}), error.message);
+  }
+}
+
+/** @type {(engine: Engine, settings: Settings, handler: Function) => (request: any, ...more: any[]) => unknown} */
+function makeFetch(engine, settings, handler) {
+  if (typeof handler !== "function") throw new TypeError("idem: fetch() takes a function from a Request to a Response");
+  return async function idemGuard(request, ...more) {
+    if (findFramework([request, ...more]) !== "fetch") return refuseCall(settings, "idem.fetch()", [request, ...more]);
+    noteId(request);
+    if (!settings.methods.includes(request.method)) return handler(request, ...more);
+    return guardFetch(engine, settings, request, {
+      args: [request, ...more],
+      earlier: new Map(),
+      run: async (told) => ({ response: await handler(told, ...more) }),
+    });
+  };
+}
+
+module.exports = { guardFetch, makeFetch };

@@ -1,0 +1,52 @@
+// The middleware for Hono.
+"use strict";
+const { formatReply } = require("../base/response");
+const { checkVersion } = require("../compat/versions");
+const { isForeign } = require("../http/errors");
+const { noteId, shareId } = require("../http/ids");
+const { toHeaderMap } = require("../http/relay");
+const { guardFetch } = require("./fetch");
+const { findFramework, refuseCall } = require("./wiring");
+
+/**
+ * Hono would drop the handler's response after ours, so a late handler's client is answered on Node's socket, or waits.
+ * @type {(c: any, reply: import("../base/wire").Reply, earlier: import("../base/response").Headers) => boolean}
+ */
+function dismiss({ env }, reply, earlier) {
+  const socket = env?.incoming?.httpVersionMajor === 1 && !env.outgoing.headersSent && env.outgoing.socket;
+  return Boolean(socket?.writable && socket.end(formatReply(reply, earlier)));
+}
+
+/** @type {(engine: import("../engine/engine").Engine, settings: import("../options/options").Settings) => (...args: any[]) => Promise<void>} */
+function makeHono(engine, settings) {
+  checkVersion(settings, "hono");
+  return async function idemGuard(...args) {
+    if (findFramework(args) !== "hono") return refuseCall(settings, "idem.hono()", args);
+    const [c, next] = args;
+    noteId(c.req.raw);
+    shareId(c.req.raw, c); // Later middleware can replace the Request.
+    if (!settings.methods.includes(c.req.method)) return next();
+    const earlier = toHeaderMap(c.newResponse(null).headers);
+    const response = await guardFetch(engine, settings, c.req.raw, {
+      args: [c],
+      login: { auth: c.var.jwtPayload, ...c.var },
+      earlier,
+      findBody: () => c.req.bodyCache.arrayBuffer ?? c.req.bodyCache.blob ?? c.req.bodyCache.text,
+      dismiss: (reply) => dismiss(c, reply, earlier),
+      async run(request) {
+        c.req.raw = request;
+        await next();
+        return {
+          response: c.finalized ? c.res : undefined,
+          isForeign: isForeign(c.error),
+          isSent: c.env?.outgoing?.headersSent,
+        };
+      },
+    });
+    if (!response || c.env?.outgoing?.headersSent) return; // Hono reports a missing response.
+    c.res = undefined; // Otherwise Hono would add the headers of the replaced response.
+    c.res = response;
+  };
+}
+
+module.exports = { makeHono };

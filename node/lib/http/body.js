@@ -1,0 +1,212 @@
+// Gets a request's body as the client sent it, before or after a parser reads it.
+//
+// A parser unpacks the bytes and drops them, but the fingerprint needs them, as in the gateway. So they are noted on
+// their way into the request's stream, which stays unread. Its route is not known then, so a large body is only hashed.
+"use strict";
+const { channel } = require("node:diagnostics_channel");
+const { IncomingMessage } = require("node:http");
+const { isUint8Array } = require("node:util").types;
+const { undoAtLastClose } = require("../base/lifetime");
+const { IdemError } = require("../base/report");
+const { expectForms, forgetForms } = require("./session");
+const { getState } = require("./state");
+
+// A chunk costs about so many bytes besides its own, which must not get around the limit.
+const CHUNK_COST = 128;
+// As IDEM_ROUTE_JSON_MAX: no route reads a longer body as JSON.
+const HELD_MAX = 1024 * 1024;
+const arrivals = channel("http.server.request.start");
+
+/** @typedef {import("node:http").IncomingMessage & { rawBody?: unknown, apiGateway?: any }} Request */
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {import("../engine/exchange").Identity["body"]} Body */
+
+/** @type {Set<string>} The headers that mark a request which a guard may want. */
+const markers = new Set();
+let largestLimit = 0;
+let expectsForms = false;
+let isTapping = false;
+/** @type {import("../engine/binding").Binding} */
+let summarizer;
+
+/** @type {(limit: number, size: number, chunks: number) => boolean} */
+const exceeds = (limit, size, chunks) => size > limit || (chunks - 1024) * CHUNK_COST > limit;
+
+class Tap {
+  /** @type {Uint8Array[]} */
+  chunks = [];
+  size = 0;
+  isOver = false;
+  /** @type {(() => void) | undefined} Is set while a guard waits for the rest. */
+  wake;
+  /** @type {Buffer | undefined} */
+  summary;
+  /** @type {Buffer | undefined} The start of a summarized body, since a form's key can stand before a large file. */
+  start;
+  /** @type {object | undefined} */
+  #hashing;
+  #count = 0;
+  #type;
+
+  /** @param {Request} req */
+  constructor(req) {
+    this.limit = largestLimit;
+    this.#type = req.headers["content-type"];
+    const push = req.push;
+    // V8 puts a function that is assigned straight to a property into its old generation. There it would keep the
+    // request alive until a full collection, so every such function of a request gets a name first.
+    /** @type {Request["push"]} */
+    const tapped = (chunk, encoding) => {
+      if (!this.isOver) this.#note(typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
+      return push.call(req, chunk, encoding) || (this.wake !== undefined && !this.isOver);
+    };
+    req.push = tapped;
+  }
+
+  /** @param {Uint8Array | null | undefined} chunk */
+  #note(chunk) {
+    if (chunk) {
+      this.size += chunk.length;
+      this.chunks.push(chunk);
+      if (exceeds(this.limit, this.size, ++this.#count)) {
+        this.chunks = [];
+        this.size = Infinity;
+      } else if (this.size > HELD_MAX) {
+        if (expectsForms && !this.#hashing) this.start = Buffer.concat(this.chunks, HELD_MAX);
+        this.#hashing ??= summarizer.beginSummary(Buffer.from(String(this.#type ?? ""), "latin1"));
+        for (const held of this.chunks.splice(0)) summarizer.extendSummary(this.#hashing, held);
+      }
+    }
+    if (chunk === null && this.#hashing) this.summary = summarizer.endSummary(this.#hashing);
+    this.isOver = chunk === null || this.size === Infinity;
+    if (this.isOver) this.wake?.();
+  }
+}
+
+/**
+ * Starts noting the body, unless some of it has passed already.
+ * @param {Request} req
+ */
+function tap(req) {
+  const state = getState(req);
+  if (!state.tap && !req.readableDidRead && !req.readableEnded && req.readableLength === 0) state.tap = new Tap(req);
+  return state.tap;
+}
+
+/** @param {any} message */
+function noteArrival({ request }) {
+  for (const name of markers) if (request.headers[name] !== undefined) tap(request);
+}
+
+/** @param {import("../engine/binding").Binding} binding */
+function startTapping(binding) {
+  summarizer ??= binding; // A summary must end in the engine that has begun it.
+  if (isTapping) return;
+  isTapping = true;
+  arrivals.subscribe(noteArrival);
+  undoAtLastClose(arrivals, stopTapping);
+}
+
+function stopTapping() {
+  isTapping = false;
+  arrivals.unsubscribe(noteArrival);
+  forgetForms();
+  markers.clear();
+  largestLimit = 0;
+  expectsForms = false;
+}
+
+/**
+ * From now on, notes the bodies that a guard with these settings may want.
+ * @param {Settings} settings
+ */
+function expectBodies({ options, contract, keyHeader, maxBody }) {
+  if (contract?.isForForms && !expectsForms) {
+    expectsForms = true;
+    expectForms();
+  }
+  const hasKeyHeader = typeof options.key !== "function" && !contract;
+  for (const name of hasKeyHeader ? [keyHeader] : ["content-length", "transfer-encoding"]) markers.add(name);
+  largestLimit = Math.max(largestLimit, maxBody);
+}
+
+/** @param {Settings} settings */
+const tooLarge = ({ standIns: { tooLarge: reply } }) =>
+  new IdemError("body-too-large", reply.body.toString(), reply.status);
+
+/**
+ * Resolves to undefined if the client leaves before the body's end.
+ * @param {Request} req
+ * @param {Tap} noted
+ * @param {Settings} settings
+ */
+async function awaitBody(req, noted, settings) {
+  const limit = settings.maxBody;
+  if (req.destroyed) return undefined;
+  noted.limit = limit;
+  await new Promise((resolve) => {
+    const wake = () => resolve(undefined);
+    req.once("close", (noted.wake = wake));
+    // Other streams than Node's own stop when their buffer is full, unless more than that is asked for.
+    const early = req.read(req instanceof IncomingMessage ? 0 : limit + 1);
+    if (early) req.unshift(early);
+    if (req.httpVersionMajor === 1) req.socket?.resume?.(); // Node pauses it when the request's buffer is full.
+  });
+  return noted.isOver && !req.aborted ? readBody(req, settings) : undefined;
+}
+
+/**
+ * @param {Request} req
+ * @param {Settings} settings
+ * @returns {Body | Promise<Body | undefined>}
+ */
+function readBody(req, settings) {
+  const limit = settings.maxBody;
+  let noted = getState(req).tap;
+  if (!noted) {
+    if (isUint8Array(req.rawBody) || typeof req.rawBody === "string") return [req.rawBody];
+    if (
+      Number(req.httpVersionMajor) === 1 &&
+      !req.headers["transfer-encoding"] &&
+      !Number(req.headers["content-length"]) &&
+      !req.readableDidRead
+    )
+      return [];
+    noted = tap(req);
+  }
+  if (!noted) {
+    const event = req.apiGateway?.event; // of serverless-http
+    if (typeof event?.body === "string" || Buffer.isBuffer(event?.body))
+      return [Buffer.from(event.body, event.isBase64Encoded ? "base64" : "utf8")];
+    throw new IdemError(
+      "body-unavailable",
+      "the request's body arrived unseen: create guards before the server listens, or give the body " +
+        "parser { verify: idem.keepBody } and put it before the guard",
+      500,
+    );
+  }
+  if (noted.size > limit || (!noted.isOver && Number(req.headers["content-length"]) > limit)) throw tooLarge(settings);
+  if (!noted.isOver) return awaitBody(req, noted, settings);
+  return noted.summary ? { summary: noted.summary, start: noted.start } : noted.chunks;
+}
+
+/**
+ * @param {Request} req
+ * @param {unknown} _res
+ * @param {Uint8Array} body
+ */
+function keepBody(req, _res, body) {
+  if (!getState(req).tap) req.rawBody = body;
+}
+
+module.exports = {
+  Tap,
+  exceeds,
+  expectBodies,
+  keepBody,
+  noteArrival,
+  readBody,
+  startTapping,
+  tap,
+  tooLarge,
+};

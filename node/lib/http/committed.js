@@ -1,0 +1,50 @@
+// Compares the response that a transaction has committed with the one that the application has sent after that.
+"use strict";
+const { warnByRow } = require("../base/report");
+const { hasBody } = require("../base/response");
+const { REPLY } = require("../base/wire");
+const { DECODED_MAX, decodeBody } = require("./coding");
+
+/** @typedef {import("../base/response").Head} Head */
+/** @typedef {import("../base/wire").Reply} Reply */
+
+/** @type {(reply: Reply) => boolean} Tells whether an execution's last reply has the record of its own transaction. */
+const isCommitted = ({ type, code, fields }) => type === REPLY.REPLACE && !code && fields[0] !== "Idempotent-Replayed";
+
+/** The body as the application's last layer has left it. */
+class FinalBody {
+  /** The application has written all of it. */
+  isWhole = false;
+  /** @type {Buffer[]} They end after DECODED_MAX bytes, because a stream can be endless. */
+  #chunks = [];
+  #size = 0;
+
+  /** @param {Buffer} chunk */
+  add(chunk) {
+    if (this.#size <= DECODED_MAX) this.#chunks.push(chunk);
+    this.#size += chunk.length;
+  }
+
+  /** @type {(head: Head | undefined, reply: Reply) => boolean} Tells whether a stream of it may end normally. */
+  isConfirmed(head, reply) {
+    return this.isWhole && isCommitted(reply) && reply.status === head?.status;
+  }
+
+  /**
+   * Warns if the record has another body. An error page after the commit is no such change.
+   * @type {(settings: import("../options/options").Settings, head: Head | undefined, reply: Reply) => Promise<void>}
+   */
+  async compare(settings, head, reply) {
+    if (!this.isWhole || !isCommitted(reply) || !head || head.status >= 500 || !hasBody(reply.status)) return;
+    const start = Buffer.concat(this.#chunks);
+    if (this.#size === reply.body.length && start.equals(reply.body.subarray(0, start.length))) return;
+    const coding = String(head.headers.get("content-encoding")?.[1] ?? "identity");
+    if (coding !== "identity") {
+      const decoded = await decodeBody(coding, start).catch(() => undefined);
+      if (!decoded || decoded.equals(reply.body)) return; // A body that cannot be decoded proves no change.
+    }
+    warnByRow(settings, "BODY_CHANGED", { id: reply.id });
+  }
+}
+
+module.exports = { FinalBody };

@@ -1,0 +1,88 @@
+// Tells a request that its connection is closing, and lets it delay that.
+//
+// Handlers and pipes stop when their connection closes, which would leave the key in doubt or record half a response.
+// Express closes the connection if a handler throws after its answer, which may still be waiting for the store.
+"use strict";
+const { Socket } = require("node:net");
+const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("../base/lifetime");
+
+/** @typedef {{ delaysClose(byClient: boolean): boolean }} Watcher */
+
+const NETWORK_ERRORS = ["ECONNRESET", "ECONNABORTED", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "ENETUNREACH"];
+/** @type {WeakMap<Socket, Connection>} */
+const connections = new WeakMap();
+
+class Connection {
+  /** @type {Watcher[]} Several, if requests are pipelined. */
+  watchers = [];
+  /** @type {(() => void) | undefined} */
+  delayed;
+  onEnd = () => this.#hideEnd();
+
+  /** @param {Socket} socket */
+  constructor(socket) {
+    this.socket = socket;
+    wrapMethod(socket, "destroy", (link) => (/** @type {[NodeJS.ErrnoException?]} */ ...args) => {
+      const byClient = args[0] ? NETWORK_ERRORS.includes(args[0].code ?? "") : socket.readableEnded && !this.delayed;
+      if (this.watchers.filter((watcher) => watcher.delaysClose(byClient)).length === 0)
+        return link.inner.apply(socket, args);
+      this.delayed ??= () => link.inner.apply(socket, args);
+      if (byClient) this.#hideEnd();
+      return socket;
+    });
+    if (socket.readableEnded) this.#hideEnd();
+    else socket.once("end", this.onEnd);
+    undoAtLastClose(socket, restoreSocket);
+  }
+
+  /** On a socket that has ended, Express's parsers skip the body, sendFile() never answers, and compression stalls. */
+  #hideEnd() {
+    const open = { configurable: true, get: () => this.watchers.length > 0, set() {} };
+    Object.defineProperty(this.socket, "readable", open);
+    if (!this.socket.writable) Object.defineProperty(this.socket, "writable", open).write = () => true;
+  }
+
+  /** @param {Buffer} bytes The last that the client gets. Handlers do not notice. */
+  hangUp(bytes) {
+    this.socket.end(bytes);
+    this.#hideEnd();
+  }
+
+  /** @param {Watcher} watcher */
+  remove(watcher) {
+    if (this.watchers.at(-1) === watcher) this.watchers.pop();
+    else this.watchers = this.watchers.filter((other) => other !== watcher);
+    if (this.watchers.length > 0) return;
+    if (this.delayed) this.delayed();
+    else if (this.socket.writableEnded) this.socket.destroySoon();
+    if (!isInUse()) restoreSocket(this.socket);
+  }
+}
+
+/** @param {Socket} socket If it has a watcher, that one's removal restores it. */
+function restoreSocket(socket) {
+  const connection = connections.get(socket);
+  if (!connection || connection.watchers.length > 0) return;
+  connections.delete(socket);
+  unwrapMethod(socket, "destroy");
+  socket.off("end", connection.onEnd);
+}
+
+/**
+ * Returns the connection from which the watcher must remove itself. With HTTP/2 there is none, and nothing is delayed.
+ * @param {import("node:http").IncomingMessage} req
+ * @param {import("node:http").ServerResponse} res
+ * @param {Watcher} watcher
+ */
+function watch(req, res, watcher) {
+  const { socket } = req;
+  let connection = connections.get(socket);
+  if (!connection && req.httpVersionMajor === 1 && socket instanceof Socket)
+    connections.set(socket, (connection = new Connection(socket)));
+  if (connection) connection.watchers.push(watcher);
+  else res.once("close", () => watcher.delaysClose(false));
+  if (socket?.destroyed) watcher.delaysClose(false);
+  return connection;
+}
+
+module.exports = { watch };

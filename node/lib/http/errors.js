@@ -1,0 +1,154 @@
+// Tells the application's own errors from those of other APIs, whose status says nothing about this request.
+"use strict";
+const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("../base/lifetime");
+const { getState } = require("./state");
+
+/** @typedef {import("./execution").Execution} Execution */
+/** @typedef {(error: unknown, req: object, res: unknown, next: (error: unknown) => void) => unknown} ErrorHandler */
+
+/** @type {WeakMap<object, number>} The length of each stack of Express when it was last searched. */
+const searched = new WeakMap();
+/** @type {WeakSet<object>} */
+const addedLayers = new WeakSet();
+let hasMountedApps = false;
+
+/** @type {(error: any) => unknown} */
+const findStatus = (error) => error.statusCode ?? error.status ?? error.response?.status;
+
+/** @type {(object: object | undefined, ...names: string[]) => boolean} */
+const hasOnly = (object, ...names) => Object.keys(object ?? {}).join() === names.join();
+
+/**
+ * Recognizes the errors of login middleware that does not mark them. Their names are not enough, because the clients
+ * of other APIs use the same ones.
+ * @param {any} error
+ */
+function isFromLogin(error) {
+  // express-oauth2-jwt-bearer. A received response has more headers, or has their names in lower case.
+  if (hasOnly(error.headers, "WWW-Authenticate")) return true;
+  // express-jwt and express-jwt-permissions
+  if (error.name === "UnauthorizedError" && error.code && error.inner) return findStatus(error.inner) === undefined;
+  // Passport. The message of an ordinary Error is not enumerable.
+  if (error.name === "AuthenticationError") return hasOnly(error, "name", "message", "status");
+  return error.code === "FAST_JWT_MISSING_SIGNATURE"; // The other codes of @fastify/jwt begin with FST_.
+}
+
+/**
+ * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
+ * `isOperational`, and those of Boom, Fastify, h3, Hono and NestJS were made for this request's client.
+ * @param {any} error
+ */
+function isForeign(error) {
+  if (!error || typeof (error.getStatus ?? error.getResponse) === "function") return false;
+  // http-errors and Boom also add their marks to the errors of axios, got, stripe and AWS.
+  if (error.response?.headers || error.raw?.headers || error.$metadata?.httpStatusCode) return true;
+  if (typeof error.expose === "boolean" || error.isOperational || error.isBoom) return false;
+  if (error.constructor?.__h3_error__ || (error.name === "HTTPError" && "unhandled" in error))
+    return Boolean(error.unhandled);
+  if (typeof error.code === "string" && error.code.startsWith("FST_")) return false;
+  return findStatus(error) !== undefined && !isFromLogin(error);
+}
+
+/** @type {(request: object, execution: Execution) => void} */
+function expectErrors(request, execution) {
+  getState(request).execution = execution;
+}
+
+/** @type {(request: object, error: unknown) => void} */
+function noteError(request, error) {
+  const { execution } = getState(request);
+  if (execution) execution.hasForeignError ||= isForeign(error);
+}
+
+/** @type {(request: object, status: number) => void} The handler has returned, and outer layers go on. */
+function noteReturn(request, status) {
+  const { execution } = getState(request);
+  if (execution) execution.hasSucceeded = status < 400;
+}
+
+/** @type {(link: import("../base/lifetime").Link) => ErrorHandler} */
+const makeWrapper = (link) => (error, req, res, next) => {
+  noteError(req, error);
+  return link.inner.call(undefined, error, req, res, next);
+};
+
+/** @type {ErrorHandler} */
+const passOn = (error, _req, _res, next) => next(error);
+
+/** @type {(layer: any) => boolean} Express knows an error handler by its four parameters. */
+const handlesErrors = (layer) => layer.handle?.length === 4;
+
+/** @param {{ stack: any[] }} router Or a route. */
+function restoreStack(router) {
+  searched.delete(router.stack);
+  for (const layer of router.stack) unwrapMethod(layer, "handle");
+  // A running request has an index into the old array, and would skip a layer if that array became shorter.
+  const kept = router.stack.filter((layer) => !addedLayers.has(layer));
+  if (kept.length < router.stack.length) router.stack = kept;
+}
+
+/** @type {(router: any) => boolean} */
+const needsSearch = (router) => Array.isArray(router?.stack) && searched.get(router.stack) !== router.stack.length;
+
+/** @param {any} router Or a route. */
+function wrapErrorHandlers(router) {
+  if (!needsSearch(router)) return;
+  const { stack } = router;
+  if (!searched.has(stack)) undoAtLastClose(router, restoreStack);
+  searched.set(stack, stack.length);
+  for (const layer of stack) {
+    if (handlesErrors(layer)) wrapMethod(layer, "handle", makeWrapper);
+    hasMountedApps ||= layer.name === "mounted_app" || layer.name === "app";
+    wrapErrorHandlers(layer.route ?? layer.handle);
+  }
+}
+
+/** @type {(app: any, stack: any[]) => void} The added handler sees the errors that go to Express's own handler. */
+function addLastHandler(app, stack) {
+  // Other error handlers may follow it, or two copies of this package would take turns at adding theirs.
+  if (addedLayers.has(stack.findLast((layer) => addedLayers.has(layer) || !handlesErrors(layer)))) return;
+  const { length } = stack;
+  app.use(passOn);
+  for (const layer of stack.slice(length)) addedLayers.add(layer);
+}
+
+/** @param {any} req */
+function watchApplication(req) {
+  if (!isInUse()) return; // The request has outlasted close().
+  wrapErrorHandlers(req.route);
+  for (let { app } = req; app; app = app.parent) {
+    const router = app._router ?? app.router;
+    if (needsSearch(router)) addLastHandler(app, router.stack);
+    wrapErrorHandlers(router);
+  }
+}
+
+/** @type {(name: string) => PropertyDescriptor & ThisType<any>} */
+const describeWatched = (name) => ({
+  configurable: true,
+  enumerable: true,
+  get() {
+    return getState(this).watched[name];
+  },
+  set(value) {
+    getState(this).watched[name] = value;
+    watchApplication(this);
+  },
+});
+// V8 would keep a request alive for long if it had accessors of its own.
+const WATCHED = { route: describeWatched("route"), next: describeWatched("next") };
+
+/**
+ * Express shows middleware no error of a later handler, so the application's error handlers report them.
+ * The request may yet reach a mounted application, which shows when it sets req.next.
+ * @type {(req: any, execution: Execution) => void}
+ */
+function expectExpressErrors(req, execution) {
+  expectErrors(req, execution);
+  watchApplication(req);
+  if (req.route && !hasMountedApps) return;
+  getState(req).watched = { route: req.route, next: req.next };
+  Object.defineProperties(req, WATCHED);
+}
+
+module.exports = { expectErrors, expectExpressErrors, isForeign, noteError, noteReturn };

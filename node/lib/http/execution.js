@@ -1,0 +1,294 @@
+// One run of an HTTP handler: collects its response, has it recorded, and sends the client what the driver decides.
+//
+// The handler goes from its head through chunks to its end. Apart from that, #sent says what the client has got:
+//
+//   nothing -- an event stream, a large body, or the option stream --> stream
+//   nothing -- REPLACE, FAIL, or a response that was sent past Idem -> other
+//
+// RELEASE sends all that the client lacks. Any other last reply cuts a stream off, unless its transaction has committed.
+// After LATE, or once the client has left, the handler's output is only recorded.
+"use strict";
+const { warn } = require("../base/report");
+const {
+  addLaterHeaders,
+  applyReply,
+  describeResponse,
+  formatReply,
+  hasBody,
+  isEventStream,
+  resetHeaders,
+  setHeaders,
+} = require("../base/response");
+const { REPLY } = require("../base/wire");
+const { NO_RESPONSE } = require("../engine/exchange");
+const { Capture } = require("./capture");
+const { FinalBody } = require("./committed");
+
+/** @typedef {import("../base/wire").Bytes} Bytes */
+/** @typedef {import("../base/wire").Reply} Reply */
+/** @typedef {import("../base/response").Head} Head */
+
+/** @param {string} text */
+function isBeyondAscii(text) {
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return true;
+  return false;
+}
+
+class Execution {
+  /** The handler has thrown another API's error. */
+  hasForeignError = false;
+  /** The handler has returned a success, so the error of an outer layer does not say that nothing was done. */
+  hasSucceeded = false;
+  /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
+  #sent = "nothing";
+  #clientLeft = false;
+  /** The handler could see its response close, and may have stopped writing for that reason. */
+  #sawClose = false;
+  /** @type {Capture | undefined} */
+  #capture;
+  /** @type {Head | undefined} */
+  #head;
+  /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
+  #chunks = [];
+  #size = 0;
+  /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
+  #rest;
+  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalByte;
+  #progressAt = 0;
+  /** @type {FinalBody | undefined} Only with a transaction. */
+  #finalBody;
+  #exchange;
+  #settings;
+  #res;
+  #earlier;
+  #connection;
+
+  /**
+   * @param {import("../engine/exchange").Exchange} exchange
+   * @param {import("../options/options").Settings} settings
+   * @param {import("../base/response").Response} res
+   * @param {import("../base/response").Headers} earlier The headers that earlier middleware has set.
+   * @param {ReturnType<typeof import("./connection").watch>} connection
+   */
+  constructor(exchange, settings, res, earlier, connection) {
+    this.#exchange = exchange;
+    this.#settings = settings;
+    this.#res = res;
+    this.#earlier = earlier;
+    if (settings.options.transaction) this.#finalBody = new FinalBody();
+    this.#connection = connection;
+    /** @param {Reply} reply */
+    const onTimeout = (reply) => (reply.type === REPLY.CLOSE ? res.destroy() : this.answer(reply));
+    exchange.onTimeout = onTimeout; // Named first: see Tap in body.js.
+    if (connection?.delayed) this.delaysClose(true);
+  }
+
+  /** @returns {Capture} From now on, it takes what is written to the response. */
+  capture() {
+    return (this.#capture ??= new Capture(this.#res, this));
+  }
+
+  // ---- from the handler ----
+
+  /** @param {Head} head */
+  takeHead(head) {
+    this.#head = head;
+    if (this.#capture && isEventStream(head.headers)) this.#beginStream(head);
+  }
+
+  /** @param {Buffer} chunk */
+  takeChunk(chunk) {
+    const { maxResponse, streams, timeout } = this.#settings;
+    this.#size += chunk.length;
+    this.#finalBody?.add(chunk);
+    if (this.#head && (this.#size > maxResponse || streams)) this.#beginStream(this.#head);
+    if (this.#size > maxResponse) this.#chunks = [];
+    else this.#chunks.push(chunk);
+    // Only a full response makes pipeline() stop a generator.
+    if (this.#sent === "stream" && this.#res.destroyed) return false;
+    if (this.#clientLeft || this.#sawClose) return true;
+    if (performance.now() - this.#progressAt > timeout / 100) {
+      this.#progressAt = performance.now();
+      this.#exchange.progress();
+    }
+    if (this.#sent !== "stream") return true;
+    if (this.#finalByte) return true;
+    if (this.#size === Number(this.#head?.headers.get("content-length")?.[1])) {
+      this.#finalByte = chunk.subarray(-1);
+      chunk = chunk.subarray(0, -1);
+    }
+    return this.capture().callReal("write", chunk);
+  }
+
+  /** @param {Bytes} last */
+  takeEnd(last) {
+    const { status, headers } = /** @type {Head} */ (this.#head);
+    const size = this.#size + Buffer.byteLength(last);
+    const length = Number(headers.get("content-length")?.[1]);
+    // Bytes are copied, because the handler may reuse its buffer before the store answers.
+    const body =
+      typeof last === "string" && this.#chunks.length === 0
+        ? last
+        : Buffer.concat([...this.#chunks, typeof last === "string" ? Buffer.from(last) : last]);
+    const res = /** @type {import("../base/response").Response & { stream?: { destroyed: boolean } }} */ (this.#res);
+    // An error page within a response, which Node would have refused.
+    const isMixed =
+      (res.statusCode >= 400 && res.statusCode !== status) ||
+      !Object.is(Number(res.getHeader("content-length") ?? length), length);
+    // A handler that sees the close may fail, or end before it has written everything.
+    const mayBeCut =
+      (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
+      (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
+    this.#rest =
+      this.#sent === "stream" && typeof body !== "string" ? body.subarray(body.length - (size - this.#size)) : body;
+    if (this.#finalByte) this.#rest = this.#finalByte;
+    this.#finalBody?.add(Buffer.from(last));
+    if (this.#finalBody) this.#finalBody.isWhole = !(isMixed || mayBeCut);
+    if (!hasBody(status)) this.#settle(true, "");
+    else this.#settle(!(isMixed || mayBeCut), size > this.#settings.maxResponse ? undefined : body, size);
+  }
+
+  /** Ends an execution whose response Idem will never see. */
+  giveUp() {
+    this.#sent = "other";
+    this.#settle(false);
+  }
+
+  /**
+   * @param {boolean} hasEnded
+   * @param {Bytes} [body]
+   */
+  #settle(hasEnded, body, size = 0) {
+    const head = this.#head;
+    if (!head) return this.#exchange.settle(NO_RESPONSE);
+    const isForeign = this.hasForeignError || (this.hasSucceeded && head.status >= 400);
+    const recording = describeResponse(this.#settings, head, this.#earlier, { body, size, hasEnded, isForeign });
+    // Before a string, Node would send the headers as UTF-8, and so differently from their replay.
+    if (typeof this.#rest === "string" && recording.fields.some(isBeyondAscii)) this.#rest = Buffer.from(this.#rest);
+    this.#exchange.settle(recording);
+  }
+
+  // ---- the connection ----
+
+  /** @param {boolean} byClient */
+  delaysClose(byClient) {
+    if (this.#exchange.stage === "settling") return this.#rest !== undefined;
+    if (this.#sent === "other") return false;
+    if (byClient && !this.#res.destroyed) {
+      this.#clientLeft = true;
+      this.#startLingering();
+      process.nextTick(() => this.#res.emit("drain"));
+      return true;
+    }
+    if (!this.#sawClose) this.#watchPipes();
+    this.#sawClose = true;
+    if (this.#head || this.#res.destroyed) this.#settle(false);
+    return false;
+  }
+
+  /** The close stops a pipe, and a later pipeline() destroys its source. Neither ends the response. */
+  #watchPipes() {
+    this.#res.once("unpipe", (source) => source.readableEnded || this.#settle(false));
+    this.#res.once("pipe", (source) => source.once("close", () => source.readableAborted && this.#settle(false)));
+  }
+
+  #startLingering() {
+    if (this.#clientLeft && this.#sent === "stream") this.#exchange.linger();
+  }
+
+  // ---- to the client ----
+
+  /**
+   * Undoes what was done to the response after the handler's head, which Node would have refused.
+   * @param {Head} head
+   */
+  #restore({ status, reason, headers }) {
+    const res = this.#res;
+    res.statusCode = status;
+    if (!("stream" in res) && (res.statusMessage ?? "") !== reason) res.statusMessage = reason;
+    resetHeaders(res, headers);
+    for (const name of ["idempotency-outcome", "idempotent-replayed"]) if (headers.has(name)) res.removeHeader(name);
+  }
+
+  /** @param {Head} head */
+  #beginStream(head) {
+    if (this.#sent !== "nothing") return;
+    const capture = this.capture();
+    this.#sent = "stream";
+    this.#startLingering();
+    if (this.#clientLeft) return;
+    this.#restore(head);
+    capture.callReal("writeHead", head.status);
+    capture.callReal("flushHeaders");
+    for (const chunk of this.#chunks) capture.callReal("write", chunk);
+  }
+
+  /** @param {Reply} reply */
+  #release({ fields }) {
+    if (this.#sent === "nothing") {
+      this.#restore(/** @type {Head} */ (this.#head));
+      if (fields.length > 0) setHeaders(this.#res, fields);
+    }
+    if (!this.#capture) return void this.#res.end(this.#rest);
+    this.#capture.isOpen = true;
+    this.#capture.callReal("end", this.#rest);
+  }
+
+  /** @param {Reply} reply */
+  #replace(reply) {
+    const res = this.#res;
+    const capture = this.capture();
+    this.#sent = "other";
+    this.#sawClose = true;
+    this.#restore({ status: reply.status, reason: "", headers: this.#earlier });
+    applyReply(res, reply);
+    capture.isOpen = this.#rest !== undefined;
+    // Earlier middleware that wraps end() may still set headers there.
+    if (!capture.isOpen) capture.callReal("writeHead", reply.status);
+    capture.callReal("end", reply.body);
+    if (capture.isOpen) return;
+    // The handler goes on, and Node would throw at its headers.
+    for (const name of ["setHeader", "setHeaders", "appendHeader", "removeHeader"])
+      Object.assign(res, { [name]: () => res });
+  }
+
+  /**
+   * Answers past the response, which the handler and other middleware still need. Where that is impossible, the client waits.
+   * @param {Reply} reply
+   */
+  #dismissClient(reply) {
+    if (
+      this.#sent !== "nothing" ||
+      this.#clientLeft ||
+      this.#sawClose ||
+      !this.#connection ||
+      this.#res.socket?.writableEnded !== false
+    )
+      return;
+    this.#connection.hangUp(formatReply(reply, this.#earlier));
+    this.#clientLeft = true;
+  }
+
+  /** @param {Reply} reply The last one, or LATE. */
+  answer(reply) {
+    if (!this.#capture && this.#res.headersSent) this.#sent = "other";
+    if (this.#sent === "other") return;
+    this.#finalBody?.compare(this.#settings, this.#head, reply);
+    try {
+      if (reply.type === REPLY.LATE) this.#dismissClient(reply);
+      else if (reply.type === REPLY.RELEASE) this.#release(reply);
+      else if (this.#sent === "stream" && this.#finalBody?.isConfirmed(this.#head, reply)) this.#release(reply);
+      else if (this.#sent === "stream") this.#res.destroy();
+      else this.#replace(addLaterHeaders(reply, this.#head, this.#earlier));
+    } catch (error) {
+      warn(this.#settings, "not-sent", "A response could not be sent, so its connection was closed.", {
+        id: reply.id,
+        error,
+      });
+      this.#res.destroy();
+    }
+  }
+}
+
+module.exports = { Execution };

@@ -1,0 +1,162 @@
+// Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
+"use strict";
+const { OutgoingMessage } = require("node:http");
+const { applyWhole, chooseOutcome, getHeaders, listFields } = require("../base/response");
+const { noteKeyless } = require("../engine/exchange");
+const { NO_SCOPE, findUser, toName, toScope } = require("../options/names");
+const { addOrigin } = require("../options/options");
+const { digestOrigin } = require("../options/sources");
+const { unpack } = require("./coding");
+
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {{ method?: string, url?: string, originalUrl?: string, headers: import("node:http").IncomingHttpHeaders, rawHeaders?: string[] }} Request */
+
+/**
+ * How a framework shows a request to its application.
+ * @typedef {object} View
+ * @property {[any, ...any[]]} args What the options' functions get.
+ * @property {object} [login] Where logins leave their user, if not in the first of those.
+ * @property {string} [target] As the client sent it, if the request's has been changed.
+ */
+
+/** @type {(value: any) => boolean} Awaiting any other value would cost a promise and a turn of the microtask queue. */
+const isThenable = (value) => typeof value?.then === "function";
+
+/** @type {(settings: Settings, req: Request) => boolean} */
+const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
+
+/** @type {(settings: Settings, req: Request) => boolean} Tells whether a request without a key needs no verdict. */
+const passesKeyless = (settings, req) => settings.keylessMethods.includes(req.method ?? "");
+
+/** @type {(req: Request, view: View) => string} */
+const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUrl ?? req.url}`;
+
+/**
+ * Lists the headers as earlier middleware has left them.
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {string} [key] As it was before the options' functions ran.
+ */
+function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
+  const fields = [];
+  for (const name in headers) {
+    // Middleware can keep anything there, but Node's own headers are texts under names in lower case.
+    const value = name === keyHeader ? key : headers[name];
+    if (typeof value !== "string" || name !== name.toLowerCase()) continue;
+    fields.push(name, value);
+    // Node joins the lines of a header with commas, but the driver must see that a key came twice.
+    if (name !== keyHeader || !value.includes(",")) continue;
+    if ((rawHeaders ?? []).filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
+      fields.push(name, value);
+  }
+  if (key !== undefined && !(keyHeader in headers)) fields.push(keyHeader, key);
+  return fields;
+}
+
+/**
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {View} view
+ * @returns {string | undefined | Promise<string | undefined>}
+ */
+function findKey({ options, keyHeader, rules }, req, { args }) {
+  if (typeof options.key !== "function") return req.headers[keyHeader]?.toString();
+  const toKey = (/** @type {unknown} */ value) => toName(rules, "the result of key()", value) || undefined;
+  const key = options.key(...args);
+  return isThenable(key) ? Promise.resolve(key).then(toKey) : toKey(key);
+}
+
+/**
+ * Without a key or a scope, the driver refuses the request, so the rest is computed only for a contract.
+ * @param {Settings} settings
+ * @param {Request} req
+ * @param {View} view
+ * @param {string | undefined} key
+ * @param {(req: any, settings: Settings) => ReturnType<typeof import("./body").readBody>} readBody
+ * @returns {Promise<import("../engine/exchange").Identity | undefined>} Undefined: the client has left.
+ */
+async function identify(settings, req, view, key, readBody) {
+  const { args } = view;
+  const { options, contract, rules } = settings;
+  /** @type {import("../engine/exchange").Identity} */
+  const identity = {
+    line: "",
+    fields: [],
+    scope: NO_SCOPE,
+    formerScope: NO_SCOPE,
+    user: "",
+    body: [],
+    key: typeof options.key === "function" ? key : undefined,
+    operation: undefined,
+    label: undefined,
+    peer: undefined,
+    unpacked: undefined,
+  };
+  if (key === undefined && !contract) return identity;
+  if (options.scope) {
+    const scope = options.scope(...args);
+    identity.scope = toScope(rules, "the result of scope()", isThenable(scope) ? await scope : scope);
+  }
+  const { name = "" } = identity.scope;
+  if (name.length === 0 && !contract) return identity;
+  if (name.length > 0 && settings.needsOrigin)
+    addOrigin(settings, digestOrigin(options.scope, rules.joinName("scope", name, true), view, req.headers));
+  if (contract?.isForForms || (settings.needsUser && (!identity.scope.trust || options.formerScope)))
+    identity.user = findUser(view.login ?? args[0]);
+  if (options.formerScope) {
+    identity.formerScope = toScope(rules, "the result of formerScope()", await options.formerScope(...args));
+  }
+  if (options.label) identity.label = String((await options.label(...args)) ?? "");
+  const line = formatLine(req, view);
+  identity.line = /[\x80-\xff]/.test(line) ? Buffer.from(line, "latin1") : line;
+  if (options.fingerprint) {
+    const operation = await options.fingerprint(...args);
+    if (typeof operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
+    identity.operation = Buffer.from(operation); // A fingerprint is no name, so it may hold any word.
+  }
+  let body = /** @type {any} */ (readBody(req, settings));
+  if (isThenable(body)) body = await body;
+  if (!body) return undefined;
+  identity.body = body;
+  if (contract) {
+    identity.unpacked = await unpack(req.headers["content-encoding"], body);
+    identity.peer = Reflect.get(req, "socket")?.remoteAddress;
+  }
+  return identity;
+}
+
+/**
+ * @param {Settings} settings
+ * @param {unknown} request
+ * @param {import("../..").Attempt} attempt
+ */
+async function ask(settings, request, attempt) {
+  const answer = await settings.options.ask?.(request, attempt);
+  if (!answer) return undefined;
+  if (answer === "not-executed") return answer;
+  if (typeof answer !== "object")
+    throw new TypeError('idem: ask() returns { status, headers, body }, "not-executed" or undefined');
+  const message = new OutgoingMessage();
+  const { status, body } = await applyWhole(message, answer, request);
+  const headers = getHeaders(message);
+  const size = Buffer.byteLength(body);
+  const kept = size <= settings.maxResponse ? body : undefined;
+  const outcome = chooseOutcome(settings, { status, headers }, kept);
+  return { status, reason: "", fields: listFields(headers), earlier: [], body: kept, size, hasEnded: true, outcome };
+}
+
+/** @type {(engine: import("../engine/engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
+function reportKeyless(engine, settings, req, view, status) {
+  if (!settings.contract) engine.counters.requests.bypass++; // Otherwise its exchange has counted it.
+  const line = settings.options.label ? "" : formatLine(req, view); // With that option, paths may hold secrets.
+  if (!isOptional(settings, req)) noteKeyless(engine, settings, status, line, listRequestFields(settings, req));
+}
+
+module.exports = {
+  ask,
+  findKey,
+  identify,
+  listRequestFields,
+  passesKeyless,
+  reportKeyless,
+};

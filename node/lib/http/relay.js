@@ -1,0 +1,257 @@
+// One run of a fetch handler: reads its Response, has it recorded, and makes the Response for the client.
+// execution.js does the same for Node's own responses.
+"use strict";
+const { OutgoingMessage } = require("node:http");
+const { setImmediate } = require("node:timers/promises");
+const { warn } = require("../base/report");
+const {
+  addLaterHeaders,
+  describeResponse,
+  getHeaders,
+  hasBody,
+  isEventStream,
+  listWebHeaders,
+  mergeHeaders,
+} = require("../base/response");
+const { REPLY } = require("../base/wire");
+const { NO_RESPONSE } = require("../engine/exchange");
+const { FinalBody } = require("./committed");
+
+/** @typedef {import("../base/wire").Reply} Reply */
+/** @typedef {import("../base/response").Headers} HeaderMap */
+
+/**
+ * @typedef {object} Result What a handler has produced.
+ * @property {Response} response
+ * @property {boolean} [isForeign] Its status is that of another API's error.
+ * @property {boolean} [isSent] Something has answered the client past Idem.
+ * @property {string[]} [cookies] The framework adds these later.
+ */
+
+/** @type {(...sources: unknown[]) => HeaderMap} A later source replaces the fields of an earlier one, except for cookies. */
+function toHeaderMap(...sources) {
+  const message = new OutgoingMessage();
+  for (const source of sources) mergeHeaders(message, source);
+  return getHeaders(message);
+}
+
+/** @type {(status: number, statusText: string, map: HeaderMap, body: any) => Response} */
+function makeResponse(status, statusText, map, body) {
+  const headers = new Headers();
+  for (const [name, values] of map.values()) for (const value of [values].flat()) headers.append(name, String(value));
+  return new Response(hasBody(status) && status !== 205 ? body : null, { status, statusText, headers });
+}
+
+/** @type {(reply: Reply, earlier: HeaderMap) => Response} */
+function toResponse({ status, reason, fields, body }, earlier) {
+  const statusText = /^\d+ ([\t -~]+)$/.exec(reason)?.[1] ?? "";
+  return makeResponse(
+    status,
+    statusText,
+    toHeaderMap(earlier.values(), fields),
+    body.length > 0 ? Buffer.from(body) : null,
+  );
+}
+
+function ignore() {}
+
+class Relay {
+  /** The client has got the handler's own response. */
+  isOriginal = false;
+  /** The head of the handler's response. */
+  #original = { status: 0, statusText: "", headers: /** @type {[string, string][]} */ ([]) };
+  /** @type {import("../base/response").Head | undefined} That head as it is recorded. */
+  #head;
+  /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
+  #chunks = [];
+  /** @type {ReadableStreamDefaultController | undefined} Is set while the client reads a stream. */
+  #client;
+  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  #finalByte;
+  #isStream = false;
+  #clientLeft = false;
+  #stopper = new AbortController();
+  /** @type {(response: Response) => void} Only the first call counts. */
+  #answer = ignore;
+  /** @type {(value?: unknown) => void} */
+  #resume = ignore;
+  /** @type {FinalBody | undefined} Only with a transaction. */
+  #finalBody;
+  #exchange;
+  #settings;
+  #earlier;
+
+  /**
+   * @param {import("../engine/exchange").Exchange} exchange
+   * @param {import("../options/options").Settings} settings
+   * @param {HeaderMap} earlier The headers that earlier middleware has set.
+   */
+  constructor(exchange, settings, earlier) {
+    this.#exchange = exchange;
+    this.#settings = settings;
+    this.#earlier = earlier;
+    if (settings.options.transaction) this.#finalBody = new FinalBody();
+  }
+
+  /** The signal is aborted once the handler's response can no longer be recorded. */
+  get signal() {
+    return this.#stopper.signal;
+  }
+
+  /**
+   * @param {Promise<Result>} result
+   * @param {(reply: Reply) => boolean} [dismiss] Tries to answer LATE past the framework, if that cannot take a Response yet.
+   * @returns {Promise<Response>}
+   */
+  run(result, dismiss) {
+    /** @param {Reply} reply */
+    const onTimeout = (reply) => {
+      if (reply.type === REPLY.CLOSE) return this.#stopper.abort();
+      if (this.#isStream || this.#clientLeft || dismiss?.(reply) === false) return;
+      if (!dismiss) this.#answer(toResponse(reply, this.#earlier));
+      this.leave();
+    };
+    this.#exchange.onTimeout = onTimeout; // Named first: see Tap in body.js.
+    result
+      .then((produced) => this.#record(produced))
+      .catch((error) => {
+        warn(this.#settings, "not-sent", "A response could not be read, so its key is in doubt.", { error });
+        this.#exchange.settle(NO_RESPONSE);
+      });
+    return new Promise((resolve, reject) => {
+      this.#answer = resolve;
+      this.#exchange
+        .end()
+        .then((reply) => this.#finish(reply))
+        .catch(reject);
+    });
+  }
+
+  /** From now on, the handler's output is only recorded. */
+  leave() {
+    this.#clientLeft = true;
+    this.#client?.close();
+    this.#client = undefined;
+    this.#resume();
+    if (this.#isStream) this.#exchange.linger();
+  }
+
+  // ---- from the handler ----
+
+  /** @param {Result} result */
+  async #record({ response, isForeign, isSent, cookies = [] }) {
+    if (isSent) {
+      const message =
+        "A response was sent while the handler ran, so its key is in doubt. " +
+        "Return the response, and use Idem's option timeout instead of Hono's timeout().";
+      warn(this.#settings, "sent-past", message);
+      return this.#exchange.settle(NO_RESPONSE);
+    }
+    const { status, statusText } = response;
+    this.#original = { status, statusText, headers: listWebHeaders(response) };
+    const headers = toHeaderMap(
+      cookies.map((cookie) => ["Set-Cookie", cookie]),
+      this.#original.headers,
+    );
+    const length = Number(headers.get("content-length")?.[1]);
+    if (response.body && isEventStream(headers)) this.#beginStream();
+    const size = response.body ? await this.#read(response.body.getReader(), length) : 0;
+    const hasEnded = size !== undefined;
+    const body = hasEnded && size <= this.#settings.maxResponse ? Buffer.concat(this.#chunks) : undefined;
+    if (this.#finalBody) this.#finalBody.isWhole = hasEnded;
+    const end = { body, size: size ?? 0, hasEnded, isForeign };
+    this.#head = { status, reason: statusText, headers };
+    this.#exchange.settle(describeResponse(this.#settings, this.#head, this.#earlier, end));
+  }
+
+  /**
+   * Returns the size of the body, or undefined if it has broken off.
+   * @param {ReadableStreamDefaultReader} reader
+   * @param {number} length As announced, or NaN.
+   */
+  async #read(reader, length) {
+    const { maxResponse, streams, timeout } = this.#settings;
+    const cancel = () => void reader.cancel().catch(() => {}); // cancel() only rejects for a failed stream.
+    if (this.signal.aborted) return cancel();
+    this.signal.addEventListener("abort", cancel);
+    let size = 0;
+    let progressAt = performance.now();
+    try {
+      for (let part = await reader.read(); !part.done; part = await reader.read()) {
+        const chunk = Buffer.from(part.value); // The handler may reuse its buffer.
+        size += chunk.length;
+        this.#finalBody?.add(chunk);
+        if (size > maxResponse || streams) this.#beginStream();
+        if (size > maxResponse) this.#chunks = [];
+        else this.#chunks.push(chunk);
+        if (!this.#clientLeft && performance.now() - progressAt > timeout / 100) {
+          progressAt = performance.now();
+          this.#exchange.progress();
+        }
+        if (!this.#isStream || this.#finalByte) continue;
+        if (size === length) this.#finalByte = chunk.subarray(-1);
+        await this.#pass(size === length ? chunk.subarray(0, -1) : chunk);
+      }
+      return this.signal.aborted ? undefined : size;
+    } catch (error) {
+      warn(this.#settings, "not-sent", "The stream of a response has failed.", { error });
+      return undefined;
+    }
+  }
+
+  // ---- to the client ----
+
+  /** @type {(body: unknown, fields?: string[]) => void} */
+  #sendOriginal(body, fields = []) {
+    const { status, statusText, headers } = this.#original;
+    const own = headers.filter(([name]) => name !== "idempotency-outcome" && name !== "idempotent-replayed");
+    this.isOriginal = true;
+    this.#answer(makeResponse(status, statusText, toHeaderMap(own, fields), body));
+  }
+
+  #beginStream() {
+    if (this.#isStream) return;
+    this.#isStream = true;
+    if (this.#clientLeft) return this.#exchange.linger();
+    const stream = new ReadableStream(
+      {
+        start: (client) => void (this.#client = client),
+        pull: () => this.#resume(),
+        cancel: () => {
+          this.#client = undefined;
+          this.leave();
+        },
+      },
+      // So a slow client never delays a response that fits into a record.
+      new ByteLengthQueuingStrategy({ highWaterMark: this.#settings.maxResponse + 1 }),
+    );
+    for (const chunk of this.#chunks) this.#client?.enqueue(chunk);
+    this.#sendOriginal(stream);
+  }
+
+  /** @param {Buffer} chunk */
+  async #pass(chunk) {
+    if (!this.#client) return setImmediate(); // An endless source would block the event loop.
+    this.#client.enqueue(chunk);
+    if (Number(this.#client.desiredSize) <= 0) await new Promise((resolve) => (this.#resume = resolve));
+  }
+
+  /** @param {Reply} reply The last one. */
+  #finish(reply) {
+    const client = this.#client;
+    this.#client = undefined;
+    this.#finalBody?.compare(this.#settings, this.#head, reply);
+    if (reply.type === REPLY.RELEASE || (this.#isStream && this.#finalBody?.isConfirmed(this.#head, reply))) {
+      if (this.#finalByte) client?.enqueue(this.#finalByte);
+      client?.close();
+      if (!this.isOriginal)
+        this.#sendOriginal(this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : null, reply.fields);
+      return;
+    }
+    if (reply.code || reply.type === REPLY.FAIL) this.#stopper.abort();
+    client?.error(new Error("idem: the response was cut off, because it could not be recorded"));
+    this.#answer(toResponse(addLaterHeaders(reply, this.#head, this.#earlier), this.#earlier));
+  }
+}
+
+module.exports = { Relay, makeResponse, toHeaderMap, toResponse };

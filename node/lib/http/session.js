@@ -1,0 +1,103 @@
+// Gives a second click the session of the first, for the contract double-submit.
+//
+// Middleware before the guard wraps the response's methods: it sets its cookie in writeHead(), and saves its session in
+// end(). Both must happen before a duplicate is answered. So each response gets a layer when it arrives, beneath all
+// such wrappers, and a form's response is captured there.
+"use strict";
+const { channel } = require("node:diagnostics_channel");
+const { warn } = require("../base/report");
+
+/** @typedef {import("../base/response").Response & { [LAYER]?: Layer }} Response */
+
+const LAYER = Symbol("idem.layer");
+const arrivals = channel("http.server.request.start");
+
+/** @type {(res: Response) => string[]} */
+const listCookies = (res) => [res.getHeader("set-cookie") ?? []].flat().map(String);
+
+/** @param {string} cookie */
+const nameOf = (cookie) => cookie.split("=", 1)[0];
+
+class Layer {
+  /** @type {Record<string, Function>} A Capture replaces these instead of the response's own. */
+  methods = {};
+  isCaptured = false;
+  /** @type {string[] | undefined} Whatever is sent in the end gets these. */
+  cookies;
+
+  /** @param {any} res */
+  constructor(res) {
+    for (const name of ["writeHead", "flushHeaders", "write", "end"]) {
+      const own = Object.hasOwn(res, name) ? res[name] : undefined;
+      /** @param {unknown[]} args */
+      const leave = (...args) => {
+        if (name === "writeHead") this.#restoreCookies(res);
+        return (own ?? Object.getPrototypeOf(res)[name]).apply(res, args); // Express changes the prototype later.
+      };
+      /** @param {unknown[]} args */
+      const enter = (...args) => {
+        const result = this.methods[name](...args);
+        if (name === "writeHead" && this.isCaptured) this.cookies ??= listCookies(res);
+        return result;
+      };
+      this.methods[name] = leave;
+      res[name] = enter;
+    }
+  }
+
+  /** @param {Response} res */
+  #restoreCookies(res) {
+    if (!this.cookies?.length) return;
+    const names = this.cookies.map(nameOf);
+    const others = listCookies(res).filter((cookie) => !names.includes(nameOf(cookie)));
+    res.setHeader("Set-Cookie", [...others, ...this.cookies]);
+  }
+}
+
+/** @param {any} message */
+function addLayer({ request, response }) {
+  if (request.method !== "GET" && request.method !== "HEAD") response[LAYER] = new Layer(response);
+}
+
+/** From now on, responses get their layer. */
+function expectForms() {
+  arrivals.subscribe(addLayer);
+}
+
+function forgetForms() {
+  arrivals.unsubscribe(addLayer);
+}
+
+/** @type {(res: Response) => any} Returns the object whose methods a Capture must replace. */
+const findMethods = (res) => (res[LAYER]?.isCaptured ? res[LAYER].methods : res);
+
+/**
+ * Prepares the execution of a form.
+ * @param {import("../options/options").Settings} settings
+ * @param {Response} res
+ * @param {import("../base/response").Headers} earlier Its cookies are removed, so that they count as the handler's.
+ */
+function captureSession(settings, res, earlier) {
+  earlier.delete("set-cookie");
+  if (res[LAYER]) {
+    res[LAYER].isCaptured = true;
+  } else if (Object.hasOwn(res, "writeHead") && "session" in res.req) {
+    const message =
+      "Idem cannot see the cookies of earlier middleware here, so a second click lacks them. " +
+      "Put the guard before the session's middleware.";
+    warn(settings, "cookies-unseen", message);
+  }
+}
+
+/**
+ * Prepares the answer to a duplicate. Its session is from before the first click has ended, and must not undo that.
+ * @type {(req: any, res: Response, reply: import("../base/wire").Reply) => void}
+ */
+function keepFirstSession(req, res, { fields }) {
+  if (res[LAYER]) res[LAYER].cookies = fields.filter((_, i) => i % 2 === 1 && /^set-cookie$/i.test(fields[i - 1]));
+  if (!req.sessionStore || typeof req.session?.save !== "function") return; // These are from express-session.
+  const value = (/** @type {(() => void) | undefined} */ done) => done?.();
+  Object.defineProperty(req.session, "save", { configurable: true, writable: true, value });
+}
+
+module.exports = { captureSession, expectForms, findMethods, forgetForms, keepFirstSession };

@@ -1,0 +1,28 @@
+// What the package knows about a request. A WeakMap would slow the garbage collector down.
+"use strict";
+
+const STATE = Symbol("idem.state");
+/** On a handler's headers: the least status whose work idem-transaction must not commit. */
+const ROLLS_BACK_FROM = Symbol.for("idem.rollsBackFrom");
+/** On a handler's headers: a function that tells idem-transaction what the option outcome makes of a response. */
+const JUDGE = Symbol.for("idem.judge");
+
+class State {
+  /** @type {import("../engine/exchange").Exchange | undefined} */
+  exchange;
+  /** @type {import("./body").Tap | undefined} */
+  tap;
+  /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
+  execution;
+  /** Whether the response is that of a guarded execution, or Idem's own. */
+  isRecorded = false;
+  /** @type {{ error: unknown } | undefined} What the interceptor for NestJS has thrown. */
+  failure;
+  /** @type {any} The values behind the accessors of errors.js. */
+  watched;
+}
+
+/** @type {(request: any) => State} */
+const getState = (request) => (request[STATE] ??= new State());
+
+module.exports = { JUDGE, ROLLS_BACK_FROM, getState };

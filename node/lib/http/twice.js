@@ -1,0 +1,60 @@
+// Refuses a request at its second guard, which would wait for the first.
+//
+// The first guard holds the key, and may release it only if nothing ran between the two. The call stack proves that:
+// middleware in between would be on it, or would have left the first guard's call by waiting for something.
+"use strict";
+const { dirname } = require("node:path");
+const { IdemError } = require("../base/report");
+const { getState } = require("./state");
+
+// The files that only pass a request on. A bundled router is not recognized, so its keys are kept.
+const ROUTER =
+  /\/node_modules\/(router\/(lib\/)?\w+|express\d?\/lib\/(application|express|router\/\w+)|koa-compose\/index|@koa\/router\/\w+\/\w+|hono\/dist\/(cjs\/)?(compose|hono-base))\.m?js$/;
+
+/**
+ * A guard calls what follows it through this function, which marks the call stack.
+ * @type {<Args extends unknown[], T>(next: (...args: Args) => T, ...args: Args) => T}
+ */
+function leaveGuard(next, ...args) {
+  return next(...args);
+}
+
+/** @returns {NodeJS.CallSite[]} */
+function listCalls() {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  // Where Error is frozen, these have no effect.
+  Reflect.set(Error, "prepareStackTrace", (/** @type {Error} */ _error, /** @type {unknown} */ calls) => calls);
+  Reflect.set(Error, "stackTraceLimit", Infinity);
+  const { stack } = new Error();
+  Reflect.set(Error, "prepareStackTrace", prepareStackTrace);
+  Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
+  return Array.isArray(stack) ? stack : [];
+}
+
+function comesStraightFromGuard() {
+  if (process.versions.bun) return false; // Its stack lacks functions that end in a call.
+  for (const call of listCalls()) {
+    const file = call.getFileName() ?? "";
+    if (file === __filename && call.getFunctionName() === leaveGuard.name) return true;
+    if (!file && call.getFunctionName() === "Promise") continue; // as in admit()
+    if (!file.startsWith(dirname(__dirname)) && !ROUTER.test(file.replaceAll("\\", "/"))) return false;
+  }
+  return false;
+}
+
+/** @param {object} request */
+function refuseSecondGuard(request) {
+  const { exchange } = getState(request);
+  if (!exchange || exchange.hasPassed) return;
+  let message = "a request has reached a second guard, which would wait for the first: use one for each route";
+  if (comesStraightFromGuard()) exchange.hasRunNothing = true;
+  else message += ". Code between the two may have had an effect, so the key keeps this error until you resolve it";
+  throw new IdemError("guarded-twice", message);
+}
+
+/** @type {(request: object, exchange: import("../engine/exchange").Exchange) => void} */
+function markGuarded(request, exchange) {
+  getState(request).exchange = exchange;
+}
+
+module.exports = { leaveGuard, markGuarded, refuseSecondGuard };

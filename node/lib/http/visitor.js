@@ -1,0 +1,101 @@
+// Adds Idem's own cookie to unguarded responses, once a route has the contract double-submit. src/http/visitor.h decides to which.
+"use strict";
+const { channel } = require("node:diagnostics_channel");
+const { getState } = require("./state");
+
+/** @typedef {import("../base/response").Response} Response */
+
+const arrivals = channel("http.server.request.start");
+/** @type {Set<{ settings: import("../options/options").Settings }>} The open engines that have such a route. */
+const engines = new Set();
+let skipsWrites = false;
+
+/** @typedef {[name: string, value: unknown]} Entry */
+
+/** @type {(headers: any) => Entry[]} writeHead() takes an object, pairs, or names and values in turn. */
+function listEntries(headers) {
+  if (!Array.isArray(headers)) return Object.entries(headers ?? {});
+  return Array.isArray(headers[0]) ? headers : headers.flatMap((name, i) => (i % 2 ? [] : [[name, headers[i + 1]]]));
+}
+
+/** @type {(entry: Entry) => boolean} */
+const isSetCookie = ([name]) => /^set-cookie$/i.test(name);
+
+/** @type {(res: Response, given: Entry[]) => string[]} The given headers replace those that were set. */
+function listResponseFields(res, given) {
+  const names = given.map(([name]) => String(name).toLowerCase());
+  const all = [...Object.entries(res.getHeaders()).filter(([name]) => !names.includes(name)), ...given];
+  return all.flatMap(([name, value]) => [value].flat().flatMap((line) => [String(name), String(line)]));
+}
+
+/** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns a line for each Set-Cookie. */
+function makeCookie(req, hasTls, status, fields) {
+  const [engine] = engines;
+  const target = String(req.originalUrl ?? req.url);
+  return engine?.settings.rules.makeVisitorCookie(status, hasTls, target, req.rawHeaders, fields) ?? "";
+}
+
+/** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */
+function addCookie(res, headers, cookie) {
+  const entries = [...listEntries(headers)];
+  const last = entries.findLastIndex(isSetCookie);
+  if (last >= 0) {
+    entries[last] = [entries[last][0], [entries[last][1], cookie].flat()];
+  } else if (entries.length > 0 && !res.hasHeader("set-cookie")) {
+    entries.push(["Set-Cookie", cookie]);
+  } else {
+    res.appendHeader("Set-Cookie", cookie);
+    return headers;
+  }
+  if (!Array.isArray(headers)) return Object.fromEntries(entries);
+  return Array.isArray(headers[0]) ? entries : entries.flat();
+}
+
+/** @type {(req: any, res: Response, given: Entry[]) => boolean} This check spares most responses the call to the engine. */
+function mayChangeCookie(req, res, given) {
+  if (res.headersSent || getState(req).isRecorded || (skipsWrites && req.method !== "GET")) return false;
+  return (
+    res.hasHeader("set-cookie") || given.some(isSetCookie) || req.headers.cookie?.includes("idem_visitor=") === false
+  );
+}
+
+/**
+ * Sessions set their cookies in wrappers of writeHead(). This one is made first, so it runs after theirs.
+ * @param {any} message
+ */
+function watchResponse({ request, response }) {
+  const hasTls = Boolean(request.socket?.encrypted); // A request loses its socket when its body is abandoned.
+  const own = Object.hasOwn(response, "writeHead") ? response.writeHead : undefined;
+  /** @type {(status: number, ...rest: unknown[]) => unknown} */
+  response.writeHead = (status, ...rest) => {
+    const headersIndex = typeof rest[0] === "string" || rest[1] ? 1 : 0;
+    const given = listEntries(rest[headersIndex]);
+    if (mayChangeCookie(request, response, given)) {
+      const cookie = makeCookie(request, hasTls, Number(status), listResponseFields(response, given));
+      for (const line of cookie.split("\n").filter(Boolean))
+        rest[headersIndex] = addCookie(response, rest[headersIndex], line);
+    }
+    return (own ?? Object.getPrototypeOf(response).writeHead).call(response, status, ...rest); // Express changes the prototype later.
+  };
+}
+
+/** @type {(engine: { settings: import("../options/options").Settings }, settings: import("../options/options").Settings) => void} */
+function expectVisitors(engine, settings) {
+  if (!settings.contract?.needsVisitorCookie) return;
+  if (engines.size === 0) arrivals.subscribe(watchResponse);
+  engines.add(engine);
+}
+
+/** @param {{ settings: import("../options/options").Settings }} engine */
+function forgetVisitors(engine) {
+  if (!engines.delete(engine) || engines.size > 0) return;
+  arrivals.unsubscribe(watchResponse);
+  skipsWrites = false;
+}
+
+/** A guard for web Requests, as in Hono, cannot mark Node's request. So from now on, only a GET can get the cookie. */
+function skipWrites() {
+  skipsWrites = true;
+}
+
+module.exports = { expectVisitors, forgetVisitors, skipWrites };

@@ -1,0 +1,267 @@
+// Runs a job once for its key.
+"use strict";
+const { clearTimeout, setTimeout } = require("node:timers");
+const { isAsyncFunction, isUint8Array } = require("node:util").types;
+const { IdemError, refuse, warn, warnByRow } = require("../base/report");
+const { ANSWER, REPLY } = require("../base/wire");
+const { holdRequest, isInNext, isNavigation } = require("../compat/next");
+const { Exchange, NO_RESPONSE } = require("../engine/exchange");
+const { NO_SCOPE, toName, toScope } = require("../options/names");
+const { configureJob, toLayer } = require("../options/options");
+const { addTransaction, recordsInDatabase } = require("./commit");
+const { decodeResult, isForm, listErrorNames, listForm, readResult, serialize, toRecording } = require("./result");
+const { isInTransaction } = require("./transaction");
+const { releaseIfUnsent } = require("./unsent");
+
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {import("../base/wire").Reply} Reply */
+/** @typedef {import("../..").Job<any> & { transaction?: unknown, codec?: import("./result").Codec }} Job */
+/** @typedef {(run: import("../..").Run, tx?: any) => unknown} Work */
+
+const OF_ROUTES_TOO = [
+  "ttl",
+  "lease",
+  "wait",
+  "maxBody",
+  "maxResponse",
+  "silence",
+  "timeout",
+  "inDoubt",
+  "repeatable",
+  "ask",
+  "storeError",
+  "transaction",
+  "contract",
+];
+const OPTIONS = [...OF_ROUTES_TOO, "notExecuted", "firstResult", "step", "retryOn", "retryUnsent", "codec"];
+
+const RECENT_MAX = 4096;
+// Late work counts as hung after a route's ten minutes, or sooner if its timeout is very short.
+const LATE_MAX_MS = 10 * 60 * 1000;
+const LATE_MAX_TIMEOUTS = 100;
+
+let hasNamedIdleRetry = false;
+
+/** @type {(engine: import("../engine/engine").Engine, job: Job) => Settings} */
+function configure(engine, job) {
+  const { scope, key, step, label, input, retryOn, retryUnsent = false, transaction, codec, contract, ...own } = job;
+  if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function"))
+    throw new TypeError("idem: the option codec needs the functions encode and decode");
+  if (isAsyncFunction(codec?.encode)) throw new TypeError("idem: a codec's function encode must not be async");
+  if (retryOn !== undefined && typeof retryOn !== "function")
+    throw new TypeError("idem: the option retryOn must be a function of the error");
+  if (typeof retryUnsent !== "boolean") throw new TypeError("idem: the option retryUnsent must be true or false");
+  if (transaction !== undefined && Object(transaction) !== transaction)
+    throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
+  const options = /** @type {any} */ ({ ...own, contract: contract ?? undefined });
+  if (transaction && recordsInDatabase(engine.settings)) options.transaction = true;
+  const settings = configureJob(engine.settings, toLayer(options, OPTIONS), isUint8Array(input));
+  refuse(settings.faults.transaction);
+  return settings;
+}
+
+/** @type {(job: Job, settings: Settings) => void} Jobs have no start, so the first such job warns. */
+function nameIdleRetry({ transaction, repeatable, retryOn, retryUnsent }, settings) {
+  if (!transaction || repeatable || !(retryOn || retryUnsent) || hasNamedIdleRetry) return;
+  hasNamedIdleRetry = true;
+  const message =
+    `The option "${retryOn ? "retryOn" : "retryUnsent"}" has no effect, because a job with a transaction ` +
+    "runs again after every error. Remove it.";
+  warn(settings, "option-ignored", message);
+}
+
+/** @type {(job: Job, settings: Settings) => import("../engine/exchange").Identity} */
+function identify({ scope, key, step, input, label }, settings) {
+  const { rules } = settings;
+  const identity = {
+    line: "",
+    key: toName(rules, "key", key),
+    scope: toScope(rules, "scope", scope),
+    formerScope: NO_SCOPE,
+    user: "",
+    operation: step === undefined ? undefined : toName(rules, "step", step),
+    label: label?.toString(),
+    body: [serialize(input)],
+    fields: [],
+  };
+  if (identity.key === "") throw new IdemError("key-missing", "once() needs a key, such as the id of the message");
+  if (identity.operation === "") throw new TypeError('idem: the option step must be a name, such as "charge"');
+  if (identity.scope.name.length === 0)
+    throw new IdemError("scope-missing", "once() needs a scope, such as the name of the queue");
+  if (Buffer.byteLength(identity.body[0]) > settings.maxBody)
+    throw new RangeError(`idem: ${settings.standIns.tooLarge.body}`);
+  return identity;
+}
+
+/** @type {(job: Job, settings: Settings, attempt: import("../..").Attempt) => ReturnType<import("../engine/exchange").Ask>} */
+async function ask(job, settings, attempt) {
+  const answer = await job.ask?.(attempt);
+  if (!answer) return undefined;
+  if (answer === "not-executed") return answer;
+  if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
+    throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
+  return toRecording(answer.result, settings, job.codec);
+}
+
+/** @type {(engine: import("../engine/engine").Engine, settings: Settings, verdict: Reply, work: Work) => void} Warns if a key was just used for another function. */
+function compareWork({ recentWork }, settings, { type, id }, work) {
+  if (!id || type === REPLY.FAIL) return;
+  const source = `${work.name} ${work}`;
+  if (type === REPLY.REPLACE && (recentWork.get(id) ?? source) !== source) {
+    const message =
+      "once() skipped a function, because its key was used for a different one. " +
+      'If they are two steps of a job, name the later one: once({ ...job, step: "ship" }, ship).';
+    return warn(settings, "step-missing", message, { id });
+  }
+  if (recentWork.set(id, source).size > RECENT_MAX) recentWork.delete(String(recentWork.keys().next().value));
+}
+
+/** @type {(job: Job, settings: Settings, error: unknown) => Promise<boolean>} */
+async function askRetryOn({ retryOn }, settings, error) {
+  try {
+    return (await retryOn?.(error)) === true;
+  } catch (failure) {
+    warnByRow(settings, "RETRY_ON_FAILED", { error: failure });
+    return false;
+  }
+}
+
+/** @type {(job: Job) => Job} A redirect is a success, which a retryOn that accepts most errors would repeat. */
+function hideNavigation(job) {
+  const { retryOn } = job;
+  return retryOn ? { ...job, retryOn: (error) => !isNavigation(error) && retryOn(error) } : job;
+}
+
+/** @type {(job: Job, settings: Settings, error: any, isDenied: boolean) => Promise<import("../engine/exchange").JobRecording>} */
+async function describeError(job, settings, error, isDenied) {
+  if (job.transaction && !isDenied && isNavigation(error)) {
+    const message = "redirect() or notFound() has rolled back a job's transaction. Call it after once() has returned.";
+    warn(settings, "wrong-form", message);
+  }
+  const isUndone = Boolean(job.transaction) && job.repeatable !== true;
+  const isHarmless = !isDenied && (isUndone || (await askRetryOn(job, settings, error)));
+  // A digest is no valid JSON, so readResult() can tell it from every result.
+  const body = isNavigation(error) ? error.digest : undefined;
+  return { isBytes: false, body, isDenied, isHarmless, errorNames: listErrorNames(error) };
+}
+
+/**
+ * Calls the work, and gives settle() what became of it.
+ * @param {Job} job
+ * @param {Settings} settings
+ * @param {Reply} verdict
+ * @param {Work} work
+ * @param {(recording: import("../engine/exchange").Recording) => void} settle
+ * @returns {Promise<{ result: unknown, isBytes: boolean, body: import("../base/wire").Bytes | undefined }>}
+ */
+async function execute(job, settings, { id, attempt }, work, settle) {
+  let isDenied = false;
+  /** @type {import("../engine/exchange").Recording} */
+  let recording = NO_RESPONSE;
+  try {
+    const result = await work({ id, attempt, notExecuted: () => void (isDenied = true) });
+    const { isBytes, body } = toRecording(result, settings, job.codec);
+    recording = { isBytes, body, isDenied };
+    return { result, isBytes, body };
+  } catch (error) {
+    recording = await describeError(job, settings, error, isDenied);
+    throw error;
+  } finally {
+    settle(recording);
+  }
+}
+
+/** @type {(job: Job, settings: Settings, done: Awaited<ReturnType<typeof execute>>, reply: Reply) => unknown} */
+function chooseResult({ codec }, settings, { result, isBytes, body }, { outcome }) {
+  const isAsRecorded = settings.returnsRecord && body !== undefined && outcome !== "not-executed";
+  return isAsRecorded ? decodeResult(isBytes, body, codec) : result;
+}
+
+/** @type {(job: Job) => boolean} */
+const mayRunAfterDoubt = ({ repeatable, transaction, inDoubt, ask }) =>
+  Boolean(repeatable || transaction || inDoubt === "retry" || ask);
+
+/**
+ * Resolves to the execution's last reply, and leaves the key in doubt at the timeout. If a doubt would let the next
+ * delivery run beside the work, it rejects instead: the work keeps its key, and its late result is still recorded.
+ * @type {(engine: import("../engine/engine").Engine, job: Job, settings: Settings, verdict: Reply, exchange: Exchange) =>
+ *   Promise<Reply>}
+ */
+function waitForEnd(engine, job, { timeout }, { id }, exchange) {
+  return new Promise((resolve, reject) => {
+    const giveUp = () => exchange.settle(NO_RESPONSE);
+    const dismissCaller = () => {
+      if (exchange.stage !== "executing") return;
+      if (engine.isClosed && !engine.hasDeadline) return giveUp();
+      engine.lateJobs.add(giveUp);
+      timer = setTimeout(giveUp, Math.min(LATE_MAX_MS, LATE_MAX_TIMEOUTS * timeout));
+      const message = `The job has exceeded its timeout, and is still running. Deliver it again. The key's id is ${id}.`;
+      reject(Object.assign(new IdemError("in-progress", message), { id }));
+    };
+    // The engine's own timeout would also count the time for which other jobs keep this one from starting.
+    let timer = setTimeout(mayRunAfterDoubt(job) ? dismissCaller : giveUp, timeout);
+    exchange
+      .end()
+      .then(resolve, reject)
+      .finally(() => {
+        clearTimeout(timer);
+        engine.lateJobs.delete(giveUp);
+      });
+  });
+}
+
+/** @type {(engine: import("../engine/engine").Engine, job: Job, work: Work) => Promise<any>} */
+async function runJob(engine, job, work) {
+  if (typeof job !== "object" || job === null || typeof work !== "function")
+    throw new TypeError("idem: call once({ scope, key, input }, work)");
+  const settings = configure(engine, job);
+  nameIdleRetry(job, settings);
+  /** @type {Exchange} */
+  let exchange;
+  try {
+    const identity = identify(isForm(job.input) ? { ...job, input: await listForm(job.input) } : job, settings);
+    if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
+    exchange = new Exchange(engine, settings, identity, job);
+  } catch (error) {
+    engine.hook?.reportEarlyEnd(settings, job, error);
+    throw error;
+  }
+
+  const verdict = await exchange.claim((attempt) => ask(job, settings, attempt));
+  compareWork(engine, settings, verdict, work);
+  if (verdict.type !== REPLY.EXECUTE && verdict.type !== REPLY.PASS) return readResult(verdict, settings, job.codec);
+  if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
+  else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
+  if (job.retryUnsent) work = releaseIfUnsent(work);
+  // Programs that use Idem.open() may rely on retryOn to release the key of a redirect.
+  if (engine.isLazy) job = hideNavigation(job);
+  if (verdict.type === REPLY.PASS)
+    return chooseResult(job, settings, await execute(job, settings, verdict, work, () => {}), verdict);
+
+  const ending = waitForEnd(engine, job, settings, verdict, exchange);
+  let endedInTime = false;
+  const working = execute(job, settings, verdict, work, (recording) => {
+    endedInTime = exchange.stage === "executing";
+    exchange.settle(recording);
+    engine.flush(); // The next job may block for long, or crash.
+  });
+  working.catch(() => {}); // The error is thrown below, once the key is settled.
+  const reply = await ending.finally(() => {
+    const message = "A job has thrown after its timeout, so its caller did not get the error.";
+    if (!endedInTime) working.catch((error) => warn(settings, "not-sent", message, { id: verdict.id, error }));
+  });
+  // A driver that was lost has not heard of the work's error.
+  if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
+  return reply.answer === ANSWER.OWN
+    ? chooseResult(job, settings, await working, reply)
+    : readResult(reply, settings, job.codec);
+}
+
+/** @type {typeof runJob} */
+function once(engine, job, work) {
+  const result = runJob(engine, job, work);
+  if (isInNext()) holdRequest(engine.settings, result);
+  return result;
+}
+
+module.exports = { once };

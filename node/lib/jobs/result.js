@@ -1,0 +1,139 @@
+// Converts between the results and errors of jobs and the driver's messages. src/host/job.c makes their records.
+"use strict";
+const { createHash } = require("node:crypto");
+const { isUint8Array } = require("node:util").types;
+const { IdemError, warn, warnByRow } = require("../base/report");
+const { ANSWER, toObject } = require("../base/wire");
+const { isNavigation } = require("../compat/next");
+
+/** @typedef {import("../options/options").Settings} Settings */
+/** @typedef {import("../base/wire").Bytes} Bytes */
+/** @typedef {import("../..").Codec<any, any>} Codec */
+
+/**
+ * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
+ * @type {(name: string, value: unknown) => unknown}
+ */
+function refuseOpaque(_name, value) {
+  if (typeof value === "bigint")
+    throw new TypeError("idem: JSON cannot hold a BigInt in a job's input or result: use a string");
+  if (typeof value !== "object" || value === null || Array.isArray(value) || Object.keys(value).length > 0)
+    return value;
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type === "FormData" || type === "File")
+    throw new TypeError(`idem: JSON cannot hold the type ${type}: pass the FormData itself as the input`);
+  if (type !== "Object")
+    throw new TypeError(`idem: JSON cannot hold the type ${type}: use arrays, objects or a Buffer`);
+  return value;
+}
+
+/** @type {(value: unknown, replacer?: typeof refuseOpaque) => Bytes} */
+const serialize = (value, replacer = refuseOpaque) =>
+  isUint8Array(value) ? value : (JSON.stringify(value, replacer) ?? "");
+
+/** @type {(value: any) => value is FormData} */
+const isForm = (value) => value?.[Symbol.toStringTag] === "FormData";
+
+/**
+ * Returns a form's fields as a value for JSON. Stored fingerprints depend on it.
+ * @param {FormData} form
+ */
+async function listForm(form) {
+  const fields = [];
+  for (const [name, value] of [...form]) {
+    if (name.startsWith("$ACTION_")) continue; // React's own fields change with each build.
+    if (typeof value === "string") {
+      fields.push([name, value]);
+    } else {
+      const hash = createHash("sha256").update(Buffer.from(await value.arrayBuffer()));
+      fields.push([name, value.name, hash.digest("hex")]);
+    }
+  }
+  return fields;
+}
+
+/** @type {(settings: Settings, value: unknown) => void} A serializer such as Nest's hides fields by their object's class. */
+function warnOfClass(settings, value) {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return;
+  const name = Object.getPrototypeOf(value)?.constructor?.name;
+  if (name === undefined || name === "Object") return;
+  const message =
+    `A job's result holds an instance of ${name || "a class"}, which becomes a plain object. ` +
+    "Fields that its class hides, as with @Exclude(), are stored and can reach clients. " +
+    "Return plain data, or give the job a codec that stores plain data.";
+  warn(settings, "result-class", message);
+}
+
+/** @type {(result: unknown, settings: Settings, codec?: Codec) => { isBytes: boolean, body: Bytes }} */
+function encodeResult(original, settings, codec) {
+  const { maxResponse } = settings;
+  const result = codec ? codec.encode(original) : original;
+  const body = serialize(result, (name, value) => {
+    refuseOpaque(name, value);
+    warnOfClass(settings, value);
+    return value;
+  });
+  if (Buffer.byteLength(body) > maxResponse) throw new RangeError("idem: the job's result exceeds maxResponse");
+  return { isBytes: isUint8Array(result), body };
+}
+
+/** @type {(isBytes: boolean, body: Bytes) => unknown} */
+function parseResult(isBytes, body) {
+  if (isBytes) return Buffer.from(body);
+  return body.length > 0 ? JSON.parse(body.toString()) : undefined;
+}
+
+/** @type {(stored: unknown, codec?: Codec) => unknown} */
+const restore = (stored, codec) => (codec ? codec.decode(stored) : stored);
+
+/** @type {(isBytes: boolean, body: Bytes, codec?: Codec) => unknown} */
+const decodeResult = (isBytes, body, codec) => restore(parseResult(isBytes, body), codec);
+
+/** @type {(result: unknown, settings: Settings, codec?: Codec) => import("../..").Response} Makes a record that is written past the driver. */
+function toResponse(result, settings, codec) {
+  const { isBytes, body } = encodeResult(result, settings, codec);
+  return { ...settings.rules.describeRecord(isBytes), body };
+}
+
+/**
+ * The work is done, so a result that cannot be kept must still be recorded as done.
+ * @type {(result: unknown, settings: Settings, codec?: Codec) => { isBytes: boolean, body: Bytes | undefined }}
+ */
+function toRecording(result, settings, codec) {
+  try {
+    return encodeResult(result, settings, codec);
+  } catch (error) {
+    warnByRow(settings, "RESULT_NOT_KEPT", { error });
+    return { isBytes: isUint8Array(result), body: undefined };
+  }
+}
+
+/**
+ * Lists the code of an error, and its class. Its message is never stored, because that can hold secrets.
+ * @param {any} error
+ */
+function listErrorNames(error) {
+  const names = [error?.code, error?.cause?.code, error?.name !== "Error" && error?.name, error?.constructor?.name];
+  return names.filter((name) => typeof name === "string" || typeof name === "number").map(String);
+}
+
+/** @type {(reply: import("../base/wire").Reply, settings: Settings, codec?: Codec) => unknown} Reads any answer but the job's own. */
+function readResult({ answer, id, fields, body }, settings, codec) {
+  /** @type {(code: any, text: string, thrown?: string) => IdemError} */
+  const explain = (code, text, thrown) => Object.assign(new IdemError(code, text), { id: id || undefined, thrown });
+  if (answer === ANSWER.ERROR) {
+    const { code, thrown } = toObject(fields);
+    throw explain(code, body.toString(), thrown);
+  }
+  let stored;
+  try {
+    stored = parseResult(answer === ANSWER.BYTES, body);
+  } catch {
+    const digest = body.toString();
+    if (isNavigation({ digest })) throw Object.assign(new Error(digest.split(";")[0]), { digest });
+    throw explain("response-not-kept", `${settings.unreadableResult} The key's id is ${id}.`);
+  }
+  return restore(stored, codec);
+}
+
+module.exports = { decodeResult, isForm, listErrorNames, listForm, readResult, serialize, toRecording, toResponse };

@@ -1,0 +1,110 @@
+// Calls the driver's functions that need no open store. src/host/channel.h describes them.
+"use strict";
+const { FUNCTION, LANGUAGE, Reader, Writer, toObject } = require("../base/wire");
+
+/** @typedef {import("../base/wire").Fields} Fields */
+
+class Rules {
+  #binding;
+  #uri; // The URI can hold a password, so no other object has it.
+
+  /**
+   * @param {import("../engine/binding").Binding} binding
+   * @param {string} uri Empty if none was given.
+   */
+  constructor(binding, uri) {
+    this.#binding = binding;
+    this.#uri = uri;
+  }
+
+  /** @type {(name: number, write: (out: Writer) => unknown) => Buffer} */
+  #compute(name, write) {
+    const out = new Writer(1024).number(name).number(LANGUAGE);
+    write(out);
+    return this.#binding.compute(out.written);
+  }
+
+  /** @type {(name: number, write: (out: Writer) => unknown) => Reader} Calls a function whose result begins with its refusal. */
+  #computeOrThrow(name, write) {
+    const result = new Reader(this.#compute(name, write));
+    const fault = result.bytes();
+    if (fault.length > 0) throw new TypeError(`idem: ${fault}`);
+    return result;
+  }
+
+  /** @type {(name: number, write: (out: Writer) => unknown) => Buffer | undefined} For callbacks, where a trap would end the process. */
+  #tryToCompute(name, write) {
+    try {
+      return this.#compute(name, write);
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** @type {(use: number, layers: Fields[]) => Checked} */
+  check(use, layers) {
+    const result = this.#computeOrThrow(FUNCTION.CHECK, (out) => {
+      out.number(use).bytes(this.#uri).number(layers.length);
+      for (const layer of layers) out.fields(layer);
+    });
+    /** @type {<T>(read: () => T) => T[]} */
+    const list = (read) => Array.from({ length: result.number() }, read);
+    return {
+      encoded: result.bytes(),
+      values: toObject(result.fields()),
+      methods: list(() => ({ name: result.text(), needsExchange: result.flag(), isOptional: result.flag() })),
+      counting: list(() => ({ name: result.text(), layer: result.number() })),
+      idle: list(() => result.text()),
+      standIns: {
+        unopened: result.reply(),
+        lostBefore: result.reply(),
+        lostAfter: result.reply(),
+        tooLarge: result.reply(),
+      },
+    };
+  }
+
+  /** @type {(what: string, name: import("../base/wire").Name, isScope: boolean) => Buffer} Throws if it was built from a missing value. */
+  joinName(what, name, isScope) {
+    return this.#computeOrThrow(FUNCTION.NAME, (out) => out.number(isScope).bytes(what).name(name)).bytes();
+  }
+
+  /** @type {(isBytes: boolean) => { status: number, headers: Record<string, string> }} */
+  describeRecord(isBytes) {
+    const result = new Reader(this.#compute(FUNCTION.RECORD, (out) => out.number(isBytes)));
+    return { status: result.number(), headers: toObject(result.fields()) };
+  }
+
+  /** @type {(row: string, subject: string, detail: string) => { code: any, message: string }} */
+  wordWarning(row, subject, detail) {
+    const words = this.#tryToCompute(FUNCTION.WARNING, (out) => out.bytes(row).bytes(subject).bytes(detail));
+    if (!words) return { code: "stopped", message: `The engine has failed while it worded the warning ${row}.` };
+    const result = new Reader(words);
+    return { code: result.text(), message: result.bytes().toString() };
+  }
+
+  /** @param {string} sentence A store's report. The result is empty if it reports no fault. */
+  wordReport(sentence) {
+    const words = this.#tryToCompute(FUNCTION.REPORT, (out) => out.bytes(sentence));
+    return words ? new Reader(words).bytes().toString() : sentence;
+  }
+
+  /** @type {(status: number, hasTls: boolean, target: string, request: Fields, response: Fields) => string} */
+  makeVisitorCookie(status, hasTls, target, request, response) {
+    /** @param {Writer} out */
+    const write = (out) => out.number(status).number(hasTls).bytes(target).fields(request).fields(response);
+    return this.#tryToCompute(FUNCTION.VISITOR_COOKIE, write)?.toString("latin1") ?? ""; // A later response brings it.
+  }
+}
+
+/**
+ * @typedef {object} Checked
+ * @property {Buffer} encoded
+ * @property {Record<string, string>} values
+ * @property {{ name: string, needsExchange: boolean, isOptional: boolean }[]} methods
+ * @property {{ name: string, layer: number }[]} counting
+ * @property {string[]} idle
+ * @property {Record<"unopened" | "lostBefore" | "lostAfter" | "tooLarge", import("../base/wire").Reply>} standIns
+ */
+
+module.exports = { Rules };

@@ -1,0 +1,88 @@
+// The engine as WebAssembly, with the functions of the addon. It has the addon's stores, except LMDB, from the same
+// sources. This folder serves the engine's messages with Node's sockets and with pg.
+"use strict";
+const { AsyncResource } = require("node:async_hooks");
+const { setImmediate } = require("node:timers");
+const { Instance } = require("./instance");
+const { IN, OUT } = require("./messages");
+const { Module } = require("./module");
+const summaries = require("./summaries");
+const { Reader, Writer } = require("../base/wire");
+const { WorkerEngine } = require("./worker");
+
+/** A memory store needs no thread, since nobody else can see its leases. */
+class LocalEngine extends Instance {
+  /** @param {import("../engine/binding").Receive} receive */
+  constructor(receive) {
+    // As with the addon, no reply arrives in the AsyncLocalStorage of some other request.
+    const bound = AsyncResource.bind(receive);
+    super(
+      (message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message),
+      (error) => {
+        const effect = "The memory: store has lost its keys, so their retries are executed again.";
+        setImmediate(bound, `The WebAssembly engine has failed: ${error.message}. ${effect}`);
+        setImmediate(bound, null);
+      },
+    );
+  }
+
+  /** @param {Uint8Array} bytes */
+  send(bytes) {
+    super.send(bytes);
+    this.step();
+  }
+
+  /** The store ends with the instance, so nothing is worth waiting for. */
+  async close() {
+    this.stop();
+  }
+}
+
+/** @type {Module | undefined} */
+let computer;
+
+/** @param {Buffer} input */
+function compute(input) {
+  const module = computer ?? new Module();
+  computer = undefined; // in case it traps
+  const answer = new Reader(module.step([new Writer(256).number(IN.COMPUTE).number(0).bytes(input).written]).messages);
+  computer = module;
+  const [type, , result] = [answer.number(), answer.number(), answer.bytes()];
+  if (type !== OUT.DONE) throw new RangeError(`idem: ${result}`);
+  return Buffer.from(result);
+}
+
+/** @typedef {import("../engine/binding").Binding} Binding */
+
+/**
+ * @type {Omit<Binding, "open" | "init"> & {
+ *   open(uri: string, receive: import("../engine/binding").Receive, authorities: string): ReturnType<Binding["open"]>,
+ *   init(uri: string, role: string, print: boolean, upgrade: boolean, authorities: string): Promise<string>,
+ * }}
+ */
+module.exports = {
+  compute,
+  ...summaries,
+  async open(uri, receive, authorities) {
+    if (uri.startsWith("memory:")) {
+      const handle = new LocalEngine(receive);
+      await handle.open(uri).catch((error) => {
+        handle.stop();
+        throw error;
+      });
+      return handle;
+    }
+    const handle = new WorkerEngine({ open: uri, needsPg: uri.startsWith("postg"), authorities }, receive);
+    await handle.awaitOpening();
+    return handle;
+  },
+  send: (engine, buffer, length) => engine.send(buffer.subarray(0, length)),
+  ref: (engine, keepsAlive) => engine.ref(keepsAlive),
+  close: (engine, graceMs) => engine.close(graceMs),
+  stop: (engine) => engine.stop(),
+  init(uri, role, print, upgrade, authorities) {
+    return new WorkerEngine({ init: [uri, role, print, upgrade], needsPg: !print, authorities })
+      .awaitEnd()
+      .then(({ isDone, output }) => (isDone ? output : Promise.reject(output)));
+  },
+};
