@@ -208,7 +208,16 @@ func (t *transaction) finish(
 	}
 	fields, err := from.encodeHeader(header, body)
 	if err == nil && t.isPostgres {
-		err = t.writeRecord(ctx, from, from.claim, status, string(fields), body)
+		closing := closeGuard
+		// Work may only read. finish() would then suspect autocommit, unless the transaction has an
+		// id.
+		if t.isUsed {
+			closing += "; SELECT pg_current_xact_id()"
+		}
+		err = t.exec(ctx, closing)
+	}
+	if err == nil && !from.isOrdinary {
+		err = t.exec(ctx, fmt.Sprintf(statement, from.schema), from.claim, status, string(fields), body)
 	}
 	if err == nil {
 		err = t.commit(ctx)
@@ -230,24 +239,6 @@ func (t *transaction) finish(
 	from.noteRecord(status, body)
 	t.isCommitted.Store(true)
 	return nil
-}
-
-// writeRecord first closes the guard's cursor. That fails if the work has ended the transaction, in
-// which case no record must be written.
-func (t *transaction) writeRecord(ctx context.Context, from host, arguments ...any) error {
-	closing := []string{closeGuard}
-	// Work may only read. finish() would then suspect autocommit, unless the transaction has an id.
-	if t.isUsed {
-		closing = append(closing, "SELECT pg_current_xact_id()")
-	}
-	finishing := fmt.Sprintf(statement, from.schema)
-	if s, ok := t.session.(pgxSession); ok && s.joinsStatements && !from.isOrdinary {
-		return s.execAfter(ctx, closing, finishing, arguments...)
-	}
-	if err := t.exec(ctx, strings.Join(closing, "; ")); err != nil || from.isOrdinary {
-		return err
-	}
-	return t.exec(ctx, finishing, arguments...)
 }
 
 // ---- the work's own transactions, whose functions need the lock ----

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -33,50 +32,16 @@ func TxFrom(ctx context.Context) (pgx.Tx, bool) { return findUncommitted[pgx.Tx]
 const baseSavepoint = "idem_work"
 
 func (t *transaction) beginInPgx(ctx context.Context, p pool) error {
-	const opening = declareGuard + "; SAVEPOINT " + baseSavepoint
-	options := pgx.TxOptions{IsoLevel: pgx.TxIsoLevel(spellLevel(p.level))}
-	joinsStatements := isPlainPgxpool(p.pgx)
-	if joinsStatements {
-		options.BeginQuery = "BEGIN"
-		if options.IsoLevel != "" {
-			options.BeginQuery += " ISOLATION LEVEL " + string(options.IsoLevel)
-		}
-		options.BeginQuery += "; " + opening
-	}
-	tx, err := p.pgx.BeginTx(ctx, options)
+	tx, err := p.pgx.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.TxIsoLevel(spellLevel(p.level))})
 	if err != nil {
 		return err
 	}
-	t.session = pgxSession{tx, joinsStatements}
+	t.session = pgxSession{tx}
 	t.makeHandle = func() any { return &pgxHandle{Tx: tx, owner: t} }
-	if joinsStatements {
-		return nil
-	}
-	return t.exec(ctx, opening)
+	return t.exec(ctx, declareGuard+"; SAVEPOINT "+baseSavepoint)
 }
 
-// isPlainPgxpool is false for a program's own type. Its BeginTx may raise the isolation level, which
-// a BeginQuery would override, or set a tenant, which must precede the savepoint.
-func isPlainPgxpool(db pgxPool) bool {
-	return reflect.Indirect(reflect.ValueOf(db)).Type().PkgPath() == "github.com/jackc/pgx/v5/pgxpool"
-}
-
-type pgxSession struct {
-	tx              pgx.Tx
-	joinsStatements bool // Idem's own statements share round trips.
-}
-
-// execAfter takes one round trip. PostgreSQL skips all that follows a failure.
-func (s pgxSession) execAfter(
-	ctx context.Context, earlier []string, statement string, arguments ...any,
-) error {
-	var batch pgx.Batch
-	for _, each := range earlier {
-		batch.Queue(each)
-	}
-	batch.Queue(statement, arguments...)
-	return s.tx.SendBatch(ctx, &batch).Close()
-}
+type pgxSession struct{ tx pgx.Tx }
 
 func (s pgxSession) exec(ctx context.Context, statement string, arguments ...any) error {
 	_, err := s.tx.Exec(ctx, statement, arguments...)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -15,9 +17,8 @@ import (
 	"idem.invalid/middleware/idem"
 )
 
-// database/sql can add no statement to BEGIN or COMMIT, nor to one with parameters.
 func TestTheRoundTripsOfOneInsert(t *testing.T) {
-	for driver, wanted := range map[string]int{"pgx": 6, "sql": 8} {
+	for _, driver := range []string{"pgx", "sql"} {
 		t.Run(driver, func(t *testing.T) {
 			store, database := startRelay(t, findURI(t, "postgres")), startRelay(t, findURI(t, "database"))
 			t.Setenv("IDEM_TEST_POSTGRES", store.uri)
@@ -41,13 +42,13 @@ func TestTheRoundTripsOfOneInsert(t *testing.T) {
 					counts = append(counts, store.trips.Load()+database.trips.Load())
 				}
 				slices.Sort(counts)
-				expect(t, list(name, counts[len(counts)/4], b.takeEntries()), list(name, wanted, 32))
+				expect(t, list(name, counts[len(counts)/4], b.takeEntries()), list(name, 8, 32))
 			}
 		})
 	}
 }
 
-func TestJoinedStatementsWorkBehindPgBouncer(t *testing.T) {
+func TestTransactionsWorkBehindPgBouncer(t *testing.T) {
 	for _, mode := range []string{"exec", "simple_protocol", "cache_describe"} {
 		b := openBank(t, "postgres", "pgx")
 		pool := must(pgxpool.New(t.Context(), findURI(t, "pooler")+"?pool_max_conns=8&default_query_exec_mode="+mode))
@@ -58,6 +59,73 @@ func TestJoinedStatementsWorkBehindPgBouncer(t *testing.T) {
 		s.expectBurstToSucceed()
 		expect(t, b.takeEntries(), 24)
 	}
+}
+
+// A statementLog is a tracer of pgx.
+type statementLog struct{ journal }
+
+func (l *statementLog) TraceQueryStart(ctx context.Context, _ *pgx.Conn, query pgx.TraceQueryStartData) context.Context {
+	fmt.Fprintln(l, query.SQL)
+	return ctx
+}
+
+func (*statementLog) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// Pgpool-II follows a transaction by these two statements.
+func TestBeginAndCommitAreStatementsOfTheirOwn(t *testing.T) {
+	b, sent := openBank(t, "postgres", "pgx"), &statementLog{}
+	config := must(pgxpool.ParseConfig(findURI(t, "database")))
+	config.ConnConfig.Tracer = sent
+	pool := must(pgxpool.NewWithConfig(t.Context(), config))
+	t.Cleanup(pool.Close)
+	b.db = pool
+	s, _ := b.serve(t, obeySteps)
+	expect(t, s.post("X-Steps", "write"), 200)
+	statements := strings.Split(strings.TrimSpace(sent.String()), "\n")
+	expect(t, list(statements[0], statements[len(statements)-1]), list("begin", "commit"))
+}
+
+// Each job takes a lock of the program before its first statement, and PgBouncer has three connections.
+func TestManyJobsFinishBehindASmallPoolOfPgBouncer(t *testing.T) {
+	const jobs = 32
+	b := openBank(t, "postgres", "pgx")
+	i, _ := open(t, b.uri)
+	pool := must(pgxpool.New(t.Context(), findURI(t, "pooler")+"?pool_max_conns=10&default_query_exec_mode=exec"))
+	t.Cleanup(pool.Close)
+	var stock sync.Mutex
+	results := make(chan string, jobs)
+	for range jobs {
+		go func() {
+			results <- describe(idem.OnceTx(t.Context(), i, pool, newJob(), func(ctx context.Context, _ pgx.Tx) (string, error) {
+				for range 2 {
+					stock.Lock()
+					takeSteps(ctx, []string{"write"})
+					stock.Unlock()
+				}
+				return "done", nil
+			}))
+		}()
+	}
+	for range jobs {
+		expect(t, receive(t, results), "done")
+	}
+	expect(t, b.takeEntries(), 2*jobs)
+}
+
+// With the simple protocol, pgx writes the values into a statement's text.
+func TestAnIdleConnectionShowsNoCookie(t *testing.T) {
+	b := openBank(t, "postgres", "pgx")
+	pool := must(pgxpool.New(t.Context(), findURI(t, "database")+"?application_name=cookies&pool_max_conns=1&default_query_exec_mode=simple_protocol"))
+	t.Cleanup(pool.Close)
+	b.db = pool
+	s, _ := b.serve(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Set-Cookie", "session=secret")
+		obeySteps(w, r)
+	})
+	expect(t, s.post("X-Steps", "write"), 200)
+	var shown string
+	err := b.reader.QueryRow("SELECT query FROM pg_stat_activity WHERE application_name = 'cookies'").Scan(&shown)
+	expect(t, list(shown, err), list("commit", nil))
 }
 
 func TestARollbackThatIdemCannotSeeLeavesNoRecord(t *testing.T) {
@@ -78,7 +146,7 @@ func (p serializablePool) BeginTx(ctx context.Context, options pgx.TxOptions) (p
 	return p.Pool.BeginTx(ctx, options)
 }
 
-func TestJoinedStatementsKeepTheIsolationLevel(t *testing.T) {
+func TestATransactionKeepsItsIsolationLevel(t *testing.T) {
 	b := openBank(t, "postgres", "pgx")
 	i, _ := open(t, b.uri)
 	for _, db := range []idem.Database{idem.Isolated(b.db, sql.LevelSerializable), serializablePool{b.db.(*pgxpool.Pool)}} {
