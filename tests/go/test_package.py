@@ -25,6 +25,7 @@ def run_go_tests(directory, *arguments, **variables):
     assert done.returncode == 0 and "--- PASS" in done.stdout and "--- SKIP" not in done.stdout, re.sub(r"(?m)^ *(=== RUN|--- PASS).*\n", "", done.stdout)
 
 
+@pytest.mark.release  # `make test-packages` runs them without the race detector.
 def test_the_quick_tests_find_no_race():
     subprocess.run([f"{ROOT}/go/pack.py", "--in-place"], check=True)
     run_go_tests(f"{ROOT}/go", ".", GOWORK="off")
@@ -52,10 +53,14 @@ def test_the_recipes_work():
 
 
 @pytest.mark.parametrize("everything", ["", pytest.param("all", marks=pytest.mark.sweep)])
-@pytest.mark.parametrize("package", [".", "./recipes/gin", "./recipes/echo4", "./recipes/echo5"])
-def test_under_load_a_shop_answers_as_without_idem(package, everything):
+@pytest.mark.parametrize("package, shop", [
+    (".", "Chi"),
+    pytest.param(".", "NetHTTP", marks=pytest.mark.release),
+    *(pytest.param(f"./recipes/{name}", "", marks=pytest.mark.release) for name in ("gin", "echo4", "echo5")),
+])
+def test_under_load_a_shop_answers_as_without_idem(package, shop, everything):
     """recipes/checks/load.go has the clients, and the table of what may differ."""
-    run_go_tests(SOURCES, "-run=UnderLoad", package, **prepare_postgres(), IDEM_TEST_ALL=everything)
+    run_go_tests(SOURCES, f"-run={shop}UnderLoad", package, **prepare_postgres(), IDEM_TEST_ALL=everything)
 
 
 @pytest.mark.sweep
@@ -84,6 +89,7 @@ def test_the_first_example_replays_and_stops_at_a_signal(tmp_path):
     assert "Idempotent-Replayed: true" in retry and first.split()[-2:] == retry.split()[-2:] and program.returncode == 0
 
 
+@pytest.mark.release  # They are among the quick tests too.
 def test_the_examples_of_the_documentation_print_what_they_say():
     find_environment()
     run_go_tests(MODULE, ".", GOWORK="off")

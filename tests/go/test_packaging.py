@@ -14,7 +14,7 @@ from harness.go_service import GO, SOURCES, find_environment
 from harness.postgres import postgres
 from harness.redis import redis
 
-pytestmark = pytest.mark.extra
+pytestmark = pytest.mark.release  # Go compiles the engine anew for each path, version and platform.
 
 PLACEHOLDER, WITH_CAPITALS = "idem.invalid/middleware/idem", "git.invalid/Team/Idem-Go.git"
 WINE = pathlib.Path("/usr/lib/wine")
