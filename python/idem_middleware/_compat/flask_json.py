@@ -2,28 +2,113 @@
 
 That guard encoded a view's data with Flask's JSON, which knows more types than those libraries.
 Now they get the data, so Flask's JSON becomes their last resort, in guarded requests only.
+
+The application's settings stay as they are. A default there would override the encoder in
+dumps(data, cls=Own, **settings). So each function that encodes gets a second try instead.
 """
 
+import contextlib
+import functools
+import inspect
+import json
 import sys
-from collections.abc import Callable
+import threading
+import weakref
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from flask import current_app, has_request_context, request
 
-_SETTINGS: Final = {"flask_restx": "RESTX_JSON", "flask_restful": "RESTFUL_JSON"}
+# Each library, with the name of its settings and the module of its output_json().
+_LIBRARIES: Final = (
+    ("flask_restx", "RESTX_JSON", "flask_restx.representations"),
+    ("flask_restful", "RESTFUL_JSON", "flask_restful.representations.json"),
+)
 _ALLOWED: Final = "idem.allows_flask_json"
 _EXTENDED: Final = "idem.flask_json"
 
+Encode = Callable[..., Any]
+
+_wrappers: weakref.WeakSet[Encode] = weakref.WeakSet()
+_lock = threading.Lock()
+
 
 def allow_flask_json() -> None:
-    """Holds for the running request. The first call extends the application's settings."""
+    """Holds for the running request. An application's first call wraps the encoding functions."""
     request.environ[_ALLOWED] = True
     if _EXTENDED in current_app.extensions:
         return
-    for library, name in _SETTINGS.items():
-        if library in sys.modules:
-            current_app.config[name] = _extend(dict(current_app.config.get(name, {})))
+    with _lock:
+        for library, setting, module in _LIBRARIES:
+            if library in sys.modules:
+                _wrap_dumps(sys.modules.get(module))
+                _wrap_own_functions(sys.modules[library], setting)
     current_app.extensions[_EXTENDED] = True
+
+
+def _is_allowed() -> bool:
+    return has_request_context() and _ALLOWED in request.environ
+
+
+@functools.cache
+def _wrap_dumps(module: Any) -> None:
+    """Serves the library's output_json(), which an application may have imported by its name."""
+    dumps = getattr(module, "dumps", None)
+    if dumps is None:
+        return
+
+    def dumps_with_flask(data: object, **settings: Any) -> Any:
+        if not _is_allowed():
+            return dumps(data, **settings)
+        # An encoder in the settings runs only once, because it may use up an iterator.
+        if not settings.keys() & {"cls", "default"}:
+            with contextlib.suppress(TypeError):
+                return dumps(data, **settings)
+        return dumps(data, **_extend(settings))
+
+    module.dumps = dumps_with_flask
+
+
+def _wrap_own_functions(library: Any, setting: str) -> None:
+    """Serves @api.representation, an own make_response(), and Resource.representations."""
+    for api in _list_classes(library.Api):
+        method = inspect.getattr_static(api, "make_response")
+        if inspect.isfunction(method) and method not in _wrappers:
+            api.make_response = _add_second_try(method, setting, data_at=1)
+    for resource in _list_classes(library.Resource):
+        if isinstance(representations := resource.representations, dict):
+            for media_type, encode in representations.items():
+                representations[media_type] = _add_second_try(encode, setting, data_at=0)
+
+
+def _list_classes(base: Any) -> Iterator[Any]:
+    yield base
+    for subclass in base.__subclasses__():
+        yield from _list_classes(subclass)
+
+
+def _add_second_try(encode: Encode, setting: str, *, data_at: int) -> Encode:
+    if inspect.isfunction(encode) and encode in _wrappers:
+        return encode
+
+    @functools.wraps(encode)
+    def try_twice(*args: Any, **kwargs: Any) -> Any:
+        try:
+            return encode(*args, **kwargs)
+        except TypeError:
+            if not _is_allowed() or len(args) <= data_at:
+                raise
+            data = _simplify(args[data_at], current_app.config.get(setting, {}))
+            return encode(*args[:data_at], data, *args[data_at + 1 :], **kwargs)
+
+    _wrappers.add(try_twice)
+    return try_twice
+
+
+def _simplify(data: object, settings: dict[str, Any]) -> object:
+    """Returns the data with only the types of JSON."""
+    encoding = {name: settings[name] for name in settings.keys() & {"cls", "default", "skipkeys"}}
+    return json.loads(json.dumps(data, **_extend(encoding)))
 
 
 def _extend(settings: dict[str, Any]) -> dict[str, Any]:
@@ -46,6 +131,4 @@ def _convert(value: object, convert_as_usual: Callable[[object], object]) -> obj
     try:
         return convert_as_usual(value)
     except TypeError:
-        if not has_request_context() or _ALLOWED not in request.environ:
-            raise
         return current_app.json.loads(current_app.json.dumps(value))

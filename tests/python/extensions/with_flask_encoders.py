@@ -1,0 +1,94 @@
+"""An application's own ways to encode JSON in Flask-RESTX and Flask-RESTful."""
+
+import datetime
+import json
+import uuid
+
+import flask
+import flask_restful.representations.json
+import flask_restx.representations
+import pytest
+
+from extensions.recipes import describe
+from idem_middleware import Idem
+from idem_middleware.flask import idempotent, install
+
+LIBRARIES = {
+    "restx": (flask_restx, "RESTX_JSON", flask_restx.representations.output_json),
+    "restful": (flask_restful, "RESTFUL_JSON", flask_restful.representations.json.output_json),
+}
+PLACES = ["representation", "resource", "make_response", "view"]
+ORDER = uuid.uuid4()
+pytestmark = pytest.mark.parametrize("name", LIBRARIES)
+
+
+class Own(json.JSONEncoder):
+    def default(self, value):
+        return value.isoformat() if isinstance(value, datetime.date) else super().default(value)
+
+
+def make_own_output(name, **encoding):
+    def output_json(data, code, headers=None):
+        settings = flask.current_app.config.get(LIBRARIES[name][1], {})
+        return flask.Response(json.dumps(data, **encoding, **settings), code, headers, mimetype="application/json")
+
+    return output_json
+
+
+def make_app(name, place, output, data):
+    library = LIBRARIES[name][0]
+
+    class OwnApi(library.Api):
+        def make_response(self, data, code, headers=None, **_):
+            return output(data, code, headers)
+
+    class Orders(library.Resource):
+        representations = {"application/json": output} if place == "resource" else None
+
+        def get(self):
+            return output(data, 200) if place == "view" else data
+
+        @idempotent(user=lambda: 7)
+        def post(self):
+            return self.get()
+
+    app = flask.Flask(__name__)
+    install(app, Idem("memory:"))
+    api = (OwnApi if place == "make_response" else library.Api)(app)
+    if place == "representation":
+        api.representation("application/json")(output)
+    api.add_resource(Orders, "/orders")
+    return app
+
+
+def send(app, method):
+    response = app.test_client().open("/orders", method=method, headers={"Idempotency-Key": "1", "Accept": "application/json"})
+    return describe(response), response.get_json(force=True, silent=True)
+
+
+@pytest.mark.parametrize("encoding", [{"cls": Own}, {"default": str}], ids=["cls", "default"])
+@pytest.mark.parametrize("place", PLACES)
+def test_a_guard_changes_no_own_encoder(name, place, encoding):
+    app = make_app(name, place, make_own_output(name, **encoding), {"due": datetime.date(2030, 1, 2)})
+    answers = [send(app, method) for method in ("GET", "POST", "POST", "GET")]
+    assert answers == [(status, {"due": "2030-01-02"}) for status in ("200", "200", "200 replayed", "200")]
+
+
+def check_uuid(app):
+    assert [send(app, "POST") for _ in range(2)] == [(status, {"id": str(ORDER)}) for status in ("200", "200 replayed")]
+    assert send(app, "GET")[0] == "500"  # As without Idem.
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_the_librarys_function_takes_a_guarded_uuid(name, place):
+    check_uuid(make_app(name, place, LIBRARIES[name][2], {"id": ORDER}))
+
+
+@pytest.mark.parametrize("encoding", [{}, {"cls": Own}], ids=["plain", "cls"])
+@pytest.mark.parametrize("place", ["representation", "resource", "make_response"])
+def test_an_own_function_takes_a_guarded_uuid(name, place, encoding):
+    check_uuid(make_app(name, place, make_own_output(name, **encoding), {"id": ORDER}))
+
+
+def test_what_flask_cannot_encode_still_fails(name):
+    assert send(make_app(name, "representation", make_own_output(name), {"id": object()}), "POST")[0] == "500"
