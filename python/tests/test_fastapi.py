@@ -487,22 +487,22 @@ async def test_duplicates_of_all_keys_are_limited_if_a_dependency_yields(app, de
     assert {await each.read() for each in firsts} == {"200"}
 
 
-@pytest.mark.parametrize(("overflow", "extra_seconds", "users", "refused"), [(10, 120, 12, 0), (10, 120, 18, 4), (5, 0.1, 12, 4)])
-async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(
-    app, cleanup, tmp_path, monkeypatch, overflow, extra_seconds, users, refused
-):
-    monkeypatch.setattr("idem_middleware._starlette.waiting.EXTRA_WAIT_SECONDS", extra_seconds)
-    engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", max_overflow=overflow)
-    entered, opened, keys = threading.Semaphore(0), threading.Event(), [f"order-{user}" for user in range(users)]
-    cleanup.callback(engine.dispose)
+@pytest.fixture
+def make_engine(cleanup, tmp_path):
+    def make(size, overflow):
+        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow)
+        cleanup.callback(engine.dispose)
+        return engine
 
-    def log_in():
-        with sqlalchemy.orm.Session(engine) as db:
-            db.connection()
-            yield db
+    return make
+
+
+async def click_twice(app, log_in, users, refused, **options):
+    """Each first request commits halfway, and goes on when so many duplicates have been refused. The others must get replays."""
+    entered, opened, keys = threading.Semaphore(0), threading.Event(), [f"order-{user}" for user in range(users)]
 
     @app.post("/a")
-    @idempotent(user=user_id, wait="2m")
+    @idempotent(user=user_id, wait="2m", **options)
     def charge(db=Depends(log_in)):
         db.commit()
         entered.release()
@@ -519,6 +519,68 @@ async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(
     assert {await each.read() for each in firsts} == {"200"}
     assert {await each for each in duplicates} == {"200 replayed"}
     await asyncio.gather(*(each.served for each in firsts + seconds))  # Their sessions close after the responses.
+
+
+def make_login(engine):
+    def log_in():
+        with sqlalchemy.orm.Session(engine) as db:
+            db.connection()
+            yield db
+
+    return log_in
+
+
+@pytest.fixture
+def set_extra_wait(monkeypatch):
+    return functools.partial(monkeypatch.setattr, "idem_middleware._starlette.waiting.EXTRA_WAIT_SECONDS")
+
+
+@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (5, 12, 4), (0, 6, 2), (-1, 12, 0)])
+async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(app, make_engine, set_extra_wait, overflow, users, refused):
+    set_extra_wait(120)
+    await click_twice(app, make_login(make_engine(5, overflow)), users, refused)
+
+
+async def test_further_double_clicks_wait_for_a_limited_time(app, make_engine, set_extra_wait):
+    set_extra_wait(0.1)
+    await click_twice(app, make_login(make_engine(5, 10)), users=12, refused=4)
+
+
+async def test_the_option_waiters_overrides_the_share_of_a_pool(app, make_engine):
+    await click_twice(app, make_login(make_engine(5, 5)), users=9, refused=0, waiters=5)
+
+
+async def test_pools_that_a_duplicate_does_not_hold_do_not_count(app, make_engine, set_extra_wait):
+    def log_in(db=Depends(make_login(make_engine(5, 10)))):
+        with accounts.begin() as connection:
+            db.info["closed connection"] = connection
+        return db
+
+    @app.post("/report")
+    async def report():
+        with reports.begin():
+            await finished.wait()
+
+    set_extra_wait(120)
+    accounts, reports, finished = make_engine(1, 0), make_engine(1, 0), asyncio.Event()
+    reporter = Client(app, "/report")
+    await click_twice(app, log_in, users=12, refused=0)
+    finished.set()
+    await reporter.served
+
+
+async def test_a_connection_that_middleware_has_opened_counts(app, make_engine):
+    @app.middleware("http")
+    async def open_session(request, call_next):
+        with sqlalchemy.orm.Session(engine) as request.state.db:
+            await anyio.to_thread.run_sync(request.state.db.connection)
+            return await call_next(request)
+
+    def log_in(request: Request):
+        return request.state.db
+
+    engine = make_engine(5, 0)
+    await click_twice(app, log_in, users=6, refused=2)
 
 
 async def test_duplicates_occupy_a_quarter_of_the_threads(app):

@@ -24,6 +24,7 @@ from .._store import Store
 from .._warnings import warn
 from .._wire import Command, Fields, Kind, Reply, find_field
 from .body import RequestBody
+from .pools import opened_connections, watch_connections
 from .response import Responder
 from .routes import list_lifetimes
 from .waiting import SHORT_WAIT_SECONDS, admit_waiter
@@ -284,6 +285,7 @@ class TrackedAsgiRequest(TrackedRequest):
         """
         token = current_tracked.set(weakref.ref(self))
         id_token = current_id.set(self.id)
+        connections_token = watch_connections()
         try:
             try:
                 await app(self._scope, self.receive, self.responder.send)
@@ -304,6 +306,7 @@ class TrackedAsgiRequest(TrackedRequest):
             self._scope.pop(TRACKED, None)
             current_tracked.reset(token)
             current_id.reset(id_token)
+            opened_connections.reset(connections_token)
         if self._later_context is not None:
             await self._later_context.run(asyncio.create_task, self._run_later_tasks())
 

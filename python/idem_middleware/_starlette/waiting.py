@@ -9,6 +9,8 @@ from typing import Final
 
 from anyio import to_thread
 
+from .pools import find_capacity, list_held_pools
+
 SHORT_WAIT_SECONDS: Final = 0.25
 """Any number of duplicates may wait this long, so a burst on a quick route gets only replays."""
 WAITERS: Final = 4
@@ -23,7 +25,7 @@ That leaves one connection of SQLAlchemy's default pool for first requests, whic
 after a commit. Otherwise they and their duplicates would wait for each other.
 """
 EXTRA_WAIT_SECONDS: Final = 5
-"""Those further duplicates wait only so long, because they can hold all of a smaller pool."""
+"""Those further duplicates wait only so long, because Idem sees only SQLAlchemy's pools."""
 
 _waiters: collections.Counter[Hashable] = collections.Counter()
 _lock = threading.Lock()  # Each thread can have an event loop.
@@ -53,6 +55,20 @@ def _has_room(limits: dict[Hashable, float]) -> bool:
     return all(_waiters[name] + 1 <= limit for name, limit in limits.items())
 
 
+def _find_share(pool: Hashable, holds_connection: bool) -> float:
+    """Returns how many of a pool's connections duplicates may hold, which is never all."""
+    share = find_capacity(pool) - 1
+    if holds_connection and share < FIRST_WAITERS:  # It is too small for further first duplicates.
+        return min(share, 2 * WAITERS)
+    return share
+
+
+def _crowds_pool(pools: list[Hashable], holds_connection: bool) -> bool:
+    return any(
+        _waiters[pool] + pools.count(pool) > _find_share(pool, holds_connection) for pool in pools
+    )
+
+
 @contextlib.contextmanager
 def admit_waiter(
     operation: Hashable, waiters: int | None, holds_connection: bool, holds_thread: bool
@@ -60,14 +76,17 @@ def admit_waiter(
     """Yields for how many more seconds a duplicate may wait, and counts it meanwhile."""
     duplicate = operation, waiters, holds_connection, holds_thread
     limits = _find_limits(*duplicate, is_first=False)
+    pools = list_held_pools()
     with _lock:
-        if _has_room(limits):
+        if not waiters and _crowds_pool(pools, holds_connection):
+            seconds = 0.0
+        elif _has_room(limits):
             seconds = math.inf
         elif not _waiters[operation] and _has_room(_find_limits(*duplicate, is_first=True)):
             seconds = EXTRA_WAIT_SECONDS
         else:
             seconds = 0
-        counted = list(limits) if seconds else []
+        counted = [*limits, *pools] if seconds else []
         _waiters.update(counted)
     try:
         yield seconds
