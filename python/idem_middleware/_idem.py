@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, overload
 
 from . import _admin
+from ._hooks import add_hooks
 from ._jobs import Errors, Job
 from ._monitoring import Sample
 from ._options import JobOptions, StoreOptions
@@ -34,6 +35,7 @@ class Idem:
                 "give it to each route or job whose work is safe to repeat"
             )
         self._store = Store(store or "", options)
+        add_hooks(self._store, store)
 
     @overload
     def once(

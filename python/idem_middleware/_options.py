@@ -4,11 +4,15 @@ import datetime
 import difflib
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import Literal, NamedTuple, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias, TypedDict
 
 from ._monitoring import Result
 from ._own_answers import OwnAnswer, check_answers
 from ._wire import Fields
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import TracerProvider
+    from prometheus_client import CollectorRegistry
 
 Time: TypeAlias = str | datetime.timedelta | Literal[0]
 """Such as "8s" or "7d"."""
@@ -79,6 +83,8 @@ class StoreOptions(HttpOptions, total=False):
     defaults: str
     local_store: Literal["allow", "refuse"]
     on_result: Callable[[Result], object]
+    prometheus: "bool | CollectorRegistry"
+    opentelemetry: "bool | TracerProvider"
 
 
 class GuardOptions(HttpOptions, total=False):
@@ -95,6 +101,8 @@ class GuardOptions(HttpOptions, total=False):
 # The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot
 # see.
 TIMES = "ttl", "lease", "wait", "timeout", "late", "linger", "retry_after", "window"
+# The driver does not know these options. Each has a module of its name, which checks it.
+LIBRARIES = "prometheus", "opentelemetry"
 
 
 def _is_word(value: object) -> bool:
@@ -131,6 +139,10 @@ def make_layer(options: Mapping[str, object], known: type) -> Fields:
             f'Did you mean "{similar[0]}"?' if similar else f"The options are {', '.join(names)}."
         )
         raise TypeError(f'idem: there is no option "{name}" here. {advice}')
-    spelled = {name: _spell(name, value) for name, value in options.items() if value is not None}
+    spelled = {
+        name: _spell(name, value)
+        for name, value in options.items()
+        if value is not None and name not in LIBRARIES
+    }
     spelled.pop("on_result", None)  # The driver does not know it.
     return [(name.encode(), value.encode()) for name, value in spelled.items()]

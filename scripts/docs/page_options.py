@@ -7,8 +7,11 @@ from source_text import Mismatch, find, read
 from tables import Setting
 
 LANGUAGES = ["Node", "Python", "Go"]
+# These options connect a library, so the driver does not know them.
+LIBRARIES = ["prometheus", "opentelemetry"]
 # These differ by language, so the page describes them, and only their names are generated.
-DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask", "transaction", "on-result", "logger", "waiters"]
+DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask", "transaction", "on-result", "logger", "waiters",
+                     *LIBRARIES]
 # The entry of each option that has none under its own name.
 ENTRIES = {"user": "scope", "former-user": "former-scope", "ask-job": "ask", "guard-tx": "transaction"}
 NOTES = {
@@ -49,7 +52,7 @@ def read_spellings() -> dict[str, list[str]]:
     for heading, (node, python, go) in entries.items():
         if not node and heading not in DESCRIBED_BY_PAGE:
             raise Mismatch(f"Node lacks the option {heading}: describe it in docs/options.md, and add it to DESCRIBED_BY_PAGE")
-        if node and python and not go:  # The driver applies it, so Go needs no function.
+        if node and python and not go and heading not in LIBRARIES:  # The driver applies it, so Go needs no function.
             go.append(f'Set("{heading}", …)')
     return {heading: [codes(names) or "—" for names in columns] for heading, columns in entries.items()}
 

@@ -1,5 +1,6 @@
-"""The recipes for Prometheus and OpenTelemetry in docs/package-metrics.md."""
+"""The options prometheus and opentelemetry, as docs/package-metrics.md shows them."""
 
+import json
 import pathlib
 import re
 
@@ -7,12 +8,15 @@ import pytest
 
 from harness.gateway import ROOT
 from harness.job_workers import start_server
-from harness.python_jobs import run_python
+from harness.python_jobs import PROGRAMS, run_python
 
 pytestmark = pytest.mark.extra
 
 PAGE = pathlib.Path(ROOT, "docs/package-metrics.md").read_text("utf-8")
 RECIPES = dict(re.findall(r"^```python recipe (\S+)\n(.*?)^```", PAGE, re.M | re.S))
+IMPORTS = "import os\nfrom idem_middleware import Idem\n"
+OPTION = IMPORTS + RECIPES["python-metrics"]
+PASTED = (PROGRAMS / "pasted_metrics.py").read_text("utf-8")
 
 SCRAPE = """
 from prometheus_client import generate_latest
@@ -35,7 +39,7 @@ print(generate_latest().decode())
 TRACE = """
 import fastapi.testclient, flask
 import idem_middleware.fastapi, idem_middleware.flask
-from idem_middleware import Idem
+from opentelemetry import trace
 from opentelemetry.instrumentation.fastapi import FastAPIInstrumentor
 from opentelemetry.instrumentation.flask import FlaskInstrumentor
 from opentelemetry.sdk.trace import TracerProvider, export
@@ -46,10 +50,10 @@ trace.set_tracer_provider(TracerProvider())
 trace.get_tracer_provider().add_span_processor(export.SimpleSpanProcessor(spans))
 
 fast, slow = fastapi.FastAPI(), flask.Flask(__name__)
-idem_middleware.fastapi.install(fast, Idem("memory:", on_result=add_to_span))
+idem_middleware.fastapi.install(fast, Idem("memory:", opentelemetry=True, prometheus=True))
 FastAPIInstrumentor.instrument_app(fast)
 FlaskInstrumentor().instrument_app(slow)
-idem_middleware.flask.install(slow, Idem("memory:", on_result=add_to_span))
+idem_middleware.flask.install(slow, idem)
 fast.post("/")(idem_middleware.fastapi.idempotent(user=lambda: 7)(lambda: "done"))
 slow.post("/")(idem_middleware.flask.idempotent(user=lambda: 7)(lambda: "done"))
 for client in [fastapi.testclient.TestClient(fast), slow.test_client()] * 2:
@@ -62,7 +66,7 @@ for client in [fastapi.testclient.TestClient(fast), slow.test_client()] * 2:
 
 
 def test_prometheus_gets_the_gateways_metrics():
-    scraped = run_python("-c", RECIPES["python-metrics"] + SCRAPE, versions="extensions", IDEM_STORE_URI="memory:").stdout
+    scraped = run_python("-c", OPTION + SCRAPE, versions="extensions", IDEM_STORE_URI="memory:").stdout
     assert set(scraped.splitlines()) >= {
         *(f'idempotency_requests_total{{result="{word}"}} 1.0' for word in ("executed", "replayed", "in_doubt")),
         'idempotency_requests_total{result="bypass"} 0.0',
@@ -72,18 +76,83 @@ def test_prometheus_gets_the_gateways_metrics():
 
 
 def test_only_a_post_or_patch_counts_as_keyless():
-    scraped = run_python("-c", RECIPES["python-metrics"] + KEYLESS, versions="extensions", IDEM_STORE_URI="memory:").stdout
+    scraped = run_python("-c", OPTION + KEYLESS, versions="extensions", IDEM_STORE_URI="memory:").stdout
     assert set(scraped.splitlines()) >= {'idempotency_requests_total{result="bypass"} 4.0', "idempotency_keyless_requests_total 2.0"}
 
 
 def test_each_trace_has_its_result():
-    said = run_python("-c", RECIPES["python-traces"] + TRACE, versions="extensions").stdout
+    said = run_python("-c", IMPORTS + RECIPES["python-traces"] + TRACE, versions="extensions", IDEM_STORE_URI="memory:").stdout
     assert said.splitlines() == ["SERVER executed", "INTERNAL executed", "SERVER replayed", "SERVER replayed"]
+
+
+OWN_PROVIDER = """
+from opentelemetry.sdk.trace import TracerProvider, export
+from tools import by_order, refuses
+
+with refuses("must be True, False or a TracerProvider"):
+    Idem("memory:", opentelemetry="on")
+provider, results = TracerProvider(), []
+provider.add_span_processor(export.SimpleSpanProcessor(export.ConsoleSpanExporter()))
+Idem("memory:", opentelemetry=provider, on_result=results.append).once("ship", key=by_order)(by_order)(1)
+assert len(results) == 1
+"""
+
+
+def test_an_own_provider_gets_the_span_of_a_job():
+    attributes = json.loads(run_python("-c", IMPORTS + OWN_PROVIDER, versions="extensions").stdout)["attributes"]
+    assert len(attributes.pop("idempotency.id")) == 64
+    assert attributes == {"idempotency.result": "executed", "idempotency.code": "", "idempotency.attempt": 1}
+
+
+BOTH = PASTED.replace("on_result=count", "on_result=count, prometheus=True")
+DEFAULT_REGISTRY = "from prometheus_client import REGISTRY as registry\n"
+WORKERS_REGISTRY = """
+from prometheus_client import CollectorRegistry, multiprocess
+registry = CollectorRegistry()
+multiprocess.MultiProcessCollector(registry)
+"""
+SHIP = """
+from prometheus_client import generate_latest
+from tools import by_order
+idem.once("ship", key=by_order)(by_order)(1)
+print(generate_latest(registry).decode())
+"""
+SETUPS = {
+    "option": OPTION + DEFAULT_REGISTRY,
+    "both": BOTH + DEFAULT_REGISTRY,
+    "workers": OPTION + WORKERS_REGISTRY,
+    "workers-own-registry": WORKERS_REGISTRY + OPTION.replace("True", "registry"),
+    "workers-both": BOTH + WORKERS_REGISTRY,
+    "workers-both-collectors": BOTH + WORKERS_REGISTRY + "registry.register(IdemCollector())",
+}
+
+
+def list_series(scraped):
+    """Multiprocess mode has no times of creation."""
+    found = re.findall(r"^(idempotency\S+) ", re.sub(r'process="[^"]*"', "process", scraped), re.M)
+    return sorted(series for series in found if "_created" not in series)
+
+
+@pytest.fixture(scope="module")
+def pasted_series():
+    return list_series(run_python("-c", PASTED + DEFAULT_REGISTRY + SHIP, IDEM_STORE_URI="memory:").stdout)
+
+
+@pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=pytest.mark.release)])
+@pytest.mark.parametrize("setup", SETUPS)
+def test_each_series_of_the_pasted_recipe_comes_once(pasted_series, tmp_path, setup, versions):
+    mode = {"PROMETHEUS_MULTIPROC_DIR": str(tmp_path)} if "workers" in setup else {}
+    done = run_python("-c", SETUPS[setup] + SHIP, versions=versions, IDEM_STORE_URI="memory:", **mode)
+    assert list_series(done.stdout) == pasted_series
+    assert 'idempotency_requests_total{result="executed"} 1.0' in done.stdout
+    # Only warnings from before the import of tools reach stderr.
+    assert ("Remove the pasted recipe" in done.stderr) == ("both" in setup)
 
 
 ROLL_BACK = """
 import flask, sqlalchemy.orm
 from idem_middleware.flask import idempotent, install
+from prometheus_client import REGISTRY
 
 app = flask.Flask(__name__)
 install(app, idem)
@@ -99,5 +168,5 @@ print(REGISTRY.get_sample_value("idempotency_unfinished_requests_total"))
 def test_a_rollback_counts_as_unfinished(request):
     server, uri = start_server("postgres", request)
     places = {"IDEM_STORE_URI": uri.replace("=2s", "=20s"), "DATABASE": f"postgresql+psycopg://owner@127.0.0.1:{server.port}/postgres"}
-    said = run_python("-c", RECIPES["python-metrics"] + ROLL_BACK, versions="extensions", **places).stdout
+    said = run_python("-c", OPTION + ROLL_BACK, versions="extensions", **places).stdout
     assert said.split() == ["1.0", "1.0"]

@@ -1,0 +1,132 @@
+"""The option prometheus. Only that option imports this module, and with it prometheus_client.
+
+Idem completes each scrape instead of registering a collector. In multiprocess mode, exporters such
+as django-prometheus make a registry for each scrape, with which nobody else can register. Nor could
+a collector see which samples a pasted recipe has already added.
+"""
+
+import contextlib
+import functools
+import os
+import threading
+import weakref
+from collections.abc import Iterator
+from typing import Final
+
+from prometheus_client import REGISTRY, CollectorRegistry, Counter, Metric
+
+from ._admin import read_samples
+from ._monitoring import Result, Sample
+from ._store import Store
+from ._warnings import warn
+
+_REQUESTS: Final = "idempotency_requests"
+_UNFINISHED: Final = "idempotency_unfinished_requests"
+_KEYLESS: Final = "idempotency_keyless_requests"
+_COUNTERS: Final[dict[str, tuple[str, list[str]]]] = {
+    _REQUESTS: ("Requests and jobs, by result.", ["result"]),
+    _UNFINISHED: ("Failures of repeatable work.", []),
+    _KEYLESS: ("Writes that lack a key.", []),
+}
+_RECIPE_REMAINS: Final = (
+    "The option prometheus does not count {}, because the application has registered the same. "
+    "Remove the pasted recipe for Prometheus: its counters, its hook and its collector."
+)
+_STORE_REPLACED: Final = (
+    "Two different {} stores share a registry, so the option prometheus reports only the newer "
+    "store's health and keys in doubt. Give each Idem a registry of its own. "
+    "In multiprocess mode, export the older store from another process."
+)
+
+
+class Exporter:
+    """The metrics of all Idems that share a registry."""
+
+    def __init__(self, registry: CollectorRegistry) -> None:
+        # Only a store's kind is in its labels, so the newest store of each kind is reported.
+        self._stores: dict[str, Store] = {}
+        self._uris: dict[str, str] = {}
+        self._counters: dict[str, Counter] = {}
+        for name, (description, labels) in _COUNTERS.items():
+            with contextlib.suppress(ValueError):  # The name is taken, which add_store() reports.
+                self._counters[name] = Counter(name, description, labels, registry=registry)
+        if requests := self._counters.get(_REQUESTS):
+            for word in ("in_doubt", "store_error", "bypass"):
+                requests.labels(word)  # Without a 0, Prometheus misses the first increase.
+
+    def add_store(self, store: Store, uri: str) -> None:
+        if taken := [f"{name}_total" for name in _COUNTERS if name not in self._counters]:
+            warn(store.route, "option-ignored", _RECIPE_REMAINS.format(", ".join(taken)))
+        kind = store.route.values["store"]
+        if not store.is_memory and self._uris.get(kind, uri) != uri:
+            warn(store.route, "option-ignored", _STORE_REPLACED.format(kind))
+        self._stores[kind], self._uris[kind] = store, uri
+
+    def count(self, result: Result) -> None:
+        self._increase(_REQUESTS, result.result)
+        if result.result == "in_doubt" and (result.repeatable or result.transaction):
+            self._increase(_UNFINISHED)
+        if result.result == "bypass" and result.method in ("POST", "PATCH"):
+            self._increase(_KEYLESS)
+
+    def _increase(self, name: str, *labels: str) -> None:
+        if counter := self._counters.get(name):
+            (counter.labels(*labels) if labels else counter).inc()
+
+    def collect(self) -> Iterator[Metric]:
+        for counter in self._counters.values():
+            yield from counter.collect()
+        metrics: dict[str, Metric] = {}
+        for store in list(self._stores.values()):
+            for name, labels, value in _read_safely(store):
+                if name not in metrics:
+                    metrics[name] = Metric(name, "Idem's store.", "unknown")
+                metrics[name].add_sample(name, labels, value)
+        yield from metrics.values()
+
+
+def _read_safely(store: Store) -> list[Sample]:
+    """An error would also fail the scrape of the application's own metrics."""
+    try:
+        return read_samples(store)
+    except Exception as error:
+        warn(store.route, "store", "cannot read the store's metrics", error)
+        return [Sample("idempotency_store_up", {"store": store.route.values["store"]}, 0)]
+
+
+_exporters: weakref.WeakKeyDictionary[CollectorRegistry, Exporter] = weakref.WeakKeyDictionary()
+_lock = threading.Lock()
+
+
+def _is_multiprocess() -> bool:
+    return "PROMETHEUS_MULTIPROC_DIR" in os.environ or "prometheus_multiproc_dir" in os.environ
+
+
+@functools.cache
+def _complete_scrapes() -> None:
+    collect = CollectorRegistry.collect
+
+    @functools.wraps(collect)
+    def collect_with_idem(self: CollectorRegistry) -> Iterator[Metric]:
+        names = set()
+        for metric in collect(self):
+            names.add(metric.name)
+            yield metric
+        has_read_workers = _REQUESTS in names and _is_multiprocess()
+        if exporter := _exporters.get(REGISTRY if has_read_workers else self):
+            yield from (metric for metric in exporter.collect() if metric.name not in names)
+
+    CollectorRegistry.collect = collect_with_idem  # type: ignore[method-assign]
+
+
+def find_exporter(option: object) -> Exporter:
+    registry = REGISTRY if option is True else option
+    if not isinstance(registry, CollectorRegistry):
+        raise TypeError("idem: the option prometheus must be True, False or a CollectorRegistry")
+    # In multiprocess mode, all counters of one name share a file, whatever their registry is.
+    owner = REGISTRY if _is_multiprocess() else registry
+    with _lock:
+        _complete_scrapes()
+        if owner not in _exporters:
+            _exporters[owner] = Exporter(owner)
+        return _exporters.setdefault(registry, _exporters[owner])
