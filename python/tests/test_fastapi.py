@@ -489,8 +489,8 @@ async def test_duplicates_of_all_keys_are_limited_if_a_dependency_yields(app, de
 
 @pytest.fixture
 def make_engine(cleanup, tmp_path):
-    def make(size, overflow):
-        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow)
+    def make(size, overflow, **options):
+        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow, **options)
         cleanup.callback(engine.dispose)
         return engine
 
@@ -535,10 +535,15 @@ def set_extra_wait(monkeypatch):
     return functools.partial(monkeypatch.setattr, "idem_middleware._starlette.waiting.EXTRA_WAIT_SECONDS")
 
 
-@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (5, 12, 4), (0, 6, 2), (-1, 12, 0)])
+@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (0, 6, 2), (-1, 12, 0)])
 async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(app, make_engine, set_extra_wait, overflow, users, refused):
     set_extra_wait(120)
     await click_twice(app, make_login(make_engine(5, overflow)), users, refused)
+
+
+async def test_twelve_double_clicks_exhaust_no_pool_of_ten(app, make_engine):
+    # Further duplicates may wait five seconds. If they held this pool so long, others would get 500.
+    await click_twice(app, make_login(make_engine(5, 5, pool_timeout=4.5)), users=12, refused=4)
 
 
 async def test_further_double_clicks_wait_for_a_limited_time(app, make_engine, set_extra_wait):
