@@ -26,5 +26,8 @@
 // [Contract] recognizes the duplicates of webhooks and of double clicks, which have no key. [Once]
 // runs a job from a queue.
 //
-// The page docs/go.md of Idem's manual has a complete program, and recipes for Gin and Echo.
+// # Other libraries
+//
+// The subpackages idemgin, idemecho4, idemecho5 and idemgrpc put a guard into those frameworks, and
+// idemprometheus exports metrics. The page docs/go.md of Idem's manual has a complete program.
 package idem

@@ -21,7 +21,7 @@ func refuseAdapter(next http.Handler) {
 	}
 	if isEchosAdapter(next) {
 		panic("idem: with echo.WrapMiddleware, the error of a handler would be recorded as 200: " +
-			"use the recipe in docs/go.md")
+			"use the recipe in docs/go-frameworks.md, which imports idemecho4 or idemecho5")
 	}
 }
 
@@ -150,7 +150,7 @@ type ginWriter interface {
 
 const bypassFix = "A handler has answered through Gin's own writer, past the guard. " +
 	"Its response cannot be recorded, and Gin would run it again after a replay. " +
-	"So this guard now fails on all of Gin's routes. Use the recipe for Gin in docs/go.md."
+	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/go-frameworks.md."
 
 var errAnswered = errors.New("the response has begun before the guard, " +
 	"so a retry runs the handler again: put the guard before it")

@@ -3,6 +3,16 @@ module idem.invalid/middleware/idem
 
 go 1.25.0
 
+// This file does not name what these packages import. So only their users get those libraries, and
+// keep their own versions.
+ignore (
+	./idemecho4
+	./idemecho5
+	./idemgin
+	./idemgrpc
+	./idemprometheus
+)
+
 // Before 5.12, pgx could accept a server that skipped channel binding.
 require github.com/jackc/pgx/v5 v5.13.0
 

@@ -14,7 +14,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.extra
 
-NAMES = "go", "double-submit", "doubts", "jobs", "package-metrics", "protocols", "transactions", "webhooks", "../README"
+NAMES = "go", "go-frameworks", "double-submit", "doubts", "jobs", "package-metrics", "protocols", "transactions", "webhooks", "../README"
 PAGE = "".join((SOURCES.parents[1] / f"docs/{name}.md").read_text("utf-8") for name in NAMES)
 RECIPES = re.findall(r"^```go recipe (\S+)\n(.*?)^```$", PAGE, re.M | re.S)
 
@@ -63,11 +63,12 @@ def test_under_load_a_shop_answers_as_without_idem(package, shop, everything):
     run_go_tests(SOURCES, f"-run={shop}UnderLoad", package, **prepare_postgres(), IDEM_TEST_ALL=everything)
 
 
-@pytest.mark.sweep
-def test_the_recipes_for_large_libraries_work():
+@pytest.mark.release
+def test_the_recipes_for_large_libraries_work(tmp_path):
     """Fiber, Huma, gRPC, Connect, Prometheus and OpenTelemetry take minutes to compile."""
-    subprocess.run([f"{ROOT}/go/pack.py", "--in-place"], check=True)
-    run_go_tests(SOURCES / "libraries", "-vet=all", ".", **prepare_postgres(), GOWORK="off")
+    workspace = tmp_path / "go.work"
+    workspace.write_text(f'go 1.26.0\nuse "{SOURCES}/libraries"\nreplace idem.invalid/middleware/idem => "{MODULE.resolve()}"\n')
+    run_go_tests(SOURCES / "libraries", "-vet=all", "./...", **prepare_postgres(), GOWORK=str(workspace))
 
 
 @pytest.mark.sweep

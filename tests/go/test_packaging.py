@@ -149,7 +149,7 @@ def test_a_path_that_go_would_refuse_is_refused(module, tmp_path):
 
 def test_the_module_has_nothing_that_serves_only_in_a_clone(packed):
     names = [path.name for path in pathlib.Path(packed[PLACEHOLDER]).parent.glob("go/**/*")]
-    assert [name for name in names if re.search("checkout|_test|testdata|py$", name)] == ["example_test.go"]
+    assert {name for name in names if re.search("checkout|_test|testdata|py$", name)} == {"example_test.go"}
 
 
 # ---- platforms and versions ----

@@ -13,6 +13,7 @@ import (
 
 type userKey struct{}
 
+// Give this to idem.User.
 func userInContext(r *http.Request) string {
 	id, _ := r.Context().Value(userKey{}).(string)
 	return id

@@ -1,4 +1,4 @@
-// This file has the interceptor of docs/protocols.md.
+// This file has the interceptor that users of 0.9.0 have pasted. idemgrpc shares its records.
 
 package idem_test
 

@@ -20,6 +20,7 @@ import (
 	"idem.invalid/middleware/idem"
 )
 
+// Users of 0.9.0 have pasted these counters and their collector.
 var (
 	requests   = promauto.NewCounterVec(prometheus.CounterOpts{Name: "idempotency_requests_total"}, []string{"result"})
 	keyless    = promauto.NewCounter(prometheus.CounterOpts{Name: "idempotency_keyless_requests_total"})

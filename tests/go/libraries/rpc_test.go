@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"idem.invalid/middleware/idem"
+	"idem.invalid/middleware/idem/idemgrpc"
 )
 
 const chargeMethod = "/shop.Payments/Charge"
@@ -70,7 +71,8 @@ func dial(t *testing.T, address net.Addr, security credentials.TransportCredenti
 	conn := must(grpc.NewClient("passthrough:///"+address.String(), grpc.WithTransportCredentials(security), grpc.WithNoProxy()))
 	t.Cleanup(func() { conn.Close() })
 	return func(key string, in *order) (codes.Code, string) {
-		ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "idempotency-key", key, "x-user", "alice"), patience)
+		ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "idempotency-key", key, "x-user", "alice",
+			"authorization", "Bearer "+rand.Text(), "x-forwarded-host", "shop.invalid", "trace-bin", "\x00\n"), patience)
 		defer cancel()
 		var out receipt
 		end := status.Convert(conn.Invoke(ctx, chargeMethod, in, &out))
@@ -93,7 +95,7 @@ func TestGRPCThroughTheGuardIsReplayedWithItsStatus(t *testing.T) {
 func TestTheInterceptorComparesMapsAndJudgesCodes(t *testing.T) {
 	i, _ := open(t, "memory:", idem.User(func(*http.Request) string { return "alice" }))
 	payments, listener := &shop{}, must(net.Listen("tcp", "127.0.0.1:0"))
-	go payments.makeServer(t, grpc.ChainUnaryInterceptor(guardCalls(i.Guard, chargeMethod))).Serve(listener)
+	go payments.makeServer(t, grpc.ChainUnaryInterceptor(idemgrpc.Wrap(i.Guard, chargeMethod))).Serve(listener)
 	call := dial(t, listener.Addr(), insecure.NewCredentials())
 	_, first := call("map", makeOrder(codes.OK, "a", "b", "c"))
 	for range 200 {

@@ -118,3 +118,18 @@ func Run(t *testing.T, makeHandler func(gate <-chan bool) http.Handler) {
 		t.Errorf("after a hang-up, the retry has got %q, replayed: %v", body, isReplayed)
 	}
 }
+
+// CompareTenants takes a guarded route whose caller is the form's fields "user" and "tenant". It answers with the field "item" and a unique text.
+func CompareTenants(t *testing.T, handler http.Handler) {
+	post := func(tenant string) string {
+		request, response := httptest.NewRequest("POST", "/", strings.NewReader("user=7&item=book&tenant="+tenant)), httptest.NewRecorder()
+		request.Header = http.Header{"Idempotency-Key": {"1"}, "Content-Type": {"application/x-www-form-urlencoded"}}
+		if handler.ServeHTTP(response, request); !strings.HasPrefix(response.Body.String(), "book") {
+			t.Errorf("%s has got %q", tenant, response.Body)
+		}
+		return response.Body.String()
+	}
+	if first, other, retry := post("a"), post("b"), post("a"); first == other || first != retry {
+		t.Error(first, other, retry)
+	}
+}

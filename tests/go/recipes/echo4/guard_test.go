@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"compress/gzip"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -12,8 +13,11 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
+	"idem.invalid/middleware/idem/idemecho4"
 	"idem.invalid/tests/recipes/checks"
 )
+
+var userID = idemecho4.From(func(c echo.Context) string { return c.Get("user").(string) })
 
 func login(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
@@ -25,7 +29,7 @@ func login(next echo.HandlerFunc) echo.HandlerFunc {
 func TestTheRecipe(t *testing.T) {
 	checks.Run(t, func(gate <-chan bool) http.Handler {
 		e := echo.New()
-		e.Use(middleware.Recover(), login, guard(checks.Open(t, userID).Guard, nil))
+		e.Use(middleware.Recover(), login, idemecho4.Wrap(checks.Open(t, userID).Guard, nil))
 		e.POST("/created", func(c echo.Context) error { return c.JSON(201, rand.Text()) })
 		e.POST("/empty", func(c echo.Context) error { return c.NoContent(202) })
 		e.POST("/refused", func(echo.Context) error { return echo.NewHTTPError(402, rand.Text()) })
@@ -49,7 +53,7 @@ func TestTheRecipe(t *testing.T) {
 func TestOuterMiddlewareSeesTheHandlersError(t *testing.T) {
 	e, request, response := echo.New(), httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
 	request.Header = http.Header{"Idempotency-Key": {"1"}, "X-User": {"alice"}}
-	handler := login(guard(checks.Open(t, userID).Guard, nil)(func(echo.Context) error { return io.EOF }))
+	handler := login(idemecho4.Wrap(checks.Open(t, userID).Guard, nil)(func(echo.Context) error { return io.EOF }))
 	if err := handler(e.NewContext(request, response)); err != io.EOF || response.Code != 500 {
 		t.Fatal(err, response.Code)
 	}
@@ -82,9 +86,51 @@ func TestErrorMiddlewareAnswersAsWithoutTheGuard(t *testing.T) {
 	checks.CompareErrors(t, userID, func(wrap func(http.Handler) http.Handler) http.Handler {
 		e := echo.New()
 		if e.Use(mapErrors, login); wrap != nil {
-			e.Use(guard(wrap, mapErrors))
+			e.Use(idemecho4.Wrap(wrap, mapErrors))
 		}
 		e.Any("/*", func(c echo.Context) error { return checks.Errors[c.Request().URL.Path] })
 		return e
 	})
+}
+
+func TestAnErrorHandlerThatIgnoresCommittedAnswersOnce(t *testing.T) {
+	checks.CompareErrors(t, userID, func(wrap func(http.Handler) http.Handler) http.Handler {
+		e := echo.New()
+		e.HTTPErrorHandler = func(err error, c echo.Context) { c.JSON(422, err.Error()) }
+		if e.Use(login); wrap != nil {
+			e.Use(idemecho4.Wrap(wrap, nil))
+		}
+		e.Any("/*", func(c echo.Context) error { return checks.Errors[c.Request().URL.Path] })
+		return e
+	})
+}
+
+func TestAUserHasPartsThatMayReadTheForm(t *testing.T) {
+	user := idemecho4.User(func(c echo.Context) string { return c.FormValue("user") }, func(c echo.Context) string { return c.FormValue("tenant") })
+	order := func(c echo.Context) error {
+		if idemecho4.Context(c.Request()) != c {
+			t.Error("the request has another context")
+		}
+		return c.String(201, c.FormValue("item")+rand.Text())
+	}
+	e := echo.New()
+	e.POST("/", order, idemecho4.Wrap(checks.Open(t, userID).With(user).Guard, nil))
+	checks.CompareTenants(t, e)
+}
+
+func TestAnErrorPassesOuterCompressionWhole(t *testing.T) {
+	for _, minLength := range []int{0, 1000} {
+		e, request, response := echo.New(), httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
+		e.Use(middleware.GzipWithConfig(middleware.GzipConfig{MinLength: minLength}), login, idemecho4.Wrap(checks.Open(t, userID).Guard, nil))
+		e.POST("/", func(echo.Context) error { return echo.NewHTTPError(402, "declined") })
+		request.Header = http.Header{"Idempotency-Key": {"1"}, "X-User": {"alice"}, "Accept-Encoding": {"gzip"}}
+		e.ServeHTTP(response, request)
+		var body io.Reader = response.Body
+		if unpacked, err := gzip.NewReader(strings.NewReader(response.Body.String())); err == nil {
+			body = unpacked
+		}
+		if text, err := io.ReadAll(body); err != nil || response.Code != 402 || string(text) != `{"message":"declined"}`+"\n" {
+			t.Errorf("%d: %d %q, %v", minLength, response.Code, text, err)
+		}
+	}
 }

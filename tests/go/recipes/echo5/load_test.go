@@ -11,6 +11,7 @@ import (
 	"github.com/labstack/echo/v5"
 	"github.com/labstack/echo/v5/middleware"
 
+	"idem.invalid/middleware/idem/idemecho5"
 	"idem.invalid/tests/recipes/checks"
 )
 
@@ -45,7 +46,7 @@ func serveShop(t *testing.T, shop *checks.Shop) string {
 	e.POST("/notes", func(c *echo.Context) error { return c.NoContent(shop.Note(c.Request().Context())) })
 	orders := e.Group("/orders")
 	if shop.Guard != nil {
-		orders.Use(guard(shop.Guard, nil))
+		orders.Use(idemecho5.Wrap(shop.Guard, nil))
 	}
 	orders.Any("/:kind", func(c *echo.Context) error {
 		receipt, err := shop.Order(c.Request().Context(), c.Request().Body)

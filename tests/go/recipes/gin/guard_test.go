@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -15,8 +16,11 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"idem.invalid/middleware/idem"
+	"idem.invalid/middleware/idem/idemgin"
 	"idem.invalid/tests/recipes/checks"
 )
+
+var userID = idemgin.From(func(c *gin.Context) string { return c.GetString("user") })
 
 func TestTheRecipe(t *testing.T) {
 	i := checks.Open(t, userID)
@@ -27,7 +31,7 @@ func TestTheRecipe(t *testing.T) {
 				c.Status(500)
 			}
 		})
-		router.Use(gin.RecoveryWithWriter(io.Discard), func(c *gin.Context) { c.Set("user", c.GetHeader("X-User")) }, guard(i.Guard, router, (*gin.Context).Next))
+		router.Use(gin.RecoveryWithWriter(io.Discard), func(c *gin.Context) { c.Set("user", c.GetHeader("X-User")) }, idemgin.Wrap(i.Guard, nil))
 		router.POST("/created", func(c *gin.Context) { c.JSON(201, gin.H{"id": rand.Text()}) })
 		router.POST("/empty", func(c *gin.Context) { c.Status(202) })
 		router.POST("/refused", func(c *gin.Context) { c.AbortWithStatusJSON(402, gin.H{"id": rand.Text()}) })
@@ -72,7 +76,7 @@ func TestMistakesInGinAreLoud(t *testing.T) {
 		router.Use(gin.RecoveryWithWriter(io.Discard))
 		router.NoRoute(silent) // Gin presets 404 there.
 		router.POST("/wrapped", silent)
-		router.POST("/last", func(c *gin.Context) { c.String(201, "done") }, guard(i.Guard, router, (*gin.Context).Next))
+		router.POST("/last", func(c *gin.Context) { c.String(201, "done") }, idemgin.Wrap(i.Guard, nil))
 		router.POST("/obvious", obvious, charge)
 		var statuses []int
 		for _, path := range []string{"/other", "/wrapped", "/wrapped", "/last", "/obvious", "/obvious"} {
@@ -110,7 +114,7 @@ func TestOuterMiddlewareCannotMakeTheFirstResponseDifferFromItsReplay(t *testing
 			c.Status(422)
 		}
 	}
-	router.POST("/", translate, guard(openForOneUser(t).Guard, router, (*gin.Context).Next), func(c *gin.Context) { c.AbortWithError(402, io.EOF) })
+	router.POST("/", translate, idemgin.Wrap(openForOneUser(t).Guard, nil), func(c *gin.Context) { c.AbortWithError(402, io.EOF) })
 	if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != 402 || retry != 402 {
 		t.Fatal(first, retry)
 	}
@@ -151,7 +155,7 @@ func TestOuterMiddlewareThatHoldsTheBodyCanStillSetAHeader(t *testing.T) {
 		c.Header("Signature", held.body.String())
 		held.ResponseWriter.Write(held.body.Bytes())
 	}
-	router.POST("/", sign, guard(openForOneUser(t).Guard, router, (*gin.Context).Next), func(c *gin.Context) { c.String(201, "paid") })
+	router.POST("/", sign, idemgin.Wrap(openForOneUser(t).Guard, nil), func(c *gin.Context) { c.String(201, "paid") })
 	if response := send(t.Context(), router, "1"); response.Header.Get("Signature") != "paid" {
 		t.Fatal(response.Header)
 	}
@@ -192,9 +196,94 @@ func TestErrorMiddlewareAnswersAsWithoutTheGuard(t *testing.T) {
 	checks.CompareErrors(t, userID, func(wrap func(http.Handler) http.Handler) http.Handler {
 		router := gin.New()
 		if router.Use(logErrors, renderErrors); wrap != nil {
-			router.Use(guard(wrap, router, renderErrors))
+			router.Use(idemgin.Wrap(wrap, renderErrors))
 		}
 		router.Any("/:error", func(c *gin.Context) { c.Error(checks.Errors[c.Request.URL.Path]) })
 		return router
 	})
+}
+
+func TestAUserHasPartsThatMayReadTheForm(t *testing.T) {
+	user := idemgin.User(func(c *gin.Context) string { return c.PostForm("user") }, func(c *gin.Context) string { return c.PostForm("tenant") })
+	router := gin.New()
+	router.POST("/", idemgin.Wrap(openForOneUser(t).With(user).Guard, nil), func(c *gin.Context) {
+		c.String(201, c.Request.FormValue("item")+rand.Text())
+	})
+	checks.CompareTenants(t, router)
+}
+
+// Go panics if it compares two of these.
+type taggedWriter struct {
+	gin.ResponseWriter
+	tags []string
+}
+
+func TestOuterMiddlewareSeesAnAbortOnlyIfTheHandlerWasSkipped(t *testing.T) {
+	var aborts []bool
+	router := gin.New()
+	watch := func(c *gin.Context) {
+		c.Writer = taggedWriter{c.Writer, []string{"watched"}}
+		c.Next()
+		aborts = append(aborts, c.IsAborted())
+	}
+	router.Any("/", watch, idemgin.Wrap(openForOneUser(t).Guard, nil), func(c *gin.Context) { c.Status(201) })
+	router.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+	post(t.Context(), router, "1")
+	post(t.Context(), router, "1")
+	if fmt.Sprint(aborts) != "[false false true]" {
+		t.Fatal(aborts)
+	}
+}
+
+func TestErrorMiddlewareNeedNotCallNext(t *testing.T) {
+	router := gin.New()
+	router.POST("/", idemgin.Wrap(openForOneUser(t).Guard, func(*gin.Context) {}), func(c *gin.Context) { c.Status(201) })
+	if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != 201 || retry != 201 {
+		t.Fatal(first, retry)
+	}
+}
+
+func TestAnErrorFromBeforeTheGuardFailsNoEmptySuccess(t *testing.T) {
+	router := gin.New()
+	router.POST("/", func(c *gin.Context) { c.Error(io.EOF) }, idemgin.Wrap(openForOneUser(t).Guard, nil), func(*gin.Context) {})
+	if status := post(t.Context(), router, "1"); status != 200 {
+		t.Fatal(status)
+	}
+}
+
+func TestAskGetsGinsContext(t *testing.T) {
+	ask := idem.Ask(func(r *http.Request, _ idem.Attempt) (*idem.Response, error) {
+		return &idem.Response{Status: idemgin.Context(r).GetInt("status")}, nil
+	})
+	router := gin.New()
+	router.POST("/", func(c *gin.Context) { c.Set("status", 201) }, idemgin.Wrap(openForOneUser(t).With(ask).Guard, nil), func(c *gin.Context) { c.Status(504) })
+	if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != 504 || retry != 201 {
+		t.Fatal(first, retry)
+	}
+}
+
+func TestAUserWithoutWrapIsRefusedAndExplained(t *testing.T) {
+	var said bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&said)
+	router, i := gin.New(), checks.Open(t, idemgin.From(func(*gin.Context) string { return "7" }))
+	router.POST("/", gin.WrapH(i.Guard(http.NotFoundHandler())))
+	status := post(t.Context(), router, "1")
+	if i.Close(t.Context()); status != 400 || !strings.Contains(said.String(), "has not passed idemgin.Wrap") {
+		t.Fatal(status, said.String())
+	}
+}
+
+func TestAMissingUserStopsTheStart(t *testing.T) {
+	i, err := idem.Open("memory:")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer i.Close(t.Context())
+	defer func() {
+		if said := fmt.Sprint(recover()); !strings.Contains(said, "the option User") {
+			t.Fatal(said)
+		}
+	}()
+	idemgin.Wrap(i.Guard, nil)
 }

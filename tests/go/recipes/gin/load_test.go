@@ -11,6 +11,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"idem.invalid/middleware/idem/idemgin"
 	"idem.invalid/tests/recipes/checks"
 )
 
@@ -55,7 +56,7 @@ func serveShop(t *testing.T, shop *checks.Shop) string {
 	router.Use(gin.Recovery(), hide, func(c *gin.Context) { c.Set("user", shop.Login(c.Request.Context())) })
 	router.POST("/notes", func(c *gin.Context) { c.Status(shop.Note(c.Request.Context())) })
 	if shop.Guard != nil {
-		router.Use(guard(shop.Guard, router, (*gin.Context).Next))
+		router.Use(idemgin.Wrap(shop.Guard, nil))
 	}
 	router.Any("/orders/:kind", func(c *gin.Context) {
 		// Programs pass Gin's context on. database/sql can use it after the handler, which needs a copy.

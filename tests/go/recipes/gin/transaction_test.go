@@ -11,6 +11,7 @@ import (
 	_ "github.com/mattn/go-sqlite3"
 
 	"idem.invalid/middleware/idem"
+	"idem.invalid/middleware/idem/idemgin"
 	"idem.invalid/tests/recipes/checks"
 )
 
@@ -31,7 +32,7 @@ func TestTheRecipeCommitsOnlyASuccess(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	router.Use(login, guard(checks.Open(t, userID).GuardTx(db), router, (*gin.Context).Next), write)
+	router.Use(login, idemgin.Wrap(checks.Open(t, userID).GuardTx(db), nil), write)
 	router.POST("/created", func(c *gin.Context) { c.JSON(201, "made") })
 	router.POST("/refused", func(c *gin.Context) { c.JSON(402, "declined") })
 	router.POST("/error", func(c *gin.Context) { c.Error(io.EOF) })

@@ -1,0 +1,57 @@
+// Package adapter carries a framework's context through a guard, which knows only net/http.
+package adapter
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+)
+
+type key[Call any] struct{}
+
+// Attach returns a copy of r in which [Find] finds call.
+func Attach[Call any](r *http.Request, call *Call) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), key[Call]{}, call))
+}
+
+// Find returns nil for a request that has not passed [Attach].
+func Find[Call any](r *http.Request) *Call {
+	call, _ := r.Context().Value(key[Call]{}).(*Call)
+	return call
+}
+
+// Reader makes the function of an option. For a request that has not passed the Wrap of the named
+// package, it returns "" and warns once. It does not fail, because that route may serve guests.
+func Reader[Call any](name string, read func(*Call, *http.Request) string) func(*http.Request) string {
+	var warning sync.Once
+	return func(r *http.Request) string {
+		if call := Find[Call](r); call != nil {
+			return read(call, r)
+		}
+		warning.Do(func() {
+			slog.WarnContext(r.Context(), "idem: an option from "+name+" finds nothing, because "+
+				"the request has not passed "+name+".Wrap. Use Wrap for this route, "+
+				"or give it other options through With.", "code", "caller-not-found")
+		})
+		return ""
+	}
+}
+
+// ConvertAll converts the further functions of an option such as User.
+func ConvertAll[From, To any](functions []From, convert func(From) To) []To {
+	var converted []To
+	for _, each := range functions {
+		converted = append(converted, convert(each))
+	}
+	return converted
+}
+
+// Answered wraps a writer that has got its whole response, and drops a second body.
+type Answered struct{ http.ResponseWriter }
+
+// Write drops data.
+func (Answered) Write(data []byte) (int, error) { return len(data), nil }
+
+// Unwrap is for [http.ResponseController].
+func (w Answered) Unwrap() http.ResponseWriter { return w.ResponseWriter }
