@@ -287,7 +287,7 @@ def test_a_write_whose_answer_is_lost_is_logged_and_blocks_no_worker(wired, star
 
 
 @pytest.mark.server_only
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_silent_store_fails_requests_and_clients_may_leave(wired, start, key):
     server, _ = wired
     gateway, admin = start(http=line_to(server, timeout="2s"), workers=1)

@@ -143,7 +143,7 @@ def test_a_request_that_succeeds_only_once_fails_nothing(shop):
     assert not report.failed and {"new-key", "race", "hang-up", "other-body", "missing-key", "malformed-key"} <= report.untold
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.parametrize("status", [201, 202])
 @pytest.mark.parametrize("fault,failed", [(None, set()), ("executes, then replays", {"retry"})])
 def test_late_effects_are_awaited(shop, status, fault, failed):

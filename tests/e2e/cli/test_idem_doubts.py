@@ -125,7 +125,7 @@ def test_the_doctor_names_each_cause_with_its_cure_and_keeps_its_exit_code(gatew
     assert "with cause" not in store("doctor", code=status)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_the_doctor_finds_the_doubt_of_the_only_gateway_after_its_death(guarded, tally, key, tmp_path):
     gateway = guarded("idempotency_lease 600ms;", admin_location(tmp_path))
     store, admin = Store(gateway), Admin(gateway)

@@ -72,7 +72,7 @@ def test_an_old_key_is_known_in_doubt_and_under_its_former_name(guarded, tally, 
     assert request(gateway, "/", key + "-new", headers=renamed).replayed
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_retries_across_the_end_of_the_ttl_are_never_executed(guarded, tally):
     gateway = guarded("idempotency_ttl 5s; idempotency_first_sent uuid7;")
     key = uuid7(0)

@@ -249,7 +249,7 @@ def test_every_replica_shows_every_doubt(site_with, tally, setup, keys):
     print(f"\n{STORE}, {setup}, {keys} keys: first count {built:.1f} s, new doubts {shown:.1f} s, after a kill {died:.1f} s")
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site_with, tally):
     site = site_with()
@@ -262,7 +262,7 @@ def test_the_only_gateway_logs_its_keys_after_a_restart_without_any_request(site
     wait_until(lambda: site.heartbeats() == 0)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_an_idle_gateway_finds_the_keys_of_one_that_was_killed_long_after_its_last_claim(site_with, tally):
     site = site_with()
@@ -281,7 +281,7 @@ def test_an_idle_gateway_finds_the_keys_of_one_that_was_killed_long_after_its_la
     wait_until(lambda: logged_deaths(idle, worker), 40)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_a_gateway_or_command_that_stops_in_order_leaves_no_heartbeat(site_with):
     site = site_with("pooler" if STORE == "postgres" else "plain")
@@ -296,7 +296,7 @@ def test_a_gateway_or_command_that_stops_in_order_leaves_no_heartbeat(site_with)
     wait_until(lambda: site.heartbeats() == 0)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_a_gateway_that_stops_during_its_search_lets_another_begin(site_with):
     def is_granted():
@@ -316,7 +316,7 @@ def test_a_gateway_that_stops_during_its_search_lets_another_begin(site_with):
     wait_until(lambda: not is_granted())
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.postgres_only
 def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(site_with):
     site = site_with()
@@ -333,7 +333,7 @@ def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(s
     assert "may lack keys" in str(store(gateway)["doubts"]["advice"])
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
     site = site_with()
@@ -345,7 +345,7 @@ def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
     wait_for_doubts([gateway], {"reset": 2}, exact=False)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_counting_runs_no_script_for_each_doubt(site_with):
     def calls(command):
@@ -361,7 +361,7 @@ def test_counting_runs_no_script_for_each_doubt(site_with):
     assert calls("eval(?:sha)?") < 100
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_a_thousand_doubts_cost_an_idle_gateway_few_commands_and_hide_no_death(site_with, tally):
     """pytest -s prints the rate."""
@@ -380,7 +380,7 @@ def test_a_thousand_doubts_cost_an_idle_gateway_few_commands_and_hide_no_death(s
     wait_until(lambda: len(logged_deaths(idle, worker)) == 5, 60)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_a_failover_of_the_index_causes_a_search(site_with):
     site = site_with("cluster")
@@ -396,7 +396,7 @@ def test_a_failover_of_the_index_causes_a_search(site_with):
     wait_until(lambda: replica.cli("ZCOUNT", "idem:doubts", "-inf", "(0") == "60", 40)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
     site = site_with()
@@ -416,7 +416,7 @@ def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
     wait_until(lambda: site.indexed() == 0, 120)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 @pytest.mark.parametrize("keys", [0, 100000], ids=["by the patrol", "by another search"])
 def test_doubts_that_nobody_has_added_are_found(site_with, keys):
@@ -435,7 +435,7 @@ def test_doubts_that_nobody_has_added_are_found(site_with, keys):
     wait_until(are_found, 90)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.server_only
 def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_with):
     site = site_with("released")
@@ -457,7 +457,7 @@ def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_wi
     assert first.log().count(cure) == 1
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_without_scan_new_doubts_are_counted_but_not_called_exact(site_with):
     first, second = site_with("no-scan").start(2, 0)
@@ -466,7 +466,7 @@ def test_without_scan_new_doubts_are_counted_but_not_called_exact(site_with):
     wait_for_doubts([second], {"reset": 3}, exact=False)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 @pytest.mark.redis_only
 def test_the_index_follows_its_slot_to_another_master(site_with):
     site = site_with("cluster")

@@ -107,7 +107,7 @@ def overload(gateway, server, key):
         assert one.read().status == other.read().status == 200
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_idle_connections_are_closed_but_for_one(served, tally, key, server):
     gateway = served(uri_of(server))
     recovers(gateway, key + "-up")
@@ -123,7 +123,7 @@ def test_idle_connections_are_closed_but_for_one(served, tally, key, server):
     assert "cannot" not in gateway.log()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_an_idle_connection_that_the_server_ends_does_not_come_back_for_ever(served, key, server):
     server.sql("ALTER ROLE gateway SET idle_session_timeout = '3s'")
     gateway = served(uri_of(server))

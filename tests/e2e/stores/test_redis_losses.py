@@ -168,7 +168,7 @@ def test_init_passes_on_a_full_server_but_not_where_every_key_is_refused(redis):
     assert "evicting=refuse needs used_memory and maxmemory" in idem.said
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_server_without_info_is_used_and_watched(served, redis, key):
     server = redis("--rename-command", "INFO", "")
     gateway = served(uri_of(server))
@@ -212,7 +212,7 @@ def test_a_flush_is_reported_though_the_keys_are_recorded_again(served, redis, k
     logged(gateway, "a recorded response disappeared after a flush")
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_an_idle_gateway_reports_a_flush_though_the_index_of_doubts_is_back(served, redis, key):
     server = redis()
     idle = served(uri_of(server))
@@ -223,7 +223,7 @@ def test_an_idle_gateway_reports_a_flush_though_the_index_of_doubts_is_back(serv
     logged(idle, "its database was flushed")
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_what_loses_nothing_is_not_reported(served, redis, key):
     """Keys that an operator removes or that expire, a flush of another database, and a restart from the disk."""
     server = redis(*DURABLE)
@@ -242,7 +242,7 @@ def test_what_loses_nothing_is_not_reported(served, redis, key):
     assert losses(gateway) == losses(brief) == set()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_forgotten_key_is_no_loss_where_info_shows_no_flushes(served, redis, managed, key):
     server = redis()
     gateway = served(uri_of(managed(server, hidden=["cmdstat_"])))
@@ -308,7 +308,7 @@ def test_a_gateway_follows_its_name_and_reports_another_server(served, redis, na
     assert losses(old) == {"server_changed", "data_lost"} and "cannot use the server" not in old.log()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(served, redis, name, key):
     first, second = two_servers(redis, *QUICK, *DURABLE)
     second.cli("REPLICAOF", first.host, str(first.port))
@@ -324,7 +324,7 @@ def test_a_promoted_replica_is_no_other_server_and_a_failed_lookup_no_move(serve
     assert request(gateway, "/a", key + "-0").replayed and losses(gateway) == set() and "[error]" not in gateway.log()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(served, redis, name, key):
     """It returns with a new replication id, but without the replicas to acknowledge anything."""
     first, second = two_servers(redis, *QUICK, *DURABLE)
@@ -342,7 +342,7 @@ def test_a_master_that_restarts_while_its_replica_takes_over_is_no_other_server(
     assert losses(gateway) == set()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_another_server_is_reported_although_the_first_has_lost_its_replica(served, redis, name, key):
     first, second = two_servers(redis, *QUICK)
     replica = redis(*QUICK, "--replicaof", first.host, str(first.port))
@@ -360,7 +360,7 @@ def test_another_server_is_reported_although_the_first_has_lost_its_replica(serv
     logged(gateway, CHANGED)
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(served, redis, name, key):
     """A master takes a new replication id when its first replica connects."""
     first, second = two_servers(redis, *QUICK)
@@ -376,7 +376,7 @@ def test_a_first_replica_that_takes_over_between_two_checks_is_no_other_server(s
     assert losses(gateway) == set()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_name_that_alternates_between_the_addresses_of_one_server_fails_no_request(served, redis, name, key):
     server = redis("--bind", "127.0.0.1", "127.0.0.2")
     gateway = served(f"redis://store.test:{server.port}")
@@ -463,7 +463,7 @@ def test_a_check_that_the_user_may_not_run_stops_nothing(served, redis, key):
     assert request(gateway, "/a", key + "-0").replayed and "whether it can record responses cannot be checked" in gateway.log()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_round_that_another_gateway_has_continued_is_no_loss(served, redis, tally, key):
     server = redis()
     gateways = [served(uri_of(server), "idempotency_contract jsonrpc;") for _ in range(2)]

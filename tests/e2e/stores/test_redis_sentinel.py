@@ -48,7 +48,7 @@ def test_a_failover_that_loses_a_response_is_reported(guarded, key, watched):
     assert "another server" not in gateway.log()
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_a_claim_whose_connection_broke_is_not_executed_before_replicas_have_it(guarded, tally, key, watched):
     """It is found again over a new connection, which has written nothing; then the master dies."""
     gateway = guarded("idempotency_wait 0;", http=watched.line(options="?wait_replicas=1,300"), workers=1)
@@ -92,7 +92,7 @@ def view_of_master(sentinel):
     return dict(zip(lines[::2], lines[1::2], strict=True))
 
 
-@pytest.mark.sweep
+@pytest.mark.waits
 def test_an_ordered_switch_loses_nothing_while_writes_are_paused(guarded, tally, watched):
     """Nobody waits for replicas, and the old master lives on."""
     gateways = [guarded("idempotency_lease 20s; idempotency_wait 0;", http=watched.line()) for _ in range(2)]
