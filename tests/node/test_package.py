@@ -85,6 +85,7 @@ def test_webassembly_says_why_it_runs_and_what_it_lacks(project, cause):
     assert "WebAssembly" not in warnings if "darwin" in cause else re.search(f"runs as WebAssembly.*{cause}", warnings)
     assert "LMDB needs the addon" in lmdb and cause in lmdb
     assert "npm install pg" in without_pg and cause in without_pg and "s3cret" not in without_pg
+    assert 'mark "pg" as external, and deploy it in node_modules' in without_pg
 
 
 def test_init_prints_the_schema_without_the_addon_and_without_pg(project):

@@ -12,7 +12,8 @@ function loadPg() {
     // @ts-ignore It is optional.
     pg = require("pg");
   } catch (/** @type {any} */ error) {
-    throw new Error(`${need} (${error.message.split("\n")[0]})`, { cause: error });
+    const bundled = 'A copy inside a bundle does not count: mark "pg" as external, and deploy it in node_modules';
+    throw new Error(`${need} (${error.message.split("\n")[0]}). ${bundled}`, { cause: error });
   }
   if (!pg.DatabaseError || !pg.Connection?.prototype.attachListeners)
     throw new Error(`${need} (this version does not fit)`);
