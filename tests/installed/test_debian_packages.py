@@ -9,6 +9,7 @@ from checkout import VERSION
 from chroot import run
 from container import assert_charges_once, run_gateway, with_bundle
 from fresh import copy_of
+from vendoring import fetch
 
 NAMES = {"idem", "libidem0", "libidem0-redis", "libidem0-postgres", "libidem-dev", "libidem-microhttpd0", "libidem-microhttpd-dev",
          "libnginx-mod-http-idempotency"}
@@ -45,6 +46,15 @@ def test_the_release_has_seven_wheels_and_their_source(packages):
     release = packages["idem"].parent
     assert len(list(release.glob(f"idem_middleware-{VERSION}-py3-none-*.whl"))) == 7
     assert (release / f"idem_middleware-{VERSION}.tar.gz").exists()
+
+
+def test_the_registries_tools_accept_the_release(packages):
+    """Neither command sends anything. tests/go/test_packaging.py installs Go's module from its proxy."""
+    release = packages["idem"].parent
+    assert len(list(release.glob("*-manylinux2014_*.whl"))) == 2
+    assert run(fetch("twine==6.2.0") / "twine", "check", "--strict", *release.glob("idem_middleware-*")).count("PASSED") == 8
+    for name in "idem-middleware", "idem-transaction":
+        assert f"+ {name}@{VERSION}" in run("npm", "publish", "--dry-run", "--offline", release / f"{name}-{VERSION}.tgz")
 
 
 def test_the_release_has_the_go_module_in_three_forms(packages):
