@@ -1,13 +1,14 @@
 """packaging/vendor.py builds a package into a project, from where each installer takes it to the laptop and the image."""
 import hashlib
 import json
+import os
 import shutil
 import subprocess
 import sys
 
 import pytest
 
-from checkout import VERSION, Checkout
+from checkout import ENVIRONMENT, VERSION, Checkout
 from chroot import run
 from fences import ROOT, read
 from fresh import commands
@@ -19,12 +20,22 @@ pytestmark = pytest.mark.extra
 
 VENDOR = ROOT / "packaging/vendor.py"
 UPDATED = "Idem was updated"
+# Those of the package pre-commit-hooks, each with the files that it takes there.
+HOOKS = {
+    **dict.fromkeys(("trailing-whitespace-fixer", "end-of-file-fixer", "mixed-line-ending", "fix-byte-order-marker", "detect-private-key",
+                     "check-merge-conflict --assume-in-merge", "check-shebang-scripts-are-executable"), {"types": ["text"]}),
+    "check-case-conflict": {}, "check-toml": {"types": ["toml"]}, "requirements-txt-fixer": {"files": r"requirements.*\.txt$"},
+}
 
 
 @pytest.fixture(scope="module")
 def origin(tmp_path_factory):
     """Idem's repository. In its branch "later", which has the same version, each package prints a line."""
     checkout = Checkout(tmp_path_factory.mktemp("host") / "idem.git")
+    # Python's wheel gets only this machine's engine, because each takes a minute.
+    here = {"x86_64": "linux-x64", "aarch64": "linux-arm64"}[os.uname().machine]
+    checkout.replace("python/cross.py", 'if not name.startswith("alpine")', f'if name == "{here}"')
+    checkout.commit()
     checkout.git("checkout", "-b", "later")
     for name, line in (("node/index.js", f'console.log("{UPDATED}");'), ("python/idem_middleware/__init__.py", f'print("{UPDATED}")'),
                        ("go/idem.go", f'func init() {{ println("{UPDATED}") }}')):
@@ -51,13 +62,35 @@ def test_all_first_pages_show_the_same_lines(language):
     assert lines == commands("README.md", f"vendor.py {language}") and "".join(split_first_block(language)).startswith(lines)
 
 
-@pytest.mark.parametrize("name, is_quick", [
-    ("npm", False), ("go", False), ("pip", True),
-    *(pytest.param(name, False, marks=pytest.mark.sweep) for name in INSTALLERS if name not in ("npm", "go")),
-])
-def test_the_first_page_replays_and_an_update_reaches_the_laptop_and_the_image(tmp_path, origin, name, is_quick):
+def run_hooks(project):
+    hooks = [{"id": entry, "name": entry, "entry": f"{fetch('pre-commit-hooks==6.0.0')}/{entry}", "language": "system", **files}
+             for entry, files in HOOKS.items()]
+    (project.home / "hooks.yaml").write_text(json.dumps({"files": "^third-party/", "repos": [{"repo": "local", "hooks": hooks}]}))
+    return project.shell(f"{fetch('pre-commit==4.3.0')}/pre-commit run --config ../hooks.yaml --all-files")
+
+
+@pytest.mark.parametrize("name", ["npm", "pip", "go"])
+def test_the_folder_passes_a_teams_checks_and_replays_from_a_fresh_clone(tmp_path, origin, name):
     project = Project(tmp_path, origin, name)
-    project.add_idem(is_quick)
+    (project.directory / ".gitattributes").write_text("* text eol=crlf ident\n")
+    project.add_idem()
+    project.save_example()
+    project.shell("git -c core.safecrlf=true add third-party; git diff --cached --check")
+    assert "Passed" in run_hooks(project)
+    assert project.shell("git diff --cached --shortstat").endswith(" changed, 2 insertions(+)\n")
+    with project.build_image() as image:
+        run("diff", "-r", tmp_path / "away/third-party", image.directory / "third-party")
+        project.check(image)
+    if name == "go":
+        assert project.shell("gofmt -s -l third-party") == ""
+        assert all(path.read_bytes().startswith(b"// Code generated") for path in project.directory.glob("third-party/**/*.go"))
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", INSTALLERS)
+def test_the_first_page_replays_and_an_update_reaches_the_laptop_and_the_image(tmp_path, origin, name):
+    project = Project(tmp_path, origin, name)
+    project.add_idem()
     project.save_example()
     assert UPDATED not in project.check(project)
     count = len(list(project.directory.glob("third-party/*/*")))
@@ -85,20 +118,47 @@ def test_go_refuses_an_old_copy_in_its_folder_vendor(tmp_path, origin):
     assert "inconsistent vendoring" in project.shell("! go list -deps")
 
 
-@pytest.mark.sweep
-def test_pip_and_uv_choose_the_wheel_of_each_platform(tmp_path):
-    """It builds for a Mac, which Linux only imitates here, and without any compiler of the system."""
-    as_mac = "import types, vendor; vendor.pypi = types.SimpleNamespace(find_platform=lambda: 'macosx_14_0_arm64'); vendor.main()"
-    run("env", f"PYTHONPATH={VENDOR.parent}", "CC=false", sys.executable, "-c", as_mac, "python", "linux-arm64", cwd=tmp_path)
-    run(VENDOR, "python", "alpine-x64", cwd=tmp_path)
-    for tag, triple in (("macosx_11_0_arm64", "aarch64-apple-darwin"), ("manylinux_2_17_aarch64", "aarch64-unknown-linux-gnu"),
-                        ("musllinux_1_2_x86_64", "x86_64-unknown-linux-musl")):
-        pip = [sys.executable, "-m", "pip", "install", "--only-binary=:all:", "--platform", tag]
+@pytest.mark.release
+@pytest.mark.parametrize("name", ["pip", "uv", "poetry", "poetry-project"])
+def test_a_project_with_the_wheels_of_0_9_is_updated(tmp_path, origin, name):
+    project = Project(tmp_path, origin, name)
+    project.shell(f"mkdir ../old; git -C {ROOT} archive 7065ed1e | tar -x -C ../old; ../old/packaging/vendor.py python linux-x64 linux-arm64")
+    project.shell(project.installer.add if name != "uv" else """
+        printf '[[tool.uv.index]]\\nurl = "third-party/idem-python"\\nformat = "flat"\\n' >> pyproject.toml
+        uv add -r third-party/idem-python/requirements.txt""")
+    project.save_example()
+    build_later_commit(project)
+    project.shell(project.installer.update)
+    assert UPDATED in project.check(project)
+    with project.build_image() as image:
+        assert UPDATED in project.check(image)
+
+
+@pytest.mark.release
+def test_pip_installs_what_uv_exports(tmp_path, origin):
+    project = Project(tmp_path, origin, "uv")
+    project.add_idem()
+    project.save_example()
+    project.shell("uv export --output-file requirements.txt")
+    build_later_commit(project)
+    project.shell("rm -r .venv; python3 -m venv .venv; PIP_CONSTRAINT= pip install -r requirements.txt")
+    assert UPDATED in project.check(project)
+
+
+@pytest.mark.release
+def test_pip_and_uv_install_the_wheel_for_each_platform(tmp_path):
+    """It builds without any compiler of the system."""
+    assert "engine 5 of 5 is ready" in run("env", "CC=false", VENDOR, "python", cwd=tmp_path)
+    for tag, triple, engine in (("macosx_11_0_arm64", "aarch64-apple-darwin", "macos-arm64/engine.so"),
+                                ("win_amd64", "x86_64-pc-windows-msvc", "windows-x64/engine.dll"),
+                                ("manylinux2014_x86_64", "x86_64-manylinux2014", "linux-x64/engine.so"),
+                                ("manylinux2014_aarch64", "aarch64-manylinux2014", "linux-arm64/engine.so"),
+                                ("musllinux_1_2_x86_64", "x86_64-unknown-linux-musl", "linux-x64/engine.so")):
+        pip = [sys.executable, "-m", "pip", "install", "--no-compile", "--only-binary=:all:", "--platform", tag]
         uv = [fetch(INSTALLERS["uv"].package) / "uv", "pip", "install", "--python", sys.executable, "--python-platform", triple]
         for command in pip, uv:
             run(*command, "--no-index", "--target", tmp_path / tag, "-r", tmp_path / "third-party/idem-python/requirements.txt")
-            wheel, = tmp_path.glob(f"{tag}/*/WHEEL")
-            assert tag in wheel.read_text()
+            assert (tmp_path / tag / "idem_middleware/_engine" / engine).exists()
             shutil.rmtree(tmp_path / tag)
 
 
@@ -200,7 +260,7 @@ def test_a_mistake_is_named_and_changes_nothing(tmp_path):
     own.parent.mkdir(parents=True)
     own.touch()
     assert "Move them away" in refuse("go", cwd=tmp_path)
-    assert "choose from linux-x64" in refuse("python", "linux", cwd=tmp_path)
+    assert "the wheel serves linux-x64" in refuse("python", "linux", cwd=tmp_path)
     assert "runs on every platform" in refuse("node", "linux-x64", cwd=tmp_path)
     assert "Change to your own project" in refuse("node", cwd=ROOT)
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == [own]
@@ -218,10 +278,10 @@ def test_building_the_same_sources_again_keeps_the_file_whose_hash_is_locked(tmp
     assert "package/index.js" in run("tar", "-tf", tarball)
 
 
-def test_an_update_changes_only_idems_version_in_frozen_requirements(tmp_path):
+def test_an_update_changes_only_idems_version_in_frozen_requirements(tmp_path, origin):
     text = "other==0.1.0+h0123456789ab\r\nidem-middleware[postgres]=={0}\r\nidem_middleware == {0}  # é\r\n"
     (tmp_path / "requirements.txt").write_bytes(text.format("0.1.0+h0123456789ab").encode())
-    assert "Changed requirements.txt" in run(VENDOR, "python", cwd=tmp_path)
+    assert "Changed requirements.txt" in run(origin / "packaging/vendor.py", "python", cwd=tmp_path)
     wheel, = tmp_path.rglob("*.whl")
     assert (tmp_path / "requirements.txt").read_bytes() == text.format(wheel.name.split("-")[1]).encode()
 
@@ -238,7 +298,7 @@ def test_an_update_reaches_workspaces_but_no_project_with_its_own_build(tmp_path
     assert (tmp_path / "apps/other/package.json").read_text() == old
 
 
-def test_an_update_renews_hashes_and_poetrys_platforms(tmp_path):
+def test_an_update_renews_hashes_and_poetrys_platforms(tmp_path, origin):
     text = "idem-middleware=={} \\\n    --hash=sha256:{}\nother==1 --hash=sha256:11\n"
     (tmp_path / "requirements.txt").write_text(text.format("0.1.0+h0123456789ab", "00"))
     (tmp_path / "pyproject.toml").write_text("""
@@ -247,10 +307,27 @@ path = "third-party/idem-python/idem_middleware-0.1.0+h0123456789ab-py3-none-win
 markers = "sys_platform == 'win32'"
 # lint
 [other]""")
-    run(VENDOR, "python", cwd=tmp_path)
+    run(origin / "packaging/vendor.py", "python", cwd=tmp_path)
     wheel, = tmp_path.rglob("*.whl")
     assert (tmp_path / "requirements.txt").read_text() == text.format(wheel.name.split("-")[1], hashlib.sha256(wheel.read_bytes()).hexdigest())
     assert (tmp_path / "pyproject.toml").read_text() == wheel.with_name("for-poetry.toml").read_text() + "# lint\n[other]"
+
+
+def test_an_update_keeps_poetrys_tables_if_the_user_has_edited_one(tmp_path, origin):
+    table = '\n[[tool.poetry.dependencies.idem-middleware]]\npath = "third-party/idem-python/{}"\nmarkers = "sys_platform == \'%s\'"\n'
+    text = table % "win32" + table % "darwin" + 'extras = ["postgres"]\n'
+    old = "idem_middleware-0.9.0+h0123456789ab-py3-none-"
+    (tmp_path / "pyproject.toml").write_text(text.format(f"{old}win_amd64.whl", f"{old}macosx_11_0_arm64.whl"))
+    run(origin / "packaging/vendor.py", "python", "windows-x64", "macos-arm64", cwd=tmp_path)
+    wheel, = tmp_path.rglob("*.whl")
+    assert (tmp_path / "pyproject.toml").read_text() == text.format(wheel.name, wheel.name)
+
+
+@pytest.mark.parametrize("rule, is_named", [("third-party/", True), ("*.txt", False)])
+def test_a_folder_that_git_ignores_is_named(tmp_path, rule, is_named):
+    run("git", "init", cwd=tmp_path, env=ENVIRONMENT)
+    (tmp_path / ".gitignore").write_text(rule)
+    assert ("git add --force third-party/idem-node" in run(VENDOR, "node", cwd=tmp_path, env=ENVIRONMENT)) == is_named
 
 
 @pytest.mark.parametrize("name", [".env", "SOURCE.txt"])

@@ -168,12 +168,10 @@ class Project(Place):
             (home / "bin" / self.program).symlink_to(fetch(self.installer.package) / self.program)
         super().__init__(home / "shop", environment)
         (self.directory / ".gitignore").write_text("node_modules\n.venv\n.yarn\n.pnp.*\n*.tgz\n*.whl\n*.dat\n")
-        self.shell(f"git init\n{self.installer.begin}")
+        self.shell(f"git init; git config user.name Test; git config user.email test@idem.invalid\n{self.installer.begin}")
 
-    def add_idem(self, is_quick=False):
-        """A quick build leaves out Python's other platforms, each of which takes a minute."""
-        build = split_first_block(self.language)[0]
-        self.shell((re.sub(r" linux-\w+", "", build) if is_quick else build) + self.installer.add)
+    def add_idem(self):
+        self.shell(split_first_block(self.language)[0] + self.installer.add)
 
     def save_example(self):
         example = EXAMPLES[self.language]
@@ -201,12 +199,12 @@ class Project(Place):
 
     @contextlib.contextmanager
     def build_image(self):
-        """Follows the manual's Dockerfile with the files that git takes. Meanwhile the project is not at its path, and the clone is removed."""
+        """Follows the manual's Dockerfile in a fresh clone. Meanwhile the project is not at its path, and Idem's clone is removed."""
         dockerfile = find_recipe(PAGE, f"{self.language}-image")
         if self.installer.install:
             dockerfile = re.sub(r"COPY .*\nRUN .*", f"COPY {self.installer.copied} ./\nRUN {self.installer.install}", dockerfile)
         image = self.make_empty_image()
-        self.shell("rm -rf ../idem-clone; git add --all; git checkout-index --all --prefix=../image/context/")
+        self.shell("rm -rf ../idem-clone; git add --all; git commit --allow-empty --message=Idem; git clone . ../image/context")
         away = self.directory.rename(self.home / "away")
         try:
             for verb, rest in re.findall(r"^(COPY|RUN) (.*)", dockerfile, re.M):

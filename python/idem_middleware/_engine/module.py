@@ -9,14 +9,13 @@ from collections.abc import Iterable
 
 from .._wire import HEAD, frame
 from .imports import Imports
-from .library import find_library
+from .library import load_library
 from .messages import In, Out
 
 OUTPUT_HEAD = struct.Struct("<2I")
 _pack_clocks = struct.Struct("<2d").pack
 
-# PyDLL keeps the GIL, which runner.c needs. A step never waits.
-_library = ctypes.PyDLL(str(find_library()))
+_library = load_library()
 _library.idem_new.argtypes, _library.idem_new.restype = [ctypes.py_object], ctypes.c_void_p
 _library.idem_step.argtypes = [ctypes.c_void_p, ctypes.c_char_p, ctypes.c_uint32]
 _library.idem_step.restype = ctypes.py_object

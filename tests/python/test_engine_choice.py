@@ -1,0 +1,48 @@
+"""An installed package takes its platform's engine, or says at the import why it cannot. test_cross.py runs the real platforms."""
+
+import pathlib
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from harness.python_package import find_package
+
+pytestmark = pytest.mark.extra
+
+
+@pytest.fixture
+def engines(tmp_path):
+    """The engines' folder, in a package that has this machine's engine under the name of another platform."""
+    folder = shutil.copytree(pathlib.Path(find_package(), "idem_middleware"), tmp_path / "idem_middleware") / "_engine"
+    (folder / "macos-arm64").mkdir()
+    (folder / "engine.so").rename(folder / "macos-arm64/engine.so")
+    return folder
+
+
+def import_on(system, machine, engines):
+    """Returns the error's last line, if there is one."""
+    program = f"""if True:
+        import asyncio, ctypes, os, sys, urllib.request, uuid
+        sys.platform, os.uname = {system!r}, lambda: os.uname_result(["", "", "", "", {machine!r}])
+        import idem_middleware"""
+    done = subprocess.run([sys.executable, "-c", program], cwd=engines.parents[1], capture_output=True, text=True, check=False)
+    return "".join(done.stderr.splitlines()[-1:])
+
+
+def test_a_mac_takes_its_engine_although_an_earlier_install_has_left_another(engines):
+    (engines / "engine.so").touch()
+    assert import_on("darwin", "arm64", engines) == ""
+
+
+def test_an_unknown_platform_is_named(engines):
+    error = import_on("linux", "riscv64", engines)
+    assert error.startswith("ImportError: idem: this package has no engine for linux-riscv64, but only for macos-arm64.")
+    assert "source distribution" in error
+
+
+def test_an_engine_that_does_not_load_is_named_with_the_loaders_reason(engines):
+    (engines / "macos-arm64/engine.so").write_text("damaged")
+    error = import_on("darwin", "arm64", engines)
+    assert error.startswith("ImportError: idem: the engine does not load on macos-arm64") and "file too short" in error
