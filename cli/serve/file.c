@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "formats/word.h"
 #include "io/message.h"
 #include "io/secrets.h"
 #include "io/text.h"
@@ -92,7 +93,7 @@ read_line(char *line, struct serve *serve)
 	}
 	serve->has_api_words |= serve_is_plain_setting(name) || is_listed("caller route", name, strlen(name));
 	/* The quotes of a plain setting are for nginx. */
-	quoted = serve_is_plain_setting(name) || serve_take_quotes(value);
+	quoted = serve_is_plain_setting(name) || idem_word_take_quotes(value);
 	return secrets_remember(name) && secrets_remember(value) && serve_set_once(serve, name, value) &&
 	       (quoted || is_one_word(name, value));
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/ascii.h"
+#include "formats/word.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "serve/serve.h"
@@ -76,20 +77,6 @@ plain_name_header(const char *header, char **variable)
 	return true;
 }
 
-/* Word processors and chats replace quotes with characters that would become part of the value. */
-static bool
-is_curly_quote(const char *text)
-{
-	return strncmp(text, "\xe2\x80", 2) == 0 && (uint8_t)text[2] >= 0x98 && (uint8_t)text[2] <= 0x9f;
-}
-
-static bool
-refuse_curly_quote(void)
-{
-	say("the value has a typographic quote: type \" or ' instead");
-	return false;
-}
-
 /* Appends the value to *set, with a variable in the place of each "header NAME". */
 static bool
 append_with_headers(const char *value, char **set)
@@ -125,8 +112,10 @@ plain_translate(const char *name, const char *value, char **set)
 		say("\"%s\" has no value", name);
 		return false;
 	}
-	if (is_curly_quote(value))
-		return refuse_curly_quote();
+	if (idem_word_has_curly_quote(value)) {
+		say(IDEM_WORD_CURLY_FAULT);
+		return false;
+	}
 	if (strcmp(directive, "ask") == 0 && (strchr(value, '{') != NULL || strstr(value, "/:") != NULL)) {
 		say("\"ask\" takes a path without parameters; the API finds the request's path in the header "
 		    "Idempotency-Ask");
@@ -157,21 +146,17 @@ bool
 plain_split(const char *text, struct words *words)
 {
 	for (text += strspn(text, " "); *text != '\0'; text += strspn(text, " ")) {
-		size_t name_len = strcspn(text, " =\"'");
-		const char *value = text[name_len] == '=' ? text + name_len + 1 : text;
-		bool quoted = *value == '"' || *value == '\'';
-		const char *end = quoted ? serve_end_of_word(value) : value + strcspn(value, " ");
+		struct idem_word word;
+		const char *fault = idem_word_measure(text, &word);
 
-		if (is_curly_quote(value))
-			return refuse_curly_quote();
-		if (end == NULL) {
-			say("a quote is not closed, or no space follows it");
+		if (fault != NULL) {
+			say("%s", fault);
 			return false;
 		}
-		if (!words_add(words, "%.*s", (int)(end - text), text))
+		if (!words_add(words, "%.*s", (int)word.len, text))
 			return false;
-		(void)serve_take_quotes(words->all[words->count - 1] + (value - text));
-		text = end;
+		(void)idem_word_take_quotes(words->all[words->count - 1] + word.value_at);
+		text += word.len;
 	}
 	return true;
 }

@@ -78,7 +78,7 @@ compare_prefix(struct search *search, const char *prefix, size_t len)
 	char *path = NULL, *pattern = NULL;
 	bool good = set_text(&path, "%.*s" REST_SAMPLE, (int)len, prefix) &&
 	            set_text(&pattern, "%.*s*", (int)len, prefix) &&
-	            compare_methods(search, ROUTE_METHODS, path, pattern);
+	            compare_methods(search, IDEM_ROUTE_METHODS, path, pattern);
 
 	free(path);
 	free(pattern);

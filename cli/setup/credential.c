@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "formats/word.h"
 #include "io/message.h"
 #include "io/text.h"
 #include "setup/setup.h"
@@ -54,7 +55,7 @@ unwrap(char *line)
 	line += strspn(line, " \t");
 	if (strncmp(line, "-H ", 3) == 0 || strncmp(line, "-b ", 3) == 0)
 		line += 3;
-	(void)serve_take_quotes(line);
+	(void)idem_word_take_quotes(line);
 	return line;
 }
 

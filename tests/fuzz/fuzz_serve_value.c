@@ -4,6 +4,7 @@
  */
 #define _GNU_SOURCE /* for builtin.c */
 #include "base/hex.h"
+#include "formats/word.h"
 #include "fuzz.h"
 #include "io/secrets.h"
 
@@ -61,7 +62,7 @@ require_quoting(const char *text)
 
 	require(out != NULL);
 	put_quoted(out, text, strlen(text));
-	require(fclose(out) == 0 && is_arguments(quoted, len) && serve_end_of_word(quoted) == quoted + len);
+	require(fclose(out) == 0 && is_arguments(quoted, len) && idem_word_find_end(quoted) == quoted + len);
 	free(quoted);
 }
 
