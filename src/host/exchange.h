@@ -80,8 +80,6 @@ enum idem_http_named idem_scope_find_named(const struct idem_route *route, const
 
 /* ---- request.c ---- */
 
-void idem_exchange_find_outer(struct idem_exchange *exchange);
-
 /* These give no reply.  False: out of memory, or it is no summary. */
 bool idem_exchange_open_body(struct idem_exchange *exchange);
 bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_bytes summary);
@@ -89,10 +87,5 @@ bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_byte
 /* These need the key, and the finished body.  False: they have given the last reply. */
 bool idem_exchange_make_ids(struct idem_exchange *exchange);
 bool idem_exchange_make_fingerprints(struct idem_exchange *exchange);
-
-/* ---- route.c ---- */
-
-/* A longer body is not read as JSON, unless the host has its own limit. */
-#define IDEM_ROUTE_JSON_MAX ((size_t)1 << 20)
 
 #endif

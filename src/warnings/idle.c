@@ -102,3 +102,12 @@ idem_find_idle_settings(const struct idem_setting_use *use)
 		idle |= (uint32_t)idem_idle_rules[i].is_idle(use) << i;
 	return idle;
 }
+
+const struct idem_idle_rule *
+idem_find_idle_rule(const struct idem_setting_use *use)
+{
+	for (const struct idem_idle_rule *rule = idem_idle_rules; rule->name != NULL; rule++)
+		if (rule->is_idle(use))
+			return rule;
+	return NULL;
+}

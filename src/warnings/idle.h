@@ -33,4 +33,7 @@ bool idem_has_foreign_pointer(struct idem_bytes text);
 /* Returns a bit for each rule whose setting is idle. */
 IDEM_PRIVATE_API uint32_t idem_find_idle_settings(const struct idem_setting_use *use);
 
+/* Returns the first of those rules, or NULL. */
+IDEM_PRIVATE_API const struct idem_idle_rule *idem_find_idle_rule(const struct idem_setting_use *use);
+
 #endif

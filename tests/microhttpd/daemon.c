@@ -77,7 +77,10 @@ apply_settings(struct idem_mhd *mhd)
 	char why[1024];
 
 	for (const char **each = daemon_settings; *each != NULL; each += 2) {
-		if (idem_mhd_set(mhd, each[0], each[1], why, sizeof why) != IDEM_OK) {
+		int rc = strcmp(each[0], "route") == 0 ? idem_mhd_route(mhd, each[1], why, sizeof why)
+		                                       : idem_mhd_set(mhd, each[0], each[1], why, sizeof why);
+
+		if (rc != IDEM_OK) {
 			(void)fprintf(stderr, "%s\n", why);
 			return false;
 		}

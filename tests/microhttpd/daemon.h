@@ -32,7 +32,7 @@ bool daemon_stop(struct daemon *daemon);
 /* For idem_mhd_set_trust() in daemon_start(), or -1. */
 extern int daemon_trust;
 
-/* For idem_mhd_set() there: names and values in turn, up to a NULL. */
+/* For idem_mhd_set() there: names and values in turn, up to a NULL.  The name "route" adds a route. */
 extern const char *daemon_settings[32];
 
 #endif

@@ -11,6 +11,7 @@ DOUBT = call(status="504")
 BY_ACCOUNT = {"node": "<<>>scope: account, formerScope: credential>>", "adapter": "<<>>account=1>>"}
 LOGGED_IN = {"node": "scope: account", "adapter": "account=1 trust=1"}
 WEBHOOKS = "contract: 'stripe-webhooks', scope: () => 'stripe', "
+HOOKS_ROUTE = "route='POST /* contract=stripe-webhooks {}'"
 ROUTED = through_gateway(call(), """
     location / { idempotency keys; proxy_pass http://127.0.0.1:$server_port/redirect; }
     location = /redirect { add_header X-Accel-Redirect /inner; return 200; }
@@ -38,8 +39,8 @@ OF_CALLERS = [
     Case("SCOPE_IS_ADDRESS", "the user's id", [call(who="2001:db8::1", X_Account="7")], **BY_ACCOUNT),
     Case("SCOPE_INCOMPLETE", "a list of its parts | nothing for such requests", [call(who="shop:", X_Account="<<shop:>>>>")],
          "<<>>scope: () => ['shop', ''], formerScope: credential>>", "account=1", ends="400 scope-missing"),
-    Case("SENDER_TOKEN", "a fixed text", [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")],
-         "contract: 'cloudevents', <<>>scope: () => 'events', formerScope: credential>>"),
+    Case("SENDER_TOKEN", "a fixed text | caller=shared", [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")],
+         "contract: 'cloudevents', <<>>scope: () => 'events', formerScope: credential>>", "route='POST /* contract=cloudevents <<>>caller=shared>>'"),
     Case("CHECK_AFTER_GUARD", "before the guard", [call("status=403", X_Account="7")], "scope: account", only="node", ends="403",
          script="<<>>app = (req, res) => (account(req).verified === '7' ? res.writeHead(403).end() : guarded(req, res))>>"),
     Case("CHECK_AFTER_GUARD", "an empty scope", [call("status=403", X_Account="<<7>>>>")], adapter="account=1 trust=1 <<>>scope_required=1>>",
@@ -51,9 +52,10 @@ OF_CALLERS = [
 OF_KEYS = [
     Case("KEY_NOT_FOUND", "the option key | settings.key_field", [call(key=None, X_Event_Id="1")] * 120, "required: false, <<>>key: 'X-Event-Id'>>",
          "required=0 <<>>key_field=X-Event-Id>>", ends="201 replayed"),
-    Case("KEY_UNREADABLE", "eventId", [call(body=b"no JSON", X_Event_Id="1")] * 2, WEBHOOKS + "<<>>eventId: '$http_x_event_id'>>", ends="201 replayed"),
-    Case("BODY_VARIES", "the option ignore", [call(body=b'{"id": %d, "try": %d}' % (event, each)) for event in range(12) for each in (1, 2)],
-         WEBHOOKS + "<<>>ignore: ['/try']>>", ends="201 replayed"),
+    Case("KEY_UNREADABLE", "eventId | event-id=", [call(body=b"no JSON", X_Event_Id="1")] * 2, WEBHOOKS + "<<>>eventId: '$http_x_event_id'>>",
+         HOOKS_ROUTE.format("<<>>event-id=$http_x_event_id>>"), ends="201 replayed"),
+    Case("BODY_VARIES", "the option ignore | ignore=", [call(body=b'{"id": %d, "try": %d}' % (event, each)) for event in range(12) for each in (1, 2)],
+         WEBHOOKS + "<<>>ignore: ['/try']>>", HOOKS_ROUTE.format("<<>>ignore=/try>>"), ends="201 replayed"),
     Case("LABEL_SENSITIVE", "the option label | settings.label off", [call("/ann@example.com")], "<<>>label: (req) => req.method>>", "label=<<1>>0>>"),
     Case("BEHIND_GATEWAY", "only one of them", [through_gateway(call(), """
          location / { idempotency <<keys>>off>>; proxy_set_header Idempotency-Attempt $idempotency_attempt; PASS }""")], "wait: 0", "wait_ms=0", store=DISK),
@@ -65,7 +67,7 @@ OF_RESPONSES = [
          also="no-record", ends="303"),
     Case("RELEASE_COMMITTED", "Roll back", [commit_rejection("a", "word=not-executed")], "transaction: true", store="POSTGRES", ends="400"),
     Case("REJECTION_COMMITTED", "Roll back", [commit_rejection("hook", "", b'{"id":"NEW"}')], WEBHOOKS + "transaction: true",
-         store="POSTGRES", ends="400"),
+         HOOKS_ROUTE.format(""), store="POSTGRES", ends="400"),
     Case("SESSION_REPLAYED", '"session_cookies", "hide"', [call("h=Set-Cookie:sid=1")], adapter="session_cookies=<<replay>>hide>>"),
     Case("PROXY_RELEASED", "Idempotency-Outcome: unknown", [call("status=503&h=Retry-After:5&h=Via:varnish<<>>&word=unknown>>")] * 2,
          also="in-doubt retry-in-doubt", ends="409 outcome-unknown"),

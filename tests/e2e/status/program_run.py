@@ -7,6 +7,7 @@ import os
 import pathlib
 import re
 import signal
+import shlex
 import subprocess
 import tempfile
 import uuid
@@ -84,7 +85,7 @@ class Run:
                                   own=self.choose(node), script=self.choose(self.case.script)).start()
             self.cleanup.callback(program.stop)
             return program
-        settings = {"defaults": "0.5", "silence": " ".join(self.silenced), **dict(word.split("=") for word in self.choose(adapter).split())}
+        settings = {"defaults": "0.5", "silence": " ".join(self.silenced), **dict(word.split("=", 1) for word in shlex.split(self.choose(adapter)))}
         with mock.patch.dict(os.environ, environment):
             program = Service(tempfile.mkdtemp(dir=self.directory), "threads", uri, **{name: value for name, value in settings.items() if value}).start()
         self.cleanup.callback(program.kill)

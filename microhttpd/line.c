@@ -1,0 +1,166 @@
+/* Reads a route's line: "METHOD[,METHOD] PATTERN [off | NAME=VALUE...]". */
+#include "adapter.h"
+
+#include <stdio.h>
+
+#include "../src/formats/route.h"
+#include "../src/formats/word.h"
+
+#define EXAMPLE "\"POST,PUT /users/{id}/refunds\""
+
+/* The settings of idem.conf that a program gives in another way. */
+static const struct {
+	const char *name, *advice;
+} given_elsewhere[] = {
+	{"ask", "set settings.ask"},
+	{"correctable", "call idem_mhd_set_rules()"},
+	{"hide_header", "set settings.hide_fields"},
+	{"key", "write key-header=NAME, or for a webhook event-id=body=/POINTER"},
+	{"key_format", "set settings.key_rules"},
+	{"key_length", "set settings.key_rules"},
+	{"key_syntax", "set settings.key_rules"},
+	{"label", "write labels=on, or set settings.label"},
+	{"local_store", "call idem_mhd_set()"},
+	{"methods", "write the methods before the path"},
+	{"outcome", "let the handler send the header " IDEM_OUTCOME_FIELD},
+	{"retryable", "call idem_mhd_set_rules()"},
+	{"scope", "set settings.scope"},
+	{"statuses", "call idem_mhd_set()"},
+	{"unknown", "call idem_mhd_set_rules()"},
+};
+
+static void
+replace_all(char *text, char from, char to)
+{
+	while ((text = strchr(text, from)) != NULL)
+		*text = to;
+}
+
+bool
+idem_mhd_refuse_line(struct idem_option_fault *fault, const char *name, const char *why)
+{
+	(void)snprintf(fault->name, sizeof fault->name, "%s", name);
+	(void)snprintf(fault->why, sizeof fault->why, "%s", why);
+	return false;
+}
+
+/* Cuts the next word off *rest, and removes its quotes.  NULL: it has a fault. */
+static char *
+take_word(char **rest, struct idem_option_fault *fault)
+{
+	char *text = *rest;
+	struct idem_word word;
+	const char *why = idem_word_measure(text, &word);
+
+	if (why != NULL) {
+		(void)idem_mhd_refuse_line(fault, "", why);
+		return NULL;
+	}
+	*rest += word.len + strspn(text + word.len, " ");
+	text[word.len] = '\0';
+	(void)idem_word_take_quotes(text + word.value_at);
+	return text;
+}
+
+/* Rewrites what precedes the path as the driver's list: in upper case, with single spaces. */
+static bool
+take_methods(struct route *route, char **rest, struct idem_option_fault *fault)
+{
+	char *path = route->text + strcspn(route->text, "/\"'"), *end = route->text, *others;
+
+	if (*path == '\0' || path == route->text || path[-1] != ' ')
+		return idem_mhd_refuse_line(fault, "", "give a method and then only a path, as in " EXAMPLE);
+	path[-1] = '\0';
+	for (char *method = strtok_r(route->text, " ,|", &others); method != NULL;
+	     method = strtok_r(NULL, " ,|", &others)) {
+		struct idem_bytes list = idem_bytes_of(IDEM_ROUTE_METHODS), known;
+
+		do
+			known = idem_bytes_split(&list, ' ');
+		while (known.len > 0 && !is_same_name(known, idem_bytes_of(method)));
+		if (known.len == 0)
+			return idem_mhd_refuse_line(fault, "",
+			                            "each method must be one of " IDEM_ROUTE_METHODS);
+		if (end != route->text)
+			*end++ = ' ';
+		memcpy(end, known.data, known.len);
+		end += known.len;
+	}
+	route->given.methods = (struct idem_bytes){route->text, (size_t)(end - route->text)};
+	*rest = path;
+	return end != route->text ||
+	       idem_mhd_refuse_line(fault, "", "give a method before the path, as in " EXAMPLE);
+}
+
+static bool
+take_pattern(struct route *route, char **rest, struct idem_option_fault *fault)
+{
+	const char *why;
+
+	route->pattern = take_word(rest, fault);
+	if (route->pattern == NULL)
+		return false;
+	why = route->pattern[0] == '/' ? idem_route_find_fault(route->pattern) : "it must begin with /";
+	if (why != NULL)
+		(void)snprintf(fault->why, sizeof fault->why, "the path can never match: %s", why);
+	return why == NULL;
+}
+
+static bool
+take_setting(struct route *route, char *word, struct idem_option_fault *fault)
+{
+	const struct idem_warning_set silenced = route->given.silenced;
+	char *value = word, *name = strsep(&value, "=");
+
+	if (value == NULL || *name == '\0')
+		return idem_mhd_refuse_line(fault, "",
+		                            "after the path, write either off or settings such as ttl=7d, "
+		                            "and quote a value that has spaces");
+	if (*value == '\0')
+		return idem_mhd_refuse_line(fault, name, "needs a value directly after its \"=\"");
+	if (strcmp(name, "caller") == 0) {
+		route->shares_keys = true;
+		return strcmp(value, "shared") == 0 ||
+		       idem_mhd_refuse_line(fault, name,
+		                            "must be \"shared\"; name other callers with settings.scope");
+	}
+	(void)snprintf(fault->name, sizeof fault->name, "%s", name);
+	replace_all(name, '-', '_');
+	for (size_t i = 0; i < sizeof given_elsewhere / sizeof *given_elsewhere; i++) {
+		if (strcmp(name, given_elsewhere[i].name) == 0) {
+			(void)snprintf(fault->why, sizeof fault->why, "is no setting of a route in C; %s",
+			               given_elsewhere[i].advice);
+			return false;
+		}
+	}
+	if (!idem_settings_set_on_route(&route->given, idem_bytes_of(name), idem_bytes_of(value),
+	                                fault->why)) {
+		replace_all(fault->why, '_', '-'); /* it may list the names of all settings */
+		return false;
+	}
+	for (size_t i = 0; i < IDEM_WARN_COUNT; i++)
+		route->given.silenced.has[i] |= silenced.has[i];
+	return true;
+}
+
+bool
+idem_mhd_read_line(struct route *route, struct idem_option_fault *fault)
+{
+	char *rest = NULL;
+
+	fault->name[0] = '\0';
+	/* A line from a file can end with these.  As part of the path, they would leave it unguarded. */
+	for (const char *space = "\t\r\n"; *space != '\0'; space++)
+		replace_all(route->text, *space, ' ');
+	idem_settings_init(&route->given, IDEM_HOST_ADAPTER);
+	if (!take_methods(route, &rest, fault) || !take_pattern(route, &rest, fault))
+		return false;
+	route->is_off = idem_bytes_is(idem_bytes_trim(idem_bytes_of(rest)), "off");
+	while (!route->is_off && *rest != '\0') {
+		char *word = take_word(&rest, fault);
+
+		if (word == NULL || !take_setting(route, word, fault))
+			return false;
+	}
+	return true;
+}

@@ -1,0 +1,137 @@
+/*
+ * Chooses a request's route.
+ *
+ * Only the handler knows which spellings of a path it takes for the same.  So the route that matches the path
+ * as it is written wins, unless another reading leads to a route that protects more.
+ */
+#include "adapter.h"
+
+#include <stdlib.h>
+
+#include "../src/formats/percent.h"
+#include "../src/formats/route.h"
+
+enum protection {
+	GUARDS_NONE,
+	GUARDS_WITH_KEY,
+	GUARDS_EVENTS, /* their sender always gives an id, although the contract does not demand it */
+	GUARDS_ALL,
+};
+
+struct search {
+	struct route *routes;
+	struct idem_bytes method;
+	enum protection without_route;
+};
+
+bool
+idem_mhd_has_method(struct idem_bytes list, struct idem_bytes method)
+{
+	while (list.len > 0)
+		if (idem_bytes_equal(idem_bytes_split(&list, ' '), method))
+			return true;
+	return false;
+}
+
+static enum protection
+rate(const struct search *search, const struct route *route)
+{
+	if (route == NULL)
+		return search->without_route;
+	if (route->is_off)
+		return GUARDS_NONE;
+	if (route->base.settings.required)
+		return GUARDS_ALL;
+	return route->base.rules.is_for_events ? GUARDS_EVENTS : GUARDS_WITH_KEY;
+}
+
+static struct route *
+choose_safer(const struct search *search, struct route *preferred, struct route *other)
+{
+	return rate(search, other) > rate(search, preferred) ? other : preferred;
+}
+
+/* The path is still encoded if the program has its own MHD_OPTION_UNESCAPE_CALLBACK. */
+static struct route *
+find_route(const struct search *search, struct idem_bytes path)
+{
+	struct route *similar = NULL, *route;
+
+	for (route = search->routes; route != NULL; route = route->next) {
+		if (!idem_mhd_has_method(route->given.methods, search->method) ||
+		    (!idem_route_matches(route->pattern, path, false) &&
+		     !idem_route_matches(route->pattern, path, true)))
+			continue;
+		if (idem_route_matches_exactly(route->pattern, path))
+			break;
+		similar = similar != NULL ? choose_safer(search, similar, route) : route;
+	}
+	return similar != NULL ? choose_safer(search, route, similar) : route;
+}
+
+/* libmicrohttpd leaves the scheme and the host in a target such as http://shop.example/charges. */
+static const char *
+skip_host(const char *url)
+{
+	const char *slash = strchr(url, '/');
+
+	if (slash == NULL || slash == url || strncmp(slash - 1, "://", 3) != 0)
+		return url;
+	return slash + 2 + strcspn(slash + 2, "/");
+}
+
+/* Decodes a path and resolves its "." and "..", in place, as nginx does before a gateway sees the path. */
+static struct idem_bytes
+resolve(char *path)
+{
+	size_t len = 0;
+	char *rest;
+
+	path[idem_percent_copy(path, strlen(path), 0, path)] = '\0';
+	for (char *segment = strtok_r(path, "/\\", &rest); segment != NULL;
+	     segment = strtok_r(NULL, "/\\", &rest)) {
+		size_t segment_len = strlen(segment);
+
+		if (strcmp(segment, "..") == 0) {
+			while (len > 0 && path[--len] != '/')
+				continue;
+		} else if (strcmp(segment, ".") != 0) {
+			if (len > 0)
+				path[len++] = '/';
+			memmove(path + len, segment, segment_len);
+			len += segment_len;
+		}
+	}
+	return (struct idem_bytes){path, len};
+}
+
+bool
+idem_mhd_match(const struct request *request, const char *url, const char *method, struct route **ret_route)
+{
+	struct search search = {request->mhd->routes, idem_bytes_of(method), GUARDS_NONE};
+	const char *path = skip_host(url), *target = skip_host(request->target);
+	const struct idem_bytes sent = {target, strcspn(target, "?")};
+	struct route *route;
+
+	if (search.routes == NULL) {
+		*ret_route = NULL;
+		return true;
+	}
+	if (idem_mhd_guards(request, method))
+		search.without_route = GUARDS_ALL;
+	route = find_route(&search, idem_bytes_of(path));
+
+	/* A parameter may hold "%2F", which libmicrohttpd has turned into a separator. */
+	if (idem_ascii_contains(sent, "%2f"))
+		route = choose_safer(&search, route, find_route(&search, sent));
+	if (strpbrk(path, ".%") != NULL) {
+		char *copy = strdup(path);
+
+		if (copy == NULL)
+			return false;
+		route = choose_safer(&search, route, find_route(&search, resolve(copy)));
+		free(copy);
+	}
+	*ret_route = route;
+	return true;
+}
