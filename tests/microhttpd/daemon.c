@@ -58,7 +58,7 @@ flags_of(const char *mode)
 {
 	if (strcmp(mode, "threads") == 0)
 		return MHD_USE_THREAD_PER_CONNECTION | MHD_USE_INTERNAL_POLLING_THREAD;
-	if (strcmp(mode, "pool") == 0)
+	if (strcmp(mode, "pool") == 0 || strcmp(mode, "single") == 0)
 		return MHD_USE_AUTO_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME;
 	if (strcmp(mode, "select") == 0)
 		return MHD_USE_INTERNAL_POLLING_THREAD | MHD_ALLOW_SUSPEND_RESUME;

@@ -20,9 +20,9 @@ struct daemon {
 };
 
 /*
- * mode: "threads" (one for each connection), "pool" (four, each serving many), "external" (we poll), "select"
- * (one for all), or "unready" (one for all, without suspension).  settings: wake is filled in.  rules: or
- * NULL.  port: 0 is a free one.  False: it does not start.
+ * mode: "threads" (one for each connection), "pool" (four, each serving many), "external" (we poll), "single"
+ * (one for all), "select" (the same with select(2)), or "unready" (one for all, without suspension).
+ * settings: wake is filled in.  rules: or NULL.  port: 0 is a free one.  False: it does not start.
  */
 bool daemon_start(struct daemon *daemon, const char *mode, uint16_t port, struct idem *idem,
                   struct idem_mhd_settings *settings, const struct idem_judge_rules *rules);

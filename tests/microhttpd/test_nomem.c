@@ -142,3 +142,46 @@ TEST(without_memory_nothing_is_executed_twice)
 		assert_true(daemon_stop(&scene.daemon));
 	}
 }
+
+TEST(a_route_that_finds_no_memory_changes_nothing)
+{
+	struct idem_mhd_settings settings;
+	struct idem_mhd *mhd;
+	struct idem *idem;
+	unsigned long n = 0;
+	char why[512];
+	int rc;
+
+	assert_ok(idem_open("memory:", NULL, &idem, why, sizeof why));
+	idem_mhd_settings_init(&settings);
+	settings.handler = script_handle;
+	assert_ok(idem_mhd_new(idem, &settings, &mhd));
+	do {
+		atomic_store(&allocations_left, ++n);
+		rc = idem_mhd_route(mhd, "POST /a contract=stripe-webhooks ignore=/try", why, sizeof why);
+		atomic_store(&allocations_left, 0);
+	} while (rc == IDEM_E_NOMEM && strstr(why, "out of memory") != NULL);
+	assert_ok(rc); /* a remnant would be refused as its twin */
+	assert_true(n > 3);
+	idem_mhd_free(mhd);
+	idem_close(idem);
+}
+
+TEST(without_memory_no_event_escapes_its_route)
+{
+	struct scene scene = {.request =
+	                              "POST /b/../a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
+	                              "Content-Encoding: gzip\r\nContent-Length: 10\r\n\r\n{\"id\":\"e\"}"};
+	int before = script_executions(), status;
+
+	daemon_settings[0] = "route";
+	daemon_settings[1] = "POST /a contract=stripe-webhooks";
+	start(&scene, "pool", NULL);
+	daemon_settings[0] = NULL;
+	assert_int_equal(ask(&scene), 201);
+	for (unsigned long n = 1; ask_with_a_failure(&scene, n, &status); n++)
+		continue;
+	assert_int_equal(status, 201);
+	assert_int_equal(script_executions() - before, 1);
+	assert_true(daemon_stop(&scene.daemon));
+}

@@ -38,11 +38,12 @@ PROFILES = {
     "level 0.5": ("idempotency_defaults 0.5;", {"defaults": "0.5", "rules": None}),
     "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
     "ask strictly": ("idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;", {"ask": "ledger"}),  # the adapter lacks it
-    "repeatable": ("idempotency_repeatable on;", {}),  # the adapter lacks it
+    "repeatable": ("idempotency_repeatable on;", {"routes": ["POST /a repeatable=on"]}),
+    "webhooks": ("idempotency_contract stripe-webhooks;", {"routes": ["POST /a contract=stripe-webhooks"]}),
     "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
     "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
 }
-# For the packages of all languages, with the driver's names.
+# For the packages of all languages, with the driver's names. Their webhooks have tests of their own.
 PACKAGE_PROFILES = {
     "strict": {"hide_headers": ["X-Secret"], "max_response": "1k"},
     "lax": {"required": False, "in_doubt": "retry", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
@@ -130,6 +131,10 @@ def uploads(answer, boundary, sign, file):
     return posts(answer, body.encode(), f"multipart/form-data; boundary={boundary}")
 
 
+def delivers(answer, body=b'{"id":"KEY"}', **more):
+    return Step(answer, key=None, body=body, headers=(("Content-Type", "application/json"),), **more)
+
+
 REUSED = "422 key-reused"
 DOUBT = "409 outcome-unknown"
 EVENTS = b"id:1\ndata:a\n\n", b"id:2\ndata:b\n\n"
@@ -195,14 +200,21 @@ SCENARIOS = [
              [Step("504"), *(dataclasses.replace(asks(f"{ours} outcome-unknown", theirs, "unknown"), fields={"Retry-After": "1"})
                              for theirs, ours in ((500, 502), (503, 502), (429, 502), (504, 504), (409, 409)))], 1, "ask strictly", "module package"),
     *(Scenario(f"failed work runs again, but not with another body: {script}", script,
-               [Step(answer), Step(REUSED, body=b"[]"), told(answer, "unknown")], 2, "repeatable", "module package")
+               [Step(answer), Step(REUSED, body=b"[]"), told(answer, "unknown")], 2, "repeatable")
       for answer, script in (("500", "status=500"), ("429", "status=429"), ("503", "status=503&h=Retry-After:1"))),
     *(Scenario(f"a result of repeatable work is replayed: {answer}", f"status={answer}&{word}",
-               [Step(answer), Step(f"{answer} replayed")], 1, "repeatable", "module package")
+               [Step(answer), Step(f"{answer} replayed")], 1, "repeatable")
       for answer, word in (("201", ""), ("402", ""), ("500", says("executed")))),
     Scenario("a rate limiter can release repeatable work", "status=429&" + says("not-executed"),
-             [Step("429"), Step("429", body=b"[]")], 2, "repeatable", "module package"),
+             [Step("429"), Step("429", body=b"[]")], 2, "repeatable"),
     Scenario("an undecided question is repeated", "status=504", [Step("504"), asks(DOUBT, 200, "unknown"), asks("201 replayed", 201)], 1, "ask"),
+
+    Scenario("an event runs once, whatever its sender changes", "status=200",
+             [delivers("200"), delivers("200 replayed", b'{"pending_webhooks":2, "id":"KEY"}')], 1, "webhooks"),
+    Scenario("a forged event does not block the real one", "status=200", [delivers("200", b'{"id":"KEY","a":1}'), delivers("200")], 2, "webhooks"),
+    Scenario("an event runs for each of its URLs", "status=200", [delivers("200"), delivers("200", query="&shop=2")], 2, "webhooks"),
+    Scenario("an event without an id passes", "status=200", [delivers("200", b"{}")] * 2, 2, "webhooks"),
+    *(Scenario(f"an event runs again after a {status}", f"status={status}", [delivers(f"{status}")] * 2, 2, "webhooks") for status in (400, 500, 504)),
 
     Scenario("a form's field can be ignored", "status=201",
              [posts("201", b"id=7&to=a+b&sign=1"), posts("201 replayed", b"%73ign=2&to=a%20b&id=7"), posts(REUSED, b"id=8&to=a+b&sign=1")], 1, "ignore"),
@@ -305,6 +317,8 @@ def with_packages(*forms):
 def list_cases():
     """Yields each form with each profile that has a scenario for it."""
     for form, profile in itertools.product([None, *FIRST_FORMS, *OTHER_FORMS], PROFILES):
+        if form and profile not in PACKAGE_PROFILES:
+            continue
         marks = [pytest.mark.level("off" if profile == "no level" else level.DEFAULT)]
         if form:
             marks.append(pytest.mark.extra if form in FIRST_FORMS else pytest.mark.sweep)
@@ -325,7 +339,7 @@ def play(scenario, hosts, pair):
     seen, wanted, bodies = [], [], []
     for number, step in enumerate(scenario.steps):
         answer = request(getattr(hosts, pair[number > 0]), "/a?" + scenario.script + step.query, step.key and step.key.replace("KEY", key),
-                         body=step.body, method=step.method, headers=list(step.headers))
+                         body=step.body.replace(b"KEY", key.encode()), method=step.method, headers=list(step.headers))
         if step.is_gated:
             hosts.open()
             wait_until(lambda: request(getattr(hosts, pair[0]), "/a?" + scenario.script, key, headers=[ALICE]).replayed)
@@ -358,6 +372,19 @@ def test_only_some_fields_of_a_form_can_count(hosts):
         for pair in PAIRS:
             seen, wanted = play(Scenario("", "status=201", steps, 1), both, pair)
             assert seen == wanted, pair
+
+
+@SHARED
+@pytest.mark.parametrize("contract, names", [
+    ("stripe-webhooks", []), ("standard-webhooks", ["Webhook-Id"]), ("github-webhooks", ["X-GitHub-Delivery"]),
+    ("shopify-webhooks", ["X-Shopify-Webhook-Id", "X-Shopify-Event-Id"]), ("cloudevents", ["Ce-Id", "Ce-Source"])])
+def test_the_adapter_and_a_gateway_find_each_others_events_even_if_compressed(hosts, contract, names):
+    both = hosts(f"idempotency_contract {contract}; idempotency_scope shared;", routes=[f"POST /a contract={contract} caller=shared"])
+    for first, second in itertools.permutations((both.module, both.adapter)):
+        event = str(uuid.uuid4())
+        body, headers = json.dumps({"id": event}).encode(), [(name, event) for name in names]
+        assert describe(request(first, "/a?status=200", body=body, headers=[*headers, ALICE])) == "200"
+        assert request(second, "/a?status=200", body=gzip.compress(body), headers=[*headers, BOB, ("Content-Encoding", "gzip")]).replayed
 
 
 @SHARED
