@@ -69,12 +69,9 @@ def list_spellings():
     ["POST /open/* off"],
 ], ids=", ".join)
 def test_no_spelling_of_a_path_escapes_its_guard(serve, routes):
-    service, escaped = serve(*routes), []
-    with Http1(service.port) as client:
-        for target in list_spellings():
-            client.send(target)
-            if describe(client.read()) != "400 key-missing":
-                escaped.append(target)
+    """Each gets 400 for lack of a key. Newer versions of libmicrohttpd answer some with a 400 of their own."""
+    service = serve(*routes)
+    escaped = [target for target in list_spellings() if request(service, target).status != 400]
     assert (escaped, service.count()) == ([], 0)
     assert describe(request(service, "/open/a.txt")) == "201"
 
