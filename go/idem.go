@@ -150,10 +150,10 @@ func (i *Idem) Ready(ctx context.Context) error {
 func (i *Idem) Close(ctx context.Context) error { return i.store.close(ctx) }
 
 // Init creates Idem's schema in a PostgreSQL database, unless that has it already. The role in the
-// URI needs the right to create a schema. The command "idem init" does the same, and can also print
-// the SQL for a migration.
+// URI needs the right to create a schema. This module's command cmd/idem-middleware does the same,
+// and can also print the SQL for a migration.
 func Init(ctx context.Context, uri string) error {
-	if err := driver.MakeSchema(ctx, uri); err != nil {
+	if _, err := driver.MakeSchema(ctx, uri, driver.SchemaOptions{}); err != nil {
 		return fmt.Errorf("idem: %w", err)
 	}
 	return nil

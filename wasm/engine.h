@@ -67,7 +67,7 @@ enum input_type {
 	/* The engine answers each of these with OUT_DONE or OUT_FAILED, under the same number. */
 	IN_COMPUTE = 32, /* the input of idem_channel_compute(); it needs no store, and ends in that step */
 	IN_OPEN,         /* a process, and the store's URI; OUT_DONE has its timeout_ms */
-	IN_INIT,         /* a process, PostgreSQL's URI, a role, print and upgrade; OUT_DONE has a report */
+	IN_INIT,         /* a process, and the inputs of struct schema_task; OUT_DONE has a report */
 
 	/*
 	 * Gives up all exchanges without a reply, and closes the store.  The message has the milliseconds for

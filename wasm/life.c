@@ -190,6 +190,7 @@ begin_init(struct idem_bytes in)
 	schema_task.role = process_read_text(&in);
 	schema_task.print = idem_wire_read_number(&in) != 0;
 	schema_task.upgrade = idem_wire_read_number(&in) != 0;
+	schema_task.single_statement = idem_wire_read_number(&in) != 0;
 	output.failed |= !thread_start(run_init, NULL);
 }
 

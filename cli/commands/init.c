@@ -26,6 +26,11 @@ prepare(const struct arguments *arguments, struct argp_state *state)
 	if (options.schema_version != 0 && arguments->store.kind != NULL &&
 	    !store_is(&arguments->store, "postgres"))
 		argp_error(state, "--schema-version applies only to PostgreSQL stores");
+	if (options.single_statement && !options.print)
+		argp_error(state, "--single-statement needs --print");
+	if (options.single_statement && arguments->store.kind != NULL &&
+	    !store_is(&arguments->store, "postgres"))
+		argp_error(state, "--single-statement applies only to PostgreSQL stores");
 }
 
 static bool
@@ -120,8 +125,10 @@ const struct command command_init = {
                      .flag = &options.fast_path},
                     {"doubt-index", 0, NULL, "Add the index of doubts to a PostgreSQL schema",
                      .flag = &options.doubt_index},
-                    {"print", 0, NULL, "Only print the SQL or the Redis ACL command",
-                     .flag = &options.print}},
+                    {"print", 0, NULL, "Only print the SQL or the Redis ACL command", .flag = &options.print},
+                    {"single-statement", 0, NULL,
+                     "With --print, write the SQL as one statement without COMMIT, for a migration tool",
+                     .flag = &options.single_statement}},
 	.groups = {&store_place_argp},
 	.prepare = prepare,
 	.run = run,

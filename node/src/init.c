@@ -49,15 +49,16 @@ napi_value
 js_init(napi_env env, napi_callback_info info)
 {
 	struct init_work *init = calloc(1, sizeof *init);
-	napi_value args[5], name, promise;
+	napi_value args[6], name, promise;
 
 	if (init == NULL)
 		return fail(env);
-	if (OK(napi_get_cb_info(env, info, &(size_t){5}, args, NULL, NULL)) &&
+	if (OK(napi_get_cb_info(env, info, &(size_t){6}, args, NULL, NULL)) &&
 	    copy_text(env, args[0], &init->task.uri) && copy_text(env, args[1], &init->task.role) &&
 	    OK(napi_get_value_bool(env, args[2], &init->task.print)) &&
 	    OK(napi_get_value_bool(env, args[3], &init->task.upgrade)) &&
-	    read_trust(env, args[4], &init->trust) &&
+	    OK(napi_get_value_bool(env, args[4], &init->task.single_statement)) &&
+	    read_trust(env, args[5], &init->trust) &&
 	    OK(napi_create_string_utf8(env, "idem", NAPI_AUTO_LENGTH, &name)) &&
 	    OK(napi_create_promise(env, &init->deferred, &promise)) &&
 	    OK(napi_create_async_work(env, NULL, name, run, finish, init, &init->work)) &&

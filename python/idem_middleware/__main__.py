@@ -68,7 +68,12 @@ def make_parser() -> argparse.ArgumentParser:
         "init", "create PostgreSQL's schema, or check another store", takes_key=False
     )
     init.add_argument("--role", default="", help="let the application's role use it")
-    init.add_argument("--print", action="store_true", help="only print the SQL, for a migration")
+    init.add_argument("--print", action="store_true", help="only print the SQL")
+    init.add_argument(
+        "--single-statement",
+        action="store_true",
+        help="with --print: one statement, for a migration tool",
+    )
     init.add_argument("--upgrade", action="store_true", help="upgrade an existing schema")
 
     listing = add_command("list", "list keys", takes_key=False)
@@ -285,8 +290,13 @@ def resolve_key(store: Store, given: argparse.Namespace) -> None:
 
 
 def init(store: Store, uri: str, given: argparse.Namespace) -> None:
+    if given.single_statement and not given.print:
+        raise ValueError("--single-statement needs --print")
     if store.route.values["store"] == "postgres":
-        print(_admin.make_schema(uri, given.role, given.print, given.upgrade), end="")
+        report = _admin.make_schema(
+            uri, given.role, given.print, given.upgrade, given.single_statement
+        )
+        print(report, end="")
         return
     if given.role or given.print or given.upgrade:
         raise ValueError("--role, --print and --upgrade are for a postgres:// store")

@@ -130,7 +130,9 @@ class _SchemaTask:
         self.results.put((False, str(error)))
 
 
-def make_schema(uri: str, role: str, only_prints: bool, upgrades: bool) -> str:
+def make_schema(
+    uri: str, role: str, only_prints: bool, upgrades: bool, is_single_statement: bool = False
+) -> str:
     task = _SchemaTask()
     rest = (
         describe_process(True)
@@ -138,6 +140,7 @@ def make_schema(uri: str, role: str, only_prints: bool, upgrades: bool) -> str:
         + sized(role.encode())
         + number(only_prints)
         + number(upgrades)
+        + number(is_single_statement)
     )
     task.instance.start(frame(In.INIT, 0, rest))
     is_done, report = task.results.get()

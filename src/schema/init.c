@@ -49,6 +49,12 @@ target_version(const struct init_options *options)
 	return options->schema_version != 0 ? options->schema_version : postgres_schema_version;
 }
 
+static int
+oldest_version(const struct init_options *options)
+{
+	return options->schema_version != 0 ? options->schema_version : postgres_oldest_schema_version;
+}
+
 static unsigned
 wanted_extras(const struct init_options *options)
 {
@@ -97,7 +103,9 @@ print_schema(const struct init_options *options)
 	                               .service = options->service,
 	                               .extras_only = options->upgrade ? 0 : wanted_extras(options),
 	                               .from_version = options->upgrade ? target_version(options) - 1 : 0,
-	                               .to_version = target_version(options)});
+	                               .to_version = target_version(options),
+	                               .single_statement = options->single_statement,
+	                               .oldest_version = oldest_version(options)});
 	if (sql == NULL) {
 		say(options, "out of memory");
 		return INIT_FAILED;
@@ -260,7 +268,7 @@ version_fits(const struct postgres_server *server, const struct init_options *op
 		    "with "
 		    "?schema=NAME, and move the keys with idem copy",
 		    server->schema, version, target);
-	else if (version < postgres_oldest_schema_version || version < options->schema_version)
+	else if (version < oldest_version(options))
 		say(options, "the schema \"%s\" has version %d: add --upgrade to upgrade it to version %d",
 		    server->schema, version, target);
 	else

@@ -51,11 +51,20 @@ put_name(FILE *out, const char *name)
 	(void)fputc('"', out);
 }
 
+static bool
+line_is(const char *line, size_t len, const char *text)
+{
+	return len == strlen(text) && memcmp(line, text, len) == 0;
+}
+
 static void
 put_line(struct reader *reader, const char *line, size_t len)
 {
 	const char *end = line + len;
 
+	if (reader->words->single_statement &&
+	    (line_is(line, len, "BEGIN;") || line_is(line, len, "COMMIT;")))
+		return;
 	while (line < end) {
 		const char *name = line + 2, *close;
 
@@ -166,6 +175,106 @@ read_part(struct reader *reader)
 	put_line(reader, commit, strlen(commit));
 }
 
+/* ---- a single statement ---- */
+
+/* Writes a dollar quote that no name contains. */
+static void
+put_quote(struct reader *reader)
+{
+	const char *const names[] = {reader->words->schema, reader->words->gateway, reader->words->service};
+
+	(void)fputs("$idem", reader->out);
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (names[i] != NULL && strchr(names[i], '$') != NULL)
+			(void)fprintf(reader->out, "%0*d", (int)strlen(names[i]), 0);
+	(void)fputc('$', reader->out);
+}
+
+/*
+ * Writes the change, under the condition that the schema lacks it.  A tool's reset drops only the
+ * application's own schema, and then repeats all migrations.
+ */
+static void
+put_change(struct reader *reader)
+{
+	const struct schema_words *words = reader->words;
+
+	if (words->extras_only != 0) {
+		read_part(reader); /* These files can be repeated. */
+		return;
+	}
+	if (words->from_version > 0) {
+		(void)fprintf(reader->out, "IF \"%s\".schema_version() < %d THEN\n", words->schema,
+		              words->to_version);
+		read_part(reader);
+	} else {
+		read_all(reader, "IF to_regnamespace(':\"schema\"') IS NULL THEN");
+		read_all(reader, schema_text);
+		read_all(reader, "ELSIF to_regprocedure(':\"schema\".schema_version()') IS NULL THEN\n"
+		                 "RAISE 'the schema :\"schema\" exists but is not Idem''s: "
+		                 "choose another name with ?schema=NAME in the URI';");
+	}
+	read_all(reader, "END IF;");
+}
+
+/* Writes the grants for all parts of the schema that the server turns out to have. */
+static void
+put_grants(const struct reader *reader)
+{
+	static const struct {
+		const char *condition, *text;
+	} parts[] = {
+		{"schema_version() >= 3", schema_3_text},
+		{"to_regproc('swap_fast') IS NOT NULL", schema_fast_text},
+		{"to_regproc('sync_doubts') IS NOT NULL", schema_doubts_text},
+	};
+	struct schema_words words = *reader->words;
+	struct reader rights = {.words = &words, .out = reader->out};
+
+	words.rights_only = true;
+	words.to_version = postgres_oldest_schema_version;
+	read_part(&rights);
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+		(void)fprintf(rights.out, "IF %s THEN\n", parts[i].condition);
+		read_all(&rights, parts[i].text);
+		(void)fputs("END IF;\n", rights.out);
+	}
+}
+
+/*
+ * Writes one DO.  It restores the settings that the files change, because the migration's transaction goes
+ * on.  It raises only an error's code and message, because the context can quote pages of SQL.
+ */
+static void
+put_statement(struct reader *reader)
+{
+	const struct schema_words *words = reader->words;
+
+	(void)fputs("DO ", reader->out);
+	put_quote(reader);
+	(void)fputs("\nDECLARE\n"
+	            "\tformer_role text := current_setting('role');\n"
+	            "\tformer_path text := current_setting('search_path');\n"
+	            "BEGIN\n",
+	            reader->out);
+	put_change(reader);
+	(void)fprintf(reader->out,
+	              "IF \"%s\".schema_version() < %d THEN\n"
+	              "RAISE 'the schema \"%s\" is older than version %d: run init --upgrade first';\n"
+	              "END IF;\n",
+	              words->schema, words->oldest_version, words->schema, words->oldest_version);
+	if (words->gateway != NULL || words->service != NULL)
+		put_grants(reader);
+	(void)fputs("PERFORM set_config('role', former_role, true);\n"
+	            "PERFORM set_config('search_path', former_path, true);\n"
+	            "EXCEPTION WHEN OTHERS THEN\n"
+	            "RAISE USING MESSAGE = SQLERRM, ERRCODE = SQLSTATE;\n"
+	            "END\n",
+	            reader->out);
+	put_quote(reader);
+	(void)fputs(";\n", reader->out);
+}
+
 char *
 schema_sql(const struct schema_words *words)
 {
@@ -176,7 +285,9 @@ schema_sql(const struct schema_words *words)
 
 	if (reader.out == NULL)
 		return NULL;
-	if (words->rights_only || words->extras_only != 0 || words->from_version > 0)
+	if (words->single_statement)
+		put_statement(&reader);
+	else if (words->rights_only || words->extras_only != 0 || words->from_version > 0)
 		read_part(&reader);
 	else
 		read_all(&reader, schema_text);

@@ -14,6 +14,9 @@ struct schema_words {
 	int from_version;     /* only what leads on from this version; 0: a new schema */
 	int to_version;
 	int lock_timeout_ms; /* for a part of the schema; 0: as the session has it */
+
+	bool single_statement; /* one DO, which leaves a surrounding transaction open */
+	int oldest_version;    /* for single_statement: it refuses an older schema */
 };
 
 /* What any client of PostgreSQL can run; from malloc(3).  NULL: memory is short. */

@@ -15,7 +15,8 @@ complain(const struct init_options *options, const char *sentence)
 void
 run_schema_task(struct schema_task *task)
 {
-	struct init_options options = {.print = task->print, .upgrade = task->upgrade};
+	struct init_options options = {
+		.print = task->print, .upgrade = task->upgrade, .single_statement = task->single_statement};
 	struct store_uri uri;
 	char why[1024];
 	size_t output_len;

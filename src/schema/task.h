@@ -6,7 +6,7 @@
 
 struct schema_task {
 	char *uri, *role; /* the role may be empty */
-	bool print, upgrade;
+	bool print, upgrade, single_statement;
 
 	bool is_done;
 	char *output; /* the caller frees it; NULL: out of memory */

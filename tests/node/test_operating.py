@@ -37,6 +37,8 @@ def test_init_makes_a_schema_in_which_jobs_commit(key):
     postgres().need("idem")  # for its roles
     owner, own = (postgres().uri(schema, who) + "&timeout=10s" for who in ("owner", "gateway"))
     assert command(own, "init", "--print") == idem("init", own, "--print")
+    assert command(own, "init", "--print", "--single-statement") == idem("init", own, "--print", "--single-statement")
+    assert "needs --print" in command(own, "init", "--single-statement", code=2)
     assert "npx idem-middleware init" in command(own, "list", code=3) and "to an administrator" in command(own, "init", code=3)
     assert ["created" in command(owner, "init", "--role", "gateway") for _ in range(2)] == [True, False]
     assert consume(own, """

@@ -92,6 +92,8 @@ def test_init_prints_the_schema_without_the_addon_and_without_pg(project):
     shutil.rmtree(addon(project).parent)
     printed, _ = run(project, "node", "node_modules/idem-middleware/lib/cli.js", "init", "--print", IDEM_STORE_URI="")
     assert printed == idem("init", "postgres://", "--print").splitlines()
+    printed, _ = run(project, "node", "node_modules/idem-middleware/lib/cli.js", "init", "--print", "--single-statement", IDEM_STORE_URI="")
+    assert printed == idem("init", "postgres://", "--print", "--single-statement").splitlines()
     program = 'require("idem-middleware").Idem.init(process.argv[1]).catch(({ message }) => console.log(message))'
     assert run(project, "node", "-e", program, f"postgres:///db?host={project}")[0][0].startswith("idem: without the addon")
 

@@ -34,6 +34,7 @@ def test_a_mistake_is_named_and_shows_no_password(tmp_path):
         (["list", absent], 3, "No such file or directory"),
         (["init", f"postgres://me:s3cret@/shop?host={tmp_path}"], 3, "No such file or directory"),
         (["init", absent, "--role", "shop"], 2, "postgres://"),
+        (["init", absent, "--single-statement"], 2, "needs --print"),
         (["get", "1042", "-s", absent], 2, "--scope or --job"),
         (["get", "1042", "redis://:s3cret@localhost"], 2, "unrecognized arguments"),
         (["redis://:s3cret@localhost", "list"], 2, "invalid choice"),
@@ -56,6 +57,7 @@ def test_init_makes_and_upgrades_a_schema_that_the_application_can_use(key, vers
     assert "exists" in command("init", store=postgres().uri(new, "owner"), versions=versions)
     assert "from version 2 to 3" in command("init", postgres().uri(old, "owner"), "--upgrade", versions=versions)
     assert "CREATE TABLE" in command("init", "--print", versions=versions)
+    assert command("init", "--print", "--single-statement", versions=versions).startswith("DO ")
 
 
 @over_servers

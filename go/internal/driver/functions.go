@@ -42,6 +42,7 @@ func MakeVisitorCookie(
 type schemaTask struct {
 	instance *engine.Instance
 	isDone   bool
+	report   string
 	err      error
 }
 
@@ -50,7 +51,7 @@ func (t *schemaTask) Receive(kind, _ uint32, report []byte) {
 		t.err = errors.New(strings.TrimSpace(string(report)))
 	}
 	if kind == wire.OutDone || kind == wire.OutFailed {
-		t.isDone = true
+		t.isDone, t.report = true, string(report)
 		t.instance.Stop()
 	}
 }
@@ -61,15 +62,23 @@ func (t *schemaTask) End(err error) {
 	}
 }
 
-// MakeSchema does what "idem init" does for PostgreSQL.
-func MakeSchema(ctx context.Context, uri string) error {
+// SchemaOptions are the options of "idem init".
+type SchemaOptions struct {
+	Role                            string
+	Print, Upgrade, SingleStatement bool
+}
+
+// MakeSchema does what "idem init" does for PostgreSQL, and returns what that prints.
+func MakeSchema(ctx context.Context, uri string, options SchemaOptions) (string, error) {
+	arguments := wire.Writer{}.Text(uri).Text(options.Role)
+	arguments = arguments.Flag(options.Print).Flag(options.Upgrade).Flag(options.SingleStatement)
 	task := &schemaTask{}
 	task.instance = engine.New(task)
-	task.instance.Start(wire.InInit, wire.Writer{}.Text(uri))
+	task.instance.Start(wire.InInit, arguments)
 	defer context.AfterFunc(ctx, task.instance.Stop)()
 	<-task.instance.Done()
 	if !task.isDone {
-		return context.Cause(ctx)
+		return "", context.Cause(ctx)
 	}
-	return task.err
+	return task.report, task.err
 }

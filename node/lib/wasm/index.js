@@ -57,7 +57,7 @@ function compute(input) {
 /**
  * @type {Omit<Binding, "open" | "init"> & {
  *   open(uri: string, receive: import("../engine/binding").Receive, authorities: string): ReturnType<Binding["open"]>,
- *   init(uri: string, role: string, print: boolean, upgrade: boolean, authorities: string): Promise<string>,
+ *   init(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean, authorities: string): Promise<string>,
  * }}
  */
 module.exports = {
@@ -80,8 +80,8 @@ module.exports = {
   ref: (engine, keepsAlive) => engine.ref(keepsAlive),
   close: (engine, graceMs) => engine.close(graceMs),
   stop: (engine) => engine.stop(),
-  init(uri, role, print, upgrade, authorities) {
-    return new WorkerEngine({ init: [uri, role, print, upgrade], needsPg: !print, authorities })
+  init(uri, role, print, upgrade, singleStatement, authorities) {
+    return new WorkerEngine({ init: [uri, role, print, upgrade, singleStatement], needsPg: !print, authorities })
       .awaitEnd()
       .then(({ isDone, output }) => (isDone ? output : Promise.reject(output)));
   },

@@ -103,10 +103,10 @@ class Instance {
     return { timeoutMs: result.number() };
   }
 
-  /** @type {(uri: string, role: string, print: boolean, upgrade: boolean) => Promise<string>} */
-  async init(uri, role, print, upgrade) {
+  /** @type {(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean) => Promise<string>} */
+  async init(uri, role, print, upgrade, singleStatement) {
     const result = await this.#call(IN.INIT, (out) =>
-      describeProcess(out).bytes(uri).bytes(role).number(print).number(upgrade),
+      describeProcess(out).bytes(uri).bytes(role).number(print).number(upgrade).number(singleStatement),
     );
     return result.toString();
   }
