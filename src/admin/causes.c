@@ -16,6 +16,9 @@
 #define ADD_PROBE                                                                                            \
 	"If the file has no \"probe\" yet, add one such as \"probe /health\", so that Idem holds requests "  \
 	"during a restart."
+#define FAILED_TASK                                                                                          \
+	"Do the same if background tasks fail on uvicorn, which then closes the connection. Above 400 "      \
+	"requests a second, that needs the sysctl net.ipv4.tcp_tw_reuse=1."
 
 const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_TIMEOUT,
@@ -26,12 +29,12 @@ const struct idem_cause idem_causes[] = {
          .advice = {"The backend closed the connection without a response.", STILL_QUEUED,
                     "Restart the backend without closing its socket. Give Idem a probe, and end connections "
                     "early with \"--upstream-idle 50ms\" and \"--upstream-age 2s\". If the backend keeps no "
-                    "connections, as uWSGI, use \"--upstream-idle 0\" instead."},
+                    "connections, as uWSGI, use \"--upstream-idle 0\" instead. " FAILED_TASK},
          .file_cure = "See the backend's log for a crash. Let it finish its requests before it stops, and "
                       "restart it without closing its socket. " ADD_PROBE
                       " If it does not yet end connections early, add \"upstream-idle 50ms\" and "
                       "\"upstream-age 2s\". If it keeps no connections, as uWSGI, write \"upstream-idle 0\" "
-                      "instead."},
+                      "instead. " FAILED_TASK},
 	{IDEM_CAUSE_REFUSED_STREAM,
          .advice = {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
                     STILL_QUEUED,
