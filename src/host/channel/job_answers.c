@@ -4,10 +4,37 @@
 #include "../exchange.h"
 #include "parts.h"
 
+/* The usual details of these problems are advice for a client of HTTP. */
+static const char *const job_details[IDEM_PROBLEM_COUNT] = {
+	[IDEM_PROBLEM_KEY_MISSING] = "A job needs a key, such as the id of the message.",
+	[IDEM_PROBLEM_SCOPE_MISSING] = "A job needs a scope, such as the name of the queue.",
+	[IDEM_PROBLEM_KEY_REUSED] =
+		"The job's key was used before with another input. If this is other work, give it its own "
+		"key. If it is the same work, set the job's input to only what is equal in every delivery.",
+	[IDEM_PROBLEM_IN_PROGRESS] =
+		"Another call still has the job's key. Keep the message, and try it again later. To wait "
+		"longer for that call's result, raise the option {option_wait}.",
+	[IDEM_PROBLEM_OUTCOME_UNKNOWN] = "A run of the job has no known result, and may have had an effect. "
+                                         "Check that, and {resolve}.",
+	[IDEM_PROBLEM_RESPONSE_NOT_KEPT] =
+		"The job is done, but its result cannot be replayed. If it was too large, return less, or "
+		"raise the option {option_max_response}. Do not run the job with a new key.",
+};
+
 static void
 write_text(struct job_answer *answer, const char *text)
 {
 	idem_wire_write_raw(&answer->message, text, strlen(text));
+}
+
+/* Writes text whose names in braces stand for the phrases of the route's language. */
+static void
+write_advice(struct job_answer *answer, const struct idem_route *route, const char *text)
+{
+	char advice[512];
+
+	idem_language_spell(route->language, text, advice, sizeof advice);
+	write_text(answer, advice);
 }
 
 static void
@@ -40,8 +67,6 @@ static void
 explain_throw(const struct channel_exchange *exchange, const struct idem_reply *reply,
               struct job_answer *answer)
 {
-	char advice[256];
-
 	begin_error(answer, reply->code, "The job \"");
 	answer->fields[answer->field_count++] = (struct idem_field){idem_bytes_of("thrown"), reply->reason};
 	write_quoted(answer, exchange->label.data != NULL ? exchange->label : exchange->key.bytes);
@@ -51,24 +76,22 @@ explain_throw(const struct channel_exchange *exchange, const struct idem_reply *
 	}
 	write_text(answer, "\" threw ");
 	idem_wire_write_raw(&answer->message, reply->reason.data, reply->reason.len);
-	idem_language_spell(exchange->base.route->language,
-	                    " earlier, and may have had an effect. Check that, and {resolve}. If that "
-	                    "error means that nothing was done, {mark_harmless}.",
-	                    advice, sizeof advice);
-	write_text(answer, advice);
+	write_advice(answer, exchange->base.route,
+	             " earlier, and may have had an effect. Check that, and {resolve}. If that "
+	             "error means that nothing was done, {mark_harmless}.");
 }
 
-/* The usual details of the first two are about headers. */
 static void
-explain_problem(const struct idem_reply *reply, struct job_answer *answer)
+explain_problem(const struct idem_route *route, const struct idem_reply *reply, struct job_answer *answer)
 {
 	begin_error(answer, reply->code, "");
-	if (strcmp(reply->code, idem_problem_name(IDEM_PROBLEM_KEY_MISSING)) == 0)
-		write_text(answer, "A job needs a key, such as the id of the message.");
-	else if (strcmp(reply->code, idem_problem_name(IDEM_PROBLEM_SCOPE_MISSING)) == 0)
-		write_text(answer, "A job needs a scope, such as the name of the queue.");
-	else
-		idem_wire_write_raw(&answer->message, reply->detail.data, reply->detail.len);
+	for (enum idem_problem_code code = 0; code < IDEM_PROBLEM_COUNT; code++) {
+		if (job_details[code] != NULL && strcmp(reply->code, idem_problem_name(code)) == 0) {
+			write_advice(answer, route, job_details[code]);
+			return;
+		}
+	}
+	idem_wire_write_raw(&answer->message, reply->detail.data, reply->detail.len);
 }
 
 static void
@@ -103,18 +126,14 @@ read_record(const struct idem_reply *reply, struct job_answer *answer)
 static void
 offer_choice(const struct idem_route *route, struct job_answer *answer)
 {
-	char advice[512];
-
 	if (route->rules.in_doubt != IDEM_HTTP_DOUBT_REJECT ||
 	    !idem_bytes_is(answer->fields[0].value, idem_problem_name(IDEM_PROBLEM_OUTCOME_UNKNOWN)))
 		return;
-	idem_language_spell(route->language,
-	                    " To let retries finish such a job, resolve its doubts, and then choose by its "
-	                    "effect. A row gets {protect_row}. "
-	                    "A mail, or a call with the provider's own key, gets the option {repeatable}. "
-	                    "Money without such a key keeps this default.",
-	                    advice, sizeof advice);
-	write_text(answer, advice);
+	write_advice(answer, route,
+	             " To let retries finish such a job, resolve its doubts, and then choose by its "
+	             "effect. A row gets {protect_row}. "
+	             "A mail, or a call with the provider's own key, gets the option {repeatable}. "
+	             "Money without such a key keeps this default.");
 }
 
 /* A commit can succeed although its answer is lost, so a transaction's error yields to a record. */
@@ -138,7 +157,7 @@ idem_channel_answer_job(const struct channel_exchange *exchange, const struct id
 	else if (reply->code != NULL && reply->reason.len > 0)
 		explain_throw(exchange, reply, &answer);
 	else if (reply->code != NULL)
-		explain_problem(reply, &answer);
+		explain_problem(exchange->base.route, reply, &answer);
 	else if (reply->type == IDEM_REPLY_FAIL)
 		explain_failure(exchange, &answer);
 	else
