@@ -1,4 +1,4 @@
-"""Many large responses that end together wait outside the engine."""
+"""Many large responses that end together, or are replayed together, leave little memory behind."""
 import json
 
 import pytest
@@ -30,3 +30,15 @@ def test_an_exit_records_the_results_that_wait(uri, engine):
       await new Promise(setImmediate);
       return null;""", **engine)
     assert consume(uri, "return Promise.all(many(6, async (key) => (await job(key, Date, { wait: 0 })).length));") == [10**6] * 6
+
+
+@pytest.mark.parametrize("store, result, engine", [
+    pytest.param("redis", "bytes", WASM, id="redis-bytes"),
+    pytest.param("redis", "text", WASM, id="redis-text", marks=pytest.mark.release),
+    pytest.param("redis", "bytes", {}, id="redis-addon", marks=pytest.mark.release),
+    pytest.param("postgres", "bytes", WASM, id="postgres-bytes", marks=pytest.mark.release),
+])
+def test_simultaneous_replays_of_a_large_result_leave_little_memory(uri, result, engine):
+    figures = json.loads(run_node("--expose-gc", "replays.js", COUNT="300", RESULT=result, STORE=uri, **engine))
+    print(figures)
+    assert figures["replayed"] == 300 and figures["keptMb"] <= 200

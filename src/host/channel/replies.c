@@ -77,8 +77,7 @@ write_replacement(const struct channel_exchange *exchange, struct idem_reply rep
 {
 	struct idem_channel *channel = exchange->channel;
 	struct idem_writer *out = &channel->outbox;
-	/* The caller of a job owns its bytes, and may change them. */
-	bool may_share = reply.body.len >= REPEATED_BYTES_MIN && answer != IDEM_ANSWER_BYTES && !out->failed;
+	bool may_share = reply.body.len >= REPEATED_BYTES_MIN && !out->failed;
 
 	reply.is_repeat = may_share && reply.body.len == channel->last_body_len &&
 	                  is_same_body(reply.body.data, out->bytes + channel->last_body_at, reply.body.len);
