@@ -13,6 +13,7 @@ from harness.idem import idem
 from harness.load import code
 from harness.tally import Tally
 from harness.wait import wait_until
+from releases import is_since
 
 FORMS = ["plain"] if RELEASE == "0.1.0" else ["plain", "encrypted"]
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="a"\r\n\r\n1\r\n--b--\r\n'
@@ -92,7 +93,7 @@ def test_a_release_replays_a_record_that_only_today_writes(tally, tmp_path_facto
 @pytest.mark.parametrize("name", STORES)
 def test_a_form_with_an_ignored_field_is_found_after_an_upgrade(tally, tmp_path_factory, key, name):
     directory = tmp_path_factory.mktemp(name)
-    of_events = "idempotency_namespace $uri body;" * (RELEASE >= "0.3")
+    of_events = "idempotency_namespace $uri body;" * is_since(RELEASE, "0.3.0")
     for number, directives in enumerate(("", of_events)):
         settings = (directory, STORES[name](directory), tally, "idempotency_fingerprint_body json ignore=/sign;" + directives)
         with gateway("old", *settings) as old, gateway("new", *settings) as new:
@@ -165,13 +166,13 @@ def test_a_release_reads_and_resolves_keys_with_a_note(tally, tmp_path_factory, 
         assert [request(each, lost, "in_doubt").body for each in (old, new)] == [b"paid"] * 2 and tally.count(f"/{key}") == 2
 
         request(old, lost, "older")
-        wait_until(lambda: json.loads(idem("get", "-s", store, "--json", "older")).get("cause") == ("reset" if RELEASE >= "0.4.0" else "unrecorded"))
+        wait_until(lambda: json.loads(idem("get", "-s", store, "--json", "older")).get("cause") == ("reset" if is_since(RELEASE, "0.4.0") else "unrecorded"))
 
 
 @pytest.mark.parametrize("name", STORES)
 def test_a_webhook_that_the_release_has_handled_is_not_executed_again(tally, tmp_path_factory, key, name):
     directory = tmp_path_factory.mktemp(name)
-    contract = "idempotency_contract shopify-webhooks;" if RELEASE >= "0.3.0" else "idempotency_key $http_x_shopify_event_id;"
+    contract = "idempotency_contract shopify-webhooks;" if is_since(RELEASE, "0.3.0") else "idempotency_key $http_x_shopify_event_id;"
     fields = [("X-Shopify-Event-Id", key), ("X-Shopify-Webhook-Id", "1" + key), ("X-Shopify-Topic", "a"), ("X-Shopify-Shop-Domain", "b")]
     settings = (directory, STORES[name](directory), tally, contract)
     with gateway("old", *settings) as old, gateway("new", *settings) as new:

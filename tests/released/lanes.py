@@ -16,7 +16,7 @@ from harness.gateway import NGINX
 from harness.packaged import packaged
 from harness.postgres import PROGRAMS
 from plugin import CHEAPEST
-from releases import BUILD, RELEASES, ROOT, checkout, git, read_tests
+from releases import BUILD, RELEASES, ROOT, checkout, git, is_since, read_tests
 from repeats import Repeats, Suite
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -57,7 +57,7 @@ def is_run(file):
 
 def files_of(version):
     files = git("ls-tree", "-r", "--name-only", f"{RELEASES[version]}:tests").decode().split()
-    own = [file for file in OWN if version >= SINCE.get(file, version)]
+    own = [file for file in OWN if is_since(version, SINCE.get(file, version))]
     return [*filter(is_run, files), *own]
 
 
@@ -110,7 +110,7 @@ def run_job(version, store, files, cases, repeats, ports, scratch):
                        IDEM_NGINX=NGINX, IDEM_POSTGRES=PROGRAMS, IDEM_RELEASE=version, IDEM_CASES=cases,
                        IDEM_RESULTS=results, PYTHONPATH=HERE,
                        IDEM_REPEATS=" ".join(f"{os.path.basename(file)}::{test}" for file in files for test in repeats.get((version, file), ())))
-    if version >= "0.4.0":  # its tests find nginx themselves, and expect no note of "idem serve" about this variable
+    if is_since(version, "0.4.0"):  # its tests find nginx themselves, and expect no note of "idem serve" about this variable
         del environment["IDEM_NGINX"]
     # Compiled tests contain the rewriting, so each version of it has a cache of its own.
     cache = tree.parent / f"pycache-{zlib.crc32((HERE / 'wording.py').read_bytes())}"

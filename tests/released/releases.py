@@ -67,6 +67,11 @@ def require_history():
                                     'or after "git fetch --unshallow".')
 
 
+def is_since(version, first):
+    """As text, 0.10.0 would come before 0.9.0."""
+    return list(RELEASES).index(version) >= list(RELEASES).index(first)
+
+
 def read_tests(version):
     """Returns the text of each Python file of a release, by its path below tests/."""
     with tarfile.open(fileobj=io.BytesIO(git("archive", f"{RELEASES[version]}:tests"))) as archive:
