@@ -130,10 +130,17 @@ ngx_http_idempotency_refuse_held(ngx_http_request_t *r,
 {
     ngx_str_t  seconds;
 
-    ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                  "idempotency: the request is not sent, because it has "
-                  "waited too long for the probe \"%V\" to pass",
-                  &ctx->conf->probe->target.path);
+    if (ctx->conf->prober->is_stopping) {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the request is not sent, because the "
+                      "gateway is stopping and can hold it no longer");
+
+    } else {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: the request is not sent, because it has "
+                      "waited too long for the probe \"%V\" to pass",
+                      &ctx->conf->probe->target.path);
+    }
 
     r->read_event_handler = ngx_http_block_reading;
 

@@ -14,8 +14,13 @@
 /* At the exit, a connection has so many more polls to send its request. */
 #define NGX_HTTP_IDEM_SERVE_GRACE  4
 
+/* At the exit, requests are held for so many ms.  Docker kills after 10 s. */
+#define NGX_HTTP_IDEM_SERVE_HOLD   8000
+
 
 static void ngx_http_idem_serve_poll(ngx_event_t *ev);
+static void ngx_http_idem_serve_limit_holds(ngx_log_t *log);
+static void ngx_http_idem_serve_end_holds(ngx_event_t *ev);
 static ngx_int_t ngx_http_idem_serve_load(ngx_http_idem_serve_conf_t *conf,
     ngx_str_t *text);
 static void ngx_http_idem_serve_close_waiting(void);
@@ -99,7 +104,16 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 
     ngx_http_idem_serve_read_state(conf);
 
-    if (ngx_exiting && conf->draining && ++polls > NGX_HTTP_IDEM_SERVE_GRACE) {
+    if (ngx_exiting && conf->draining) {
+
+        if (polls == 0) {
+            ngx_http_idem_serve_limit_holds(ev->log);
+        }
+
+        polls++;
+    }
+
+    if (polls > NGX_HTTP_IDEM_SERVE_GRACE) {
         ngx_http_idem_serve_close_waiting();
     }
 
@@ -113,6 +127,30 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
     }
 
     ngx_add_timer(ev, NGX_HTTP_IDEM_SERVE_POLL);
+}
+
+
+/* It has a timer of its own, because a busy worker's polls fall behind. */
+
+static void
+ngx_http_idem_serve_limit_holds(ngx_log_t *log)
+{
+    static ngx_event_t       limit;
+    static ngx_connection_t  none;  /* nginx's debug log reads a timer's "fd" */
+
+    limit.handler = ngx_http_idem_serve_end_holds;
+    limit.data = &none;
+    limit.log = log;
+    limit.cancelable = 1;
+
+    ngx_add_timer(&limit, NGX_HTTP_IDEM_SERVE_HOLD);
+}
+
+
+static void
+ngx_http_idem_serve_end_holds(ngx_event_t *ev)
+{
+    ngx_http_idempotency_end_holds();
 }
 
 

@@ -10,6 +10,8 @@
 static void ngx_http_idempotency_wake_held(ngx_event_t *ev);
 static enum idem_probe_step ngx_http_idempotency_decide_hold(
     ngx_http_idempotency_prober_t *prober, ngx_msec_t came);
+static ngx_uint_t ngx_http_idempotency_may_outlast_stop(
+    ngx_http_idempotency_prober_t *prober, ngx_msec_t came);
 static void ngx_http_idempotency_wake_at(ngx_http_idempotency_prober_t *prober,
     uint64_t when);
 static void ngx_http_idempotency_probe_if_due(
@@ -119,6 +121,29 @@ ngx_http_idempotency_leave_hold(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
+/*
+ * Refuses the held requests, which releases their keys.  The worker may soon
+ * be killed, and would leave all of them in doubt.
+ */
+
+void
+ngx_http_idempotency_end_holds(void)
+{
+    ngx_http_idempotency_prober_t     *prober;
+    ngx_http_idempotency_main_conf_t  *mcf;
+
+    mcf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
+                                              ngx_http_idempotency_module);
+
+    for (prober = mcf->probers; prober; prober = prober->next) {
+        prober->is_stopping = 1;
+        prober->stopping_since = ngx_current_msec;
+
+        ngx_post_event(&prober->wake, &ngx_posted_events);
+    }
+}
+
+
 static void
 ngx_http_idempotency_wake_held(ngx_event_t *ev)
 {
@@ -145,6 +170,13 @@ ngx_http_idempotency_wake_held(ngx_event_t *ev)
     }
 
     if (ngx_exiting) {
+
+        /* the turn of a refused request would delay the exit */
+
+        if (ev->timer_set) {
+            ngx_del_timer(ev);
+        }
+
         return;
     }
 
@@ -167,6 +199,12 @@ ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
 
     step = idem_probe_decide(&prober->state, came, ngx_current_msec, &wake);
 
+    if (prober->is_stopping && step != IDEM_PROBE_SEND
+        && !ngx_http_idempotency_may_outlast_stop(prober, came))
+    {
+        return IDEM_PROBE_REFUSE;
+    }
+
     ngx_http_idempotency_probe_if_due(prober);
 
     if (step == IDEM_PROBE_HOLD) {
@@ -174,6 +212,25 @@ ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
     }
 
     return step;
+}
+
+
+/*
+ * A request can claim its key after the holds have ended, as a slow upload
+ * does.  It may wait for the probe of a healthy backend, but neither for the
+ * end of an outage nor for its turn in a backlog.
+ */
+
+static ngx_uint_t
+ngx_http_idempotency_may_outlast_stop(ngx_http_idempotency_prober_t *prober,
+    ngx_msec_t came)
+{
+    struct idem_probe  *state = &prober->state;
+
+    return (ngx_msec_int_t) (came - prober->stopping_since) > 0
+           && state->is_wanted
+           && !state->shared->is_ignored
+           && idem_probe_held_ms(state->shared, ngx_current_msec) == 0;
 }
 
 

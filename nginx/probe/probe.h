@@ -29,6 +29,8 @@ struct ngx_http_idempotency_prober_s {
     ngx_queue_t                       held;
     ngx_event_t                       wake;
     ngx_http_idempotency_unhold_pt    unhold;
+    ngx_uint_t                        is_stopping;  /* see end_holds() */
+    ngx_msec_t                        stopping_since;
 
     /* send.c: a listening socket that only the probes reach */
     ngx_listening_t                   listening;
@@ -53,6 +55,7 @@ ngx_int_t ngx_http_idempotency_add_prober(ngx_conf_t *cf,
 enum idem_probe_step ngx_http_idempotency_hold(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_unhold_pt unhold);
 void ngx_http_idempotency_leave_hold(ngx_http_idempotency_ctx_t *ctx);
+void ngx_http_idempotency_end_holds(void);
 void ngx_http_idempotency_tell_prober(ngx_http_idempotency_exec_t *ex);
 
 /* send.c */
