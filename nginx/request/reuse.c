@@ -9,6 +9,9 @@
  * uWSGI closes each connection without saying so.  A request follows Idem's
  * probe or question at once, before nginx has seen that, and would be in doubt.
  *
+ * uvicorn does the same after the 500 that FastAPI sends for an exception.  It
+ * first logs the exception, and meanwhile another client's request may follow.
+ *
  * Unguarded requests and subrequests share their connections with guarded
  * ones, and "error_page" hides a response from the filters.  So this wraps the
  * function with which each "upstream" block takes a connection back.
@@ -30,6 +33,7 @@ static ngx_int_t ngx_http_idempotency_init_peer(ngx_http_request_t *r,
     ngx_http_upstream_srv_conf_t *us);
 static void ngx_http_idempotency_free_peer(ngx_peer_connection_t *pc,
     void *data, ngx_uint_t state);
+static void ngx_http_idempotency_reset_at_close(ngx_connection_t *c);
 static ngx_uint_t ngx_http_idempotency_body_may_follow(ngx_http_request_t *r,
     ngx_http_upstream_t *u);
 static ngx_uint_t ngx_http_idempotency_close_may_follow(ngx_http_request_t *r,
@@ -151,6 +155,13 @@ ngx_http_idempotency_free_peer(ngx_peer_connection_t *pc, void *data,
             ((u_char *) pc - offsetof(ngx_http_upstream_t, peer));
 
     if (u->keepalive && pc->connection
+        && u->headers_in.status_n == NGX_HTTP_INTERNAL_SERVER_ERROR)
+    {
+        ngx_http_idempotency_reset_at_close(pc->connection);
+        u->keepalive = 0;
+    }
+
+    if (u->keepalive && pc->connection
         && (ngx_http_idempotency_body_may_follow(pc->connection->data, u)
             || ngx_http_idempotency_close_may_follow(pc->connection->data, u)))
     {
@@ -160,6 +171,25 @@ ngx_http_idempotency_free_peer(ngx_peer_connection_t *pc, void *data,
     original = ngx_http_conf_upstream_srv_conf(u->upstream,
                                                ngx_http_idempotency_module);
     original->free(pc, data, state);
+}
+
+
+/*
+ * Makes the close a reset.  An orderly close blocks the local port for a
+ * minute, so a storm of errors would use up all ports.
+ */
+
+static void
+ngx_http_idempotency_reset_at_close(ngx_connection_t *c)
+{
+    struct linger  linger = { .l_onoff = 1, .l_linger = 0 };
+
+    if (setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger))
+        == -1)
+    {
+        ngx_log_error(NGX_LOG_ALERT, c->log, ngx_socket_errno,
+                      "idempotency: setsockopt(SO_LINGER) failed");
+    }
 }
 
 

@@ -1,15 +1,16 @@
-"""An API closes each connection without saying so, as uWSGI does."""
+"""An API closes connections without saying so, as uWSGI always does, and uvicorn after an exception."""
 import contextlib
 import os
 import select
 
 import pytest
 
-from harness.client import request
+from harness.client import Http1, request
 from harness.idem import idem
 from harness.ports import free_port
 from harness.stores import store_line
 from harness.tally import Tally
+from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
@@ -69,6 +70,28 @@ def test_an_upstream_that_gets_only_questions_keeps_its_connection(nginx, tally)
                         http=store_line() + f"upstream accounts {{ server 127.0.0.1:{tally.port}; keepalive 4; }}", workers=1)
         assert pay(gateway, 20) == [201] * 20
     assert len(tally.connections) == 1
+
+
+@pytest.mark.parametrize("page, words", [("status=500", ["--upstream-idle=50s"]), ("status=500&chunked=1", ["--upstream-idle=50s"]),
+                                         ("status=200", ["--upstream-idle=0"])], ids=["exception", "chunked", "background task"])
+def test_a_payment_does_not_follow_a_failed_page_into_a_closing_connection(serve, tally, key, page, words):
+    with serve(*words) as served, Http1(served.port) as client:  # One worker gets both requests.
+        client.send(f"/page?len=100000&{page}", method="GET", body=None)
+        assert len(client.read().body) == 100000
+        client.send("/charges?status=201", key)
+        assert client.read().status == 201
+
+
+def test_a_storm_of_500s_blocks_no_local_ports(serve, tally):
+    def list_sockets_to_api():
+        with open("/proc/net/tcp", encoding="ascii") as table:
+            return {local for _, local, remote, *_ in map(str.split, table) if remote.endswith(f":{tally.port:04X}")}
+
+    tally.keeps = True
+    with serve("--upstream-idle=50s") as served:
+        before = list_sockets_to_api()
+        assert {request(served, "/page?status=500", method="GET", body=None).status for _ in range(20)} == {500}
+        wait_until(lambda: list_sockets_to_api() <= before, what="the ports to be free")
 
 
 @pytest.mark.parametrize("keeps, line", [(False, "upstream-idle 0\n"), (True, "upstream-idle 50ms\n")])
