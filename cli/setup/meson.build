@@ -3,6 +3,7 @@ setup_sources = files(
   'destination.c',
   'health.c',
   'identify.c',
+  'ports.c',
   'prefix.c',
   'probe.c',
   'proxy.c',

@@ -60,6 +60,11 @@ void setup_find_probe(struct setup *setup);
 /* Shows whom this value of "caller" takes the user's credential for, or why it cannot. */
 bool setup_check_caller(struct setup *setup, const char *text);
 
+/* ports.c */
+
+/* Sets "listen" and "status", unless flags have. */
+bool setup_choose_ports(struct setup *setup);
+
 /* prefix.c */
 
 /* Removes the end of the upstream's path if a route, a guard or whoami begins with it, and says so. */

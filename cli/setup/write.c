@@ -148,21 +148,6 @@ prepare_store(struct setup *setup, struct words *created)
 	return set_text(&serve->store_file, "%s", base_name(path));
 }
 
-/* Many APIs listen on 8080 themselves. */
-static unsigned
-choose_port(const struct serve *serve, unsigned port)
-{
-	for (;; port += 10) {
-		const char *digits = pool_printf("%u", port);
-		bool taken = false;
-
-		for (size_t i = 0; i < serve->origins.count; i++)
-			taken |= strstr(serve->origins.all[i].value, digits) != NULL;
-		if (!taken)
-			return port;
-	}
-}
-
 static bool
 sets_for_upstream(const struct serve *serve, const char *name)
 {
@@ -192,14 +177,13 @@ set_defaults(struct setup *setup)
 	struct serve *serve = &setup->serve;
 
 	return (serve->defaults != NULL || set_text(&serve->defaults, IDEM_NEWEST_LEVEL)) &&
-	       (serve->listens.count > 0 || words_add(&serve->listens, "%u", choose_port(serve, 8080))) &&
+	       setup_choose_ports(setup) &&
 	       (serve->unguarded_shutdown_timeout != NULL ||
 	        set_text(&serve->unguarded_shutdown_timeout, "15s")) &&
 	       (serve->upstream_idle != NULL || sets_for_upstream(serve, "keepalive_timeout") ||
 	        set_text(&serve->upstream_idle, "%s", choose_idle_time(setup))) &&
 	       (serve->upstream_age != NULL || sets_for_upstream(serve, "keepalive_time") ||
-	        set_text(&serve->upstream_age, "2s")) &&
-	       (serve->status != NULL || set_text(&serve->status, "127.0.0.1:%u", choose_port(serve, 8081)));
+	        set_text(&serve->upstream_age, "2s"));
 }
 
 static void

@@ -1,0 +1,107 @@
+/* Chooses the ports that no flag has named. */
+#include <errno.h>
+#include <netdb.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "io/text.h"
+#include "setup/setup.h"
+
+#define STATUS_HOST "127.0.0.1:"
+
+enum { LISTEN_PORT = 8080, STATUS_PORT = 8081, PORT_STEP = 10 };
+
+/* Binds as nginx does, so that the closed connections of an earlier server do not count. */
+static bool
+is_bound(const struct addrinfo *address)
+{
+	const int on = 1;
+	int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool is_in_use;
+
+	if (fd == -1)
+		return false;
+	is_in_use = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+	            bind(fd, address->ai_addr, address->ai_addrlen) == -1 && errno == EADDRINUSE;
+	(void)close(fd);
+	return is_in_use;
+}
+
+/*
+ * Tells whether a program listens on [ADDRESS:]PORT.  The check of the written file reports an address's
+ * other faults.  With --no-check, the file may be for another machine.
+ */
+static bool
+is_taken(const struct setup *setup, const char *listener)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+	struct serve_server server;
+	struct addrinfo *found;
+	bool taken = false;
+
+	if (setup->no_check)
+		return false;
+	if (strncmp(listener, "*:", 2) == 0)
+		listener += 2;
+	if (strchr(listener, ':') == NULL)
+		listener = pool_printf("0.0.0.0:%s", listener);
+	server = serve_server_of(pool_printf("http://%s", listener));
+	if (server.port[0] == '\0' || getaddrinfo(server.host, server.port, &hints, &found) != 0)
+		return false;
+	for (const struct addrinfo *each = found; each != NULL; each = each->ai_next)
+		taken |= is_bound(each);
+	freeaddrinfo(found);
+	return taken;
+}
+
+/* Skips the ports that the settings name.  Many APIs listen on 8080 themselves. */
+static unsigned
+find_unnamed_port(const struct serve *serve, unsigned port)
+{
+	for (;; port += PORT_STEP) {
+		const char *digits = pool_printf("%u", port);
+		bool is_named = false;
+
+		for (size_t i = 0; i < serve->origins.count; i++)
+			is_named |= strstr(serve->origins.all[i].value, digits) != NULL;
+		if (!is_named)
+			return port;
+	}
+}
+
+static unsigned
+find_free_port(const struct setup *setup, const char *host, unsigned port)
+{
+	for (;; port += PORT_STEP) {
+		port = find_unnamed_port(&setup->serve, port);
+		if (!is_taken(setup, pool_printf("%s%u", host, port)))
+			return port;
+	}
+}
+
+bool
+setup_choose_ports(struct setup *setup)
+{
+	struct serve *serve = &setup->serve;
+	unsigned status_port;
+
+	if (serve->listens.count == 0 &&
+	    !words_add(&serve->listens, "%u", find_unnamed_port(serve, LISTEN_PORT)))
+		return false;
+	if (serve->status != NULL)
+		return true;
+	status_port = find_free_port(setup, STATUS_HOST, STATUS_PORT);
+
+	/* The file may replace that of a running gateway, whose clients and health checks need both its
+	 * ports. */
+	if (is_taken(setup, serve->listens.all[0])) {
+		found_warning(&setup->findings,
+		              pool_printf("unless this gateway replaces it, write \"listen %u\" and "
+		                          "\"status " STATUS_HOST "%u\"",
+		                          find_free_port(setup, "", LISTEN_PORT), status_port),
+		              "another program listens on %s", serve->listens.all[0]);
+		status_port = find_unnamed_port(serve, STATUS_PORT);
+	}
+	return set_text(&serve->status, STATUS_HOST "%u", status_port);
+}
