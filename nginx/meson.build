@@ -76,6 +76,7 @@ module_sources = files(
   'policy/html.c',
   'policy/json.c',
   'policy/location.c',
+  'probe/backlog.c',
   'probe/hold.c',
   'probe/send.c',
   'request/age.c',

@@ -138,6 +138,22 @@ check_holds(struct findings *findings, const json_t *holds)
 	}
 }
 
+static void
+check_backlogs(struct findings *findings, const json_t *backlogs)
+{
+	for (size_t i = 0; i < json_array_size(backlogs); i++) {
+		json_t *backlog = json_array_get(backlogs, i);
+		const char *path;
+		json_int_t age_ms;
+
+		if (json_unpack(backlog, "{s:s, s:I}", "probe", &path, "age", &age_ms) == 0)
+			found_warning(findings, "wait; a backlog lasts about as long as the outage did",
+			              "new requests wait for up to %lld s, behind the backlog that grew "
+			              "while the probe %s failed",
+			              (long long)age_ms / 1000 + 1, path);
+	}
+}
+
 void
 doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_ms)
 {
@@ -150,6 +166,7 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 			findings->host = IDEM_HOST_FILE;
 		check_stores(findings, status);
 		check_holds(findings, json_object_get(status, "holds"));
+		check_backlogs(findings, json_object_get(status, "backlogs"));
 		doctor_warnings_of_status(findings, status);
 		if (!findings->is_of_gateway) /* that check reads the store itself */
 			doctor_doubts_of_status(findings, status);

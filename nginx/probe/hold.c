@@ -7,6 +7,7 @@
 #include "probe.h"
 
 
+static void ngx_http_idempotency_remove_held(ngx_http_idempotency_ctx_t *ctx);
 static void ngx_http_idempotency_wake_held(ngx_event_t *ev);
 static enum idem_probe_step ngx_http_idempotency_decide_hold(
     ngx_http_idempotency_prober_t *prober, ngx_msec_t came);
@@ -55,9 +56,13 @@ ngx_http_idempotency_add_prober(ngx_conf_t *cf,
 
     prober->state.shared = ngx_http_idempotency_alloc_shared(cf,
                                               sizeof(struct idem_probe_shared));
+    prober->oldest = ngx_http_idempotency_alloc_shared(cf,
+                                   NGX_MAX_PROCESSES * sizeof(*prober->oldest));
     prober->scheme = ngx_http_get_variable_index(cf, &scheme);
 
-    if (prober->state.shared == NULL || prober->scheme == NGX_ERROR) {
+    if (prober->state.shared == NULL || prober->oldest == NULL
+        || prober->scheme == NGX_ERROR)
+    {
         return NGX_ERROR;
     }
 
@@ -103,6 +108,10 @@ ngx_http_idempotency_hold(ngx_http_idempotency_ctx_t *ctx,
         ctx->held_since = ngx_current_msec;
 
         ngx_queue_insert_tail(&prober->held, &ctx->held);
+
+        ngx_http_idempotency_add(ctx->conf->row,
+                                 NGX_HTTP_IDEMPOTENCY_CELL_HELD, 1);
+        ngx_http_idempotency_publish_backlog(prober);
     }
 
     return step;
@@ -113,11 +122,21 @@ void
 ngx_http_idempotency_leave_hold(ngx_http_idempotency_ctx_t *ctx)
 {
     if (ctx->is_held) {
-        ctx->is_held = 0;
-        ngx_queue_remove(&ctx->held);
-
+        ngx_http_idempotency_remove_held(ctx);
         idem_probe_note_departure(&ctx->conf->prober->state);
     }
+}
+
+
+static void
+ngx_http_idempotency_remove_held(ngx_http_idempotency_ctx_t *ctx)
+{
+    ctx->is_held = 0;
+    ngx_queue_remove(&ctx->held);
+
+    ngx_http_idempotency_add(ctx->conf->row, NGX_HTTP_IDEMPOTENCY_CELL_HELD,
+                             -1);
+    ngx_http_idempotency_publish_backlog(ctx->conf->prober);
 }
 
 
@@ -163,8 +182,7 @@ ngx_http_idempotency_wake_held(ngx_event_t *ev)
             return;
         }
 
-        ctx->is_held = 0;
-        ngx_queue_remove(&ctx->held);
+        ngx_http_idempotency_remove_held(ctx);
 
         prober->unhold(ctx, step);
     }

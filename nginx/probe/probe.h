@@ -32,6 +32,9 @@ struct ngx_http_idempotency_prober_s {
     ngx_uint_t                        is_stopping;  /* see end_holds() */
     ngx_msec_t                        stopping_since;
 
+    /* backlog.c: when each worker's first held request came, or 0; shared */
+    _Atomic ngx_msec_t               *oldest;
+
     /* send.c: a listening socket that only the probes reach */
     ngx_listening_t                   listening;
     ngx_http_port_t                   port;
@@ -47,6 +50,13 @@ struct ngx_http_idempotency_prober_s {
     ngx_event_t                       end;
 };
 
+
+/* backlog.c */
+
+void ngx_http_idempotency_publish_backlog(
+    ngx_http_idempotency_prober_t *prober);
+void ngx_http_idempotency_clear_backlogs(ngx_http_idempotency_main_conf_t *mcf);
+uint64_t ngx_http_idempotency_backlog_ms(ngx_http_idempotency_prober_t *prober);
 
 /* hold.c */
 

@@ -45,6 +45,8 @@ static void ngx_http_idempotency_json_cells(ngx_http_idempotency_text_t *text,
     const char *const *names);
 static void ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_route_t *route);
+static void ngx_http_idempotency_json_backlogs(
+    ngx_http_idempotency_text_t *text, ngx_http_idempotency_prober_t *prober);
 static void ngx_http_idempotency_json_holds(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_prober_t *prober);
 
@@ -100,6 +102,9 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
 
     ngx_http_idempotency_print(text, "],\"holds\":[");
     ngx_http_idempotency_json_holds(text, mcf->probers);
+
+    ngx_http_idempotency_print(text, "],\"backlogs\":[");
+    ngx_http_idempotency_json_backlogs(text, mcf->probers);
 
     ngx_http_idempotency_print(text, "],\"token_keys\":[");
 
@@ -632,6 +637,29 @@ ngx_http_idempotency_json_holds(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print(text, "%s{\"probe\":", n++ ? "," : "");
             ngx_http_idempotency_print_json(text, &prober->probe->target.path);
             ngx_http_idempotency_print(text, ",\"age\":%uL}", held);
+        }
+    }
+}
+
+
+/* The probes that pass, but whose requests wait longer than a probe takes. */
+
+static void
+ngx_http_idempotency_json_backlogs(ngx_http_idempotency_text_t *text,
+    ngx_http_idempotency_prober_t *prober)
+{
+    uint64_t    age;
+    ngx_uint_t  n;
+
+    for (n = 0; prober; prober = prober->next) {
+        age = ngx_http_idempotency_backlog_ms(prober);
+
+        if (age > IDEM_PROBE_TIMEOUT_MS
+            && idem_probe_held_ms(prober->state.shared, ngx_current_msec) == 0)
+        {
+            ngx_http_idempotency_print(text, "%s{\"probe\":", n++ ? "," : "");
+            ngx_http_idempotency_print_json(text, &prober->probe->target.path);
+            ngx_http_idempotency_print(text, ",\"age\":%uL}", age);
         }
     }
 }

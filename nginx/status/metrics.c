@@ -62,6 +62,8 @@ static void ngx_http_idempotency_execution_times(
 static void ngx_http_idempotency_histogram(ngx_http_idempotency_samples_t out,
     u_char *labels, char **le, ngx_uint_t cell);
 static void ngx_http_idempotency_hold_time(ngx_http_idempotency_samples_t *out);
+static void ngx_http_idempotency_backlog_time(
+    ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_up(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_full(ngx_http_idempotency_samples_t *out);
 static void ngx_http_idempotency_usage(ngx_http_idempotency_samples_t *out);
@@ -335,6 +337,24 @@ ngx_http_idempotency_hold_time(ngx_http_idempotency_samples_t *out)
     for (prober = out->mcf->probers; prober; prober = prober->next) {
         held = idem_probe_held_ms(prober->state.shared, ngx_current_msec);
         longest = ngx_max(longest, held);
+    }
+
+    ngx_http_idempotency_print(out->text, "%s %uL.%03uL\n", out->name,
+                               longest / 1000, longest % 1000);
+}
+
+
+static void
+ngx_http_idempotency_backlog_time(ngx_http_idempotency_samples_t *out)
+{
+    uint64_t                        age, longest;
+    ngx_http_idempotency_prober_t  *prober;
+
+    longest = 0;
+
+    for (prober = out->mcf->probers; prober; prober = prober->next) {
+        age = ngx_http_idempotency_backlog_ms(prober);
+        longest = ngx_max(longest, age);
     }
 
     ngx_http_idempotency_print(out->text, "%s %uL.%03uL\n", out->name,

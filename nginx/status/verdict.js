@@ -32,6 +32,12 @@ function judgeHold(hold) {
                 "Requests wait for the API, and get 503 if it stays away. If the API works, correct the probe."};
 }
 
+function judgeBacklog(backlog) {
+  return {kind: "doubt", headline: "New requests are delayed: they wait behind a backlog",
+          text: `Idem held requests while GET ${backlog.probe} failed, and now sends them in order. ` +
+                `The oldest has waited for ${counted(Math.ceil(backlog.age / 1000), "second")}. The delay ends by itself.`};
+}
+
 function judgeObserved(status) {
   const observed = routesIn(status, "observe"), repeats = countAll(observed, countRepeats);
   if (observed.length === 0) return null;
@@ -69,7 +75,7 @@ function countUnattended({doubts}) {
 function showVerdict(status) {
   const doubts = sum(status.stores.map(countUnattended)), warnings = status.warnings.filter(warning => warning.harm !== "note").length;
   const outages = status.stores.filter(store => !store.up || store.full).map(store => judgeOutage(store, status))
-    .concat(status.holds.map(judgeHold));
+    .concat(status.holds.map(judgeHold), (status.backlogs ?? []).map(judgeBacklog)); // An older replica reports no backlogs.
   const findings = [
     ...outages, judgeObserved(status), !outages.some(outage => outage.headline) && judgeGuarded(status),
     ...status.stores.flatMap(store => judgeStore(store, status)),

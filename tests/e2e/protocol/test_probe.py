@@ -6,6 +6,7 @@ import uuid
 import pytest
 
 from harness.client import Http1, Http2, request
+from harness.gateway import settle
 from harness.idem import idem
 from harness.outcomes import describe
 from harness.page import verdict
@@ -193,6 +194,51 @@ def test_the_status_page_shows_a_hold(guarded, tally, key, browser):
     browser.wait("at('state').className")
     assert verdict(browser)[:2] == ["bad", "New requests are held: the API fails its probe"]
     assert "GET /health has been failing" in verdict(browser)[2]
+
+
+def read_backlog(gateway):
+    return metric(gateway, "idempotency_backlog_requests", store="keys", zone="_"), metric(gateway, "idempotency_backlog_seconds")
+
+
+@pytest.mark.parametrize("end", ["the API returns", "the client leaves", "the worker dies"])
+def test_the_metrics_show_a_held_request_until_it_is_gone(guarded, tally, key, end):
+    gateway = guarded("idempotency_probe /health?gate=stall;", LOCATION)
+    assert read_backlog(gateway) == (0, 0)
+    with Http1(gateway.port) as client:
+        client.send("/a", key)
+        wait_until(lambda: read_backlog(gateway) > (1, 0), what="the backlog")
+        if end == "the API returns":
+            tally.open("stall")
+        elif end == "the client leaves":
+            client.close()
+        else:
+            workers = gateway.workers()
+            for pid in workers:
+                gateway.kill_worker(pid)
+            wait_until(lambda: not set(workers) & set(gateway.workers()), what="the workers' end")
+        wait_until(lambda: read_backlog(gateway) == (0, 0), what="the end of the backlog")
+
+
+@pytest.mark.release
+def test_a_backlog_is_shown_after_the_recovery_and_nothing_overtakes_it(guarded, tally, browser):
+    gateway = guarded("idempotency_probe /health?gate=stall;", LOCATION, workers=1)
+    url = f"http://127.0.0.1:{gateway.port}/idem/"
+    with contextlib.ExitStack() as stack:
+        for number in range(30):
+            stack.enter_context(Http1(gateway.port)).send("/early?gate=stall", f"order-{number}")
+            settle(1)
+        assert "backlog" not in idem("doctor", url, code=1)
+        tally.open("stall")
+        wait_until(lambda: "behind the backlog that grew while the probe /health failed" in idem("doctor", url, code=None), what="the doctor's warning")
+        count, seconds = read_backlog(gateway)
+        assert count > 1 and seconds > 10 and metric(gateway, "idempotency_hold_seconds") == 0
+        browser.open(url)
+        browser.wait("at('state').className")
+        assert verdict(browser)[:2] == ["doubt", "New requests are delayed: they wait behind a backlog"]
+        new = stack.enter_context(Http1(gateway.port, 60))
+        new.send("/new", str(uuid.uuid4()))
+        assert (new.read().status, tally.count("/early")) == (200, 30)
+    assert read_backlog(gateway) == (0, 0)
 
 
 def test_both_of_two_upstreams_get_requests(nginx, tally):
