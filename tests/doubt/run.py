@@ -21,12 +21,13 @@ def main(build="", *patterns):
     sys.dont_write_bytecode = True
     import calm
     import table
+    import troubles
 
-    known = [*table.ROWS, *calm.SERVERS]
+    known = [*table.ROWS, *troubles.ROWS, *calm.SERVERS]
     if not all(fnmatch.filter(known, pattern) for pattern in patterns):
         return "Choose among these rows: " + " ".join(known)
     results = []
-    for part, rows in ((table, table.ROWS), (calm, calm.SERVERS)):
+    for part, rows in ((table, table.ROWS), (troubles, troubles.ROWS), (calm, calm.SERVERS)):
         if names := [name for name in rows if any(fnmatch.fnmatch(name, pattern) for pattern in patterns or ["*"])]:
             results += part.targets(part.measure(names))
     print("", *(f"{'met' if met else 'MISSED':8}{text}" for met, text in results), sep="\n")

@@ -4,6 +4,7 @@ A request's body is its key. Each backend notes "start KEY PID" in the ledger, w
 answers 201 with the key 20 ms later. For test_recipes.py, ?hold=1 waits for the file "go", and ?status=N changes the status.
 /health gets 200 at once (in Python, 503 while the file "sick" exists), and /by-key is the lookup of docs/doubts.md.
 For calm.py, /me names the caller, and ?block=1 makes the work block an event loop.
+For troubles.py, the ASGI application throws after it has answered /bug with 500, or /task with 200.
 """
 import contextlib
 import http.client
@@ -80,10 +81,10 @@ def charge(server, key, query="", patience=PATIENCE, **more):
     return None
 
 
-def read(server, method):
+def read(server, method, path="/health"):
     """Returns the status and the body of a page."""
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=PATIENCE)) as client:
-        client.request(method, "/health")
+        client.request(method, path)
         response = client.getresponse()
         return response.status, response.read()
 

@@ -4,6 +4,7 @@ from collections import Counter
 import pytest
 
 import calm
+import troubles
 from events import restarts
 from scene import PLAIN
 from table import play, targets
@@ -31,6 +32,15 @@ def test_a_changed_response_misses_a_target():
 def test_harm_to_a_healthy_server_misses_a_target(failures, mistakes, met):
     direct, guarded = calm.Result(9, Counter({"502": 1}), 0, []), calm.Result(9, Counter({"503": failures}), 0, mistakes)
     assert [each for each, _ in calm.targets({"uWSGI": [direct, direct, guarded]})] == met
+
+
+@pytest.mark.parametrize("name, harm, missed", [
+    ("stall", {"slow_for": 50}, 0), ("stall", {"slow_for": 51}, 1), ("stall", {"blocked": 1}, 1), ("stall", {"twice": 1}, 1),
+    ("stall-stop", {"blocked": 2}, 0), ("stall-stop", {"unreached": 1}, 1), ("stall-backlog", {"unreached": 1}, 1),
+    ("page-500", {"blocked": 1}, 1), ("page-task", {"blocked": 1}, 1)])
+def test_harm_by_a_stall_or_a_failing_page_misses_a_target(name, harm, missed):
+    result = troubles.Result(sent=9, failed=3, blocked=0, unreached=0, twice=0, later=[], slow_for=0)._replace(**harm)
+    assert [met for met, _ in troubles.targets({name: [result] * 4})].count(False) == missed
 
 
 @pytest.mark.sweep

@@ -48,7 +48,17 @@ def application(environ, start_response):
     return [key]
 
 
+async def fail(send, status):
+    """Starlette also answers first, and then passes the exception on to the server."""
+    await send({"type": "http.response.start", "status": status, "headers": [(b"content-length", b"2")]})
+    await send({"type": "http.response.body", "body": b"no"})
+    time.sleep(0.005)  # stands for logging a framework's long traceback
+    raise RuntimeError("a planted bug")
+
+
 async def app(scope, receive, send):
+    if status := {"/bug": 500, "/task": 200}.get(scope["path"]):
+        return await fail(send, status)
     if scope["path"] == "/by-key":
         key = dict(scope["headers"])[b"idempotency-key"]
         status, outcome = look_up(key.decode())
