@@ -192,7 +192,7 @@ def test_an_old_node_is_refused(project):
 @pytest.mark.sweep
 def test_the_types_fit_what_users_write(project):
     modules = find_modules()["NODE_PATH"]
-    for name in ("@types", "fastify"):
+    for name in ("@types", "fastify", "prom-client", "@opentelemetry"):
         (project / "node_modules" / name).symlink_to(f"{modules}/{name}")
     run(project, f"{modules}/.bin/tsc", "--strict", "--noEmit", "--skipLibCheck", "--module", "nodenext", shutil.copy(APP / "types.mts", project))
 

@@ -55,10 +55,10 @@ class Engine {
    * @param {string} uri Empty if none was given.
    * @param {Settings} settings
    * @param {boolean} isLazy For createIdem(): the store is opened whenever it is needed, and is shared.
-   * @param {import("../..").StoreOptions["onResult"]} onResult
+   * @param {import("./hook").Listener[]} listeners
    */
-  constructor(uri, settings, isLazy, onResult) {
-    this.hook = onResult === undefined ? undefined : new Hook(onResult);
+  constructor(uri, settings, isLazy, listeners) {
+    this.hook = listeners.length > 0 ? new Hook(listeners) : undefined;
     this.settings = settings;
     this.#uri = uri;
     this.isLazy = isLazy;

@@ -1,10 +1,11 @@
-// The option onResult, which gets the result of each request and job.
+// Gives the result of each request and job to the options onResult, prometheus and opentelemetry.
 "use strict";
 const { IdemError, warnByRow } = require("../base/report");
 const { RESULTS } = require("./counters");
 
 /** @typedef {import("../options/options").Settings} Settings */
 /** @typedef {Pick<import("../..").Result, "result" | "code" | "id" | "attempt">} Ending */
+/** @typedef {NonNullable<import("../..").StoreOptions["onResult"]>} Listener */
 
 /** @param {any} request */
 function describeRequest(request) {
@@ -14,20 +15,24 @@ function describeRequest(request) {
 
 /** Its methods take what the options' functions get of a request, or a job. Call them in the context of that. */
 class Hook {
-  #onResult;
+  #listeners;
 
-  /** @param {NonNullable<import("../..").StoreOptions["onResult"]>} onResult */
-  constructor(onResult) {
-    if (typeof onResult !== "function") throw new TypeError("idem: the option onResult must be a function");
-    this.#onResult = onResult;
+  /** @param {Listener[]} listeners */
+  constructor(listeners) {
+    this.#listeners = listeners;
   }
 
-  /** @type {(settings: Settings, request: any, ending: Ending) => Promise<void>} */
-  async #call(settings, request, { result, code, id, attempt }) {
+  /** @type {(settings: Settings, request: any, ending: Ending) => void} */
+  #call(settings, request, ending) {
+    for (const listener of this.#listeners) this.#callOne(listener, settings, request, ending);
+  }
+
+  /** @type {(listener: Listener, settings: Settings, request: any, ending: Ending) => Promise<void>} */
+  async #callOne(listener, settings, request, { result, code, id, attempt }) {
     try {
       const subject = settings.isForJobs ? { job: [request.scope].flat().join(" ") } : describeRequest(request);
       const { isRepeatable: repeatable, hasTransaction: transaction } = settings;
-      await this.#onResult({ result, code, id, attempt, ...subject, repeatable, transaction }, request);
+      await listener({ result, code, id, attempt, ...subject, repeatable, transaction }, request);
     } catch (error) {
       warnByRow(settings, "HOOK_FAILED", { id, error });
     }

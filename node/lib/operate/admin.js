@@ -119,14 +119,19 @@ async function getStats(engine) {
   return { ...structuredClone(engine.counters), ...more, store: { ...store, ...more?.store } };
 }
 
+/** @type {(engine: Engine) => import("../..").Sample[]} */
+function describeOutage({ settings }) {
+  return [{ name: "idempotency_store_up", labels: { store: settings.storeKind }, value: 0 }];
+}
+
 /** @type {(engine: Engine) => Promise<import("../..").Sample[]>} */
 async function getMetrics(engine) {
   try {
     return await call(engine, COMMAND.METRICS);
   } catch (error) {
     if (!(error instanceof IdemError)) throw error;
-    return [{ name: "idempotency_store_up", labels: { store: engine.settings.storeKind }, value: 0 }];
+    return describeOutage(engine);
   }
 }
 
-module.exports = { getKey, getMetrics, getStats, listKeys, resolveKey };
+module.exports = { describeOutage, getKey, getMetrics, getStats, listKeys, resolveKey };

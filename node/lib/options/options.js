@@ -152,8 +152,8 @@ function toLayer(options = {}, allowed = Object.keys(TYPES)) {
   if (typeof options !== "object" || options === null) throw new TypeError("idem: the options must be an object");
   const fields = [];
   for (const [name, value] of Object.entries(options)) {
-    if (name === "onResult")
-      throw new TypeError("idem: give the option onResult to createIdem(), for all routes and jobs");
+    if (name === "onResult" || name === "prometheus" || name === "opentelemetry")
+      throw new TypeError(`idem: give the option ${name} to createIdem(), for all routes and jobs`);
     if (!allowed.includes(name)) {
       throw new TypeError(`idem: there is no option "${name}" here; the options are ${allowed.join(", ")}`);
     }

@@ -1,19 +1,46 @@
-// The manual's recipes for Prometheus and OpenTelemetry, which come in METRICS and TRACES.
+// The options prometheus and opentelemetry. The manual's examples come in METRICS and TRACES.
 "use strict";
 const { exporter } = require("./transparency/monitors").opentelemetry();
 const assert = require("node:assert/strict");
+const { subscribe } = require("node:diagnostics_channel");
 const { once } = require("node:events");
-const { test } = require("node:test");
-const { SpanKind } = require("@opentelemetry/api");
+const { readFileSync } = require("node:fs");
+const net = require("node:net");
+const { beforeEach, test } = require("node:test");
+const opentelemetry = require("@opentelemetry/api");
 const express = require("express");
-const { createIdem } = require("idem-middleware");
+const { Idem, createIdem } = require("idem-middleware");
+const prometheus = require("prom-client");
+
+const PASTED = readFileSync(`${__dirname}/pasted-metrics.txt`, "utf8");
+const warnings = [];
+subscribe("idem:warning", ({ code, message }) => code === "memory-store" || warnings.push(message));
+beforeEach(() => {
+  prometheus.register.clear();
+  warnings.length = 0;
+});
+
+function create(t, options) {
+  const idem = createIdem({ store: "memory:", prometheus, ...options });
+  t.after(() => idem.close({ timeout: "1s" }));
+  return idem;
+}
+
+const runJob = (idem, key = 1) => idem.once({ scope: "jobs", key }, () => "done");
+
+function expectOnce(page, ...lines) {
+  for (const line of lines) assert.equal(page.split(`\nidempotency_${line}\n`).length, 2, `${line} is not once in ${page}`);
+  const families = page.match(/^# TYPE \S+/gm);
+  assert.deepEqual(families, [...new Set(families)]);
+  return page;
+}
 
 async function serve(t, recipe) {
   const app = express().use(express.json(), (req, _res, next) => {
     req.user = { id: 7 };
     next();
   });
-  const program = `${recipe.replace(/^import (.*) from (.*);/gm, "const $1 = require($2);")}; return idem;`;
+  const program = `${recipe.replace(/^import (?:\* as )?(.*) from (.*);/gm, "const $1 = require($2);")}; return idem;`;
   const idem = await new Function("require", "createIdem", "app", `return (async () => { ${program} })();`)(require, createIdem, app);
   app.all("/charges", idem.guard({ required: false }), (_req, res) => res.sendStatus(201));
   const server = app.listen(0, "127.0.0.1");
@@ -25,21 +52,116 @@ async function serve(t, recipe) {
   return { idem, send, charge, close: () => once(server.close(), "close") };
 }
 
-test("Prometheus gets the gateway's metrics", async (t) => {
-  const { idem, send, charge } = await serve(t, process.env.METRICS);
-  async function expect(...lines) {
-    const page = await send("/metrics");
-    for (const line of lines) assert.ok(page.includes(`\nidempotency_${line}\n`), `${line} is not in ${page}`);
-    return page;
-  }
+/** Returns the series of an open store, without their values. */
+async function checkMetrics(t, recipe) {
+  const { idem, send, charge } = await serve(t, recipe);
+  const expect = async (...lines) => expectOnce(await send("/metrics"), ...lines);
   await expect('requests_total{result="in_doubt"} 0', "unfinished_requests_total 0", 'store_up{store="memory"} 1');
   for (const key of ["a", "a", undefined]) await charge(key);
   await assert.rejects(idem.once({ scope: "jobs", key: 1, repeatable: true }, assert.fail));
   await expect(...["executed", "replayed", "bypass", "in_doubt"].map((result) => `requests_total{result="${result}"} 1`), "unfinished_requests_total 1");
   await send("/charges", { method: "DELETE" });
-  await expect('requests_total{result="bypass"} 2', "keyless_requests_total 1");
+  const page = await expect('requests_total{result="bypass"} 2', "keyless_requests_total 1");
   await idem.close();
   assert.equal((await expect('store_up{store="memory"} 0')).match(/store="memory"/g).length, 1);
+  return page.replace(/process="[^"]*"/g, "process").match(/^idem\S+/gm).sort();
+}
+
+test("the option gives the series of the pasted recipe", async (t) => {
+  const series = await checkMetrics(t, process.env.METRICS);
+  prometheus.register.clear();
+  assert.deepEqual(series, await checkMetrics(t, PASTED));
+  assert.doesNotMatch(warnings.join(), /recipe/);
+});
+
+test("each metric of the engine is exported", async (t) => {
+  create(t);
+  const page = await prometheus.register.metrics();
+  for (const name of readFileSync(`${__dirname}/../../../src/host/metrics.c`, "utf8").match(/(?<=")idempotency_\w+/g))
+    assert.ok(page.includes(`# TYPE ${name} `), `add ${name} to node/lib/operate/prometheus.js`);
+});
+
+test("a recipe beside the option is named at the start, and nothing counts twice", async (t) => {
+  const both = PASTED.replace("createIdem({", 'createIdem({ prometheus: require("prom-client"),');
+  await (await serve(t, both)).idem.close();
+  assert.match(warnings.join(), /Remove the pasted recipe/);
+  prometheus.register.clear();
+  await checkMetrics(t, both);
+});
+
+test("the recipe's route alone still answers, and is named once", async (t) => {
+  await checkMetrics(t, process.env.METRICS.split("app.get")[0] + PASTED.slice(PASTED.indexOf("const gauges")) + "const { Gauge, register } = prometheus");
+  assert.equal(warnings.filter((message) => message.includes("Remove the pasted recipe")).length, 1);
+});
+
+test("a second Idem adds to the counters, and its end is no outage", async (t) => {
+  const [first, second] = [create(t), await Idem.open("memory:", { defaults: "0.5", scope() {}, prometheus })];
+  await Promise.all([runJob(first), runJob(second)]);
+  expectOnce(await prometheus.register.metrics(), 'requests_total{result="executed"} 2', 'store_up{store="memory"} 1');
+  await second.close();
+  prometheus.register.resetMetrics();
+  expectOnce(await prometheus.register.metrics(), 'requests_total{result="in_doubt"} 0', 'store_up{store="memory"} 1');
+  assert.deepEqual(warnings, []);
+});
+
+test("a store that hides another one of its kind is named, without its URI", (t) => {
+  for (const store of ["memory:", "unix:/none/s3cret", "unix:/none/s3cret"]) create(t, { store });
+  assert.deepEqual(warnings, []);
+  create(t, { store: "unix:/none/s3cret-too" });
+  assert.match(warnings.join(), /^Two different redis stores(?!.*s3cret)/);
+});
+
+test("the application's own registry gets the metrics, in its format and with its labels", async (t) => {
+  const register = new prometheus.Registry(prometheus.Registry.OPENMETRICS_CONTENT_TYPE);
+  register.setDefaultLabels({ app: "shop" });
+  for (const count of [1, 2]) {
+    await runJob(create(t, { prometheus: { ...prometheus, register } }), count);
+    expectOnce(await register.metrics(), `requests_total{result="executed",app="shop"} ${count}`, 'store_up{store="memory",app="shop"} 1');
+  }
+  assert.deepEqual(prometheus.register.getMetricsAsArray(), []);
+});
+
+test("a cluster sums its workers' results, but not their store", async (t) => {
+  await runJob(create(t));
+  const worker = await prometheus.register.getMetricsAsJSON();
+  expectOnce(await prometheus.AggregatorRegistry.aggregate([worker, worker]).metrics(), 'requests_total{result="executed"} 2', 'store_up{store="memory"} 1');
+});
+
+test("a store that is silent, misspelt or missing fails and stalls no scrape", { timeout: 50_000 }, async (t) => {
+  const silent = net.createServer((socket) => socket.unref()).listen(0, "127.0.0.1").unref();
+  await once(silent, "listening");
+  const place = `127.0.0.1:${silent.address().port}`;
+  for (const store of [`redis://${place}?timeout=60s`, `postgres://shop@${place}/shop?timeout=60s`, `redis://${place}?no=such`, undefined]) {
+    prometheus.register.clear();
+    create(t, { store });
+    new prometheus.Counter({ name: "orders_total", help: "Orders." }).inc();
+    const page = await prometheus.register.metrics();
+    assert.match(page, /^orders_total 1$/m);
+    assert.match(page, store?.includes("timeout") ? /^idempotency_store_up\S+ \d$/m : /^idempotency_store_up\S+ 0$/m);
+  }
+});
+
+test("an engine that does not answer counts as down", { timeout: 50_000 }, async (t) => {
+  await create(t).ready();
+  t.mock.method(require("idem-middleware/lib/engine/channel").Channel.prototype, "send", () => {});
+  expectOnce(await prometheus.register.metrics(), 'store_up{store="memory"} 0');
+  assert.match(warnings.join(), /metrics could not be read/);
+});
+
+test("a job is counted and traced although the application's hook fails", async (t) => {
+  const idem = create(t, { opentelemetry, onResult: assert.fail });
+  await opentelemetry.trace.getTracer("shop").startActiveSpan("ship", (span) => runJob(idem).then(() => span.end()));
+  assert.equal(exporter.getFinishedSpans().find(({ name }) => name === "ship").attributes["idempotency.result"], "executed");
+  expectOnce(await prometheus.register.metrics(), 'requests_total{result="executed"} 1');
+  assert.match(warnings.join(), /hook for results failed/);
+});
+
+test("a wrong value or place says what to write", (t) => {
+  for (const value of [true, prometheus.register]) assert.throws(() => create(t, { prometheus: value }), /from "prom-client"/);
+  for (const value of [true, opentelemetry.trace]) assert.throws(() => create(t, { opentelemetry: value }), /from "@opentelemetry\/api"/);
+  const idem = create(t, { prometheus: false, opentelemetry: false, scope() {} });
+  for (const options of [{ prometheus }, { opentelemetry }]) assert.throws(() => idem.guard(options), /to createIdem/);
+  assert.deepEqual(prometheus.register.getMetricsAsArray(), []);
 });
 
 test("the request's span gets its result", async (t) => {
@@ -47,7 +169,7 @@ test("the request's span gets its result", async (t) => {
   exporter.reset();
   for (const [key, body] of [["a"], ["a"], ["a", "other"], []]) await charge(key, body);
   await close();
-  const spans = exporter.getFinishedSpans().filter(({ kind, name }) => kind === SpanKind.SERVER && name === "POST /charges");
+  const spans = exporter.getFinishedSpans().filter(({ kind, name }) => kind === opentelemetry.SpanKind.SERVER && name === "POST /charges");
   const read = (name) => spans.map(({ attributes }) => attributes[`idempotency.${name}`]);
   assert.deepEqual(read("result"), ["executed", "replayed", "mismatch", "bypass"]);
   assert.deepEqual([read("code")[2], read("attempt")[0], read("id")[0].length], ["key-reused", 1, 64]);

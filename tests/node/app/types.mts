@@ -1,5 +1,7 @@
 // What users write in TypeScript. It is compiled, and never run.
+import * as opentelemetry from "@opentelemetry/api";
 import fastify from "fastify";
+import prometheus from "prom-client";
 import { createIdem, Idem, IdemError, IdemModule, Idempotent } from "idem-middleware";
 import type { CreateOptions, Job, Options, RequestEvent, WarningEvent } from "idem-middleware";
 
@@ -65,3 +67,8 @@ createIdem({ store: text, scope: (req: { id: string }) => req.id }).guard({ labe
 idem.guard({ sentScope: "sometimes" });
 // @ts-expect-error
 idem.guard({ colour: "red" });
+
+createIdem({ store: "memory:", prometheus, opentelemetry });
+IdemModule.forRoot({ store: "memory:", prometheus: { ...prometheus, register: new prometheus.Registry() }, opentelemetry: false });
+// @ts-expect-error: the option takes the module.
+createIdem({ store: "memory:", prometheus: true });

@@ -1,0 +1,175 @@
+// The option prometheus, which takes the application's own copy of prom-client.
+"use strict";
+// Not the globals, which a test's fake timers replace.
+const { clearTimeout, setTimeout } = require("node:timers");
+const { warn } = require("../base/report");
+const { describeOutage, getMetrics } = require("./admin");
+
+/** @typedef {import("../engine/engine").Engine} Engine */
+/** @typedef {import("../..").Sample} Sample */
+
+const REQUESTS = "idempotency_requests_total";
+const UNFINISHED = "idempotency_unfinished_requests_total";
+const KEYLESS = "idempotency_keyless_requests_total";
+const COUNTERS = [
+  { name: REQUESTS, help: "Requests and jobs, by result.", labelNames: ["result"], collect: addZeros },
+  { name: UNFINISHED, help: "Failures of repeatable work." },
+  { name: KEYLESS, help: "Writes that lack a key." },
+];
+// The samples of src/host/metrics.c, because prom-client must know each name before a scrape. All workers of a cluster
+// see one store, so an AggregatorRegistry must take their worst value instead of the sum.
+const SAMPLES = [
+  ["idempotency_store_up", "min", "Whether the store answers."],
+  ["idempotency_store_full", "max", "Whether the store refuses new keys for lack of room."],
+  ["idempotency_store_bytes", "max", "The store's size and its limit."],
+  ["idempotency_store_needed_bytes", "max", "The size that the store is predicted to need."],
+  ["idempotency_store_eviction_risk", "max", "Whether Redis may evict records."],
+  ["idempotency_store_eviction_guard", "min", "Whether the store has the option evicting=refuse."],
+  ["idempotency_store_loss_timestamp_seconds", "max", "When the store may last have lost records, by cause."],
+  ["idempotency_store_operation_seconds_bucket", "sum", "The store's operations, by duration."],
+  ["idempotency_leases_lost_total", "sum", "Executions that have lost their lease."],
+  ["idempotency_keys", "max", "Keys in doubt."],
+  ["idempotency_doubts", "max", "Keys in doubt, by cause."],
+  ["idempotency_doubts_exact", "min", "Whether all keys in doubt are counted."],
+  ["idempotency_doubt_expiry_seconds", "min", "The time until the first key in doubt expires."],
+];
+// The engine answers from its memory, but only once the store is open. An AggregatorRegistry gives up after 5 s.
+const READ_MS = 3000;
+const EXPORTER = Symbol.for("idem-middleware.exporter.1");
+
+/**
+ * Returns the name under which a sample is registered. Its real name stays free, because the recipe of earlier releases
+ * registers that during a scrape, which would then fail.
+ * @param {string} name
+ */
+const toAlias = (name) => `idem_exports_${name}`;
+
+/**
+ * Makes the series that the alerts watch. An alert misses the first event of a series that does not start at 0.
+ * @this {any}
+ */
+function addZeros() {
+  for (const result of ["in_doubt", "store_error", "bypass"]) this.inc({ result }, 0);
+}
+
+/** @type {(engine: Engine) => Promise<Sample[]>} A rejection would also fail the application's own metrics. */
+async function readSafely(engine) {
+  let timer;
+  const overdue = new Promise((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(`idem: no answer within ${READ_MS} ms`)), READ_MS);
+  });
+  try {
+    return await Promise.race([getMetrics(engine), overdue]);
+  } catch (error) {
+    warn(engine.settings, "store", "The store's metrics could not be read, so it is reported as down.", { error });
+    return describeOutage(engine);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The metrics of all Idem objects that share a registry. */
+class Exporter {
+  /** @type {Map<string, any>} It lacks the counters that the application has registered itself. */
+  #counters = new Map();
+  /** @type {{ engine: Engine, uri: string }[]} The newest is last. */
+  #stores = [];
+  /** @type {Promise<Sample[][]> | undefined} All metrics of a scrape share one reading. */
+  #reading;
+  #hasNamedRecipe = false;
+
+  /** @param {any} client */
+  constructor({ Counter, Gauge, register }) {
+    const registers = [register];
+    for (const counter of COUNTERS) {
+      if (register.getSingleMetric(counter.name)) continue;
+      this.#counters.set(counter.name, new Counter({ ...counter, registers }));
+    }
+    for (const [name, aggregator, help] of SAMPLES) {
+      const gauge = new Gauge({ name: toAlias(name), help, registers });
+      gauge[EXPORTER] = this;
+      gauge.get = async () => {
+        const values = await this.#read(name);
+        const metric = { name, help, type: "gauge", aggregator, values };
+        if (!register.getSingleMetric(name)) return metric;
+        this.#nameRecipe(name);
+        return { ...metric, name: toAlias(name), values: [] };
+      };
+    }
+  }
+
+  /** @param {string} name */
+  #nameRecipe(name) {
+    const newest = this.#stores.at(-1);
+    if (!newest || this.#hasNamedRecipe) return;
+    this.#hasNamedRecipe = true;
+    const message =
+      `The option prometheus leaves out the metrics that the application has registered itself, such as ${name}. ` +
+      "Remove the pasted recipe for Prometheus: its counters, its hook and its gauges.";
+    warn(newest.engine.settings, "option-ignored", message);
+  }
+
+  #listOpen() {
+    return this.#stores.filter(({ engine }) => !engine.isClosing);
+  }
+
+  /** @type {(engine: Engine, uri: string) => void} */
+  addStore(engine, uri) {
+    const { storeKind } = engine.settings;
+    this.#stores = [...this.#listOpen(), { engine, uri }];
+    const hidesOther = this.#stores.some((other) => other.engine.settings.storeKind === storeKind && other.uri !== uri);
+    if (hidesOther && storeKind !== "memory") {
+      const message =
+        `Two different ${storeKind} stores share a registry, so the option prometheus reports only the newer store's ` +
+        "health and keys in doubt. Give each a registry of its own: prometheus: { ...client, register }.";
+      warn(engine.settings, "option-ignored", message);
+    }
+    const taken = COUNTERS.find(({ name }) => !this.#counters.has(name));
+    if (taken) this.#nameRecipe(taken.name);
+  }
+
+  /** Returns the newest open engine of each kind of store, since only the kind is a label. If all are closed, they are down. */
+  #chooseEngines() {
+    const open = this.#listOpen();
+    const stores = open.length > 0 ? open : this.#stores;
+    return [...new Map(stores.map(({ engine }) => [engine.settings.storeKind, engine])).values()];
+  }
+
+  /** @param {string} name */
+  async #read(name) {
+    this.#reading ??= Promise.all(this.#chooseEngines().map(readSafely)).finally(() => (this.#reading = undefined));
+    const samples = (await this.#reading).flat().filter((sample) => sample.name === name);
+    return samples.map(({ labels, value }) => ({ labels, value }));
+  }
+
+  /** @type {(result: import("../..").Result) => void} */
+  count = ({ result, repeatable, transaction, method }) => {
+    this.#counters.get(REQUESTS)?.inc({ result });
+    if (result === "in_doubt" && (repeatable || transaction)) this.#counters.get(UNFINISHED)?.inc();
+    if (result === "bypass" && (method === "POST" || method === "PATCH")) this.#counters.get(KEYLESS)?.inc();
+  };
+}
+
+/** @param {any} client */
+function checkClient({ Counter, Gauge, register }) {
+  if (!Counter || !Gauge || !register?.getSingleMetric) {
+    throw new TypeError(
+      'idem: the option prometheus takes a module: import prometheus from "prom-client". ' +
+        "For a registry of your own, give it { ...prometheus, register }",
+    );
+  }
+  // Earlier versions cannot wait for a metric.
+  if (!new Gauge({ name: "probe", help: "probe", registers: [] }).get().then)
+    throw new TypeError("idem: the option prometheus needs prom-client 13 or later");
+}
+
+/**
+ * Returns the exporter of the client's registry. The registry itself holds it, so register.clear() starts afresh.
+ * @type {(client: any) => Exporter}
+ */
+function findExporter(client) {
+  checkClient(client);
+  return client.register.getSingleMetric(toAlias("idempotency_store_up"))?.[EXPORTER] ?? new Exporter(client);
+}
+
+module.exports = { findExporter };
