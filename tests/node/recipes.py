@@ -41,9 +41,9 @@ def is_listening(port):
 
 
 @contextlib.contextmanager
-def serve(home, command):
+def serve(home, command, **variables):
     port = free_port()
-    environment = make_environment(port, IDEM_STORE_URI="lmdb:keys?size=32m&timeout=10s")
+    environment = make_environment(port, IDEM_STORE_URI="lmdb:keys?size=32m&timeout=10s") | variables
     with subprocess.Popen(command, cwd=home, env=environment) as process:
         try:
             wait_until(lambda: is_listening(port) or process.poll() is not None, 120)
