@@ -283,6 +283,7 @@ def sweep_stores(build: str) -> list[Part]:
 def release_check(build: str) -> Iterator[Part]:
     parts = {part.name: part for part in sweep(build)}
     yield from marked_for_release()
+    yield Part("consumers", "pytest", ["tests/consumers", *RELEASE])
     yield from (parts[name] for name in STORE_SANITIZERS)
     yield Part("package-mutants", "command", ["scripts/mutants", build, "--packages"], alone=True)
     yield Part("notice-mutants", "command", ["scripts/mutants", build, "notice"], alone=True)

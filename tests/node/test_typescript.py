@@ -24,6 +24,7 @@ PROGRAMS = {
         app.post("/pay", async (req, res) => { %(wrong-pin)s });""",
     "fastify": IDEM + 'import make from "fastify"; const fastify = make(), charge = () => "", search = charge; %(fastify)s',
     "orders": IDEM + """import make from "fastify"; import pg from "pg"; const fastify = make(), pool = new pg.Pool(), schema = {};
+        class SoldOut extends Error {}
         declare function placeOrder(tx: pg.PoolClient, wish: unknown): Promise<{ id: number }>; %(job-in-route)s""",
     "hono": IDEM + 'import { Hono, type Handler } from "hono"; const app = new Hono(); declare const login: Handler, charge: Handler; %(hono)s',
     "koa": IDEM + 'import Koa from "koa"; const app = new Koa(); declare const login: Koa.Middleware, charge: Koa.Middleware; %(koa)s',
@@ -32,14 +33,17 @@ PROGRAMS = {
         declare const message: Message, ship: (...given: unknown[]) => Promise<Date>;
         const job = { scope: "a", key: 1 }, charge = ship, handle = ship, setAside = ship, sendMail = ship, sendReport = ship;
         %(job)s parcel satisfies string; %(steps)s %(ordered)s %(loop)s %(schedule)s""",
-    "sale": IDEM + """declare const sale: { id: string; cents: number }, payOut: (sale: object) => Promise<void>;
-        const sendReceipt = payOut; %(first-jobs)s""",
+    "sale": IDEM + """import { setTimeout as sleep } from "node:timers/promises";
+        type Sale = { id: string; cents: number };
+        declare const payOut: (sale: Sale) => Promise<void>, sendReceipt: typeof payOut;
+        declare const channel: { ack: Function; reject: Function; consume(queue: string, call: (message: object) => void): void };
+        """ + EXAMPLES["first-jobs"].replace("handle(sale)", "handle(sale: Sale)").replace("receive(message) {", "receive(message: any) {"),
     "refusals": "%(nest-refusals)s",
     "contracts": IDEM + EXPRESS + """import { Webhook } from "svix"; import { exactlyOnce } from "idem-transaction";
         import pg from "pg"; import Stripe from "stripe"; declare const stripe: Stripe, pool: pg.Pool;
         declare const secret: string, fulfil: (...given: unknown[]) => Promise<void>, placeOrder: express.Handler;
         declare const verify: (...given: unknown[]) => { order: { id: number }; status: string };
-        %(double-submit)s %(other-sender)s %(next-webhook)s %(express-webhook)s %(transaction-webhook)s""" % RECIPES,
+        %(double-submit)s %(other-sender)s %(next-webhook)s %(express-webhook)s %(job-webhook)s %(transaction-webhook)s""" % RECIPES,
     "worker": "%(bullmq-open)s %(job-transaction)s %(bullmq)s %(bullmq-add)s",
     "metrics": 'import express from "express"; import { createIdem } from "idem-middleware"; const app = express(); %(metrics)s',
     "traces": 'import { createIdem } from "idem-middleware"; %(traces)s',

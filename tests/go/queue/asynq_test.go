@@ -35,15 +35,31 @@ func try(effect string, sale Sale) error {
 	return nil
 }
 
-func payOut(_ context.Context, sale Sale) error      { return try("payout", sale) }
+// callBank is the part of a payout that heeds its context.
+var callBank = context.Context.Err
+
+func payOut(ctx context.Context, sale Sale) error {
+	return errors.Join(try("payout", sale), callBank(ctx))
+}
+
 func sendReceipt(_ context.Context, sale Sale) error { return try("receipt", sale) }
 
 func settle(ctx context.Context, jobs, repeatable *idem.Idem, sale Sale) error {
+	// A stop or a rebalance lets the jobs finish. The queue's deadline stays.
+	deadline, hasDeadline := ctx.Deadline()
+	ctx = context.WithoutCancel(ctx)
+	if hasDeadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+
 	// A second payout is worse than a late one. After a failure, you decide.
 	payout := idem.Job{Queue: "payout", Key: sale.ID, Input: sale.Cents}
 	_, err := idem.Once(ctx, jobs, payout,
 		func(ctx context.Context) (any, error) { return nil, payOut(ctx, sale) })
-	if errors.Is(err, idem.ErrTryLater) || errors.Is(err, idem.ErrNotExecuted) {
+	if errors.Is(err, idem.ErrTryLater) || errors.Is(err, idem.ErrNotExecuted) ||
+		errors.Is(err, context.DeadlineExceeded) { // It may not have begun.
 		return err
 	} else if err != nil {
 		return errors.Join(err, asynq.SkipRetry) // A retry would hide this error.
@@ -61,6 +77,33 @@ func must[T any](value T, err error) T {
 		panic(err)
 	}
 	return value
+}
+
+func TestOnlyTheQueuesDeadlineInterruptsAJob(t *testing.T) {
+	jobs := must(idem.Open("memory:"))
+	defer jobs.Close(t.Context())
+	repeatable, sale := jobs.With(idem.Repeatable()), Sale{"late", 10}
+
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if err := settle(expired, jobs, repeatable, sale); err == nil || errors.Is(err, asynq.SkipRetry) {
+		t.Errorf("a job that has not begun is not delivered again: %v", err)
+	}
+
+	deadline := time.Now().Add(time.Hour)
+	session, rebalance := context.WithDeadline(t.Context(), deadline)
+	defer rebalance()
+	defer func() { callBank = context.Context.Err }()
+	callBank = func(ctx context.Context) error {
+		rebalance()
+		if seen, _ := ctx.Deadline(); !seen.Equal(deadline) {
+			t.Error("the deadline is lost")
+		}
+		return ctx.Err()
+	}
+	if err := settle(session, jobs, repeatable, sale); err != nil || tried[sale.ID] != " payout receipt" {
+		t.Errorf("got %v after%s", err, tried[sale.ID])
+	}
 }
 
 func TestAsynqShowsTheErrorOfTheWork(t *testing.T) {

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+import threading
 import types
 
 import shop
@@ -28,6 +29,18 @@ commands = re.search(r"```sh recipe resolve\n(.*?)```", shop.PAGE.read_text("utf
 said = subprocess.check_output(["/bin/sh", "-ec", commands], env={**os.environ, "PATH": os.path.dirname(sys.executable)}, text=True)
 assert "TimeoutError" in said and "1042" in said, said
 expect([pay_out(1042, 10), sent], [{"paid": 10}, [1, 1042, 1042]])
+
+# A duplicate waits until the first run ends, however long that takes.
+started, may_end, receipts = threading.Event(), threading.Event(), []
+pay_slowly = names["idem"].once("slow", key=lambda sale: sale, wait=0)(lambda sale, cents: started.set() or may_end.wait(60))
+threading.Thread(target=pay_slowly, args=(2, 10)).start()
+started.wait()
+names.update(pay_out=pay_slowly, send_receipt=receipts.append, time=types.SimpleNamespace(sleep=lambda _: may_end.set()))
+names["handle"](2, 10)
+expect([may_end.is_set(), receipts], [True, [2]])
+
+with_input = names["idem"].once("payout", key=lambda sale_id: sale_id, input=lambda cents: cents)(lambda sale_id, cents: "paid again")
+expect(attempt(with_input, 1, 10), "key-reused")
 
 shop.Base.metadata.create_all(shop.engine)
 book = shop.follow("sqlalchemy", idem=names["idem"])["book"]
