@@ -167,7 +167,7 @@ tests:
               description: >-
                 nginx will miss new and withdrawn keys, and fail to start. Its error log says why.
 
-  # Repeatable work fails all the time. After an hour, one of its keys is abandoned, and another route has doubts too.
+  # A fifth of the repeatable work fails. After an hour, one of its keys is abandoned, and another route has doubts too.
   - interval: 1m
     input_series:
       - series: 'idempotency_keys{store="keys",state="in_doubt",instance="a"}'
@@ -182,6 +182,8 @@ tests:
         values: 7+5x59 307+6x30
       - series: 'idempotency_unfinished_requests_total{store="keys",zone="api",instance="a"}'
         values: 0+5x90
+      - series: 'idempotency_requests_total{store="keys",zone="api",result="executed",instance="a"}'
+        values: 0+20x90
     promql_expr_test:
       - expr: count(ALERTS)
         eval_time: 59m
@@ -191,7 +193,49 @@ tests:
         exp_samples:
           - {labels: '{alertname="IdempotencyOutcomeUnknown"}', value: 1}
           - {labels: '{alertname="IdempotencyKeysInDoubt"}', value: 1}
+
+  # Abandoned work hides no other doubt.
+  - interval: 1m
+    input_series:
+      - series: 'idempotency_doubts{store="keys",cause="abandoned",instance="a"}'
+        values: 1x10
+      - series: 'idempotency_doubts{store="keys",cause="timeout",instance="a"}'
+        values: 1x10
+      - series: 'idempotency_doubt_expiry_seconds{store="keys",instance="a"}'
+        values: 7200-60x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
           - {labels: '{alertname="IdempotencyDoubtExpiring"}', value: 1}
+
+  # The packages' metrics have no zone. In the shop, every transaction fails for 25 minutes, among many unguarded requests.
+  # The idle service has a single failure.
+  - interval: 1m
+    input_series:
+      - series: 'idempotency_unfinished_requests_total{job="shop",instance="a"}'
+        values: 0+9x25 225x15
+      - series: 'idempotency_requests_total{job="shop",result="in_doubt",instance="a"}'
+        values: 0+9x25 225x15
+      - series: 'idempotency_requests_total{job="shop",result="bypass",instance="a"}'
+        values: 0+900x40
+      - series: 'idempotency_unfinished_requests_total{job="idle",instance="b"}'
+        values: 0 1x40
+      - series: 'idempotency_requests_total{job="idle",result="in_doubt",instance="b"}'
+        values: 0 1x40
+    alert_rule_test:
+      - alertname: IdempotencyWorkFailing
+        eval_time: 4m
+      - alertname: IdempotencyWorkFailing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop}
+            exp_annotations:
+              summary: More than a quarter of the guarded work of shop fails.
+              description: >-
+                Transactions are rolled back, or repeatable work stays unfinished. Retries are safe. Your application's log has the errors.
+      - alertname: IdempotencyWorkFailing
+        eval_time: 35m
 
   - interval: 1m
     input_series:
