@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"strconv"
 	"strings"
@@ -59,17 +61,22 @@ type Ticket struct {
 	Secret string
 }
 
+var ErrSeatTaken = errors.New("the seat is taken")
+
 // sellSeat relies on its caller's lock.
 func sellSeat(ctx context.Context, tx pgx.Tx, seat string) (Ticket, error) {
 	tag, err := tx.Exec(ctx, "INSERT INTO tickets SELECT $1 WHERE NOT EXISTS (SELECT FROM tickets WHERE seat = $1)", seat)
-	return Ticket{IsSold: tag.RowsAffected() == 1, Secret: "s3cr3t"}, err
+	if err == nil && tag.RowsAffected() == 0 {
+		return Ticket{}, ErrSeatTaken
+	}
+	return Ticket{IsSold: true, Secret: "s3cr3t"}, err
 }
 
 func TestTheRecipeForAJobInARouteSellsNoSeatTwice(t *testing.T) {
-	const seats, buyers = 100, 4
+	const seats, buyers = 100, 6
 	b := openBank(t, "postgres", "pgx")
 	must(b.reader.Exec("DROP TABLE IF EXISTS tickets; CREATE TABLE tickets (seat text)"))
-	i, _ := open(t, b.uri, idem.User(userID))
+	i, said := open(t, b.uri, idem.User(userID))
 	mux, pool := http.NewServeMux(), b.db
 	var locks [seats]sync.Mutex
 	buy := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -81,10 +88,18 @@ func TestTheRecipeForAJobInARouteSellsNoSeatTwice(t *testing.T) {
 		job := idem.Job{Queue: "sell", Key: idem.RequestID(r.Context())}
 		ticket, err := idem.OnceTx(r.Context(), i, pool, job,
 			func(ctx context.Context, tx pgx.Tx) (Ticket, error) {
-				return sellSeat(ctx, tx, seat) // It checks that the seat is free.
+				return sellSeat(ctx, tx, seat) // It writes, or returns ErrSeatTaken.
 			})
+		if errors.Is(err, ErrSeatTaken) {
+			http.Error(w, "The seat is taken.", http.StatusConflict)
+			return
+		} else if err != nil {
+			log.Print(err)
+			http.Error(w, "Try again.", http.StatusInternalServerError)
+			return
+		}
 
-		if err != nil || r.Header.Get("X-Fail") != "" {
+		if r.Header.Get("X-Fail") != "" {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 		fmt.Fprint(w, ticket)
@@ -103,10 +118,10 @@ func TestTheRecipeForAJobInARouteSellsNoSeatTwice(t *testing.T) {
 	for client := range clients {
 		go func() {
 			for buyer := client; buyer < seats*buyers; buyer += clients {
-				if buyer%5 == 0 {
-					post(buyer, "after the commit")
+				a := post(buyer, "after the commit")
+				if a.String() == "500" {
+					a = post(buyer, "")
 				}
-				a := post(buyer, "")
 				answers <- fmt.Sprint(a, " ", a.body)
 			}
 		}()
@@ -114,7 +129,13 @@ func TestTheRecipeForAJobInARouteSellsNoSeatTwice(t *testing.T) {
 	for range seats * buyers {
 		counts[receive(t, answers)]++
 	}
-	expect(t, counts, map[string]int{"200 {true ******}": seats, "200 {false ******}": seats * (buyers - 1)})
+	expect(t, counts, map[string]int{"200 {true ******}": seats, "409 The seat is taken.\n": seats * (buyers - 1)})
+	expect(t, i.Stats(t.Context()).Requests["in_doubt"], seats) // No refusal is among them.
+	for line := range strings.Lines(said.String()) {
+		if !strings.Contains(line, "doubt-found") { // That warning is about the keys of other tests.
+			t.Error(line)
+		}
+	}
 	expect(t, must(must(b.reader.Exec("DELETE FROM tickets")).RowsAffected()), seats)
 }
 

@@ -78,6 +78,17 @@ def test_an_event_in_a_transaction_has_its_effect_once_despite_kills(start, uri,
     assert (deliver(service, "paid", key, 3), service.count()) == ("200 replayed", 2)
 
 
+def test_an_events_job_lasts_as_long_as_its_route(start, key):
+    schema = "s" + key[:8]
+    postgres().need(schema)
+    postgres().sql("CREATE TABLE IF NOT EXISTS fulfilled (id text); GRANT ALL ON fulfilled TO PUBLIC")
+    recipe = "const statuses = [500, 200];" + RECIPES["job-webhook"].replace("sendStatus(200)", "sendStatus(statuses.shift())")
+    service = start(postgres().uri(schema) + "&timeout=10s", program="hooks.js", secret=SECRET, recipe=recipe, database=postgres().uri(schema, "service"))
+    assert deliver(service, "paid", key, 0) == "500"
+    postgres().sql(f"DELETE FROM {schema}.cells WHERE expires < now() + interval '29 days'")
+    assert (deliver(service, "paid", key, 1), service.count()) == ("200", 1)
+
+
 @pytest.mark.parametrize("store", ["postgres"])
 def test_both_clicks_on_a_form_with_a_transaction_get_its_cookies(start, uri, key):
     service = start(uri, program="hooks.js", secret=SECRET, recipe="", database=postgres().uri("idem", "service"))

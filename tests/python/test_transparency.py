@@ -18,6 +18,7 @@ import uuid
 import pytest
 
 import crowd
+from harness.idem import idem
 from harness.postgres import Postgres
 from harness.python_jobs import run_python
 from harness.python_package import find_package
@@ -158,16 +159,19 @@ def compare_shop(shops, without_idem, way, store):
     assert shop.warnings() & {"check-skipped", "job-in-transaction", "wrong-form"} == ({"check-skipped"} if way == "transaction" else set())
 
 
-def test_four_buyers_for_each_seat_get_one_ticket_and_no_hidden_field(shops, server):
+def test_six_buyers_for_each_seat_get_one_ticket_no_hidden_field_and_no_doubt(shops, server, database):
     shop = shops.open("postgres")
 
-    def buy(user):
-        return shop.post(f"/seats/{user // 4}", str(uuid.uuid4()), caller=str(user)).body
+    def buy(number):
+        answer = shop.post(f"/seats/{number // 6}", str(uuid.uuid4()), caller=str(number % 400))
+        return answer.status, json.loads(answer.body)
 
-    # With more clients than 40 threads and 15 connections, FastAPI blocks itself without Idem too.
-    with concurrent.futures.ThreadPoolExecutor(48) as clients:
-        answers = list(map(json.loads, clients.map(buy, range(400))))
-    assert (answers.count({"sold": True}), answers.count({"sold": False})) == (100, 300)
+    # With more clients than 40 threads and 15 connections, FastAPI's plain functions block each other without Idem too.
+    with concurrent.futures.ThreadPoolExecutor(48 if shops.name in ("fastapi", "fastapi-oldest") else 64) as clients:
+        answers = list(clients.map(buy, range(600)))
+    assert (answers.count((200, {"sold": True})), answers.count((409, {"detail": "The seat is taken."}))) == (100, 500)
+    assert "/seats/" not in idem("list", "--store", database, "--state", "in_doubt", "--json")
+    assert shop.warnings() - {"doubt-found"} == set()  # That one is about the failures of other tests.
     assert server.sql("SELECT count(*), count(DISTINCT seat) FROM seats") == "100|100"
 
 

@@ -27,6 +27,16 @@ FILES["file"].write_bytes(bytes(range(256)))
 FILES["large-file"].write_bytes(bytes(range(256)) * 5000)
 
 
+class SeatTakenError(Exception):
+    pass
+
+
+def issue_ticket(rows):
+    if rows == 0:
+        raise SeatTakenError
+    return {"sold": True, "secret": 1}
+
+
 def hide_secret(body):
     if b'"secret"' not in body:
         return body

@@ -12,7 +12,7 @@ from django.urls import path
 from django.utils.deprecation import MiddlewareMixin
 from django.utils.functional import SimpleLazyObject
 from script import CONFIG, DATABASE
-from shop import FILES, MAIL, ORDER, PRICE, SELL, STORE, TEXTS, WAYS, hide_secret, lock_seats, read_recipe
+from shop import FILES, MAIL, ORDER, PRICE, SELL, STORE, TEXTS, WAYS, SeatTakenError, hide_secret, issue_ticket, lock_seats, read_recipe
 
 from idem_middleware import request_id
 from idem_middleware.django import get_idem, idempotent
@@ -77,12 +77,12 @@ def place_order(user, kind):
 
 
 def sell_seat(seat, user):
-    return {"sold": execute(SELL.format(seat=seat, user=user)) == 1, "secret": 1}
+    return issue_ticket(execute(SELL.format(seat=seat, user=user)))
 
 
 if STORE:
     place_once = get_idem().once("order", key=request_id, input=lambda kind: kind, transaction=True)(place_order)
-    recipe = dict(globals())
+    recipe = {**globals(), "SeatTaken": SeatTakenError}
     exec(read_recipe("django-job"), recipe)
     recipe["book"] = lock_seats(recipe["book"])
     urlpatterns.append(path("seats/<int:seat>", recipe["buy"]))

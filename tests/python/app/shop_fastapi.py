@@ -4,7 +4,7 @@ from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, Header, HTTPEx
 from fastapi.middleware.gzip import GZipMiddleware
 from fastapi.responses import FileResponse, HTMLResponse, RedirectResponse, StreamingResponse
 from script import CONFIG, DATABASE
-from shop import FILES, MAIL, PRICE, STORE, TEXTS, WAYS, hide_secret, lock_seats, read_recipe
+from shop import FILES, MAIL, PRICE, STORE, TEXTS, WAYS, SeatTakenError, hide_secret, lock_seats, read_recipe
 from shop_models import User, place_order, sell_seat
 from sqlalchemy import create_engine, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
@@ -143,7 +143,7 @@ async def user_id(user=Depends(log_in)):
 if STORE:
     install(app, idem)
     place_once = idem.once("order", key=request_id, transaction=JobSession)(place_once)
-    recipe = {**globals(), "sell_seat": sell_seat}
+    recipe = {**globals(), "sell_seat": sell_seat, "SeatTaken": SeatTakenError, "DATABASE_URL": DATABASE}
     exec(read_recipe("fastapi-job"), recipe)
     recipe["book"] = lock_seats(recipe["book"])
 

@@ -6,7 +6,7 @@ from flask import Blueprint, Flask, Response, abort, jsonify, redirect, request,
 from flask_login import LoginManager, current_user, login_required
 from flask_sqlalchemy import SQLAlchemy
 from script import CONFIG, DATABASE
-from shop import FILES, MAIL, PRICE, STORE, TEXTS, WAYS, hide_secret, lock_seats
+from shop import FILES, MAIL, PRICE, STORE, TEXTS, WAYS, SeatTakenError, hide_secret, lock_seats
 from shop_models import User, place_order, sell_seat
 from sqlalchemy import create_engine, text
 from sqlalchemy.orm import sessionmaker
@@ -51,7 +51,10 @@ if STORE:
     @login_required
     @idempotent(user=lambda: current_user.id, repeatable=True)
     def buy(seat):
-        return book(seat, current_user.id)
+        try:
+            return book(seat, current_user.id)
+        except SeatTakenError:
+            return {"detail": "The seat is taken."}, 409
 
 
 def send_mail(engine, user):

@@ -1,6 +1,6 @@
 """The work of the shops that use SQLAlchemy."""
 
-from shop import ORDER, SELL
+from shop import ORDER, SELL, issue_ticket
 from sqlalchemy import text
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
@@ -24,4 +24,4 @@ def place_order(db, user, kind):
 
 
 def sell_seat(db, seat, user):
-    return {"sold": db.execute(text(SELL.format(seat=seat, user=user))).rowcount == 1, "secret": 1}
+    return issue_ticket(db.execute(text(SELL.format(seat=seat, user=user))).rowcount)

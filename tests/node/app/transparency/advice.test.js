@@ -149,9 +149,46 @@ test("compression after the commit is no change of the body, and hides none", { 
   assert.equal(countWarnings("check-skipped"), 1);
 });
 
+class SoldOut extends Error {
+  status = 409;
+}
+
+function addOrders(fastify, placeOrder) {
+  const schema = { response: { 201: { type: "object", properties: { id: { type: "string" } } } } };
+  const config = { idempotency: { repeatable: true } };
+  fastify.post("/orders", { config, schema }, async (request, reply) => {
+    const job = { scope: "order", key: idem.requestId(request) };
+    try {
+      const order = await idem.once({ ...job, transaction: pool },
+        (_run, tx) => placeOrder(tx, request.body));
+      return reply.code(201).send(order);
+    } catch (error) {
+      if (!(error instanceof SoldOut)) throw error; // SoldOut is your own class.
+      return reply.code(409).send({ message: "It is sold out." });
+    }
+  });
+}
+
+test("with the job in a repeatable route, 500 refused buyers leave no doubt and no warning", async () => {
+  const app = await fastify().register(idem.fastify);
+  addOrders(app, async (tx) => {
+    await tx.query("SELECT 1 / 0").catch((cause) => { // As after a unique violation, nothing can be committed.
+      throw new SoldOut("sold out", { cause });
+    });
+  });
+  const countDoubts = async () => (await idem.stats()).requests.in_doubt;
+  const before = [await countDoubts(), warnings.length];
+  let buyers = 500;
+  await Promise.all(Array.from({ length: 64 }, async () => {
+    while (buyers-- > 0) assert.equal((await app.inject({ url: "/orders", ...makePost() })).statusCode, 409);
+  }));
+  assert.equal(await countDoubts(), before[0]);
+  // That warning is about the keys of other tests.
+  assert.deepEqual(warnings.slice(before[1]).filter(({ code }) => code !== "doubt-found"), []);
+});
+
 test("with the job in a repeatable route, a failure after the payment leaves one order and one payment", async () => {
   const fastify = await require("fastify")().register(idem.fastify);
-  const schema = { response: { 201: { type: "object", properties: { id: { type: "string" } } } } };
   const payments = [];
   const placeOrder = async (tx) => (await tx.query("SELECT pg_current_xact_id()::text AS id, 'hidden' AS secret")).rows[0];
   fastify.addHook("preSerialization", async (request, _reply, order) => {
@@ -159,13 +196,7 @@ test("with the job in a repeatable route, a failure after the payment leaves one
     if (request.headers["idempotency-attempt"] === "1") throw new Error("the mail has failed");
     return order;
   });
-  const config = { idempotency: { repeatable: true } };
-  fastify.post("/orders", { config, schema }, async (request, reply) => {
-    const job = { scope: "order", key: idem.requestId(request) };
-    const order = await idem.once({ ...job, transaction: pool },
-      (_run, tx) => placeOrder(tx, request.body));
-    return reply.code(201).send(order);
-  });
+  addOrders(fastify, placeOrder);
   const post = { url: "/orders", ...makePost() };
   const [first, retry] = [await fastify.inject(post), await fastify.inject(post)];
   assert.deepEqual([first.statusCode, retry.json(), payments.length], [500, { id: payments[0] }, 1]);
