@@ -44,11 +44,10 @@ async function inPlainTransaction(db, _joins, work, conclude) {
   // Without a listener, a lost connection ends the process. The next query reports it.
   client.on("error", ignore);
   try {
-    // Only pg's usual client holds the first query back until the guard's BEGIN has succeeded.
-    const beginsNow = Boolean(client.pipeline) || !client.connection;
-    if (beginsNow) await client.query("BEGIN");
-    const workAndConclude = async (isLost) => conclude(client, await inScope(db, () => work(client)), isLost);
-    const commit = await guarded(client, () => false, workAndConclude, beginsNow);
+    // BEGIN goes first and alone. Hooks and bound methods bypass the guard, Pgpool-II reads only a text's first statement,
+    // and PgBouncer assigns its connection only now.
+    await client.query("BEGIN");
+    const commit = await guarded(client, () => false, async (isLost) => conclude(client, await inScope(db, () => work(client)), isLost));
     await client.query(commit);
     committed = true;
   } finally {

@@ -20,8 +20,7 @@ const ignore = () => {};
 // Runs work(isLost), and guards a client of pg from its first query that takes a snapshot. Returns the SQL that commits.
 // The work may roll back and go on in a new transaction, unless isReturned() says that Sequelize or Knex returns the client to its pool.
 // isLost() tells whether a rollback has undone changes to rows, and the work has written nothing since.
-// Unless hasBegun, it also begins the transaction, in one round trip with the guard.
-async function guarded(client, isReturned, work, hasBegun = true) {
+async function guarded(client, isReturned, work) {
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
   let declared = false;
@@ -31,19 +30,13 @@ async function guarded(client, isReturned, work, hasBegun = true) {
   let nested = false; // The work has sent a BEGIN of its own after its first query.
   let attached = true;
   const seen = followRollbacks(client);
-  seen.idle = !hasBegun;
 
   // After the failed COMMIT, the connection is in autocommit mode.
   const notice = (error) => (refused ||= Boolean(error.message?.includes(EARLY)));
   // If it fails, so does the query behind it.
   const enqueue = (sql) => query.call(client, sql).catch(ignore);
-
-  // Without its BEGIN, the query behind it would commit by itself. The callback runs before pg sends that query.
-  function begin(sql) {
-    query.call(client, sql, (error) => {
-      if (error) client.end(ignore);
-    });
-  }
+  // Without its BEGIN, the work would commit by itself. The client ends before the guard's own statement is answered.
+  const beginAgain = () => query.call(client, "BEGIN").catch(() => client.end(ignore));
 
   function detach() {
     if (!attached) return;
@@ -71,18 +64,14 @@ async function guarded(client, isReturned, work, hasBegun = true) {
       return query.apply(client, args);
     }
     if (refused) throw new Error(EARLY);
-    const needsBegin = rolledBack || seen.idle;
+    if (rolledBack || seen.idle) beginAgain();
     mayBeGone ||= seen.idle;
     rolledBack = seen.idle = false;
     nested ||= declared && /^\s*(?:BEGIN|START)\b/i.test(sql);
     if ((!declared || mayBeGone) && !PREAMBLE.test(sql)) {
-      const declaration = declared ? DECLARE_IF_GONE : DECLARE;
-      if (needsBegin) begin(`BEGIN; ${declaration}`);
-      else enqueue(declaration);
+      enqueue(declared ? DECLARE_IF_GONE : DECLARE);
       declared = true;
       mayBeGone = false;
-    } else if (needsBegin) {
-      begin("BEGIN");
     }
     mayBeGone ||= ROLLBACK_TO.test(sql);
     refused = COMMIT.test(sql); // At once, because more queries may be queued before its error arrives.

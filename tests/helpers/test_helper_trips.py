@@ -10,7 +10,7 @@ from shop import Shop, services
 # All other services take 6. docs/performance.md has the reasons. TypeORM's service has a subscriber with a query of its own,
 # and that of PSR-7 has no guard.
 TRIPS = {
-    **dict.fromkeys(["gated-postgresjs", "gated-typeorm", "java-jdbc"], 7),
+    **dict.fromkeys(["gated-postgresjs", "gated-typeorm", "java-jdbc", "node-pg"], 7),
     **dict.fromkeys([*ALCHEMY, "django-plain", "django-rest", "orm-knex", "orm-sequelize", "php-emulated", "php-psr7"], 8),
     **dict.fromkeys(PSYCOPG, 9),
     **dict.fromkeys(["go-pq", "php-native", "php-symfony"], 10),

@@ -40,8 +40,7 @@ def serve(directory, form, store_port, port, **options):
         print(service.said())
 
 
-# Under SQLAlchemy, psycopg binds values in the server, and so cannot join statements.
-@pytest.mark.parametrize(("form", "expected"), [("django", 6), ("flask", 8), ("fastapi", 8)])
+@pytest.mark.parametrize(("form", "expected"), [("django", 8), ("flask", 8), ("fastapi", 8)])
 def test_a_transaction_has_few_round_trips(tmp_path, server, form, expected):
     with contextlib.closing(CountingWire(server.port)) as wire, serve(tmp_path, form, wire.port, wire.port) as service:
 
@@ -75,3 +74,9 @@ def test_behind_pgbouncer_a_failed_commit_leaves_no_record(tmp_path, request, se
         pooler.sql("DELETE FROM rows")
         assert [describe(service.post("/transaction?row", key)) for _ in range(2)] == ["201", "201 replayed"]
         assert pooler.sql("SELECT key FROM rows").split() == [key]
+
+
+def test_an_idle_connection_of_django_shows_no_cookie(tmp_path, server, key):
+    with serve(tmp_path, "django", server.port, server.port, application_name="shop") as service:
+        assert describe(service.post("/transaction?row&h=Set-Cookie:session=secret", key)) == "201"
+        assert server.sql("SELECT state, query FROM pg_stat_activity WHERE application_name = 'shop'") == "idle|COMMIT"

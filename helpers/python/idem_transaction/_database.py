@@ -27,29 +27,23 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     db is a connection of psycopg2 or psycopg, or a Session or Connection of SQLAlchemy. claim is the request's CLAIM_HEADER;
     without one nothing is recorded, and the result is False. Text is recorded as UTF-8. After an exception, roll back.
     """
-    statement, values = describe_finish(claim, status, headers, body, schema)
-    refuse_autocommit(db)
-    query(db, statement, values)
-    if not claim:
-        log.warning("idem: the request has no claim, so a retry would repeat its work")
-    return bool(claim)
-
-
-def describe_finish(claim: str | None, status: int, headers: Headers, body: bytes | str, schema: str) -> tuple[str, dict[str, Any]]:
-    """Returns the statement and the values for query()."""
     require_schema(schema)
     require("claim", claim, str | None, "a str or None")
     require("status", status, int, "an int")
     require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")
     fields = encode_headers(headers)
+    refuse_autocommit(db)
     # In version 2 of the schema, finish() has no result and refuses an empty claim.
-    return f'''SELECT "{schema}".finish(CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))
+    query(db, f'''SELECT "{schema}".finish(CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))
         WHERE length(CAST(:claim AS text)) > 0''', {
         "claim": claim,
         "status": int(status),
         "headers": fields,
         "body": body.encode() if isinstance(body, str) else body,
-    }
+    })
+    if not claim:
+        log.warning("idem: the request has no claim, so a retry would repeat its work")
+    return bool(claim)
 
 
 def require(name: str, value: object, types: Any, wanted: str) -> None:

@@ -8,9 +8,8 @@ from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.http import FileResponse, HttpRequest
 from django.http.response import HttpResponseBase
 
-from ._database import (CLAIM_HEADER, FAILED, IDLE, STREAMED, UsageError, confirm, describe_finish, finish, query, require,
-                        transaction_status)
-from ._guard import CLOSE, FIND_CHANGES, Guard, unprepared
+from ._database import CLAIM_HEADER, FAILED, IDLE, STREAMED, UsageError, confirm, finish, require, transaction_status
+from ._guard import FIND_CHANGES, Guard, unprepared
 from ._outcome import rolls_back
 
 View = Callable[..., Any]
@@ -47,7 +46,6 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
             if any(isinstance(wrapper, _Watch) for wrapper in db.execute_wrappers):  # as in super().post(): the outer view records
                 return view(*args, **kwargs)
             guard = _Watch(functools.partial(_execute, db), lambda: db.connection)
-            claim, is_outermost = request.headers.get(CLAIM_HEADER), db.get_autocommit()
             with transaction.atomic(using):
                 with db.execute_wrapper(guard):
                     response = view(*args, **kwargs)
@@ -62,24 +60,20 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                     db.set_rollback(True)  # The view has rolled back below Django.
                 if rolls_back(request.headers, response.status_code, response.headers, body, functools.partial(_has_written, db)):
                     if not transaction.get_rollback(using):
-                        confirm(db, claim, schema)
+                        confirm(db, request.headers.get(CLAIM_HEADER), schema)
                     transaction.set_rollback(True, using)
                     return response
                 cookies = [("Set-Cookie", cookie.OutputString()) for cookie in response.cookies.values()]
-                record = claim, response.status_code, [*response.items(), *cookies], body
+                record = functools.partial(finish, db, request.headers.get(CLAIM_HEADER), response.status_code,
+                                           [*response.items(), *cookies], body, schema=schema)
                 if not transaction.get_rollback(using):
-                    if claim and guard.declared and is_outermost and _can_join_statements(db):
-                        statement, values = describe_finish(*record, schema)
-                        guard.before(CLOSE)
-                        query(db, f"{CLOSE}; {statement}; COMMIT", values)  # One round trip instead of three.
-                    else:
-                        guard.close()
-                        finish(db, *record, schema=schema)
+                    guard.close()
+                    record()
                     return response
                 if response.status_code < 400:  # Django also marks the transaction after an error that the view has caught.
                     raise UsageError(_LOST)
             with transaction.atomic(using):
-                finish(db, *record, schema=schema)
+                record()
             return response
 
         return guarded
@@ -93,11 +87,6 @@ def _find_request(*candidates: Any) -> Any:
         if isinstance(getattr(candidate, "_request", candidate), HttpRequest):
             return candidate
     raise TypeError("exactly_once() found no request among the arguments: decorate a view, or a method such as post() or create()")
-
-
-def _can_join_statements(db: Any) -> bool:
-    """That needs psycopg 3, which notices a COMMIT in SQL, and Django's default of binding values in the client."""
-    return hasattr(db.connection, "pgconn") and hasattr(db.connection.cursor_factory, "mogrify")
 
 
 def _notice_failure(db: Any) -> None:

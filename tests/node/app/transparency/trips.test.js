@@ -12,8 +12,8 @@ const { exactlyOnce } = require("idem-transaction");
 const databases = require("./databases");
 
 const { DATABASE, LIBRARY } = process.env;
-// Knex and Sequelize send their own BEGIN and COMMIT. postgres.js first asks for the types of the record's parameters.
-const TRIPS = { knex: 8, sequelize: 8, postgresjs: 7 }[LIBRARY] ?? 6;
+// docs/performance.md has the reasons.
+const TRIPS = { knex: 8, sequelize: 8, pg: 7, postgresjs: 7 }[LIBRARY] ?? 6;
 
 /** Opens the store and the library behind a proxy, which passes what they send through change(). */
 async function open(t, change = (bytes) => bytes) {
@@ -33,7 +33,7 @@ async function open(t, change = (bytes) => bytes) {
   const table = `orders_${randomUUID().slice(0, 8)}`;
   await query(db, `CREATE TABLE ${table} (id integer)`);
   const insert = async (tx) => void (await query(tx, `INSERT INTO ${table} VALUES (1)`));
-  const runJob = () => idem.once({ scope: "orders", key: randomUUID(), transaction: db }, (_run, tx) => insert(tx));
+  const runJob = (work = insert) => idem.once({ scope: "orders", key: randomUUID(), transaction: db }, (_run, tx) => work(tx));
   return Object.assign(shop, { idem, db, insert, runJob, listRows: () => query(db, `SELECT id FROM ${table}`) });
 }
 
@@ -59,8 +59,12 @@ test("trips of a job and of a route", async (t) => {
   assert.equal((await shop.listRows()).length, 32);
 });
 
-test("BEGIN fails, and the query behind it commits nothing", async (t) => {
-  const shop = await open(t, (bytes) => Buffer.from(bytes.toString("latin1").replace("BEGIN; DECLARE", "WRONG; DECLARE"), "latin1"));
-  await assert.rejects(shop.runJob());
-  assert.deepEqual(await shop.listRows(), []);
-});
+for (const [when, failing] of [["at first", 1], ["after a rollback", 2]]) {
+  test(`BEGIN fails ${when}, and the query behind it commits nothing`, async (t) => {
+    let count = 0;
+    const spoil = (begin) => (++count === failing ? "WRONG\0" : begin);
+    const shop = await open(t, (bytes) => Buffer.from(bytes.toString("latin1").replace("BEGIN\0", spoil), "latin1"));
+    await assert.rejects(shop.runJob((tx) => tx.query("ROLLBACK").then(() => shop.insert(tx))));
+    assert.deepEqual([count, await shop.listRows()], [failing, []]);
+  });
+}
