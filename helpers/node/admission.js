@@ -18,6 +18,7 @@ const PAUSE_MAX_MS = 60_000;
 const IDLE_MS = 1000;
 const CHECK_MS = 2500;
 const LONG_WAIT_MS = 5000;
+const EXTRA_WAIT_MS = 30_000;
 const DEADLOCK_MS = 30_000;
 const WARN_AGAIN_MS = 60_000;
 const CURE =
@@ -61,6 +62,7 @@ class Admission {
   #checkTimer;
   #idleSince = 0;
   #workEndedAt = 0;
+  #endedCount = 0;
   #warnedAt = -Infinity;
   #pool;
 
@@ -102,11 +104,31 @@ class Admission {
     }
   }
 
-  /** @param {Ticket} ticket It waits in the queue no longer than the pool itself would let it. */
+  /**
+   * Waits in the queue for as long as the pool itself would allow. A ticket gets extra time, once, if the connection
+   * that is kept free would have served it by then.
+   * @param {Ticket} ticket
+   */
   async #queue(ticket) {
     const { waitMaxMs } = this.#pool;
-    const timer = waitMaxMs ? setTimeout(() => ticket.reject(new Error(GIVEN_UP)), waitMaxMs) : undefined;
-    await this.#wait(this.#queued, ticket).finally(() => clearTimeout(timer));
+    if (!waitMaxMs) return this.#wait(this.#queued, ticket);
+    const endedBefore = this.#endedCount;
+    const giveUp = () => ticket.reject(new Error(GIVEN_UP));
+    let timer = setTimeout(() => {
+      if (!isAmongFirst(this.#queued, ticket, this.#countHeldBack(endedBefore))) return giveUp();
+      const deadline = ticket.since + waitMaxMs + Math.max(waitMaxMs, EXTRA_WAIT_MS);
+      timer = setTimeout(giveUp, Math.max(0, deadline - performance.now()));
+    }, waitMaxMs);
+    return this.#wait(this.#queued, ticket).finally(() => clearTimeout(timer));
+  }
+
+  /**
+   * Estimates how many queued tickets the free connection would have begun: one more than each other has ended.
+   * @param {number} endedBefore
+   */
+  #countHeldBack(endedBefore) {
+    if (this.#pool.size === 1) return 0;
+    return 1 + Math.ceil((this.#endedCount - endedBefore) / this.#limit);
   }
 
   /** @type {<T>(ticket: Ticket, askedAt: number, work: () => Promise<T>) => Promise<T>} */
@@ -141,7 +163,10 @@ class Admission {
   /** @param {Ticket} ticket */
   #remove(ticket) {
     const stages = [this.#queued, this.#connecting, this.#connected, this.#working];
-    if (this.#working.has(ticket)) this.#workEndedAt = performance.now();
+    if (this.#working.has(ticket)) {
+      this.#workEndedAt = performance.now();
+      this.#endedCount++;
+    }
     for (const stage of stages) stage.delete(ticket);
     if (this.#probe) this.#probe.leastHeld = Math.min(this.#probe.leastHeld, this.#held);
     this.#advance();
@@ -240,6 +265,15 @@ function move(from, to, count) {
     to.add(ticket);
     ticket.resume();
   }
+}
+
+/** @type {(tickets: Set<Ticket>, wanted: Ticket, count: number) => boolean} */
+function isAmongFirst(tickets, wanted, count) {
+  for (const ticket of tickets) {
+    if (count-- <= 0) break;
+    if (ticket === wanted) return true;
+  }
+  return false;
 }
 
 /** @type {(pool: import("./pools").Pool) => Admission} */

@@ -48,7 +48,7 @@ def java(helper, dist, service):
     run(helper, QUICK_JVM, "mvn", "--offline", "--batch-mode", f"-Dmaven.repo.local={dist}/repository",
         "-Dpostgresql.version=debian", "compile", "jar:jar")
     shutil.copy(helper / "target" / JAR, service)
-    run(service, QUICK_JVM, "javac", "-cp", CLASSPATH, "Service.java", "Middleware.java")
+    run(service, QUICK_JVM, "javac", "-cp", CLASSPATH, "Service.java", "Middleware.java", "Waits.java")
 
 
 def go(helper, dist, service):

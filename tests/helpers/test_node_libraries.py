@@ -135,3 +135,9 @@ def test_no_pool_hangs(installed, database, library):
 @each_library
 def test_a_transaction_takes_few_round_trips(installed, database, library):
     run_on_postgres(database, "trips.test.js", "trips", installed(node_all) / "node_modules", LIBRARY=library)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "kysely", "typeorm", "prisma"])  # postgres.js has no such limit.
+def test_the_free_connection_causes_no_timeout(installed, database, library):
+    run_on_postgres(database, "pools.test.js", "limits", installed(node_all) / "node_modules", LIBRARY=library)

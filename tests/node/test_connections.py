@@ -20,3 +20,8 @@ def test_no_job_hangs_behind_a_small_pool_of_pgbouncer(request):
     pooler = Pooler(postgres(), "owner", size=5)
     request.addfinalizer(pooler.stop)
     run_on_postgres(postgres(), "connections.test.js", "PgBouncer", POOLER=str(pooler.port))
+
+
+def test_the_free_connection_causes_no_timeout():
+    """tests/helpers/test_node_libraries.py does the same for the other database libraries."""
+    run_on_postgres(postgres(), "pools.test.js", "limits", LIBRARY="pg")

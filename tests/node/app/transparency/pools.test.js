@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");
 const { EventEmitter, on, once } = require("node:events");
 const { describe, test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
 const express = require("express");
 const { createIdem } = require("idem-middleware");
 const { exactlyOnce } = require("idem-transaction");
@@ -13,8 +14,8 @@ const databases = require("./databases");
 const { DATABASE, LIBRARY, STORE } = process.env;
 const idem = createIdem({ store: STORE, scope: () => ({ verified: "alice" }) });
 
-async function open(t, size) {
-  const library = await databases[LIBRARY](DATABASE, size);
+async function open(t, size, waitMs) {
+  const library = await databases[LIBRARY](DATABASE, size, waitMs);
   const { db, query } = library;
   const table = `orders_${randomUUID().slice(0, 8)}`;
   t.after(library.close);
@@ -85,6 +86,30 @@ test("BullMQ finishes 200 jobs that read through the pool", { timeout: 240_000 }
   assert.deepEqual([await queue.getCompletedCount(), await countRows()], [200, 200]);
 });
 
+describe("limits of the pool's own", { concurrency: true, timeout: 240_000 }, () => {
+  for (const [count, jobMs, waitMs] of [[5, 3000, 2000], [10, 4500, 8000]]) {
+    test(`${count} jobs of ${jobMs} ms finish on five connections with a limit of ${waitMs} ms`, async (t) => {
+      const { countRows, insert, runJobs } = await open(t, 5, waitMs);
+      await runJobs(count, (tx) => insert(tx).then(() => sleep(jobMs)));
+      assert.equal(await countRows(), count);
+    });
+  }
+
+  test("jobs that outlast the limit can still read through the pool", async (t) => {
+    const { countRows, readAndInsert, runJobs } = await open(t, 3, 4000);
+    await runJobs(3, (tx) => sleep(5000).then(() => readAndInsert(tx)));
+    assert.equal(await countRows(), 3);
+  });
+
+  test("the limit ends a deadlock, and the next delivery runs", async (t) => {
+    const { countRows, insert, readAndInsert, runJob } = await open(t, 1, 4000);
+    const key = randomUUID();
+    await assert.rejects(runJob((tx) => insert(tx).then(() => readAndInsert(tx)), { key }), (error) => /timeout/i.test(`${error} ${error.cause}`));
+    await runJob(insert, { key });
+    assert.equal(await countRows(), 1);
+  });
+});
+
 describe("waits", { concurrency: true, timeout: 240_000 }, () => {
   async function expectWarning() {
     for await (const [{ message }] of on(process, "warning")) if (message.includes("waited five seconds")) return;
@@ -132,6 +157,20 @@ describe("waits", { concurrency: true, timeout: 240_000 }, () => {
     await begin();
     const results = await transact(() => read().then(() => Promise.allSettled(jobs)));
     assert.deepEqual([results.map(({ status }) => status).sort(), await countRows()], [["fulfilled", "rejected"], 1]);
+  });
+
+  test("the extra wait for the free connection ends, and other jobs get none", async (t) => {
+    const { runJob } = await open(t, 2, 4000);
+    const [begin, end] = [makeBarrier(2), makeBarrier(2)];
+    const first = runJob(() => begin().then(end));
+    await begin();
+    let refusals = 0;
+    const waiting = [0, 1, 2].map(() => assert.rejects(runJob(() => {}), /no free connection/).then(() => refusals++));
+    await sleep(20_000);
+    const refusalsAtLimit = refusals;
+    await Promise.all(waiting);
+    await Promise.all([end(), first]);
+    assert.equal(refusalsAtLimit, 2);
   });
 
   test("a job waits no longer than its pool allows", async (t) => {
