@@ -7,12 +7,18 @@ const BUFFERED_MAX = 16 * 1024 * 1024;
 const CHUNK_COST = 128;
 
 /**
+ * Bun ends a request without a body only when something reads it.
+ * @param {import("node:http").IncomingMessage} req
+ */
+const hasBody = ({ headers }) => Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
+
+/**
  * Lets the body gather in the request's stream, which stays unread.
  * @param {import("node:http").IncomingMessage} req
  */
 async function awaitUpload(req) {
   const isArriving = req.complete === false && req.httpVersionMajor === 1 && req.socket?.readable && !req.destroyed;
-  if (!isArriving || req.readableFlowing !== null) return;
+  if (!isArriving || !hasBody(req) || req.readableFlowing !== null) return;
   const { push } = req;
   let room = BUFFERED_MAX;
   await new Promise((resolve) => {
