@@ -91,7 +91,7 @@ async function isOpen(tx) {
     return true;
   } catch (error) {
     // Prisma has codes of its own, and quotes that of PostgreSQL.
-    if (`${error.code} ${error.message}`.includes(NO_ACTIVE_TRANSACTION)) return false;
+    if (`${error.sqlState ?? error.code} ${error.message}`.includes(NO_ACTIVE_TRANSACTION)) return false;
     throw error;
   }
 }
@@ -129,7 +129,7 @@ async function hasFailed(tx) {
     return false;
   } catch (error) {
     const { code } = error.original ?? error.cause ?? error;
-    if (`${code} ${error.message}`.includes(IN_FAILED_TRANSACTION)) return true;
+    if (`${error.sqlState ?? code} ${error.message}`.includes(IN_FAILED_TRANSACTION)) return true;
     throw error;
   }
 }

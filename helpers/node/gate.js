@@ -24,7 +24,8 @@ class Gate {
   #probed;
   /** The record was the last statement, and no statement has failed. That makes the PROBE needless. */
   #endsWithRecord = false;
-  #hasSeenError = false;
+  /** A statement has failed, or one could fail without passing the gate. */
+  #mayHaveFailed = false;
 
   /**
    * Calls send(), unless the statement is refused.
@@ -47,13 +48,18 @@ class Gate {
     const result = Promise.resolve(send());
     this.#endsWithRecord = false;
     this.#running.add(result);
-    result.catch(() => (this.#hasSeenError = true));
+    result.catch(() => (this.#mayHaveFailed = true));
     return result.finally(() => this.#running.delete(result));
   }
 
   /** Call it when the response has been recorded. */
   noteRecord() {
-    this.#endsWithRecord = this.#running.size === 0 && !this.#hasSeenError;
+    this.#endsWithRecord = this.#running.size === 0 && !this.#mayHaveFailed;
+  }
+
+  /** Call it if only some of the library's statements pass the gate. */
+  expectUnseenStatements() {
+    this.#mayHaveFailed = true;
   }
 
   /** Waits for the admitted work, because what runs after a ROLLBACK commits by itself. */

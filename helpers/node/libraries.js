@@ -2,6 +2,7 @@
 "use strict";
 const { ENDED } = require("./gate");
 const { ofDriver, ofKysely, ofPrisma, ofTypeorm } = require("./pools");
+const { prisma8 } = require("./prisma8");
 
 /** @typedef {import("./gate").Gate} Gate */
 /**
@@ -167,7 +168,7 @@ const prisma = {
 };
 
 // Prisma is first, because its members have the names of the user's models.
-const LIBRARIES = [prisma, drizzle, kysely, typeorm];
+const LIBRARIES = [prisma, prisma8, drizzle, kysely, typeorm];
 
 /** @param {unknown} object */
 const libraryOf = (object) => (object ? LIBRARIES.find((library) => library.owns(object)) : undefined);

@@ -60,4 +60,4 @@ function ofPrisma(db) {
   return { owner: db, probe: async () => db.$executeRawUnsafe(PROBE) };
 }
 
-module.exports = { ofDriver, ofKnex, ofKysely, ofPrisma, ofSequelize, ofTypeorm };
+module.exports = { PROBE, ofDriver, ofKnex, ofKysely, ofPrisma, ofSequelize, ofTypeorm };

@@ -30,7 +30,7 @@ PROGRAMS = {
     "fastapi": (installers.python, [sys.executable, "fastapi_service.py"], "psycopg2 asyncpg"),
     "node": (installers.node, ["node", "service.js"], "pg"),
     "orm": (installers.node_all, ["node", "service.js"], "sequelize knex"),
-    "gated": (installers.node_all, ["node", "service.js"], "drizzle postgresjs kysely typeorm prisma"),
+    "gated": (installers.node_all, ["node", "service.js"], "drizzle postgresjs kysely typeorm prisma prisma8"),
     "java": (installers.java, [installers.QUICK_JVM, "java", "-cp", installers.CLASSPATH, "Service"], "jdbc"),
     "go": (installers.go, ["./service"], "pq"),
     "php": (installers.php, ["php", "-d", "log_errors=1", "-S", "127.0.0.1:{port}", "service.php"], "native emulated symfony psr7"),

@@ -8,10 +8,10 @@ from harness.wire import CountingWire
 from shop import Shop, services
 
 # All other services take 6. docs/performance.md has the reasons. TypeORM's service has a subscriber with a query of its own,
-# and that of PSR-7 has no guard.
+# and that of PSR-7 has no guard. Prisma 8 repeats its session's settings on a pool that it is given.
 TRIPS = {
     **dict.fromkeys(["gated-postgresjs", "gated-typeorm", "java-jdbc", "node-pg"], 7),
-    **dict.fromkeys([*ALCHEMY, "django-plain", "django-rest", "orm-knex", "orm-sequelize", "php-emulated", "php-psr7"], 8),
+    **dict.fromkeys([*ALCHEMY, "django-plain", "django-rest", "gated-prisma8", "orm-knex", "orm-sequelize", "php-emulated", "php-psr7"], 8),
     **dict.fromkeys(PSYCOPG, 9),
     **dict.fromkeys(["go-pq", "php-native", "php-symfony"], 10),
 }

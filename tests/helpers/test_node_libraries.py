@@ -117,7 +117,7 @@ def test_the_job_of_a_second_copy_stays_apart_from_the_handler(shop):
     assert "commits apart" not in shop.log()
 
 
-each_library = pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "postgresjs", "kysely", "typeorm", "prisma"])
+each_library = pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "postgresjs", "kysely", "typeorm", "prisma", "prisma8"])
 
 
 @each_library
@@ -138,6 +138,11 @@ def test_a_transaction_takes_few_round_trips(installed, database, library):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "kysely", "typeorm", "prisma"])  # postgres.js has no such limit.
+@pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "kysely", "typeorm", "prisma", "prisma8"])  # postgres.js has no such limit.
 def test_the_free_connection_causes_no_timeout(installed, database, library):
     run_on_postgres(database, "pools.test.js", "limits", installed(node_all) / "node_modules", LIBRARY=library)
+
+
+@pytest.mark.release
+def test_the_models_of_prisma_8_commit_with_their_job(installed, database):
+    run_on_postgres(database, "prisma8.test.js", "models", installed(node_all) / "node_modules")

@@ -27,7 +27,7 @@ def test_typescript_accepts_the_examples_and_infers_the_transaction(installed):
     home = installed(node_all)
     examples = "".join(text for info, text in EXAMPLES if info.startswith("js ")).replace(REQUIRE, "")
     (home / "examples.ts").write_text((home / "types.ts").read_text("utf-8") + examples, "utf-8")
-    run(home, *TSC, "--skipLibCheck", "examples.ts")
+    run(home, *TSC, "--skipLibCheck", "examples.ts", "prisma8.mts")
 
 
 @pytest.mark.sweep

@@ -90,4 +90,22 @@ module.exports = {
     const query = (tx, sql) => (sql.includes(";") ? tx.$executeRawUnsafe(sql) : tx.$executeRaw(Prisma.raw(sql)));
     return { db, query, transact: (work) => db.$transaction(work) };
   },
+  prisma8(app) {
+    const { autoincrement, defineContract, postgres15, postgresDriver } = require("@prisma/orm-postgres/contract-builder");
+    const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, ({ field, model, type }) => {
+      const fields = { id: field.column(type.Int8Number()).id().default(autoincrement()), amount: field.column(type.Int8Number()) };
+      return { models: { Charge: model("Charge", { fields }).sql({ table: "charges" }) } };
+    });
+    const db = require("@prisma/orm-postgres/runtime").default({ contract, pg: newPool() });
+
+    app.post("/charges", exactlyOnce(db, async (req, res, tx) => {
+      res.status(201).json(await tx.orm.public.Charge.create({ amount: req.body.amount }));
+    }, { guard: true }));
+
+    function query(tx, sql) {
+      console.log(sql);
+      return tx.execute(db.raw.sql([sql]).affectedCount().build());
+    }
+    return { db, query, transact: (work) => db.transaction(work) };
+  },
 };

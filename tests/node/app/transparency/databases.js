@@ -63,3 +63,18 @@ exports.prisma = (connectionString, max, waitMs) => {
   const db = new (require("@prisma/client").PrismaClient)({ adapter, transactionOptions });
   return { db, query: (on, sql) => on.$queryRawUnsafe(sql), transact: (work) => db.$transaction(work), close: () => db.$disconnect() };
 };
+
+exports.prisma8 = (url, max, waitMs = 600_000) => {
+  const { defineContract, postgres15, postgresDriver } = require("@prisma/orm-postgres/contract-builder");
+  const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, ({ field, model, type }) => ({
+    models: { Seat: model("Seat", { fields: { id: field.column(type.Int()).id() } }).sql({ table: "seats" }) },
+  }));
+  const db = require("@prisma/orm-postgres/runtime").default({ contract, url, poolOptions: { max, connectionTimeoutMillis: waitMs } });
+  // Prisma needs the names and types of a query's columns, so each row comes as one column of JSON.
+  async function query(on, sql) {
+    if (!sql.startsWith("SELECT")) return on.execute(db.raw.sql([sql]).affectedCount().build());
+    const plan = db.raw.sql([`SELECT to_json(found)::text AS json FROM (${sql}) found`]).returnsRow({ json: "pg/text@1" }).build();
+    return (await on.query(plan)).map(({ json }) => JSON.parse(json));
+  }
+  return { db, query, transact: (work) => db.transaction(work), close: () => db.close() };
+};

@@ -13,7 +13,7 @@ const databases = require("./databases");
 
 const { DATABASE, LIBRARY } = process.env;
 // docs/performance.md has the reasons.
-const TRIPS = { knex: 8, sequelize: 8, pg: 7, postgresjs: 7 }[LIBRARY] ?? 6;
+const TRIPS = { knex: 8, sequelize: 8, pg: 7, postgresjs: 7, prisma8: 7 }[LIBRARY] ?? 6;
 
 /** Opens the store and the library behind a proxy, which passes what they send through change(). */
 async function open(t, change = (bytes) => bytes) {
