@@ -14,14 +14,14 @@ from django.core.signals import setting_changed
 from django.http import HttpRequest
 from django.utils.decorators import sync_and_async_middleware
 
-from ._django.guard import MIDDLEWARE, NO_MIDDLEWARE, View, find_user, make_decorator
-from ._django.recorder import (
+from .._django.guard import MIDDLEWARE, NO_MIDDLEWARE, View, find_user, make_decorator
+from .._django.recorder import (
     make_recorder,
 )
-from ._http.guard import Guard
-from ._idem import Idem, get_store
-from ._options import GuardOptions
-from ._store import Store
+from .._http.guard import Guard
+from .._idem import Idem, get_store
+from .._options import GuardOptions
+from .._store import Store
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
