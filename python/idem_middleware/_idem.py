@@ -9,7 +9,7 @@ from ._jobs import Errors, Job
 from ._monitoring import Sample
 from ._options import JobOptions, StoreOptions
 from ._rules import Name
-from ._store import Store
+from ._store import Plan, Store
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -36,6 +36,10 @@ class Idem:
             )
         self._store = Store(store or "", options)
         add_hooks(self._store, store)
+
+    @property
+    def _plan(self) -> Plan:
+        return self._store
 
     @overload
     def once(
@@ -97,7 +101,7 @@ class Idem:
             raise TypeError("idem: the option key must be a function, such as lambda order: order")
 
         def decorate(work: Callable[..., Any]) -> Callable[..., Any]:
-            return Job(self._store, work, key, input, retry_on, transaction, options).wrap(name)
+            return Job(self._plan, work, key, input, retry_on, transaction, options).wrap(name)
 
         return decorate
 
@@ -130,7 +134,11 @@ class Idem:
         self._store.close(timeout)
 
 
-def get_store(idem: object) -> Store:
+def get_plan(idem: object) -> Plan:
     if not isinstance(idem, Idem):
         raise TypeError(f"idem: expected an Idem, as from Idem(URI), but got {type(idem).__name__}")
-    return idem._store
+    return idem._plan
+
+
+def get_store(idem: object) -> Store:
+    return get_plan(idem).find_store()

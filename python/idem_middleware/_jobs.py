@@ -22,7 +22,7 @@ from ._results import (
 )
 from ._route import FOR_JOBS, Identity, Route
 from ._rules import Name, encode_name, word_warning
-from ._store import Store
+from ._store import Plan
 from ._transaction._guard import list_attached
 from ._transactions import Commit
 from ._warnings import warn, warn_by_row
@@ -101,7 +101,7 @@ def _hide_session(signature: inspect.Signature) -> inspect.Signature:
 class Job:
     def __init__(
         self,
-        store: Store,
+        plan: Plan,
         work: Callable[..., Any],
         key: Callable[..., Name] | None,
         input: Callable[..., object] | None,
@@ -113,7 +113,7 @@ class Job:
     ) -> None:
         _check_work(work)
         _check_errors(retry_on)
-        self._store, self._work, self._retry_on = store, work, retry_on
+        self._plan, self._work, self._retry_on = plan, work, retry_on
         self._work_name = getattr(work, "__name__", type(work).__name__)
         self.is_async = inspect.iscoroutinefunction(work)
         self._work_signature = self.signature = inspect.signature(work)
@@ -129,11 +129,18 @@ class Job:
         self._find_key = None if key is None else self._feed("key", key)
         self._find_input = None if input is None else self._feed("input", input)
         layer = make_layer({"timeout": LONGEST_TIMEOUT, **options}, JobOptions)
-        self.route = store.make_route(
-            FOR_JOBS, layer, blocks=blocks, has_transaction=self._has_transaction
+        self._find_route: Callable[[Plan], Route] = functools.cache(
+            lambda chosen: chosen.make_route(
+                FOR_JOBS, layer, blocks=blocks, has_transaction=bool(transaction)
+            )
         )
+        declared = self._find_route(plan)
         if retry_on and self._rollback_undoes_all:
-            warn(self.route, "option-ignored", IDLE_RETRY_ON)
+            warn(declared, "option-ignored", IDLE_RETRY_ON)
+
+    @property
+    def route(self) -> Route:
+        return self._find_route(self._plan.find_store())
 
     def _check_transaction(self, transaction: object) -> None:
         if self._sessions:
@@ -321,11 +328,12 @@ class Job:
         return is_uncertain and reply.kind == Kind.REPLACE and reply.answer != OWN
 
     def _report(self, name: str, result: str, last: Reply | None) -> None:
-        self._store.counters.requests[result] += 1
-        self._store.call_hook(self.route, result, last, job=name)
+        store = self._plan.find_store()
+        store.counters.requests[result] += 1
+        store.call_hook(self.route, result, last, job=name)
 
     def run(self, call: Call) -> Any:
-        exchange = JobExchange(self._store.connect(), self.route)
+        exchange = JobExchange(self._plan.find_store().connect(), self.route)
         other = None
         try:
             exchange.begin(call.identity, call.input)
@@ -350,7 +358,7 @@ class Job:
         return self._choose_result(reply, result, exchange.value)
 
     async def run_async(self, call: Call) -> Any:
-        exchange = JobExchange(self._store.connect(), self.route)
+        exchange = JobExchange(self._plan.find_store().connect(), self.route)
         other = None
         try:
             exchange.begin(call.identity, call.input)

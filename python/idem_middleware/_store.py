@@ -1,5 +1,6 @@
 """A store's URI and options, and its channel in each process."""
 
+import abc
 import atexit
 import os
 import re
@@ -46,27 +47,19 @@ def _is_unit_test() -> bool:
     return main == "unittest" or "django.core.management.commands.test" in sys.modules
 
 
-class Store:
-    def __init__(self, uri: str, options: Mapping[str, Any], *, has_census: bool = True) -> None:
+class Plan(abc.ABC):
+    """What a guard or a job needs for its declaration. The store itself may be chosen later."""
+
+    def __init__(self, uri: str, options: Mapping[str, Any]) -> None:
         self._uri = uri
         self._layer = make_layer(options, StoreOptions)
-        self._has_census = has_census
         self.options = options
-        self.on_result: Callable[[Result], object] | None = options.get("on_result")
-        self.counters = Counters()
         self.route = self.make_route(FOR_REQUESTS, [])
-        self.route.refuse_fault("store_fault")
         self.is_memory = self.route.values["store"] == "memory"
-        try:
-            check_store(uri, self.route.values["store"] == "postgres")
-        except ValueError as error:
-            raise ValueError(f"idem: cannot use the store: {error}") from None
-        if _seems_replicated() and not _is_unit_test():
-            self.refuse_replicas()
-        # By the id of the process. A child leaves its parent's as they are, because their sockets
-        # are shared.
-        self._channels: dict[int, Channel] = {}
-        self._locks: dict[int, threading.Lock] = {}
+
+    @abc.abstractmethod
+    def find_store(self) -> "Store":
+        """Returns the store to use now."""
 
     def make_route(
         self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False
@@ -84,6 +77,28 @@ class Store:
         for message in route.idle_options:
             warn(route, "option-ignored", message)
         return route
+
+
+class Store(Plan):
+    def __init__(self, uri: str, options: Mapping[str, Any], *, has_census: bool = True) -> None:
+        super().__init__(uri, options)
+        self._has_census = has_census
+        self.on_result: Callable[[Result], object] | None = options.get("on_result")
+        self.counters = Counters()
+        self.route.refuse_fault("store_fault")
+        try:
+            check_store(uri, self.route.values["store"] == "postgres")
+        except ValueError as error:
+            raise ValueError(f"idem: cannot use the store: {error}") from None
+        if _seems_replicated() and not _is_unit_test():
+            self.refuse_replicas()
+        # By the id of the process. A child leaves its parent's as they are, because their sockets
+        # are shared.
+        self._channels: dict[int, Channel] = {}
+        self._locks: dict[int, threading.Lock] = {}
+
+    def find_store(self) -> "Store":
+        return self
 
     def refuse_replicas(self) -> None:
         """Call it where the program is known to have several processes."""

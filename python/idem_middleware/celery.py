@@ -9,7 +9,7 @@ from celery.signals import worker_process_shutdown
 
 from ._celery import Task, accept_first_input, find_delivery, find_task
 from ._errors import TryLater
-from ._idem import Idem, get_store
+from ._idem import Idem, get_plan
 from ._jobs import Errors
 from ._options import JobOptions
 from ._rules import Name
@@ -39,14 +39,14 @@ def once(
     that is sent twice, give key. While another worker has the key, or the store is down, the task
     is sent again, without using up its retries.
     """
-    store = get_store(idem)
+    plan = get_plan(idem)
     # The processes of a pool skip atexit.
     worker_process_shutdown.connect(
-        lambda **_: store.close_at_exit(), weak=False, dispatch_uid=f"idem-{id(store)}"
+        lambda **_: plan.find_store().close_at_exit(), weak=False, dispatch_uid=f"idem-{id(plan)}"
     )
 
     def decorate(work: Callable[..., Any]) -> Callable[..., Any]:
-        job = Task(store, work, key, input, retry_on, transaction, options, blocks=True)
+        job = Task(plan, work, key, input, retry_on, transaction, options, blocks=True)
         if job.is_async:
             raise TypeError("idem: Celery cannot run async def: use def")
 
@@ -61,7 +61,7 @@ def once(
             request = delivered.request
             is_delivered = not request.called_directly and not request.is_eager
             if is_delivered and delivered is task and current_process().name != "MainProcess":
-                store.refuse_replicas()
+                plan.find_store().refuse_replicas()
             try:
                 call = job.prepare(task.name, default_key, args, kwargs, receiver=task)
                 return job.run(accept_first_input(call, task.request))

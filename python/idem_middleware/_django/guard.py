@@ -12,7 +12,7 @@ from django.http import HttpRequest
 from .._http.answers import CLIENT_LEFT, make_placeholder
 from .._http.guard import Guard
 from .._rules import Name
-from .._store import Store
+from .._store import Plan, Store
 from .._warnings import warn
 from . import ninja
 from .placement import check_view, describe_skipped_check, list_inner_classes
@@ -64,11 +64,11 @@ def _find_request(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, H
 
 
 def make_decorator(
-    guard: Guard, transaction: bool | str, find_store: Callable[[], Store]
+    guard: Guard, transaction: bool | str, plan: Plan, find_store: Callable[[], Store]
 ) -> Callable[[View], View]:
     has_transaction = bool(transaction)
     using = transaction if isinstance(transaction, str) else DEFAULT_DB_ALIAS
-    route = guard.find_route(find_store(), has_transaction)
+    route = guard.find_route(plan, has_transaction)
 
     def check_placement(view: View, args: tuple[Any, ...], request: Any) -> None:
         inner = list_inner_classes(view, args, request)

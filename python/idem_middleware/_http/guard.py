@@ -9,7 +9,7 @@ from typing import Any, ClassVar, NoReturn, TypeAlias
 
 from .._options import GuardOptions, make_layer
 from .._route import FOR_REQUESTS, Route
-from .._store import RECOMMENDED, Store
+from .._store import RECOMMENDED, Plan
 
 Option: TypeAlias = Callable[..., Any] | None
 
@@ -100,11 +100,11 @@ class Guard:
         self.ask = ask
         self.reads_key_header = not key and not route.has_contract
         self._blocks = blocks
-        self._routes: dict[tuple[Store, bool, bool], Route] = {}
+        self._routes: dict[tuple[Plan, bool, bool], Route] = {}
         Guard.largest_body = max(Guard.largest_body, route.max_body)
         Guard.wants_visitor_cookie |= is_for_forms and route.values["visitor_cookie"] == "on"
 
-    def find_route(self, store: Store, has_transaction: bool, *, may_wait: bool = True) -> Route:
+    def find_route(self, store: Plan, has_transaction: bool, *, may_wait: bool = True) -> Route:
         """Raises TypeError for options that this store cannot serve."""
         route = self._routes.get((store, has_transaction, may_wait))
         if not route:

@@ -19,7 +19,7 @@ from .._django.recorder import (
     make_recorder,
 )
 from .._http.guard import Guard
-from .._idem import Idem, get_store
+from .._idem import Idem, get_plan, get_store
 from .._options import GuardOptions
 from .._store import Store
 
@@ -107,4 +107,4 @@ def idempotent(
     if MIDDLEWARE not in settings.MIDDLEWARE:
         raise ImproperlyConfigured(NO_MIDDLEWARE)
     guard = Guard(options, user, scope, key, ask, blocks=True, default_user=find_user)
-    return make_decorator(guard, transaction, _find_store)
+    return make_decorator(guard, transaction, get_plan(get_idem()), _find_store)
