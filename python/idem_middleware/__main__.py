@@ -19,8 +19,8 @@ from ._store import Store
 NO, USAGE, STORE = 1, 2, 3
 REFUSALS = "no-such-key", "changed", "running", "done", "encrypted", "not-final", "declined"
 FILE_MAX = 512 * 1024 * 1024
-EPILOG = """The default store is $IDEM_STORE_URI, which keeps a password out of the command line.
-Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used."""
+DEFAULT_STORE = "$IDEM_STORE_URI, which keeps a password out of the command line"
+EXIT_CODES = "Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the store cannot be used."
 
 
 class Parser(argparse.ArgumentParser):
@@ -36,18 +36,21 @@ def find_version() -> str:
         return "unknown, because pip has not installed this copy"
 
 
-def make_parser() -> argparse.ArgumentParser:
+def make_parser(
+    program: str = "python -m idem_middleware", default_store: str = DEFAULT_STORE
+) -> argparse.ArgumentParser:
+    epilog = f"The default store is {default_store}. {EXIT_CODES}"
     parser = Parser(
-        "python -m idem_middleware",
+        program,
         description="Prepares a store, and shows and resolves its keys.",
-        epilog=EPILOG,
+        epilog=epilog,
     )
     parser.add_argument("--version", action="version", version=find_version())
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add_command(name: str, summary: str, *, takes_key: bool) -> argparse.ArgumentParser:
         command = commands.add_parser(
-            name, help=summary, description=summary, epilog=EPILOG, allow_abbrev=False
+            name, help=summary, description=summary, epilog=epilog, allow_abbrev=False
         )
         if takes_key:
             command.add_argument("key", metavar="KEY", help="an id, or a key with --scope or --job")
@@ -330,9 +333,8 @@ def complain(message: str) -> None:
     )
 
 
-def main() -> int:
-    given = make_parser().parse_args()
-    logging.basicConfig(format="%(message)s")
+def execute(given: argparse.Namespace) -> int:
+    """Runs a command, reports its error, and returns its exit code."""
     try:
         run(given)
         sys.stdout.flush()
@@ -348,6 +350,11 @@ def main() -> int:
     except KeyboardInterrupt:
         return 130
     return 0
+
+
+def main() -> int:
+    logging.basicConfig(format="%(message)s")
+    return execute(make_parser().parse_args())
 
 
 if __name__ == "__main__":

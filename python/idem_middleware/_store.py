@@ -33,7 +33,7 @@ def _seems_replicated() -> bool:
     )
 
 
-def _is_unit_test() -> bool:
+def is_unit_test() -> bool:
     """Tells whether pytest, unittest or Django's command test runs this process.
 
     A server that a test starts does not count.
@@ -45,6 +45,15 @@ def _is_unit_test() -> bool:
         return True
     main = getattr(sys.modules.get("__main__"), "__package__", None)
     return main == "unittest" or "django.core.management.commands.test" in sys.modules
+
+
+def is_django_test() -> bool:
+    """Tells whether a test runner has set up Django's test environment in this process.
+
+    Django has no public sign of that: a server has mail.outbox too, if it keeps mail in memory.
+    """
+    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
+    return hasattr(state, "saved_data") and ("django.test.runner" in sys.modules or is_unit_test())
 
 
 class Plan(abc.ABC):
@@ -90,7 +99,7 @@ class Store(Plan):
             check_store(uri, self.route.values["store"] == "postgres")
         except ValueError as error:
             raise ValueError(f"idem: cannot use the store: {error}") from None
-        if _seems_replicated() and not _is_unit_test():
+        if _seems_replicated() and not is_unit_test() and not is_django_test():
             self.refuse_replicas()
         # By the id of the process. A child leaves its parent's as they are, because their sockets
         # are shared.

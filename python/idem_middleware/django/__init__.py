@@ -1,7 +1,8 @@
 """Guards the views of Django and of REST framework, under WSGI and ASGI.
 
-settings.py needs IDEM = {"store": URI}, with any options of Idem(), and
-"idem_middleware.django.middleware" first in MIDDLEWARE.
+settings.py needs IDEM = {"database": ALIAS} or {"store": URI}, with any options of Idem(), and
+"idem_middleware.django.middleware" first in MIDDLEWARE. With "idem_middleware.django" in
+INSTALLED_APPS, "manage.py migrate" creates that database's schema, and "manage.py idem" shows keys.
 """
 
 import functools
@@ -15,13 +16,15 @@ from django.http import HttpRequest
 from django.utils.decorators import sync_and_async_middleware
 
 from .._django.guard import MIDDLEWARE, NO_MIDDLEWARE, View, find_user, make_decorator
+from .._django.late_store import make_idem
 from .._django.recorder import (
     make_recorder,
 )
+from .._django.setting import read_setting
 from .._http.guard import Guard
 from .._idem import Idem, get_plan, get_store
 from .._options import GuardOptions
-from .._store import Store
+from .._store import Store, is_unit_test
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -36,16 +39,7 @@ _INNER_MIDDLEWARE = ".SessionMiddleware", ".MessageMiddleware", ".CsrfViewMiddle
 @functools.cache
 def get_idem() -> Idem:
     """Returns the Idem that the setting IDEM describes, for jobs."""
-    options = getattr(settings, "IDEM", None)
-    if not isinstance(options, dict) or "store" not in options:
-        raise ImproperlyConfigured(
-            'idem: add IDEM = {"store": "redis://localhost"} to the settings, '
-            "with the URI of your store"
-        )
-    try:
-        return Idem(**options)
-    except (TypeError, ValueError) as error:
-        raise ImproperlyConfigured(f"{error} (in the setting IDEM)") from None
+    return make_idem(read_setting())
 
 
 def _find_store() -> Store:
@@ -70,7 +64,10 @@ def middleware(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequ
         raise ImproperlyConfigured(
             f"{NO_MIDDLEWARE}, or a replay would lack the cookies of the middleware before it"
         )
-    get_idem()
+    # A server must not start without its store. But pytest imports test files, and with them
+    # perhaps asgi.py, before it sets up the test environment.
+    if read_setting().alias is None or not is_unit_test():
+        _find_store()
     return make_recorder(get_response, _find_store)
 
 

@@ -1,0 +1,88 @@
+"""An Idem that chooses its store when it is used.
+
+Django imports models, and with them jobs and views, for each command. At that time, it has not set
+up its test environment, and a command such as collectstatic may have no store at all.
+"""
+
+import contextlib
+import sys
+import threading
+from collections.abc import Iterator
+
+from django.core.exceptions import ImproperlyConfigured
+
+from .._idem import Idem, get_store
+from .._route import FOR_JOBS, Route
+from .._store import Plan, Store
+from .._wire import Fields
+from .setting import Setting
+
+
+@contextlib.contextmanager
+def _blame_setting() -> Iterator[None]:
+    try:
+        yield
+    except (TypeError, ValueError) as error:
+        raise ImproperlyConfigured(f"{error} (in the setting IDEM)") from None
+
+
+class LatePlan(Plan):
+    def __init__(self, setting: Setting) -> None:
+        super().__init__("postgres://" if setting.alias else setting.find_uri(), setting.options)
+        self._setting = setting
+        self._stores: dict[bool, Store] = {}
+        self._lock = threading.Lock()
+
+    def find_store(self) -> Store:
+        is_test = self._setting.has_test_store()
+        if is_test not in self._stores:
+            with self._lock, _blame_setting():
+                if is_test not in self._stores:
+                    idem = Idem(self._setting.find_uri(), **self.options)
+                    self._stores[is_test] = get_store(idem)
+        return self._stores[is_test]
+
+    def make_route(
+        self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False
+    ) -> Route:
+        if use == FOR_JOBS and (signals := sys.modules.get("celery.signals")):
+            signals.worker_init.connect(self._check_worker)
+        return super().make_route(use, layer, blocks=blocks, has_transaction=has_transaction)
+
+    def _check_worker(self, **_: object) -> None:
+        """Stops a worker of Celery that has no store, before it takes and fails its tasks."""
+        try:
+            self.find_store()
+        except (ImproperlyConfigured, ImportError) as error:
+            sys.exit(str(error))  # Celery would only log an exception.
+
+
+class LateIdem(Idem):
+    def __init__(self, setting: Setting) -> None:
+        self._late_plan = LatePlan(setting)
+
+    @property
+    def _plan(self) -> Plan:
+        return self._late_plan
+
+    @property
+    def _store(self) -> Store:  # type: ignore[override]
+        return self._late_plan.find_store()
+
+
+# Jobs keep their Idem. So after override_settings(), get_idem().close() must reach that one again.
+_for_databases: list[tuple[Setting, Idem]] = []
+
+
+def make_idem(setting: Setting) -> Idem:
+    """A server's URI is checked at once. Whether memory: is allowed depends on the command."""
+    for earlier, idem in _for_databases:
+        if earlier == setting:
+            return idem
+    with _blame_setting():
+        if setting.store and not str(setting.store).startswith("memory:"):
+            return Idem(setting.store, **setting.options)
+        idem = LateIdem(setting)
+    if setting.alias:
+        _for_databases.append((setting, idem))
+    return idem

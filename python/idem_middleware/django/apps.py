@@ -1,0 +1,41 @@
+"""Lets "manage.py migrate" create Idem's schema."""
+
+import sys
+from typing import TextIO
+
+from django.apps import AppConfig
+from django.core.management import CommandError
+from django.db import connections
+from django.db.models.signals import post_migrate
+
+from .._admin import make_schema
+from .._django.setting import read_setting
+from .._errors import IdemError
+
+
+def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_: object) -> None:
+    """This is no migration, which would count as applied even while the store was another one."""
+    setting = read_setting()
+    if setting.alias != using or setting.has_test_store():
+        return
+    try:
+        report = make_schema(setting.find_uri(), role="", only_prints=False, upgrades=False)
+    except IdemError as error:
+        database = connections[using].settings_dict
+        role = database["OPTIONS"].get("assume_role") or database["USER"] or "ROLE"
+        raise CommandError(
+            f"idem: your migrations are applied, but Idem's schema is not ready: {error.args[1]}\n"
+            "If the role lacks a right, run this once with an administrator's URI: "
+            f"manage.py idem init --role {role} URI"
+        ) from None
+    if verbosity:
+        (stdout or sys.stdout).write(f"idem: {report.splitlines()[0]}\n")
+
+
+class IdemConfig(AppConfig):
+    name = "idem_middleware.django"
+    label = "idem_middleware"
+    verbose_name = "Idem"
+
+    def ready(self) -> None:
+        post_migrate.connect(_create_schema, sender=self)
