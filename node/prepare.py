@@ -35,7 +35,8 @@ def gather_helper() -> Files:
 def gather_moved() -> Files:
     """Returns the modules that the tests of released versions load from the top of lib/."""
     return {
-        "lib/lane.js": (HERE / "lib/engine/lane.js").read_bytes(),  # It is a copy, because they load it anew with fake timers.
+        # They first change the class that is in use, and then load this file again to get a new class with fake timers.
+        "lib/lane.js": b'module.exports = require("./engine/lane");\ndelete require.cache[require.resolve("./engine/lane")];\n',
         "lib/rules.js": b'module.exports = require("./options/rules");\n',
         "lib/wire.js": b'module.exports = require("./base/wire");\n',
     }
