@@ -1,7 +1,7 @@
 """The manual's recipe for REST framework's update() checks an object's permissions before a replay."""
 
 import pathlib
-import re
+import runpy
 
 import django.test
 import pytest
@@ -11,7 +11,7 @@ from rest_framework.test import APIRequestFactory, force_authenticate
 
 from idem_middleware.django import get_idem, idempotent
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/python-options.md"
+find_recipe = runpy.run_path(str(pathlib.Path(__file__).resolve().parents[2] / "tests/e2e/harness/manual.py"))["find_recipe"]
 
 
 class IsMember(permissions.BasePermission):
@@ -29,7 +29,7 @@ def test_an_update_is_not_replayed_to_a_user_who_has_lost_access(cleanup, method
     cleanup.enter_context(django.test.override_settings(IDEM={"store": "memory:"}))
     cleanup.callback(get_idem().close)
     recipe = {"idempotent": idempotent}
-    exec(re.search(r"^```python recipe rest-update\n(.*?)^```", PAGE.read_text("utf-8"), re.M | re.S)[1], recipe)
+    exec(find_recipe("python", "rest-update"), recipe)
     alice = User(pk=7)
     members = [alice]
 

@@ -7,11 +7,10 @@ import subprocess
 import pytest
 
 from harness.idem import IDEM
-from programs import EXAMPLES
+from harness.manual import find_recipe
 
 pytestmark = pytest.mark.extra
 
-GUIDE = (EXAMPLES.parents[1] / "docs/halfway.md").read_text("utf-8")
 
 
 def test_a_key_that_is_reused_after_its_ttl_gets_a_charge_for_its_new_order(shop):
@@ -60,7 +59,7 @@ def test_an_operator_ends_a_checkout_whose_500_the_provider_replays(shop):
         environment = {**shop.environment, "PATH": f"{os.path.dirname(IDEM)}:{os.environ['PATH']}", **variables}
         return subprocess.check_output(command, shell=True, env=environment, text=True)
 
-    (resolve,) = re.findall(r"^```sh recipe resolve-charge\n(.*?)^```", GUIDE, re.M | re.S)
+    resolve = find_recipe("sh", "resolve-charge")
     for customer in shop.invite(["charge: recorded 500"]):
         assert customer.send().status == 500
         shop.read_orders()
@@ -90,11 +89,3 @@ def test_a_bad_cart_gets_no_order_and_no_warning(shop):
     shop.read_orders()
     assert not buyer.orders and not sender.orders
     assert "autocommit" not in shop.said()
-
-
-def test_the_guide_quotes_the_examples():
-    quotes = re.findall(r"^```python recipe (\S+)\n(.*?)^```", GUIDE, re.M | re.S)
-    assert quotes
-    for name, text in quotes:
-        source = (EXAMPLES / name).read_text("utf-8")
-        assert all(piece.strip() in source for piece in text.split("...\n")), name

@@ -1,13 +1,12 @@
 """Checkouts that fail halfway, and their table in docs/guarantees.md."""
 import collections
-import pathlib
 import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from customers import NO_ANSWER, Customer
-from harness.gateway import ROOT
+from harness.manual import find_section
 from harness.wait import wait_until
 from shops import FINISHING, LANGUAGES, Shop
 from situations import ERRORS, play
@@ -52,11 +51,11 @@ def test_all_situations_end_as_the_manual_says(way, tmp_path):
     print({each.situation: each.judge() for each in customers if each.judge() != "once"})
     if way in FINISHING:
         check(customers)
-    page = pathlib.Path(ROOT, "docs/guarantees.md").read_text("utf-8")
+    section = find_section("A checkout that fails halfway")
     for path in shop.paths:
         counts = collections.Counter(each.judge() for each in customers if each.path == path)
         row = f"| {ROWS[way]} | {counts['once']} | {counts['doubled']} | {counts['two mails']} | {counts['blocked']} |"
-        assert row in page.splitlines(), row
+        assert row in section.splitlines(), row
 
 
 @pytest.mark.sweep

@@ -20,6 +20,7 @@ import backends
 from harness.client import Http1
 from harness.gateway import BUILD, NGINX, ROOT, temp_paths
 from harness.idem import IDEM
+from harness.manual import find_recipe
 from harness.ports import free_port, listener
 from harness.redis import Redis
 from harness.served import Served
@@ -30,7 +31,9 @@ GRACE = 10  # A supervisor kills a server so many seconds after TERM.
 # A server gets TERM if the thread that started it dies. Its own session makes it a group of processes.
 TIED = ("setsid", "setpriv", "--pdeathsig", "TERM")
 
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)\n```", pathlib.Path(ROOT, "docs/backends.md").read_text("utf-8"), re.M | re.S))
+LANGUAGES = {"setup": "text", "nginx": "nginx", "haproxy": "haproxy", "rename-serve": "text", "rename-module": "nginx",
+             "uvicorn": "python", "gateway": "sh", "gunicorn": "sh", "node": "js"}
+RECIPES = {name: find_recipe(language, name).rstrip() for name, language in LANGUAGES.items()}
 # What stands in their places otherwise.
 PLAIN = {"gateway": "idem serve --upstream http://127.0.0.1:9000", "nginx": "", "haproxy": "", "uvicorn": "",
          "gunicorn": "gunicorn --bind 127.0.0.1:9000 --threads 8 shop:application",

@@ -1,5 +1,4 @@
 """A proxy in Go resends a request without a body because of its key, unless a recipe of docs/backends.md is used."""
-import pathlib
 import re
 import subprocess
 
@@ -7,7 +6,8 @@ import pytest
 
 from backends import APPS
 from harness.client import request
-from harness.gateway import MODULE, NGINX, ROOT, temp_paths
+from harness.gateway import MODULE, NGINX, temp_paths
+from harness.manual import find_table
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.served import Served
@@ -16,7 +16,7 @@ from scene import RECIPES, Scene, Server, prepare_caddy, prepare_traefik
 
 pytestmark = pytest.mark.sweep
 
-NO_REUSE = dict(re.findall(r"^\| (\w+) \| `(.+?)` \|", pathlib.Path(ROOT, "docs/backends.md").read_text("utf-8"), re.M))
+NO_REUSE = dict(re.findall(r"^\| (\w+) \| `(.+?)` \|", find_table("| Proxy | Setting |"), re.M))
 HOSTS = ["serve", "module"]
 HEADERS = ["Idempotency-Key", "X-Idempotency-Key"]
 NGINX_CONF = """

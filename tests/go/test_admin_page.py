@@ -1,20 +1,19 @@
 """An operator follows docs/doubts.md with a Go service."""
 import json
 import os
-import re
 import secrets
 import subprocess
 import uuid
 
 import pytest
 
-from harness.go_service import SOURCES, GoService
+from harness.go_service import GoService
+from harness.manual import find_recipe
 from harness.outcomes import describe
 
 pytestmark = pytest.mark.extra
 
-PAGE = (SOURCES.parents[1] / "docs/doubts.md").read_text("utf-8")
-COMMANDS = dict(re.findall(r"^```sh recipe go-admin-(\w+)\n(.*?)^```$", PAGE, re.M | re.S))
+COMMANDS = {name.removeprefix("go-admin-"): find_recipe("sh", name) for name in ("go-admin-list", "go-admin-release", "go-admin-record")}
 
 
 def test_the_commands_resolve_doubts(tmp_path, monkeypatch):

@@ -1,4 +1,4 @@
-"""Runs the Go tests of go/ and of this folder under the race detector, and compares the manual's recipes with the programs here."""
+"""Runs the Go tests of go/ and of this folder under the race detector, and the guide's first program."""
 import re
 import subprocess
 import uuid
@@ -7,16 +7,13 @@ import pytest
 
 from harness.gateway import ROOT
 from harness.go_service import GO, MODULE, SOURCES, find_environment
+from harness.manual import find_recipe
 from harness.ports import free_port
 from harness.postgres import Pooler, postgres
 from harness.redis import redis
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.extra
-
-NAMES = "go", "go-frameworks", "double-submit", "doubts", "jobs", "package-metrics", "protocols", "transactions", "webhooks", "../README"
-PAGE = "".join((SOURCES.parents[1] / f"docs/{name}.md").read_text("utf-8") for name in NAMES)
-RECIPES = re.findall(r"^```go recipe (\S+)\n(.*?)^```$", PAGE, re.M | re.S)
 
 
 def run_go_tests(directory, *arguments, **variables):
@@ -78,9 +75,9 @@ def test_many_generated_handlers():
 
 def test_the_first_example_replays_and_stops_at_a_signal(tmp_path):
     port = free_port()
-    (tmp_path / "main.go").write_text(dict(RECIPES)["recipes/first/main.go"].replace(":8000", f"127.0.0.1:{port}"))
+    (tmp_path / "main.go").write_text(find_recipe("go", "tests/go/recipes/first/main.go").replace(":8000", f"127.0.0.1:{port}"))
     subprocess.run([GO, "build", "-race", "-o", tmp_path / "main", tmp_path / "main.go"], cwd=SOURCES, env=find_environment(), check=True)
-    (command,) = re.findall(r"^```sh recipe go-request\n(.*?)^```$", PAGE, re.M | re.S)
+    command = find_recipe("sh", "go-request")
     with subprocess.Popen([tmp_path / "main"], env={"IDEM_STORE_URI": "memory:"}) as program:
         try:
             first, retry = (wait_until(lambda: subprocess.run(command.replace("8000", str(port)), shell=True, capture_output=True, text=True, check=False).stdout)
@@ -101,11 +98,3 @@ def test_the_module_passes_gofmt_and_marks_its_generated_files():
     assert subprocess.check_output([f"{root}/bin/gofmt", "-l", "."], cwd=MODULE, text=True) == ""
     marked = {path for path in MODULE.glob("**/*.go") if re.match(r"// Code generated .* DO NOT EDIT\.\n\n", path.read_text("utf-8"))}
     assert marked == {MODULE / "internal/translated/engine.go", MODULE / "internal/wire/protocol.go", *MODULE.glob("helper_*.go")}
-
-
-@pytest.mark.parametrize("name, text", RECIPES, ids=[name for name, _ in RECIPES])
-def test_a_recipe_is_what_is_tested(name, text):
-    def flatten(source):
-        return "\n".join(line.strip() for line in source.splitlines())
-
-    assert flatten(text) in flatten((SOURCES / name).read_text("utf-8"))

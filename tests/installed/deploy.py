@@ -4,9 +4,9 @@ import json
 import re
 
 from container import Container
-from fences import ROOT
 from harness.client import Http1
 from harness.load import Load, key_of
+from harness.manual import ROOT
 from harness.ports import free_port
 
 CONTAINERFILE = (ROOT / "packaging/Containerfile").read_text()

@@ -3,7 +3,7 @@ import os
 import shlex
 
 from chroot import Machine, run
-from fences import fences
+from harness.manual import fences
 
 
 def let_services(directory, code):
@@ -32,7 +32,7 @@ def copy_of(base, directory):
 
 def commands(page, containing):
     """The page's one block of commands that contains this text."""
-    block, = (fence.text for fence in fences(page) if fence.info == "sh by-hand" and containing in fence.text)
+    block, = (fence.text for fence in fences(page) if fence.info.startswith("sh by-hand") and containing in fence.text)
     return block
 
 

@@ -1,4 +1,4 @@
-"""Installs the three packages in each way of the manual, and runs the README's examples with what was installed."""
+"""Installs the three packages in each way of the manual, and runs the guides' first programs with what was installed."""
 import json
 import os
 import re
@@ -6,12 +6,12 @@ import sys
 
 from checkout import ENVIRONMENT
 from chroot import run
-from fences import ROOT, fences
 from fresh import commands
 from harness import go_service
+from harness.manual import ROOT, find_recipe
 
 PAGE, BUILD_PAGE = "docs/install.md", "docs/build.md"
-GO_FROM_FOLDER = commands(PAGE, "vendor.py go").partition("vendor.py go")[2].replace("./third-party/idem-go", "{}")
+GO_FROM_FOLDER = find_recipe("sh", "install-go").partition("vendor.py go")[2].replace("./third-party/idem-go", "{}")
 FROM_GIT = commands(PAGE, 'pip install "git+$URL')
 WAYS = {
     "python-git": FROM_GIT,
@@ -19,12 +19,12 @@ WAYS = {
     "python-folder": "pip install ~/idem/python",
     "python-built": commands(BUILD_PAGE, 'pip install "git+https://$REPO'),
     "python-file": "make -C ~/idem wheel\npip install ~/idem/build/*.whl",
-    "python-vendor": commands(PAGE, "vendor.py python") + "rm -rf ../idem-clone",
-    "node-vendor": commands(PAGE, "vendor.py node") + "rm -rf ../idem-clone",
+    "python-vendor": find_recipe("sh", "install-python") + "rm -rf ../idem-clone",
+    "node-vendor": find_recipe("sh", "install-node") + "rm -rf ../idem-clone",
     "node-git": commands(PAGE, '"git+$URL"'),
     "node-built": commands(BUILD_PAGE, '"git+https://$REPO"'),
     "node-file": "(cd ~/idem && npm pack)\nnpm install ~/idem/idem-middleware-*.tgz",
-    "go-vendor": commands(PAGE, "vendor.py go") + "rm -rf ../idem-clone",
+    "go-vendor": find_recipe("sh", "install-go") + "rm -rf ../idem-clone",
     "go-git": 'git clone "$URL" ../idem-clone\ngo generate -C ../idem-clone/go' + GO_FROM_FOLDER.format("../idem-clone/go") + "go mod vendor",
     "go-built": commands(BUILD_PAGE, "GOPRIVATE") + "\ngo mod vendor",
     "go-file": "make -C ~/idem go\ntar -xf ~/idem/build/idem-go-*[0-9].tar.gz" + GO_FROM_FOLDER.format("./idem"),
@@ -45,48 +45,44 @@ BEGIN = {"python": "python3 -m venv venv\n. venv/bin/activate", "node": "echo {}
          "go": "go mod init shop\nexport GOPROXY=$(go env GOPROXY | sed s/,direct//)"}
 RUN = {"python": "PYTHONPATH=~/frameworks venv/bin/python main.py", "node": "node main.mjs", "go": "GOPROXY=off go run ."}
 
-# Each program sends one request twice, and prints each response.
-PYTHON = """
-import os, uuid
-from fastapi import FastAPI
+# Each client runs within a guide's first program. It sends one request twice, and prints each response.
+PYTHON_CLIENT = """
 from fastapi.testclient import TestClient
-app, user_id = FastAPI(), lambda: "alice"
-EXAMPLE
 with TestClient(app) as client:
     for _ in range(2):
-        response = client.post("/charges", headers={"Idempotency-Key": "order-1"})
+        response = client.post("/charges", json={"amount": 10}, headers={"Authorization": "Bearer alice", "Idempotency-Key": "order-1"})
         print("got", response.status_code, response.text, response.headers.get("Idempotent-Replayed", ""))
 """
-NODE = """
-import express from "express";
-const app = express(), charge = (req, res) => res.json(crypto.randomUUID());
-const login = (req, res, next) => { req.user = { id: "alice" }; next(); };
-EXAMPLE
+NODE_CLIENT = """
 await new Promise((resolve) => server.once("listening", resolve));
 for (const _ of [1, 2]) {
-  const response = await fetch(`http://127.0.0.1:${server.address().port}/charges`, { method: "POST", headers: { "Idempotency-Key": "order-1" } });
+  const headers = { Authorization: "Bearer alice", "Idempotency-Key": "order-1", "Content-Type": "application/json" };
+  const response = await fetch(`http://127.0.0.1:${server.address().port}/charges`, { method: "POST", headers, body: '{"amount":10}' });
   console.log("got", response.status, await response.text(), response.headers.get("Idempotent-Replayed") ?? "");
 }
 process.emit("SIGTERM");
 """
-GO = """
+GO_CLIENT = """
 package main
-import ("context"; "crypto/rand"; "fmt"; "log"; "net/http"; "net/http/httptest"; "os"; "idem.invalid/middleware/idem")
-func userID(*http.Request) string { return "alice" }
-func login(next http.Handler) http.Handler { return next }
-func main() {
-    mux := http.NewServeMux()
-    charge := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, rand.Text()) })
-    EXAMPLE
+import ("fmt"; "net/http"; "net/http/httptest"; "os"; "strings")
+func sendTwice(server *http.Server) error {
     for range 2 {
         request, response := httptest.NewRequest("POST", "/charges", nil), httptest.NewRecorder()
-        request.Header.Set("Idempotency-Key", "order-1")
-        mux.ServeHTTP(response, request)
-        fmt.Println("got", response.Code, response.Body, response.Header().Get("Idempotent-Replayed"))
+        request.Header = http.Header{"Authorization": {"Bearer alice"}, "Idempotency-Key": {"order-1"}}
+        server.Handler.ServeHTTP(response, request)
+        fmt.Println("got", response.Code, strings.TrimSpace(response.Body.String()), response.Header().Get("Idempotent-Replayed"))
     }
+    os.Exit(0)
+    return nil
 }
 """
-PROGRAMS = {"python": ("main.py", "python", PYTHON), "node": ("main.mjs", "js", NODE), "go": ("main.go", "go", GO)}
+GO_PROGRAM = find_recipe("go", "tests/go/recipes/first/main.go")
+assert "server.ListenAndServe()" in GO_PROGRAM
+PROGRAMS = {
+    "python": {"main.py": find_recipe("python", "fastapi") + PYTHON_CLIENT},
+    "node": {"main.mjs": find_recipe("js", "app.mjs").replace("3000", "0") + NODE_CLIENT},
+    "go": {"main.go": GO_PROGRAM.replace("server.ListenAndServe()", "sendTwice(server)"), "client.go": GO_CLIENT},
+}
 
 
 def keep_settings(home):
@@ -122,10 +118,8 @@ class Team:
 
     def install(self, way):
         language = way.partition("-")[0]
-        file, kind, program = PROGRAMS[language]
-        example, = (fence.text for fence in fences("README.md") if fence.info.startswith(f"{kind} recipe"))
-        program = program.replace("EXAMPLE", example.replace("3000", '0, "127.0.0.1"'))
-        return self.shell(f"mkdir {way}\ncd {way}\ncat > {file} << 'END'{program}END\n{BEGIN[language]}\n{WAYS[way]}")
+        save = "".join(f"cat > {file} << 'END'\n{text}END\n" for file, text in PROGRAMS[language].items())
+        return self.shell(f"mkdir {way}\ncd {way}\n{save}{BEGIN[language]}\n{WAYS[way]}")
 
     def remove_sources(self):
         self.shell("rm -rf idem idem-clone host")
@@ -133,5 +127,5 @@ class Team:
     def check(self, way):
         printed = self.shell(f"cd {way}\n{RUN[way.partition('-')[0]]}")
         first, retry = re.findall(r"^got (.*)", printed, re.M)
-        assert first.startswith("200 ") and retry == f"{first}true", printed
+        assert first.startswith(("200 ", "201 ")) and retry == f"{first}true", printed
         assert not re.search("WebAssembly|the engine", printed), printed

@@ -8,7 +8,7 @@ import socket
 import subprocess
 import time
 
-from fences import ROOT
+from harness.manual import ROOT
 
 BUILD = pathlib.Path(os.environ.get("IDEM_BUILD", ROOT / "build")).resolve()
 MODULE = pathlib.Path(os.environ.get("IDEM_MODULE", BUILD / "nginx" / "ngx_http_idempotency_module.so"))

@@ -3,7 +3,7 @@ import json
 import re
 import subprocess
 
-from fences import ROOT
+from harness.manual import ROOT
 from machine import BUILD
 
 LITERAL = r'"(?:[^"\\]|\\.)*"'

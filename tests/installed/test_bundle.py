@@ -11,7 +11,7 @@ import pytest
 from checkout import VERSION
 from chroot import run
 from container import PLACE, assert_charges_once, run_gateway, with_bundle
-from fences import ROOT
+from harness.manual import ROOT
 from harness.ports import free_port
 from harness.postgres import Postgres
 from harness.redis import Redis

@@ -12,12 +12,11 @@ import pytest
 
 from checkout import VERSION
 from container import Container, System, assert_charges_once
-from fences import ROOT
 from harness.client import request
+from harness.manual import ROOT, find_recipe
 from harness.ports import free_port
 from harness.wait import wait_until
 from chroot import run
-from fresh import commands
 
 CONTAINERFILE = ROOT / "packaging" / "Containerfile"
 
@@ -46,7 +45,7 @@ def image(images, base):
     empty = images("from", "scratch").split()[-1]
     images("add", empty, base("bookworm"), "/")
     images("commit", "--rm", empty, re.search(r"^ARG BASE=(.*)", CONTAINERFILE.read_text(), re.M)[1])
-    arguments = re.search(r"^podman build (.*)", commands("docs/install.md", "podman build"), re.M)[1].split()
+    arguments = re.search(r"^podman build (.*)", find_recipe("sh", "build-image"), re.M)[1].split()
     run(*images.words, "build", "--isolation=chroot", "--pull-never", *arguments, cwd=ROOT)
     return json.loads(images("inspect", "--type=image", "idem"))["Docker"]["config"]
 

@@ -7,9 +7,9 @@ import threading
 
 import pytest
 from debian_nginx import Nginx
-from fences import fences, read
 
 from harness.client import request
+from harness.manual import fences, read
 from harness.wait import wait_until
 
 MODULE = "libnginx-mod-http-idempotency"

@@ -17,8 +17,8 @@ import pytest
 from chroot import run
 from container import with_bundle
 from deploy import CALLER, ENTRYPOINT, Replica, StrictLoad
-from fences import ROOT
 from harness.client import request
+from harness.manual import ROOT
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.tools import Server

@@ -12,9 +12,9 @@ from checkout import VERSION
 from cluster import Cluster, Gateway, Namespace
 from container import with_bundle
 from deploy import CALLER
-from fences import ROOT
 from fresh import commands
 from harness.client import request
+from harness.manual import ROOT
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.tools import Server

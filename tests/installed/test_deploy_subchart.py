@@ -9,7 +9,7 @@ import pytest
 
 from chroot import run
 from cluster import Cluster, Namespace
-from fences import ROOT
+from harness.manual import ROOT
 
 CHART = ROOT / "packaging/helm"
 RELEASED = "27d1227"

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 import sources
-from fences import ROOT, anchors, fences, links, pages, prose, read
+from harness.manual import ROOT, anchors, fences, links, pages, prose, read
 from machine import BUILD, nginx_test
 
 CONFIGURE = "docs/configure.md"

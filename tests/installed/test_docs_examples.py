@@ -1,4 +1,4 @@
-"""Runs the examples of the documentation. What kinds there are stands in fences.py."""
+"""Runs the examples of the documentation. What kinds there are stands in harness/manual.py."""
 import os
 import re
 import subprocess
@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from fences import KINDS, ROOT, all_fences, fences, pages, read
+from harness.manual import KINDS, ROOT, all_fences, fences, find_recipes, list_recipes, pages, read
 from machine import BUILD, Gateway, local, nginx_test, serve_check
 from sources import log_lines
 
@@ -19,7 +19,26 @@ def examples(kind, condition=lambda fence: True):
 @pytest.mark.parametrize("page", pages())
 def test_every_example_says_what_it_is(page):
     for fence in fences(page):
-        assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/installed/fences.py"
+        assert KINDS.fullmatch(fence.info), f"{fence}: what is ```{fence.info}? See tests/e2e/harness/manual.py"
+
+
+def test_each_recipe_has_one_text_and_a_test_that_names_it():
+    files = [*ROOT.glob("tests/**/*.py"), *ROOT.glob("tests/e2e/apps/*_app.*"), *ROOT.glob("python/tests/*.py")]
+    tests = [text for path in files if re.search("recipe|RECIPE|EXAMPLES", text := path.read_text("utf-8"))]
+    named = set(re.findall(r"""(?:["']|%\(|RECIPE )([\w.-]+)(?=["')\n])""", "".join(tests)))
+    languages = sorted({language for language, _, _ in list_recipes()})
+    assert [f"{language} {name}" for language in languages for name in find_recipes(language) if name not in named] == []
+
+
+def unindent(text):
+    return "\n".join(line.strip() for line in text.strip().splitlines())
+
+
+@pytest.mark.parametrize("file, text", [pytest.param(name, text, id=name) for _, name, text in list_recipes() if "/" in name])
+def test_a_quotation_is_part_of_its_file(file, text):
+    source = unindent(read(file))
+    pieces = re.split(r"^\s*(?:\.\.\.)?\n", text, flags=re.M)
+    assert [piece for piece in pieces if unindent(piece) not in source] == []
 
 
 @examples("nginx", lambda fence: fence.words[1] != "recipe")

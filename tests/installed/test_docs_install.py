@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from fences import ROOT, read
+from harness.manual import ROOT, read
 from prefix import BUILD, MESON
 
 

@@ -3,7 +3,7 @@ import subprocess
 
 import pytest
 
-from harness.apps import RECIPES
+from harness.manual import find_recipe
 
 pytestmark = pytest.mark.sweep
 
@@ -12,7 +12,7 @@ TABLE = "CREATE DATABASE shop;\nUSE shop;\nCREATE TABLE charges (id serial, user
 
 @pytest.mark.parametrize("user, key, is_duplicate", [("ann", "k", True), ("bob", "k", False), ("ann", "K", False)])
 def test_the_constraint_refuses_only_the_same_users_same_key(tmp_path, user, key, is_duplicate):
-    recipe = RECIPES["charges.sql"].replace("varchar(255)", "varchar(255) BINARY")  # as the page says
+    recipe = find_recipe("sql", "charges.sql").replace("varchar(255)", "varchar(255) BINARY")  # as the page says
     inserts = "".join(f"INSERT INTO charges (user_id, idempotency_key, amount, pending) VALUES ('{name}', '{text}', 5, true);\n"
                       for name, text in [("ann", "k"), (user, key)])
     done = subprocess.run(["mariadbd", "--no-defaults", "--bootstrap", f"--datadir={tmp_path}"],

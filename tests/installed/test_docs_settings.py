@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 import sources
-from fences import ROOT, anchors, read
+from harness.manual import ROOT, anchors, read
 from machine import IDEM, serve_check
 
 ENTRIES = dict(re.findall(r"^### (idempotency\w*)\n(.*?)(?=^##)", read("docs/configure.md"), re.M | re.S))

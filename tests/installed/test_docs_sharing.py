@@ -4,7 +4,7 @@ import http.client
 import re
 import subprocess
 
-from fences import Fence, read
+from harness.manual import Fence, find_text
 from machine import Gateway, compile_c
 
 CONFIGURATION = """
@@ -62,7 +62,7 @@ def upload(boundary):
 
 
 def test_a_program_replays_the_upload_that_a_gateway_recorded(tmp_path):
-    row = re.search(r"^\| a multipart body \|.*", read("docs/embed.md"), re.M)[0]
+    row = find_text(r"^\| a multipart body \|.*")
     assert re.findall(r"`(idem_\w+)\(\)`", row) == re.findall(r"\b(idem_(?:request|fingerprint)_make|idem_body_(?!free)\w+)\(", PROGRAM)
     (tmp_path / "share.c").write_text(PROGRAM, encoding="ascii")
     compile_c(tmp_path / "share.c", "-o", str(tmp_path / "share"))

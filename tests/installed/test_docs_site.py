@@ -9,8 +9,8 @@ import urllib.parse
 import pytest
 
 from chroot import run
-from fences import ROOT, anchors, fences, pages
 from harness.browser import Browser
+from harness.manual import ROOT, anchors, fences, pages
 
 pytestmark = pytest.mark.sweep
 

@@ -11,24 +11,18 @@ import uuid
 
 import pytest
 
-from fences import ROOT, fences
+from harness.manual import ROOT, find_recipe, read_manual
 from machine import IDEM, NGINX, OF_THIS_MACHINE, compile_c, framed
 
 from harness.ports import free_ports
 from harness.postgres import PROGRAMS, Postgres
-
-PAGE = "docs/transactions.md"
-
-
-def example(info):
-    return next(fence.text for fence in fences(PAGE) if fence.info == info)
 
 
 @pytest.fixture(scope="module")
 def server():
     postgres = Postgres()
     postgres.need("idem")
-    postgres.sql(example("sql table.sql"))
+    postgres.sql(find_recipe("sql", "table.sql"))
     yield postgres
     postgres.stop()
 
@@ -53,14 +47,14 @@ def configure_nginx(text, directory, port, backend):
     return [NGINX, "-p", directory, "-c", path, "-g", "daemon off;"]
 
 
-CONFIGURE = {"text idem.conf": configure_gateway, "nginx http": configure_nginx}
+CONFIGURE = {"text": configure_gateway, "nginx": configure_nginx}
 
 
 @pytest.fixture(params=CONFIGURE)
 def gateway(request, service, tmp_path):
     """Runs one of the page's configurations. Yields its port and the backend's."""
     port, backend = free_ports(2)
-    text = example(request.param).replace("postgres://gateway@db1.example/shop", service.uri("idem"))
+    text = find_recipe(request.param, "transaction").replace("postgres://gateway@db1.example/shop", service.uri("idem"))
     with subprocess.Popen(CONFIGURE[request.param](text, tmp_path, port, backend), stdout=subprocess.DEVNULL) as process:
         yield port, backend
         process.terminate()
@@ -119,7 +113,7 @@ def command_service(port, command):
 
 
 def test_the_statements_charge_once(server, gateway, tmp_path):
-    (tmp_path / "charge.sql").write_text(example("sql charge.sql"), encoding="utf-8")
+    (tmp_path / "charge.sql").write_text(find_recipe("sql", "charge.sql"), encoding="utf-8")
     backend = command_service(gateway[1], lambda claim, amount: [
         PROGRAMS + "psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-v", "claim=" + claim, "-v", "amount=" + amount,
         "-f", str(tmp_path / "charge.sql")])
@@ -139,4 +133,4 @@ def test_the_program_in_c_charges_once(server, gateway, tmp_path):
 def test_the_page_has_every_error_and_warning_that_a_service_can_get():
     source = "".join(path.read_text(encoding="ascii") for path in ROOT.glob("src/stores/postgres/*.sql"))
     raised = set(re.findall(r"ERRCODE = '(\w+)'", source)) - {"ID001"}  # that one is for gateways
-    assert set(re.findall(r"`(ID\d+)`", (ROOT / PAGE).read_text(encoding="utf-8"))) == raised
+    assert set(re.findall(r"`(ID\d+)`", "".join(read_manual().values()))) == raised

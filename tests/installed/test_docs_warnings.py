@@ -3,7 +3,7 @@ import json
 import re
 import subprocess
 
-from fences import read
+from harness.manual import read
 from machine import BUILD
 
 

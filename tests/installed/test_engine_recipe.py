@@ -13,8 +13,8 @@ import pytest
 
 from checkout import ENVIRONMENT, Checkout
 from chroot import run
-from fences import read
 from harness.go_service import GO
+from harness.manual import read
 from prefix import ROOT
 
 pytestmark = pytest.mark.extra

@@ -37,7 +37,7 @@ def team(home):
 
 @pytest.mark.release
 @pytest.mark.parametrize("way", WAYS)
-def test_the_readmes_example_replays_without_the_checkout(team, way):
+def test_the_guides_example_replays_without_the_checkout(team, way):
     team.check(way)
 
 

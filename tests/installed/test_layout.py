@@ -1,7 +1,7 @@
 """The files below tests/ keep the order that tests/README.md describes."""
 import re
 
-from fences import ROOT, read
+from harness.manual import ROOT, read
 
 TESTS = ROOT / "tests"
 

@@ -12,16 +12,16 @@ import uuid
 
 import pytest
 
-from fences import fences, read
 from harness.client import Http1, request
 from harness.embedded import MODES, Service
+from harness.manual import find_recipes, read
 from harness.outcomes import describe
 from harness.postgres import Postgres
 from harness.redis import Redis
 from harness.wait import wait_until
 from prefix import BUILD, ROOT, STRICT
 
-RECIPES = {fence.words[2]: fence.text for fence in fences("docs/embed.md") if fence.info.startswith("c recipe ")}
+RECIPES = find_recipes("c")
 ROUTES = re.findall(r'"(.*)"', RECIPES["mhd-routes"] + RECIPES["mhd-more-routes"])
 DURABLE = "lmdb", "redis", "postgres"
 ALICE = ("Authorization", "alice")
@@ -115,7 +115,7 @@ def read_peak_memory(shop):
 
 def test_the_guide_shows_the_code_of_its_example():
     example = "".join(read("examples/minimal/microhttpd.c").split())
-    assert [name for name, text in RECIPES.items() if "".join(text.split()) not in example] == ["mhd-more-routes"]
+    assert [name for name, text in RECIPES.items() if "".join(text.split()) in example] == ["mhd-routes", "mhd-answer", "mhd-start"]
 
 
 @matrix(("memory", *DURABLE), in_ci={("memory", "threads"), ("memory", "external"), ("lmdb", "pool"), ("redis", "single")})

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import sources
-from fences import ROOT
+from harness.manual import ROOT
 from machine import BUILD
 
 PACKAGING = ROOT / "packaging"

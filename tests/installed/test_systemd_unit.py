@@ -2,7 +2,7 @@
 import configparser
 import re
 
-from fences import read
+from harness.manual import read
 
 
 def test_the_unit_starts_the_program_that_was_installed_with_it(installed):

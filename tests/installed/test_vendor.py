@@ -10,11 +10,11 @@ import pytest
 
 from checkout import ENVIRONMENT, VERSION, Checkout
 from chroot import run
-from fences import ROOT, read
+from harness.manual import ROOT, all_fences, find_recipe, find_text, read
 from fresh import commands
 from harness.redis import redis
 from installing import PAGE
-from vendoring import EXAMPLES, INSTALLERS, Place, Project, fetch, find_recipe, quoted, split_first_block
+from vendoring import EXAMPLES, INSTALLERS, Place, Project, fetch, quoted, split_first_block
 
 pytestmark = pytest.mark.extra
 
@@ -58,8 +58,8 @@ def build_later_commit(project):
 
 @pytest.mark.parametrize("language", EXAMPLES)
 def test_all_first_pages_show_the_same_lines(language):
-    lines = commands(PAGE, f"vendor.py {language}")
-    assert lines == commands("README.md", f"vendor.py {language}") and "".join(split_first_block(language)).startswith(lines)
+    first, rest = split_first_block(language)
+    assert [str(fence) for fence in all_fences("sh by-hand") if first in fence.text and not (first + rest).startswith(fence.text)] == []
 
 
 def run_hooks(project):
@@ -164,7 +164,7 @@ def test_pip_and_uv_install_the_wheel_for_each_platform(tmp_path):
 
 @pytest.mark.sweep
 def test_the_oldest_jest_that_the_page_names_runs_a_job(tmp_path, origin):
-    oldest = read(PAGE).partition("you need Jest ")[2].split()[0]
+    oldest = find_text(r"you need Jest (\S+)")
     project = Project(tmp_path, origin, "npm")
     project.add_idem()
     (project.directory / "job.test.js").write_text("""
@@ -184,7 +184,7 @@ def test_bun_itself_runs_the_first_page_with_the_parser_that_the_manual_names(tm
     project.save_example()
     program = project.directory / "app.mjs"
     program.write_text(program.read_text().replace("express.json()", quoted("express.json({ verify: idem.keepBody })")))
-    project.check_replay("bun app.mjs", find_recipe("docs/node.md", "request"), project.port)
+    project.check_replay("bun app.mjs", find_recipe("sh", "request"), project.port)
 
 
 @pytest.mark.sweep
@@ -208,9 +208,8 @@ def add_next(project):
     versions = {name: version for group in versions.values() if isinstance(group, dict) for name, version in group.items()}
     names = "next", "react", "react-dom", "typescript", "@types/node", "@types/react"
     project.shell(f"mkdir -p app/charges; {project.program} add " + " ".join(f"{name}@{versions[name]}" for name in names))
-    page = "docs/nextjs.md"
-    files = {"next.config.mjs": f'export default {{ output: "standalone", {find_recipe(page, "next.config.ts")} }};',
-             "idem.ts": find_recipe(page, "idem.ts"), "app/charges/route.ts": find_recipe(page, "route.ts"),
+    files = {"next.config.mjs": f'export default {{ output: "standalone", {find_recipe("ts", "next.config.ts")} }};',
+             "idem.ts": find_recipe("ts", "idem.ts"), "app/charges/route.ts": find_recipe("ts", "route.ts"),
              "login.ts": 'export const findUser = async () => ({ id: "alice" });'}
     for name, text in files.items():
         (project.directory / name).write_text(text)
@@ -222,7 +221,7 @@ def check_standalone(project, place, name):
     server = Place(project.home / name, {**place.environment, "IDEM_STORE_URI": f"redis://127.0.0.1:{redis().port}?prefix={name}:&timeout=60s"})
     (place.directory / ".next/standalone").rename(server.directory)
     shutil.rmtree(place.directory / "node_modules")
-    return server.check_replay("node server.js", find_recipe("docs/node.md", "request"), project.port)
+    return server.check_replay("node server.js", find_recipe("sh", "request"), project.port)
 
 
 @pytest.mark.sweep

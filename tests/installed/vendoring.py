@@ -11,7 +11,7 @@ import sys
 from typing import NamedTuple
 
 from chroot import run
-from fences import ROOT, fences, read
+from harness.manual import ROOT, find_recipe, find_text
 from fresh import commands
 from harness.ports import free_port
 from harness.wait import wait_until
@@ -29,25 +29,21 @@ VARIABLES = {
 UNSET = "CI", "GITHUB_ACTIONS", "VIRTUAL_ENV", "PIP_FIND_LINKS", "PYTHONPATH", "NODE_PATH"
 
 
-def find_recipe(page, name):
-    text, = (fence.text for fence in fences(page) if fence.words[1:] == ["recipe", name])
-    return text
-
-
-def quoted(command, page=PAGE):
-    assert f"`{command}`" in read(page)
-    return command
+def quoted(command):
+    return find_text(f"`({re.escape(command)})`")
 
 
 class Example(NamedTuple):
     """The program of a language's first page."""
     file: str
-    recipe: str
+    text: str
     request: str
 
 
-EXAMPLES = {"node": Example("app.mjs", "app.mjs", "request"), "python": Example("main.py", "fastapi", "python-request"),
-            "go": Example("main.go", "recipes/first/main.go", "go-request")}
+EXAMPLES = {"node": Example("app.mjs", find_recipe("js", "app.mjs"), find_recipe("sh", "request")),
+            "python": Example("main.py", find_recipe("python", "fastapi"), find_recipe("sh", "python-request")),
+            "go": Example("main.go", find_recipe("go", "tests/go/recipes/first/main.go"), find_recipe("sh", "go-request"))}
+DOCKERFILES = {"node": "node-image", "python": "python-image", "go": "go-image"}
 
 
 class Installer(NamedTuple):
@@ -67,7 +63,7 @@ class Installer(NamedTuple):
 
 def split_first_block(language):
     """Returns the lines up to vendor.py, and the rest."""
-    return re.fullmatch(r"(.*vendor\.py.*?\n)(.*)", commands(f"docs/{language}.md", "vendor.py"), re.S).groups()
+    return re.fullmatch(r"(.*vendor\.py.*?\n)(.*)", find_recipe("sh", f"install-{language}"), re.S).groups()
 
 
 def like_npm(program, package, lock, frozen="--frozen-lockfile", start="node app.mjs"):
@@ -80,12 +76,12 @@ NEW_NODE = """echo '{"name": "shop", "private": true, "type": "module"}' > packa
 NEW_PYTHON = """echo '[project]\nname = "shop"\nversion = "1"\nrequires-python = ">=3.11"\ndependencies = ["fastapi", "uvicorn"]' > pyproject.toml"""
 NEW_POETRY = """echo '[tool.poetry]\npackage-mode = false\n[tool.poetry.dependencies]\npython = "^3.11"\nfastapi = "*"\nuvicorn = "*"' > pyproject.toml"""
 ADD_TO_LIST = """sed -i "/^dependencies/s/]/, '$(tail -1 third-party/idem-python/requirements.txt)']/" pyproject.toml"""
-UVICORN = quoted("uvicorn main:app", "docs/python.md")
+UVICORN = quoted("uvicorn main:app")
 POETRY = Installer("python", NEW_POETRY, commands(PAGE, "poetry lock"), quoted("poetry lock && poetry install --no-root"), UVICORN,
                    "pyproject.toml poetry.lock", quoted("poetry install --no-root"), "poetry==2.5.4")
 INSTALLERS = {
-    "npm": Installer("node", NEW_NODE, split_first_block("node")[1] + quoted("npm install express", "docs/node.md"), quoted("npm install"),
-                     quoted("IDEM_STORE_URI=memory: node app.mjs", "docs/node.md")),
+    "npm": Installer("node", NEW_NODE, split_first_block("node")[1] + quoted("npm install express"), quoted("npm install"),
+                     quoted("IDEM_STORE_URI=memory: node app.mjs")),
     "pnpm-10": like_npm("pnpm", "pnpm@10.34.11", "pnpm-lock.yaml"),
     "pnpm-12": like_npm("pnpm", "pnpm@12.31.0", "pnpm-lock.yaml"),
     "yarn-1": like_npm("yarn", "yarn@1.22.22", "yarn.lock"),
@@ -97,7 +93,7 @@ INSTALLERS = {
                     "pyproject.toml uv.lock", quoted("uv sync --locked --no-install-project"), "uv==0.14.0"),
     "poetry": POETRY,
     "poetry-project": POETRY._replace(begin=NEW_PYTHON, add=f"{ADD_TO_LIST}\n{POETRY.add}"),
-    "go": Installer("go", "go mod init shop", split_first_block("go")[1], quoted("go mod tidy"), quoted("IDEM_STORE_URI=memory: go run .", "docs/go.md")),
+    "go": Installer("go", "go mod init shop", split_first_block("go")[1], quoted("go mod tidy"), quoted("IDEM_STORE_URI=memory: go run .")),
 }
 
 
@@ -175,11 +171,10 @@ class Project(Place):
 
     def save_example(self):
         example = EXAMPLES[self.language]
-        text = find_recipe(f"docs/{self.language}.md", example.recipe)
-        (self.directory / example.file).write_text(text.replace("3000", str(self.port)).replace(":8000", f"127.0.0.1:{self.port}"))
+        (self.directory / example.file).write_text(example.text.replace("3000", str(self.port)).replace(":8000", f"127.0.0.1:{self.port}"))
 
     def check(self, place):
-        return place.check_replay(self.installer.start, find_recipe(f"docs/{self.language}.md", EXAMPLES[self.language].request), self.port)
+        return place.check_replay(self.installer.start, EXAMPLES[self.language].request, self.port)
 
     def make_empty_image(self):
         """It has a new home, and in PATH only a shell, the language and its installer."""
@@ -200,7 +195,7 @@ class Project(Place):
     @contextlib.contextmanager
     def build_image(self):
         """Follows the manual's Dockerfile in a fresh clone. Meanwhile the project is not at its path, and Idem's clone is removed."""
-        dockerfile = find_recipe(PAGE, f"{self.language}-image")
+        dockerfile = find_recipe("dockerfile", DOCKERFILES[self.language])
         if self.installer.install:
             dockerfile = re.sub(r"COPY .*\nRUN .*", f"COPY {self.installer.copied} ./\nRUN {self.installer.install}", dockerfile)
         image = self.make_empty_image()

@@ -8,11 +8,10 @@ import subprocess
 import pytest
 from recipes import STAND_INS, check_guests, check_start_without_store, check_stop, replace, serve
 
-from harness.node import APP, EXAMPLES, find_modules
+from harness.manual import read_manual
+from harness.node import EXAMPLES, find_modules
 from harness.redis import Redis
 
-ROOT = APP.parents[2]
-PAGES = {str(path.relative_to(ROOT)): path.read_text("utf-8") for path in [ROOT / "README.md", ROOT / "node/README.md", *ROOT.glob("docs/*.md")]}
 COMMAND = ["node", "app.mjs"]
 OPEN = EXAMPLES["readme"].partition("app.post")[0]
 CHARGE = "async (req, res) => res.status(201).json(await work())"
@@ -43,7 +42,7 @@ def install(home, program):
 
 
 def find_in_pages(pattern):
-    return [f"{page}: {found[0]}" for page, text in PAGES.items() for found in re.finditer(pattern, text)]
+    return [f"{page}: {found[0]}" for page, text in read_manual().items() for found in re.finditer(pattern, text)]
 
 
 def test_no_page_falls_back_to_another_store():
@@ -67,7 +66,7 @@ def test_a_service_without_a_store_does_not_start(tmp_path, name):
 @each_framework
 def test_guests_can_order_and_are_not_one_caller(tmp_path, name):
     if "idem.guard()" in PROGRAMS[name]:
-        program = replace(PROGRAMS[name], "idem.guard()", re.search(r'`(idem.guard\(.*"double-submit".*\))`', PAGES["README.md"])[1])
+        program = replace(PROGRAMS[name], "idem.guard()", 'idem.guard({ contract: "double-submit" })')
     else:
         program = replace(PROGRAMS[name], "{ scope:", '{ contract: "double-submit", scope:')
     with serve(install(tmp_path, program), COMMAND) as service:

@@ -7,7 +7,8 @@ import pytest
 from projects import generate_project, write_files
 from recipes import STAND_INS, check_guests, check_start_without_store, check_stop, replace, serve
 
-from harness.node import APP, EXAMPLES
+from harness.manual import find_text
+from harness.node import EXAMPLES
 
 pytestmark = pytest.mark.sweep
 
@@ -40,7 +41,7 @@ def make_fastify(home):
           %(fastify)s
           fastify.post("/charges/orders", { config: { idempotency: { contract: "double-submit" } } }, charge);
         }""" % EXAMPLES})
-    delay = re.search(r"`(--close-grace-delay \d+)`", (APP.parents[2] / "docs/frameworks.md").read_text("utf-8"))[1]
+    delay = find_text(r"`(--close-grace-delay \d+)`")
     return ["node_modules/.bin/fastify", "start", "--address", "127.0.0.1", *delay.split(), "app.js"]
 
 

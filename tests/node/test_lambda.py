@@ -1,8 +1,9 @@
 """The Express function of docs/packages-in-production.md is frozen and killed, as on Lambda."""
 from recipes import STAND_INS, replace
 
+from harness.manual import find_recipe
 from harness.node import find_modules
-from harness.serverless import EXAMPLES, check_freeze, check_kill
+from harness.serverless import check_freeze, check_kill
 
 SHOP = STAND_INS + """
 const login = (req, res, next) => { req.user = findUser(req.get("Authorization")); next(); };
@@ -28,9 +29,9 @@ def deploy(home, example):
 
 
 def test_a_response_is_recorded_before_the_freeze_and_a_thawed_instance_works(tmp_path):
-    check_freeze(*deploy(tmp_path, EXAMPLES["lambda-node"]))
+    check_freeze(*deploy(tmp_path, find_recipe("js", "lambda-node")))
 
 
 def test_a_kill_leaves_a_doubt_that_can_be_resolved(tmp_path):
-    example = replace(EXAMPLES["lambda-node"], "wait: 0", 'wait: 0, lease: "3s"')
+    example = replace(find_recipe("js", "lambda-node"), "wait: 0", 'wait: 0, lease: "3s"')
     check_kill(*deploy(tmp_path, example), idem=["node", "node_modules/idem-middleware/lib/cli.js"])

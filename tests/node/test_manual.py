@@ -3,6 +3,7 @@ import subprocess
 
 import pytest
 
+from harness.manual import find_recipe
 from harness.node import APP, EXAMPLES, WASM, find_modules, run_node
 from harness.ports import free_port
 from harness.wait import wait_until
@@ -15,7 +16,7 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
     with subprocess.Popen(["node", "app.mjs"], cwd=tmp_path, env={**find_modules(), "IDEM_STORE_URI": "memory:"}) as app:
         try:
             for name in ("charges", "refunds"):
-                command = EXAMPLES["request"].replace("3000/charges", f"{port}/{name}").replace("order", name)
+                command = find_recipe("sh", "request").replace("3000/charges", f"{port}/{name}").replace("order", name)
                 first, retry = (wait_until(lambda: subprocess.run(command, shell=True, capture_output=True, text=True, check=False).stdout, 60).splitlines()
                                 for _ in range(2))
                 assert ("201" in first[0], retry[-1], "Idempotent-Replayed: true" in retry) == (True, first[-1], True)
@@ -25,7 +26,6 @@ def test_the_first_screen_ends_in_a_replay(tmp_path):
 
 @pytest.mark.parametrize("engine", [{}, WASM], ids=["addon", "wasm"])
 def test_the_readmes_example_replays(tmp_path, engine):
-    assert EXAMPLES["readme"] in (APP.parents[2] / "node/README.md").read_text()
     (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
     (tmp_path / "app.mjs").write_text("""import express from "express";
         let runs = 0;
@@ -64,8 +64,8 @@ def is_part_of(example, file):
 
 
 def test_the_other_examples():
-    assert set(EXAMPLES) == {"app.mjs", "request", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics", "nest-refusals",
-                             "hono", "koa", "nest", "next.config.ts", "instrumentation.ts", "idem.ts", "route.ts", "init", "find", "resolve",
+    assert set(EXAMPLES) == {"app.mjs", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics", "nest-refusals",
+                             "hono", "koa", "nest", "next.config.ts", "instrumentation.ts", "idem.ts", "route.ts",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add", "traces", "job-in-route", "first-jobs",
                              "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts", "wrong-pin", "loop", "schedule"}
     assert is_part_of("transaction", "shop.js") and is_part_of("answers", "../../../node/test/create.test.js")

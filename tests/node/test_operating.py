@@ -6,7 +6,8 @@ import subprocess
 import pytest
 
 from harness.idem import idem
-from harness.node import EXAMPLES, find_modules
+from harness.manual import find_recipe
+from harness.node import find_modules
 from harness.outcomes import describe
 from harness.postgres import postgres
 from jobs import FAIL, WARNINGS, consume
@@ -25,7 +26,7 @@ def test_the_manuals_commands_release_a_job(uri, tmp_path):
     (tmp_path / "package.json").write_text("{}")
     subprocess.run([*INSTALL, TARBALL, str(TARBALL).replace("idem-middleware-", "idem-transaction-")], cwd=tmp_path, check=True)
     consume(uri, 'return job("order-1", fail("EPIPE"), { scope: ["jobs", "orders"] });', FAIL)
-    commands = EXAMPLES["init"] + EXAMPLES["find"] + EXAMPLES["resolve"]
+    commands = find_recipe("sh", "init") + find_recipe("sh", "find") + find_recipe("sh", "resolve")
     script = commands.replace("npx", "npx --offline").rstrip() + " --yes; node -p 'require(`idem-transaction`)'"
     output = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env={**os.environ, "IDEM_STORE_URI": uri}, text=True)
     assert output.count("EPIPE") == 2 and "exactlyOnce" in output

@@ -14,8 +14,8 @@ import pytest
 
 from harness.client import request
 from harness.hooks import RECIPES
+from harness.manual import find_recipe
 from harness.node import EXAMPLES, NodeService, run_node
-from harness.recipes import lines_after
 from harness.redis import Redis
 from harness.served import Served
 from harness.wait import wait_until
@@ -94,7 +94,7 @@ def alipay(event, attempt, home):
 
 @contextlib.contextmanager
 def open_route(receiver, route, directory):
-    """route: a path of the receiver, or the words before a gateway's lines in the manual. Yields the function that delivers there."""
+    """route: a path of the receiver, or the name of a gateway's lines in the manual. Yields the function that delivers there."""
     def deliver(body, headers):
         return request(host, path, body=body.encode(), headers=list({"Content-Type": "application/json", **headers}.items()))
 
@@ -102,7 +102,7 @@ def open_route(receiver, route, directory):
     host, path = receiver, route
     with contextlib.ExitStack() as stack:
         if not route.startswith("/"):
-            lines = lines_after("docs/webhooks.md", route)
+            lines = find_recipe("text", route)
             (directory / "idem.conf").write_text(lines)
             path = lines.split()[2]
             host = stack.enter_context(Served(directory, "--config", directory / "idem.conf", "--defaults", "0.5", "--store", "memory:",
@@ -110,14 +110,14 @@ def open_route(receiver, route, directory):
         yield deliver
 
 
-EARLY = "## A receiver that answers early"
+EARLY = "early-answer"
 
 
 @pytest.mark.parametrize("sender, route", [
-    (standard, "## Guard the route"), (standard, "/guarded/hooks"), (counting, "## Other senders"), (counting, "/job/hooks/shop"),
-    (stripe, "### Stripe"), (stripe, "/guarded/checkouts"), (shopify, "### Shopify"), (shopify, "/guarded/shop"),
+    (standard, "webhook-route"), (standard, "/guarded/hooks"), (counting, "other-sender"), (counting, "/job/hooks/shop"),
+    (stripe, "stripe-twins"), (stripe, "/guarded/checkouts"), (shopify, "shopify-twins"), (shopify, "/guarded/shop"),
     (github, EARLY), (github, "/guarded/github"), (github, "/job/github"),
-    (cloudevent, "### CloudEvents"), (cloudevent, "/guarded/events"), (batch, "In a batch,"), (alipay, "### Forms")])
+    (cloudevent, "dapr-events"), (cloudevent, "/guarded/events"), (batch, "event-batches"), (alipay, "form-webhook")])
 def test_an_event_runs_until_it_has_succeeded(receiver, home, tmp_path, key, sender, route):
     def is_accepted(body, headers):
         answer = deliver(body, headers)

@@ -8,7 +8,8 @@ from projects import generate_project, write_files
 from recipes import ALICE, JSON, STAND_INS, make_environment, replace, serve
 
 from harness.client import Http1, request
-from harness.node import APP, EXAMPLES
+from harness.manual import find_recipe, find_text
+from harness.node import EXAMPLES
 from harness.outcomes import describe
 from harness.postgres import postgres
 from harness.prometheus import Prometheus
@@ -45,7 +46,7 @@ def test_prometheus_reports_the_key_of_a_killed_express_worker(tmp_path, key):
                        "bin/www": replace((home / "bin/www").read_text(), "listen(port)", 'listen(port, "127.0.0.1")') + IN_SERVER})
     # A package that was installed from git has no addon. The harness turns the census off, and "" restores its default.
     variables = {"IDEM_STORE_URI": postgres().uri("s" + key[:8], "owner") + "&timeout=10s", "IDEM_ENGINE": "wasm", "IDEM_CENSUS": ""}
-    for command in (EXAMPLES["init"], "node --test app.test.js"):
+    for command in (find_recipe("sh", "init"), "node --test app.test.js"):
         subprocess.run(command.split(), cwd=home, env=make_environment(0, **variables), check=True, timeout=120)
 
     (home / "ledger").write_text("")
@@ -63,7 +64,7 @@ def test_prometheus_reports_the_key_of_a_killed_express_worker(tmp_path, key):
 
 
 def test_one_line_puts_the_key_into_the_openapi_of_nest(tmp_path):
-    line = re.search(r"`(@ApiHeader.*?)`", (APP.parents[2] / "docs/frameworks.md").read_text("utf-8"))[1]
+    line = find_text(r"`(@ApiHeader.*?)`")
     home = write_files(generate_project(tmp_path, "nest", "@nestjs/swagger"), {"src/main.ts": """
         import { Controller, Module, Post } from "@nestjs/common";
         import { NestFactory } from "@nestjs/core";

@@ -86,7 +86,7 @@ PROGRAMS = {
         server.close();""",
 }
 IN_APPLICATIONS = {"next.config.ts", "instrumentation.ts", "idem.ts", "route.ts", "page.tsx", "actions.ts", "stripe.ts", "nest"}
-FOR_THE_SHELL = {"request", "init", "find", "resolve"}
+WITH_ADDED_TYPES = {"first-jobs"}
 
 
 @pytest.fixture(scope="module")
@@ -106,7 +106,7 @@ def run(program):
 
 
 def test_no_recipe_is_left_out():
-    assert {name for name in EXAMPLES if f"%({name})s" not in "".join(PROGRAMS.values())} == IN_APPLICATIONS | FOR_THE_SHELL
+    assert {name for name in EXAMPLES if f"%({name})s" not in "".join(PROGRAMS.values())} == IN_APPLICATIONS | WITH_ADDED_TYPES
 
 
 def test_a_codec_neither_stores_nor_returns_a_hidden_field(compiled):

@@ -4,21 +4,19 @@ import contextlib
 import functools
 import os
 import pathlib
-import re
 import socket
 import subprocess
 import tempfile
 import types
 import uuid
 
-from harness.gateway import ROOT
+from harness.manual import find_recipes
 from harness.ports import free_port
 from harness.postgres import Postgres
 from harness.python_package import find_package, find_python
 from harness.wait import wait_until
 
-PAGES = "".join(pathlib.Path(ROOT, f"docs/{name}.md").read_text("utf-8") for name in ("python", "django"))
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", PAGES, re.M | re.S))
+RECIPES = find_recipes("python")
 PASSWORD = "s3cret &+%/@?=#'é"
 
 

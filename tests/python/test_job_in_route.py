@@ -1,20 +1,18 @@
 """The manual's job inside a repeatable route of FastAPI, in a project that has the manual's tests."""
 
 import os
-import pathlib
-import re
 import subprocess
 
 import pytest
 
-from harness.gateway import ROOT
 from harness.idem import idem
+from harness.manual import find_recipes
 from harness.postgres import Postgres
 from harness.python_package import find_package, find_python
 
 pytestmark = pytest.mark.release
 
-RECIPES = dict(re.findall(r"^```python recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/python.md").read_text("utf-8"), re.M | re.S))
+RECIPES = find_recipes("python")
 
 PROJECT = """
 import pytest

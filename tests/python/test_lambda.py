@@ -4,8 +4,9 @@ import os
 
 import pytest
 
+from harness.manual import find_recipe
 from harness.python_package import find_package, find_python
-from harness.serverless import EXAMPLES, check_freeze, check_kill
+from harness.serverless import check_freeze, check_kill
 
 pytestmark = pytest.mark.extra
 
@@ -29,9 +30,9 @@ def deploy(home, example):
 
 
 def test_a_response_is_recorded_before_the_freeze_and_a_thawed_instance_works(tmp_path):
-    check_freeze(*deploy(tmp_path, EXAMPLES["lambda-python"]))
+    check_freeze(*deploy(tmp_path, find_recipe("python", "lambda-python")))
 
 
 def test_a_kill_leaves_a_doubt_that_can_be_resolved(tmp_path):
-    example = EXAMPLES["lambda-python"].replace("wait=0", 'wait=0, lease="3s"')
+    example = find_recipe("python", "lambda-python").replace("wait=0", 'wait=0, lease="3s"')
     check_kill(*deploy(tmp_path, example), idem=[find_python("newest"), "-m", "idem_middleware"])

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import pathlib
 import re
 import socket
 import subprocess
@@ -11,7 +10,7 @@ import types
 import pytest
 
 from harness.client import request
-from harness.gateway import ROOT
+from harness.manual import find_recipe, find_recipes, read_manual
 from harness.outcomes import describe
 from harness.ports import free_port
 from harness.postgres import Postgres
@@ -20,8 +19,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.extra
 
-PAGES = {name: pathlib.Path(ROOT, f"docs/{name}.md").read_text("utf-8") for name in ("python", "python-options", "options", "doubts", "webhooks", "double-submit", "../README")}
-EXAMPLES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", "".join(PAGES.values()), re.M | re.S))
+EXAMPLES = find_recipes("python")
 
 
 def make_environment(uri="memory:"):
@@ -49,7 +47,7 @@ def serve(home, *words, uri="memory:"):
 
 
 def check_request(service):
-    command = EXAMPLES["python-request"].replace(":8000", f":{service.port}").replace("curl", "curl -s --noproxy '*'")
+    command = find_recipe("sh", "python-request").replace(":8000", f":{service.port}").replace("curl", "curl -s --noproxy '*'")
     first, second = (subprocess.check_output(command, shell=True, text=True).lower() for _ in range(2))
     assert "idempotent-replayed: true" in second
     assert re.search(r'"id": ?"\S+"', first)[0] in second
@@ -195,4 +193,4 @@ def test_django(tmp_path):
 
 def test_the_reference_names_every_option(tmp_path):
     names = run(tmp_path, "-c", "from idem_middleware import _options as o; print(*o.StoreOptions.__annotations__, *o.GuardOptions.__annotations__)")
-    assert not [name for name in names.split() if f"`{name}`" not in PAGES["options"]]
+    assert not [name for name in names.split() if f"`{name}`" not in read_manual()["docs/options.md"]]

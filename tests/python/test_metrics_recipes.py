@@ -1,19 +1,17 @@
 """The options prometheus and opentelemetry, as docs/package-metrics.md shows them."""
 
 import json
-import pathlib
 import re
 
 import pytest
 
-from harness.gateway import ROOT
 from harness.job_workers import start_server
+from harness.manual import find_recipes
 from harness.python_jobs import PROGRAMS, run_python
 
 pytestmark = pytest.mark.extra
 
-PAGE = pathlib.Path(ROOT, "docs/package-metrics.md").read_text("utf-8")
-RECIPES = dict(re.findall(r"^```python recipe (\S+)\n(.*?)^```", PAGE, re.M | re.S))
+RECIPES = find_recipes("python")
 IMPORTS = "import os\nfrom idem_middleware import Idem\n"
 OPTION = IMPORTS + RECIPES["python-metrics"]
 PASTED = (PROGRAMS / "pasted_metrics.py").read_text("utf-8")

@@ -1,21 +1,19 @@
 """The manual's recipes for migration tools. Each migration fails once after Idem's statement, and is repeated."""
 
 import os
-import pathlib
 import re
 import subprocess
 
 import pytest
 
-from harness.gateway import ROOT
 from harness.go_service import GO
 from harness.idem import idem
+from harness.manual import find_recipe
 from harness.postgres import Postgres
 from harness.python_package import find_python
 
 pytestmark = [pytest.mark.extra, pytest.mark.release]
 
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/postgres.md").read_text("utf-8"), re.M | re.S))
 GOOSE = "github.com/pressly/goose/v3/cmd/goose@v3.30.2"
 ONLY_POSTGRES = "-tags=no_azuresql,no_clickhouse,no_libsql,no_mssql,no_mysql,no_sqlite3,no_vertica,no_ydb"
 NEXT_STEP = "CREATE TABLE orders (LIKE drafts)"
@@ -55,7 +53,7 @@ def test_alembic(server, tmp_path, driver, template):
     settings.write_text(re.sub("driver://.*", f"postgresql+{driver}://owner@127.0.0.1:{server.port}/postgres", settings.read_text()))
     save_sql(versions)
     head = 'from alembic import op\nrevision, down_revision = "1", None\n'
-    (versions / "1_idem.py").write_text(f"{head}{RECIPES['alembic']}    op.execute({NEXT_STEP!r})\n")
+    (versions / "1_idem.py").write_text(f"{head}{find_recipe('python', 'alembic')}    op.execute({NEXT_STEP!r})\n")
     check_migration(server, tmp_path, *alembic, "upgrade", "head")
 
 
@@ -63,7 +61,7 @@ def test_goose(server, tmp_path):
     subprocess.run([GO, "install", "-trimpath", ONLY_POSTGRES, GOOSE], env={**os.environ, "GOBIN": str(tmp_path)}, check=True)
     (tmp_path / "migrations").mkdir()
     save_sql(tmp_path)
-    subprocess.run(["sh", "-ec", RECIPES["goose"]], cwd=tmp_path, check=True)
+    subprocess.run(["sh", "-ec", find_recipe("sh", "goose")], cwd=tmp_path, check=True)
     (migration,) = tmp_path.glob("migrations/*")
     migration.write_text(f"{migration.read_text()}{NEXT_STEP};\n")
     check_migration(server, tmp_path, "./goose", "-dir", "migrations", "postgres", f"postgres://owner@127.0.0.1:{server.port}/postgres", "up")

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import pathlib
 import re
 import subprocess
 import time
@@ -10,8 +9,9 @@ import time
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import BUILD, ROOT
+from harness.gateway import BUILD
 from harness.job_workers import start_server
+from harness.manual import find_recipes
 from harness.ports import free_port
 from harness.postgres import Postgres
 from harness.prometheus import Prometheus
@@ -21,8 +21,7 @@ from harness.wait import wait_until
 
 pytestmark = [pytest.mark.extra, pytest.mark.release]
 
-PAGES = "".join(pathlib.Path(ROOT, f"docs/{name}.md").read_text("utf-8") for name in ("package-metrics", "postgres"))
-RECIPES = dict(re.findall(r"^```python recipe (\S+)\n(.*?)^```", PAGES, re.M | re.S))
+RECIPES = find_recipes("python")
 
 
 class Project:

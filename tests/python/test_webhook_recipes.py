@@ -2,11 +2,11 @@
 
 import os
 import pathlib
-import re
 
 import pytest
 
 from harness.gateway import BUILD, ROOT
+from harness.manual import find_recipe
 from harness.python_jobs import run_python
 from harness.python_package import find_package, find_python, install
 
@@ -39,7 +39,7 @@ print(*tried)
 
 @pytest.mark.parametrize("store", ["redis"])
 def test_each_change_runs_until_it_has_succeeded(uri):
-    recipe = re.search(r"recipe fastapi-other-sender\n(.*?)```", pathlib.Path(ROOT, "docs/webhooks.md").read_text("utf-8"), re.S)[1]
+    recipe = find_recipe("python", "fastapi-other-sender")
     home = install(f"{BUILD}/python-tests/checkout", f"{ROOT}/tests/checkout/requirements.txt", python=os.path.realpath(find_python("newest")))
     (sdk,) = pathlib.Path(home).glob("lib/*/site-packages")
     said = run_python("-c", PROGRAM % recipe, STORE=uri, PYTHONPATH=f"{find_package()}:{sdk}").stdout

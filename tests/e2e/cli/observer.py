@@ -2,22 +2,20 @@
 import contextlib
 import json
 import os
-import pathlib
-import re
 import shlex
 import socket
 import subprocess
 import uuid
 
 from harness.client import request
-from harness.gateway import MODULE, ROOT
+from harness.gateway import MODULE
 from harness.idem import IDEM
+from harness.manual import find_recipe
 from harness.ports import free_ports
 from harness.tally import Tally
 from harness.wait import wait_until
 
-MANUAL = pathlib.Path(ROOT, "docs/report.md").read_text("utf-8").replace("\\\n", "")
-OBSERVE, REPORT = re.search(r"^idem serve .*--observe.*", MANUAL, re.M)[0], re.search(r"^idem report idem.log.*", MANUAL, re.M)[0]
+OBSERVE, REPORT = find_recipe("sh", "observe-with-flags").replace("\\\n", "").splitlines()
 
 
 class Api(Tally):

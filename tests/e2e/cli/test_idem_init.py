@@ -9,8 +9,8 @@ import uuid
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import ROOT
 from harness.idem import Store, idem
+from harness.manual import find_text
 from harness.postgres import SCHEMA, postgres
 from harness.redis import redis
 from harness.wait import wait_until
@@ -238,8 +238,7 @@ def test_a_redis_that_works_needs_nothing():
 def test_the_rights_that_are_printed_are_enough_and_no_fewer_do():
     line = idem("init", "--print", "--role", "me", f"unix:{redis().socket}?prefix=mine:").split()
     assert line[:3] == ["ACL", "SETUSER", "me"] and "~mine:*" in line and "&mine:*" in line
-    with open(ROOT + "/docs/redis.md", encoding="utf-8") as page:
-        documented = re.search(r"^ACL SETUSER (.*?)\n```", page.read(), re.M | re.S).group(1)
+    documented = find_text(r"(?s)^ACL SETUSER (.*?)\n```")
     assert set(re.findall(r"\+\w+", documented)) == set(re.findall(r"\+\w+", " ".join(line)))
     redis().cli(*line)
     uri = f"unix:{redis().socket}?prefix=mine:&user=me&password=PASSWORD"

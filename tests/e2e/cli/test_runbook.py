@@ -13,15 +13,11 @@ from harness.clock import measure_minutes_ahead
 from harness.gateway import ROOT, alive
 from harness.idem import Store, idem
 from harness.load import code
+from harness.manual import find_recipe, find_section
 from harness.ports import free_ports
 from harness.stores import line_to, own_server, store_line
 from harness.wait import wait_until
 from harness.workers import recovers
-
-
-def section(title, name="operate.md"):
-    with open(os.path.join(ROOT, "docs", name), encoding="utf-8") as page:
-        return re.search(rf"^### {title}\n(.*?)^##", page.read(), re.M | re.S).group(1)
 
 
 @pytest.mark.server_only
@@ -77,7 +73,7 @@ def test_a_full_disk(guarded, tally, small_disk):
 
 def test_a_hot_key(guarded, tally):
     port, = free_ports(1)
-    text = re.search(r"```nginx http\n(.*?)```", section("A hot key"), re.S).group(1)
+    text = find_recipe("nginx", "hot-key")
     text = text.replace("9000", str(tally.port)).replace("listen 8082", f"listen 127.0.0.1:{port}")
     guarded(http="idempotency_store keys memory:; " + text, workers=1)
     limited = types.SimpleNamespace(port=port)
@@ -103,7 +99,7 @@ def test_a_hot_key_is_found_by_its_id(guarded, tmp_path):
         request(gateway, "/hot", "hot")
     for n in range(3):
         request(gateway, "/cool", f"cool-{n}")
-    command = re.search(r"\$ (grep .*)", section("A hot key")).group(1)
+    command = re.search(r"\$ (grep .*)", find_section("A hot key")).group(1)
     wait_until(lambda: len(gateway.read("ids.log").splitlines()) == 10, what="the log")
     run = subprocess.run(command.replace("/var/log/nginx/api.log", gateway.path("ids.log")), shell=True, check=True,
                          capture_output=True, text=True)
@@ -195,7 +191,7 @@ def test_a_new_version_that_does_not_start_leaves_the_old_one_alone(guarded, key
     with open(gateway.path("nginx.conf"), "a", encoding="ascii") as conf:
         conf.write("nonsense;\n")
     gateway.allowed_alerts.append('unknown directive "nonsense"')
-    recipe = re.search(r"```sh by-hand\n(.*?)```", section("Roll back an upgrade", "upgrade.md"), re.S).group(1)
+    recipe = find_recipe("sh", "roll-back")
     begin, *rest = recipe.replace("/run/", gateway.path("")).splitlines()
     subprocess.run(["bash", "-c", begin], check=True)
     wait_until(lambda: "exited with code 1" in gateway.log(), what="the new version to fail")
@@ -207,7 +203,7 @@ def test_a_new_version_that_does_not_start_leaves_the_old_one_alone(guarded, key
 
 
 def test_the_runbook_names_the_signals_that_were_tried():
-    words = re.findall(r"\bkill -(\w+) +\"\$\(cat (\S+)\)\"", section("Roll back an upgrade", "upgrade.md"))
+    words = re.findall(r"\bkill -(\w+) +\"\$\(cat (\S+)\)\"", find_section("Roll back an upgrade"))
     assert words == [("USR2", "/run/nginx.pid"), ("WINCH", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid.oldbin"),
                      ("HUP", "/run/nginx.pid.oldbin"), ("QUIT", "/run/nginx.pid")]
 

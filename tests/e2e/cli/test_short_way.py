@@ -8,9 +8,9 @@ import uuid
 
 import pytest
 
-from harness.apps import RECIPES
 from harness.client import request as send
 from harness.idem import IDEM
+from harness.manual import find_recipe
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.tools import Server
@@ -32,8 +32,8 @@ class Reader:
         self.places = {"127.0.0.1:9000": f"127.0.0.1:{api.port}", "https://login.example.com": f"http://127.0.0.1:{api.port}",
                        "10.0.0.0/24": "127.0.0.1", "rediss://:PASSWORD@keys.internal:6379": self.store, "/var/lib/idem": f"{home}/state"}
 
-    def recipe(self, name):
-        text = RECIPES[name]
+    def recipe(self, name, language="sh"):
+        text = find_recipe(language, name)
         for theirs, ours in self.places.items():
             text = text.replace(theirs, ours)
         return text
@@ -80,7 +80,7 @@ def production(reader, nginx):
     """Two replicas, which get the balancer's requests in turn."""
     ports = {"idem.conf": free_port(), "second.conf": free_port()}
     for name, port in ports.items():
-        text = reader.recipe("idem.conf").replace("listen 8080", f"listen 127.0.0.1:{port}")
+        text = reader.recipe("idem.conf", "text").replace("listen 8080", f"listen 127.0.0.1:{port}")
         (reader.home / name).write_text(text.replace("10.0.1.5:8081", f"127.0.0.1:{free_port()}"))
     reader.run(reader.recipe("secrets"))
     for name, port in ports.items():

@@ -6,7 +6,8 @@ import pytest
 
 from harness.clicks import ALICE, RAN, REPLAYED, send
 from harness.hooks import also_in_node, start_shop
-from harness.recipes import lines_after, serve_lines
+from harness.manual import find_recipe
+from harness.recipes import serve_lines
 
 pytestmark = pytest.mark.level("0.5")
 
@@ -93,7 +94,7 @@ def test_a_cookie_that_selects_a_workspace_is_no_scripts(shop):
         assert [send(gateway, cookie=f"{SIGNED_IN}; team={name}; {name}={value}") for value in "12"] == [RAN, REPLAYED], name
 
 
-@pytest.mark.parametrize("lines", ["route POST /a contract=double-submit window=11s\n", lines_after("docs/double-submit.md", "here `board`")],
+@pytest.mark.parametrize("lines", ["route POST /a contract=double-submit window=11s\n", find_recipe("text", "form-cookie")],
                          ids=["window", "fingerprint"])
 def test_a_route_can_compare_a_cookie_of_any_name(serve, tmp_path, key, lines):
     gateway = serve_lines(serve, tmp_path, lines)

@@ -1,16 +1,14 @@
 """A sender that posts forms, and is told of a failure by the body "fail": the lines of docs/webhooks.md, and the same as options."""
-import pathlib
-import re
 
 import pytest
 
 from harness.clicks import RAN, REPLAYED, send
-from harness.gateway import ROOT
 from harness.hooks import also_in_node, start_application
+from harness.manual import find_recipe
 
 pytestmark = pytest.mark.level("0.5")
 
-LINES, = re.findall(r"^```text idem.conf\n(route POST /notify.*?)^```", pathlib.Path(ROOT, "docs/webhooks.md").read_text("utf-8"), re.M | re.S)
+LINES = find_recipe("text", "form-webhook")
 OPTIONS = {"contract": "standard-webhooks", "eventId": "form=notify_id", "ignore": ["/notify_time", "/sign"],
            "outcome": "({ body }) => (String(body).trim() === 'fail' ? 'not-executed' : undefined)"}
 

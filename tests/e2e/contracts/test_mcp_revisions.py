@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from harness.recipes import lines_after
+from harness.manual import find_recipe
 from harness.sdks import commands
 from harness.wait import wait_until
 
@@ -67,7 +67,7 @@ def test_an_earlier_client_is_told_that_it_cannot_have_a_list_as_content(tool, s
 
 @pytest.mark.parametrize("kind", ["sdk1", "sdk2"])
 def test_a_tools_error_is_recorded_unless_it_says_that_nothing_was_done(tool, sdk, key, kind):
-    charge = tool("busy", extra=f"idempotency_{lines_after('docs/protocols.md', '`isError`')};")
+    charge = tool("busy", extra=f"idempotency_{find_recipe('text', 'tool-errors')};")
     assert [charge(kind=kind)["failed"] for _ in range(3)] == [True, False, False]
     assert [charge(kind=kind, then="fail", key=key + "x")["failed"] for _ in range(2)] == [True, True]
     assert sdk("effects", key=key) == sdk("effects", key=key + "x") == [5]

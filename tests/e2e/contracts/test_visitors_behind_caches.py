@@ -1,15 +1,13 @@
 """Idem's own cookie behind Varnish and nginx's cache. A hit is a request that does not reach the tally."""
 import contextlib
 import http.cookiejar
-import pathlib
-import re
 import urllib.request
 import uuid
 
 import pytest
 
 from harness.fronts import start_varnish
-from harness.gateway import ROOT
+from harness.manual import find_recipe
 
 pytestmark = [pytest.mark.sweep, pytest.mark.disk_only, pytest.mark.level("0.5")]
 
@@ -22,7 +20,7 @@ GUESTS = 3
 REMOVE_KNOWN = r"""set req.http.Cookie = regsuball(req.http.Cookie, "(^|; *)(_ga|tracker)=[^;]*", "");
                    set req.http.Cookie = regsub(req.http.Cookie, "^; *", "");
                    if (req.http.Cookie == "") { unset req.http.Cookie; }"""
-REMOVE_IDEMS_IF_ALONE = re.search(r"```text recipe varnish\n(.*?)```", pathlib.Path(ROOT, "docs/double-submit.md").read_text("utf-8"), re.S)[1]
+REMOVE_IDEMS_IF_ALONE = find_recipe("text", "varnish")
 REMOVE_IDEMS_ALWAYS = REMOVE_KNOWN.replace("tracker", "tracker|idem_visitor")
 
 

@@ -5,7 +5,8 @@ import pytest
 
 from harness.client import request
 from harness.hooks import ENGINES, start_application
-from harness.recipes import lines_after, serve_lines
+from harness.manual import find_recipe
+from harness.recipes import serve_lines
 
 
 def stripe(event, session="cs_1", kind="completed", pending=1, amount=5):
@@ -28,22 +29,22 @@ def batch(events, trace):
 
 NEW, RETRY, TWIN = "runs", "is stopped", "is stopped only by the recipe"
 STORIES = {
-    "stripe": ("### Stripe", "stripe-webhooks", [
+    "stripe": ("stripe-twins", "stripe-webhooks", [
         (stripe(1, amount=0), NEW), (stripe(1), NEW), (stripe(1, pending=0), RETRY), (stripe(2), TWIN), (stripe(2, pending=0), RETRY),
         (stripe(3, session="cs_2"), NEW), (stripe(4, kind="async_payment_succeeded"), NEW)]),
-    "shopify": ("### Shopify", "shopify-webhooks", [
+    "shopify": ("shopify-twins", "shopify-webhooks", [
         (shopify("d1"), NEW), (shopify("d1"), RETRY), (shopify("d2"), TWIN), (shopify("d2"), RETRY), (shopify("d3", event="e2"), NEW),
         (shopify("d4", topic="orders/updated"), NEW), (shopify("d5", shop="b"), NEW), (shopify("d6", event=None), NEW),
         (shopify("d6", event=None), RETRY)]),
-    "dapr": ("### CloudEvents", "cloudevents", [(dapr("a", "1"), NEW), (dapr("a", "1"), RETRY), (dapr("a", "2"), TWIN), (dapr("b", "2"), NEW)]),
-    "batch": ("In a batch,", "cloudevents", [(batch("ab", "1"), NEW), (batch("ab", "1"), RETRY), (batch("ab", "2"), TWIN), (batch("abc", "2"), NEW)]),
+    "dapr": ("dapr-events", "cloudevents", [(dapr("a", "1"), NEW), (dapr("a", "1"), RETRY), (dapr("a", "2"), TWIN), (dapr("b", "2"), NEW)]),
+    "batch": ("event-batches", "cloudevents", [(batch("ab", "1"), NEW), (batch("ab", "1"), RETRY), (batch("ab", "2"), TWIN), (batch("abc", "2"), NEW)]),
 }
 
 
 @pytest.mark.memory_only("the store is not the subject")
-@pytest.mark.parametrize("words, contract, deliveries", STORIES.values(), ids=list(STORIES))
-def test_a_recipe_stops_what_its_contract_lets_run_and_drops_no_event(serve, tmp_path, tally, words, contract, deliveries):
-    recipe = lines_after("docs/webhooks.md", words)
+@pytest.mark.parametrize("name, contract, deliveries", STORIES.values(), ids=list(STORIES))
+def test_a_recipe_stops_what_its_contract_lets_run_and_drops_no_event(serve, tmp_path, tally, name, contract, deliveries):
+    recipe = find_recipe("text", name)
     gateway = serve_lines(serve, tmp_path, f"{recipe}route POST /plain contract={contract}\n")
     for path, running in ("/plain", {NEW, TWIN}), (recipe.split()[2], {NEW}):
         for (body, fields), fate in deliveries:

@@ -10,13 +10,12 @@ import types
 
 import pytest
 
-from .gateway import ROOT
+from .manual import find_recipe
 from .ports import free_port
 from .wait import wait_until
 
 APPS = pathlib.Path(__file__).parents[1] / "apps"
-PAGES = "".join(pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8") for page in ("sessions", "callers", "rollout", "production", "doubts"))
-RECIPES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", PAGES, re.M | re.S))
+LANGUAGES = {"js": "js", "php": "php", "py": "python", "rb": "ruby", "sql": "sql"}
 
 
 @pytest.fixture
@@ -26,7 +25,8 @@ def application(tmp_path):
 
     def start(name, fastcgi=False):
         path, port = tmp_path / name, free_port()
-        path.write_text(re.sub(r"^\S+ RECIPE (\S+)\n", lambda found: RECIPES[found[1]], (APPS / name).read_text(), flags=re.M))
+        path.write_text(re.sub(r"^\S+ RECIPE (\w+\.(\w+))\n", lambda found: find_recipe(LANGUAGES[found[2]], found[1]),
+                           (APPS / name).read_text(), flags=re.M))
         if path.suffix == ".js":
             for file in APPS.glob("package*.json"):
                 shutil.copy(file, tmp_path)

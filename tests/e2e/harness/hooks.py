@@ -2,8 +2,6 @@
 import atexit
 import functools
 import json
-import pathlib
-import re
 import shutil
 import tempfile
 import types
@@ -11,13 +9,12 @@ import types
 import pytest
 
 from .client import request
-from .gateway import ROOT
+from .manual import find_recipes
 from .node import WASM, NodeService
 from .ports import free_port
 from .senders import CONTRACTS
 
-RECIPES = {name: text for page in ("webhooks", "double-submit") for name, text in
-           re.findall(r"^```js recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8"), re.M | re.S)}
+RECIPES = find_recipes("js")
 
 # What createIdem() has for an API. Each would break a webhook.
 OF_THE_API = {"scope": "(req) => req.user.id", "formerScope": "(req) => req.user.name", "label": "(req) => req.user.id",

@@ -10,14 +10,13 @@ import zlib
 
 from .application import Application
 from .gateway import BUILD, ROOT
+from .manual import find_recipes
 
 APP = pathlib.Path(ROOT, "tests/node/app")
-PAGES = ("../README", "node", "nextjs", "frameworks", "packages-in-production", "package-metrics", "doubts", "jobs", "bullmq", "transactions")
-# Those pages also have these recipes, for the gateway, Go and Lambda.
-OF_OTHER_TESTS = ("charges.sql", "list", "retry", "done", "go-admin-list", "go-admin-release", "go-admin-record", "lambda-node")
-EXAMPLES = {name: text for page in PAGES for name, text in
-            re.findall(r"^```(?!python|go)\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, f"docs/{page}.md").read_text("utf-8"), re.M | re.S)
-            if name not in OF_OTHER_TESTS}
+# These recipes are for contracts, for Lambda, and for an API behind the gateway.
+OF_OTHER_TESTS = ("double-submit", "express-webhook", "next-webhook", "transaction-webhook", "octokit", "batch", "other-sender",
+                  "job-webhook", "lambda-node", "whoami.js", "node")
+EXAMPLES = {name: text for name, text in find_recipes("js", "ts", "tsx").items() if name not in OF_OTHER_TESTS}
 FORMS = ["express4", "express5", "route", "fastify"]
 SWEEP_FORMS = ["nest", "nest-fastify"]
 WASM = {"IDEM_ENGINE": "wasm"}

@@ -4,9 +4,9 @@ import json
 import re
 
 from .client import Http1
-from .recipes import lines_after
+from .manual import find_recipe
 
-LINES = lines_after("docs/webhooks.md", "## Other senders")
+LINES = find_recipe("text", "other-sender")
 # The same, as directives.
 RECIPE = "idempotency_contract standard-webhooks;" + "".join(
     f"idempotency_{name} {value};" for name, value in re.findall(r"^set contract \S+ (\w+)=(.*)", LINES, re.M))

@@ -3,20 +3,17 @@ import base64
 import contextlib
 import http.server
 import json
-import pathlib
 import queue
-import re
 import signal
 import subprocess
 import threading
 import time
 import uuid
 
-from .gateway import ROOT, freeze, settle
+from .gateway import freeze, settle
 from .hosted import Hosted
 from .wait import wait_until
 
-EXAMPLES = dict(re.findall(r"^```\w+ recipe (\S+)\n(.*?)^```", pathlib.Path(ROOT, "docs/packages-in-production.md").read_text("utf-8"), re.M | re.S))
 
 
 def make_event(key):

@@ -2,15 +2,14 @@
 import contextlib
 import hashlib
 import os
-import pathlib
-import re
 import select
 
 import pytest
 
 from harness.client import Http1, request
 from harness.embedded import Service
-from harness.gateway import ROOT, rss_bytes
+from harness.gateway import rss_bytes
+from harness.manual import find_recipe
 from harness.outcomes import outcome, problem
 from harness.status import LOCATION, wait_for_waiters
 from harness.stores import ON_SERVER, STORE, line_to, own_server, store_line
@@ -24,11 +23,6 @@ CDN = [*range(520, 528), 530]
 def stack():
     with contextlib.ExitStack() as cleanups:
         yield cleanups
-
-
-def recipe(page, heading):
-    text = pathlib.Path(ROOT, page).read_text(encoding="utf-8")
-    return store_line() + re.search(rf"# {heading}\n.*?```nginx http\n(.*?)```", text, re.S)[1]
 
 
 def send(stack, host, target, key, **more):
@@ -128,13 +122,13 @@ def test_a_backend_that_still_runs_the_first_attempt_leaves_the_doubt(guarded, d
 
 
 def test_the_recipe_for_a_bare_409_leaves_the_doubt(guarded):
-    gateway = guarded(RETRY, http=recipe("docs/outcomes.md", "After an earlier attempt"))
+    gateway = guarded(RETRY, http=store_line() + find_recipe("nginx", "earlier-attempt"))
     assert last_answer(gateway, "busy", 504, 409, 409, 201) == 201
     assert last_answer(gateway, "first", 409, 201) == 409
 
 
 def test_the_recipe_for_a_redirect_after_the_work_executes_once(guarded, tally):
-    gateway = guarded(http=recipe("docs/upgrade.md", "A 307 after the work"))
+    gateway = guarded(http=store_line() + find_recipe("nginx", "late-307"))
     for status in (307, 308):
         first, retry = (request(gateway, f"/a?status={status}&h=Location:/done", f"k{status}") for _ in range(2))
         assert retry.replayed and (retry.status, retry.get("Location")) == (first.status, "/done")

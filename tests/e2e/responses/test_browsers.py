@@ -1,20 +1,20 @@
 """The recipes of docs/browsers.md, in a real browser."""
 import pathlib
-import re
 import socket
 
 import pytest
 
 from harness.client import request
-from harness.gateway import ROOT, open_files
+from harness.gateway import open_files
+from harness.manual import find_recipe
 from harness.ports import free_port
-from harness.recipes import lines_after, serve_lines
+from harness.recipes import serve_lines
 from harness.stores import store_line
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("no store changes it")
 USER = '{"user": {"id": 7}}'
-CORS, = re.findall(r"```nginx http\n(.*?)```", pathlib.Path(ROOT, "docs/browsers.md").read_text(), re.S)
+CORS = find_recipe("nginx", "cors")
 
 
 @pytest.fixture
@@ -36,12 +36,12 @@ def shop(nginx, tally, browser):
 
 @pytest.fixture
 def served_shop(nginx, serve, browser, tmp_path):
-    """The same for the lines of idem.conf below a heading."""
+    """The same for a recipe for idem.conf."""
 
-    def start(heading, more=""):
+    def start(name, more=""):
         page = free_port()
         nginx(f"listen 127.0.0.1:{page}; default_type text/html; add_header Set-Cookie sid=alice; return 200 shop;")
-        lines = lines_after("docs/browsers.md", heading).replace("https://shop.example", f"http://127.0.0.1:{page}")
+        lines = find_recipe("text", name).replace("https://shop.example", f"http://127.0.0.1:{page}")
         browser.open(f"http://127.0.0.1:{page}/")
         return f"http://127.0.0.1:{serve_lines(serve, tmp_path, lines.replace('/orders', '/a') + more).port}"
 
@@ -50,7 +50,7 @@ def served_shop(nginx, serve, browser, tmp_path):
 
 @pytest.mark.parametrize("host", ["gateway", "module"])
 def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, served_shop, browser, tally, host):
-    api = shop(CORS) if host == "module" else served_shop("## Pages on another origin", "caller shared\n")
+    api = shop(CORS) if host == "module" else served_shop("cors", "caller shared\n")
     own = "h=Access-Control-Allow-Origin:*&h=Access-Control-Allow-Credentials:true"
     for key, (script, cookies) in enumerate((("", "omit"), (own, "omit"), ("", "include"), (own, "include"))):
         browser.value(f"""window.seen = []; (async () => {{ for (const body of "112") seen.push(
@@ -63,7 +63,7 @@ def test_a_page_on_another_origin_reads_answers_replays_and_refusals(shop, serve
 
 @pytest.mark.parametrize("query,field", [("&idempotency_key=k", ""), ("", "<input type=hidden name=idempotency_key value=k>")])
 def test_a_person_whose_second_click_is_refused_gets_a_page(served_shop, browser, tally, query, field):
-    api = served_shop("## Forms")
+    api = served_shop("form-key")
     browser.value(f"""document.body.innerHTML = '<form method=post action="{api}/a?nobody=204{query}">{field}<input name=n></form>'""")
     browser.value("document.forms[0].submit()")
     wait_until(lambda: tally.count("/a"))

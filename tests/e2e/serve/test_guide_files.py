@@ -5,8 +5,9 @@ import pytest
 
 from harness.clicks import RAN, REPLAYED, send
 from harness.client import request
+from harness.manual import find_recipe
 from harness.outcomes import describe, outcome
-from harness.recipes import lines_after, serve_lines
+from harness.recipes import serve_lines
 from harness.senders import LINES
 
 pytestmark = pytest.mark.level("0.5")
@@ -43,23 +44,23 @@ def test_another_senders_id_can_be_in_a_header(start):
     assert [deliver(gateway, attempt, X_Event_Id=event) for attempt, event in enumerate("aab")] == [RAN, REPLAYED, RAN]
 
 
-@pytest.mark.parametrize("words, script", [("### A redirect before the work", "status=302&h=Location:/login?next=/a"),
-                                           ("### A redirect before the work", "status=301&h=Location:/a/"),
-                                           ("## Outcomes from bodies", "is=busy")], ids=["login", "slash", "body"])
-def test_a_line_about_outcomes_releases_the_key(start, tally, words, script):
+@pytest.mark.parametrize("name, script", [("early-redirect", "status=302&h=Location:/login?next=/a"),
+                                           ("early-redirect", "status=301&h=Location:/a/"),
+                                           ("body-outcome", "is=busy")], ids=["login", "slash", "body"])
+def test_a_line_about_outcomes_releases_the_key(start, tally, name, script):
     tally.bodies["busy"] = b'{"error": {"code": "busy"}}'
-    assert outcome(start(lines_after("docs/outcomes.md", words)), f"/a?{script}", headers=ALICE) == "not-executed"
+    assert outcome(start(find_recipe("text", name)), f"/a?{script}", headers=ALICE) == "not-executed"
 
 
 def test_behind_varnish_a_503_with_retry_after_leaves_a_doubt(start):
-    gateway = start(lines_after("docs/outcomes.md", "With Varnish behind"))
+    gateway = start(find_recipe("text", "varnish-outcome"))
     assert outcome(gateway, "/a?status=503&h=Retry-After:5", headers=ALICE) == "unknown"
     assert outcome(gateway, "/a?status=429", headers=ALICE) == "not-executed"
 
 
 def test_an_api_key_that_equals_a_users_id_does_not_block_that_user(start, tally):
     tally.bodies["me"] = b'{"user": {"id": 7}}'
-    gateway = start(lines_after("docs/tenants.md", "### In the gateway and nginx").replace("/api/me", "/api/me?is=me"))
+    gateway = start(find_recipe("text", "users-and-guests").replace("/api/me", "/api/me?is=me"))
     for answer in RAN, REPLAYED:
         assert describe(request(gateway, "/partners/orders", "order-1", headers=[("X-Api-Key", "7")])) == answer
         assert describe(request(gateway, "/orders", "order-1", headers=[("Cookie", "sessionid=alice")])) == answer
@@ -67,7 +68,7 @@ def test_an_api_key_that_equals_a_users_id_does_not_block_that_user(start, tally
 
 def test_a_tool_is_called_once_and_one_that_only_reads_passes(start, tally):
     tally.bodies["result"] = b'{"jsonrpc": "2.0", "id": 1, "result": {"content": []}}'
-    gateway = start(lines_after("docs/protocols.md", "## Guard your tools"))
+    gateway = start(find_recipe("text", "mcp-tools"))
     for arguments, answers in ({"idempotency_key": "k"}, [RAN, REPLAYED]), ({}, [RAN, RAN]):
         call = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "pay", "arguments": arguments}}).encode()
         assert [describe(request(gateway, "/mcp?is=result&h=Content-Type:application/json", body=call, headers=ALICE)) for _ in answers] == answers

@@ -12,8 +12,8 @@ from harness.client import request
 from harness.embedded import Service
 from harness.gateway import MODULE
 from harness.idem import IDEM, at_a_terminal, idem
+from harness.manual import find_recipe
 from harness.ports import free_port
-from harness.recipes import lines_after
 from harness.served import Served
 from harness.wait import wait_until
 
@@ -191,7 +191,7 @@ def test_the_report_changes_no_rule_that_it_cannot_tell_from_another(serve):
 
 
 def test_the_recipe_keeps_a_path_out_of_the_store_and_the_logs(serve, tmp_path):
-    (tmp_path / "idem.conf").write_text(lines_after("docs/webhooks.md", "## A secret in the path"))
+    (tmp_path / "idem.conf").write_text(find_recipe("text", "path-secret"))
     with serve("--config", str(tmp_path / "idem.conf")) as served:
         assert post(served, f"/hooks/{BOT}").status == 200
         post(served, f"/hooks/{BOT}{LOST}")

@@ -1,7 +1,6 @@
 """The recipe of docs/webhooks.md, with its own idem.conf and its own handlers."""
 import concurrent.futures
 import json
-import pathlib
 import re
 import socket
 import threading
@@ -12,16 +11,16 @@ import pytest
 import werkzeug.serving
 
 from harness.client import Http1, request
-from harness.gateway import ROOT, settle
+from harness.gateway import settle
+from harness.manual import find_recipe
 from harness.outcomes import describe
-from harness.recipes import lines_after, serve_lines
+from harness.recipes import serve_lines
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.level("0.5")
 
-PAGE = "docs/webhooks.md"
-LINES = lines_after(PAGE, "## Let them take turns")
-HANDLERS = re.search(r"```python recipe fulfil.py\n(.*?)```", pathlib.Path(ROOT, PAGE).read_text("utf-8"), re.S)[1]
+LINES = find_recipe("text", "take-turns")
+HANDLERS = find_recipe("python", "fulfil.py")
 WEBHOOK_OK, RETURN_OK = "204", "303"
 
 

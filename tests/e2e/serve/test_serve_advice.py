@@ -16,6 +16,7 @@ from harness.client import Http1, request
 from harness.gateway import MODULE, ROOT
 from harness.idem import IDEM, idem
 from harness.load import code
+from harness.manual import find_recipe, find_table
 from harness.ports import free_port
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
@@ -326,12 +327,12 @@ def read(path):
 
 def test_the_examples_of_places_work_together(serve, tmp_path, key):
     (tmp_path / "maps.conf").write_text("")
-    manual, helped = read("docs/serve.md"), " ".join(idem("serve", "--help").split())
-    cells = re.findall(r"\| (`[^|]*`) \|$", manual.split("| Place |")[1].split("\n\n")[0], re.M)
+    helped = " ".join(idem("serve", "--help").split())
+    cells = re.findall(r"\| (`[^|]*`) \|$", find_table("| Place |"), re.M)
     texts = {*re.findall("`([^`]+)`", " ".join(cells)), *re.findall(r"as in '((?:contract )?/[^']+)'", helped),
              *re.findall(r"\\fB(\w+=\w+)\\fR means", read("cli/idem.1.in"))}
     assert len(texts) >= 9
-    lines = re.findall(r"`(contract /hooks [\w-]+|scope [^`]+|label [^`]+|set upstream [^`]+)`", manual)
+    lines = re.findall(r"`(contract /hooks [\w-]+|scope [^`]+|label [^`]+|set upstream [^`]+)`", read("docs/serve.md"))
     assert len(lines) == 4
     (tmp_path / "idem.conf").write_text("\n".join(lines))
     words = ["--config", str(tmp_path / "idem.conf"), "--status", f"127.0.0.1:{free_port()}",
@@ -343,14 +344,14 @@ def test_the_examples_of_places_work_together(serve, tmp_path, key):
 
 
 def test_the_example_of_a_file_works(serve, tally, tmp_path, key):
-    (tmp_path / "idem.conf").write_text(re.search("```text\n(.*?)```", read("docs/serve.md"), re.S)[1].replace("9000", str(tally.port)))
+    (tmp_path / "idem.conf").write_text(find_recipe("text", "prefixes").replace("9000", str(tally.port)))
     served = serve("--config", f"{tmp_path}/idem.conf", upstream=None, scope=None).ready()
     keeps_callers_apart(served, "/orders", "/hooks2")
     assert [request(served, "/hooks", headers=[("Webhook-Id", key)]).replayed for _ in range(2)] == [False, True]
 
 
 def test_the_differences_can_be_changed_as_the_manual_says(serve, tally, key):
-    rows = read("docs/serve.md").split("| Difference |")[1].split("\n\n")[0]
+    rows = find_table("| Difference |")
     texts = re.findall(r"`((?:server|/\w+) \w+=[^`]+)`", rows)
     served = serve(*(word for text in texts for word in ("--set", text.replace("…", "5m"))), scope=None).ready()
     keeps_callers_apart(served, "/a", "/uploads", "/uploads2")

@@ -11,7 +11,8 @@ import ssl
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import ROOT, children
+from harness.gateway import children
+from harness.manual import find_text
 from harness.ports import free_port
 from harness.served import Served
 from harness.tally import Tally
@@ -238,5 +239,5 @@ def test_pseudonyms_depend_on_a_secret_that_outlasts_a_reload(tally, tmp_path_fa
 
 
 def test_the_format_for_nginx_in_the_manual_has_the_same_members():
-    with open(os.path.join(ROOT, "docs/operate.md"), encoding="utf-8") as page:
-        assert re.findall(r'"(\w+)":"?\$', page.read()) == list(TYPES)[:-2]
+    log_format = find_text(r"^log_format \w+ escape=json[^;]+")
+    assert re.findall(r'"(\w+)":"?\$', log_format) == list(TYPES)[:-2]

@@ -8,14 +8,14 @@ from harness.client import Http1, request
 from harness.clicks import RAN, REPLAYED, send
 from harness.gateway import ROOT, settle
 from harness.idem import idem
+from harness.manual import find_recipe, find_table, find_text
 from harness.outcomes import describe
-from harness.recipes import lines_after, serve_lines
+from harness.recipes import serve_lines
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.level("0.5")
 
-PAGE = "docs/production.md"
-DEFAULTS = dict(re.findall(r"^\| `([\w-]+)` \| `(\w+)` \|", pathlib.Path(ROOT, PAGE).read_text("utf-8"), re.M))
+DEFAULTS = dict(re.findall(r"^\| `([\w-]+)` \| `(\w+)` \|", find_table("| setting | default | says how long |"), re.M))
 ALICE = [("Authorization", "Bearer alice")]
 with_and_without = pytest.mark.parametrize("is_raised", [False, True], ids=["default", "raised"])
 
@@ -37,11 +37,10 @@ def start(serve, tmp_path):
 
 
 def test_the_table_has_the_defaults():
-    told = pathlib.Path(ROOT, "docs/setup.md").read_text("utf-8")
     rows = pathlib.Path(ROOT, "src/http/settings.def").read_text("utf-8")
     actual = dict(re.findall(r'^SETTING\((\w+), \w+, TIME\(.*?\), [^,]+, "(\w+)"', rows, re.M))
     actual.update(re.findall(r"idempotency_(\w+) +(\w+);", idem("defaults", "0.5")))
-    actual["upstream-timeout"] = re.search(r"`upstream-timeout TIME`.*?default: (\w+)", told)[1]
+    actual["upstream-timeout"] = find_text(r"`upstream-timeout TIME`.*?default: (\w+)")
     assert len(DEFAULTS) == 5
     assert {name: count_seconds(time) for name, time in DEFAULTS.items()} == {name: count_seconds(actual[name]) for name in DEFAULTS}
 
@@ -49,7 +48,7 @@ def test_the_table_has_the_defaults():
 @pytest.mark.slow
 @with_and_without
 def test_a_mobile_client_without_keys_repeats_a_message(start, is_raised):
-    gateway = start(shorten(lines_after(PAGE, "an app sends no keys"), "window", "30s", None if is_raised else "2s"))
+    gateway = start(shorten(find_recipe("text", "long-window"), "window", "30s", None if is_raised else "2s"))
     assert [send(gateway, "/messages", body) for body in (b"a", b"b")] == [RAN, RAN]
     settle(3.1)
     assert send(gateway, "/messages", b"a") == (REPLAYED if is_raised else RAN)
@@ -57,7 +56,7 @@ def test_a_mobile_client_without_keys_repeats_a_message(start, is_raised):
 
 @with_and_without
 def test_a_mobile_client_retries_after_days(start, key, is_raised):
-    gateway = start(shorten(lines_after(PAGE, "an app does send keys"), "ttl", "3d", None if is_raised else "1s"))
+    gateway = start(shorten(find_recipe("text", "long-ttl"), "ttl", "3d", None if is_raised else "1s"))
     assert describe(request(gateway, "/orders", key, headers=ALICE)) == RAN
     settle(2.1)
     assert describe(request(gateway, "/orders", key, headers=ALICE)) == (REPLAYED if is_raised else RAN)
@@ -66,7 +65,7 @@ def test_a_mobile_client_retries_after_days(start, key, is_raised):
 @pytest.mark.parametrize("left_out, answers", [("upstream-timeout", ["504 in-progress", REPLAYED]), ("wait", [RAN, "409 in-progress"]),
                                                (None, [RAN, REPLAYED])], ids=["default timeout", "default wait", "raised"])
 def test_a_slow_model_answers_the_first_client_and_its_retry(start, tally, key, left_out, answers):
-    lines = lines_after(PAGE, "## A slow model")
+    lines = find_recipe("text", "slow-model")
     for name in "upstream-timeout", "wait":
         lines = shorten(lines, name, "3m", "1s" if name == left_out else None)
     gateway = start(lines)
@@ -81,7 +80,7 @@ def test_a_slow_model_answers_the_first_client_and_its_retry(start, tally, key, 
 
 @with_and_without
 def test_a_retry_gets_the_result_of_a_long_job(start, tally, key, is_raised):
-    gateway = start(shorten(lines_after(PAGE, "## A long job"), "late", "1h", None if is_raised else "500ms") + "upstream-timeout 1s\n")
+    gateway = start(shorten(find_recipe("text", "long-job"), "late", "1h", None if is_raised else "500ms") + "upstream-timeout 1s\n")
     assert describe(request(gateway, "/exports?gate=job", key, headers=ALICE)) == "504 in-progress"
     settle(1.5)
     tally.open("job")
@@ -92,7 +91,7 @@ def test_a_retry_gets_the_result_of_a_long_job(start, tally, key, is_raised):
 @with_and_without
 def test_a_sender_replays_an_old_event(start, is_raised):
     of_contract = re.search(r"idempotency_ttl +(\w+);", idem("contract", "standard-webhooks"))[1]
-    gateway = start(shorten(lines_after(PAGE, "## A sender's late"), "ttl", "30d", None if is_raised else "1s", of_contract))
+    gateway = start(shorten(find_recipe("text", "late-replays"), "ttl", "30d", None if is_raised else "1s", of_contract))
     assert send(gateway, "/hooks", cookie=None, webhook_id="msg_1") == RAN
     settle(2.1)
     assert send(gateway, "/hooks", cookie=None, webhook_id="msg_1") == (REPLAYED if is_raised else RAN)

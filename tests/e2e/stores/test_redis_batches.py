@@ -1,6 +1,5 @@
 """Several keys share a script only where that is safe, and the doctor says whether they do."""
 import contextlib
-import pathlib
 import re
 import socket
 import subprocess
@@ -9,8 +8,9 @@ import uuid
 import pytest
 
 from harness.client import Http2, request
-from harness.gateway import BUILD, ROOT
+from harness.gateway import BUILD
 from harness.managed import Sharding
+from harness.manual import find_text
 from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
@@ -222,7 +222,7 @@ def test_keys_survive_a_crash_of_a_server_with_a_restricted_default_user(own, se
 @pytest.mark.slow
 @pytest.mark.parametrize("is_documented", [True, False])
 def test_the_documented_default_user_restores_all_that_the_store_has_written(own, served, key, is_documented):
-    line, = re.findall(r"^user default off (.*)", pathlib.Path(ROOT, "docs/redis.md").read_text("utf-8"), re.M)
+    line = find_text(r"^user default off (.*)")
     rights = line.split() if is_documented else ["~idem:*", "+set", "+del", "+select"]
     server = own(Redis("--appendonly", "yes", "--appendfsync", "always", *ADMIN, "--user", "default", "on", "nopass", "+ping", *rights))
     gateway = served(uri_of(server, "&batch=on", "admin"))

@@ -2,7 +2,6 @@
 import collections
 import contextlib
 import math
-import pathlib
 import random
 import re
 import time
@@ -11,13 +10,14 @@ import uuid
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import ROOT, settle
+from harness.gateway import settle
+from harness.manual import find_section
 from harness.status import LOCATION, store
 from harness.stores import ON_SERVER, STORE, line_to, own_server
 
 pytestmark = [pytest.mark.each_store, pytest.mark.level("0.5")]
 
-MANUAL = pathlib.Path(ROOT, "docs/stores.md").read_text("utf-8").partition("## Size a store")[2].partition("\n## ")[0]
+MANUAL = find_section("Size a store")
 Row = collections.namedtuple("Row", "above cell margin example")
 ROWS = [Row(*found) for found in re.findall(rf"^\| \[?{STORE}[^|]*?(\d*) \| `(.*)` \| (\S+) \| (\S*)", MANUAL, re.M | re.I)]
 CLIENTS = 32

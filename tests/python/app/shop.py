@@ -10,7 +10,7 @@ The header Authorization has the user's id. Middleware compresses, and hides the
 
 import json
 import pathlib
-import re
+import runpy
 import threading
 
 from script import CONFIG
@@ -44,8 +44,8 @@ def hide_secret(body):
 
 
 def read_recipe(name):
-    page = (pathlib.Path(__file__).parents[3] / "docs/python.md").read_text("utf-8")
-    return re.search(rf"^```python recipe {name}\n(.*?)^```", page, re.M | re.S)[1]
+    manual = runpy.run_path(str(pathlib.Path(__file__).parents[2] / "e2e/harness/manual.py"))
+    return manual["find_recipe"]("python", name)
 
 
 def lock_seats(book):

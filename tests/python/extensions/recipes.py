@@ -1,14 +1,14 @@
 """Runs an example of the manual."""
 
 import pathlib
-import re
+import runpy
 
-PAGES = "".join(path.read_text("utf-8") for path in (pathlib.Path(__file__).parents[3] / "docs").glob("python*.md"))
+find_recipe = runpy.run_path(str(pathlib.Path(__file__).resolve().parents[3] / "tests/e2e/harness/manual.py"))["find_recipe"]
 
 
 def run_recipe(name, **names):
     """Takes the names that the example expects, and returns them with its own."""
-    exec(re.search(rf"^```python recipe {name}\n(.*?)^```", PAGES, re.M | re.S)[1], names)
+    exec(find_recipe("python", name), names)
     return names
 
 

@@ -1,7 +1,6 @@
 """Follows docs/python-jobs.md. first_tasks.py and killed.py run its examples for Celery."""
 
 import os
-import re
 import subprocess
 import sys
 import threading
@@ -25,7 +24,7 @@ pay_out = names["pay_out"]
 expect([pay_out(1, 10), pay_out(1, 10), attempt(pay_out, 1, 20)], [{"paid": 10}, {"paid": 10}, "key-reused"])
 expect([attempt(pay_out, 1042, 10) for _ in range(2)], ["TimeoutError", "outcome-unknown"])
 
-commands = re.search(r"```sh recipe resolve\n(.*?)```", shop.PAGE.read_text("utf-8"), re.S)[1]
+commands = shop.MANUAL["find_recipe"]("sh", "resolve-job")
 said = subprocess.check_output(["/bin/sh", "-ec", commands], env={**os.environ, "PATH": os.path.dirname(sys.executable)}, text=True)
 assert "TimeoutError" in said and "1042" in said, said
 expect([pay_out(1042, 10), sent], [{"paid": 10}, [1, 1042, 1042]])

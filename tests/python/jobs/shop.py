@@ -2,14 +2,13 @@
 
 import os
 import pathlib
-import re
+import runpy
 
 import sqlalchemy
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
 
-PAGE = pathlib.Path(__file__).parents[3] / "docs/python-jobs.md"
-TEXT = PAGE.read_text("utf-8") + PAGE.with_name("jobs.md").read_text("utf-8")
-RECIPES = dict(re.findall(r"^```python recipe (\S+)\n(.*?)^```", TEXT, re.M | re.S))
+MANUAL = runpy.run_path(str(pathlib.Path(__file__).parents[2] / "e2e/harness/manual.py"))
+RECIPES = MANUAL["find_recipes"]("python")
 
 
 class Base(DeclarativeBase):

@@ -1,4 +1,4 @@
-"""Reads Markdown: its fenced examples, headings and links.
+"""Reads the manual, and finds its examples, tables and sections on whichever page they stand.
 
 The words after a fence say what an example is, and so how it is tested:
 
@@ -7,22 +7,27 @@ The words after a fence say what an example is, and so how it is tested:
     sh gateway                            the commands of docs/start.md, also for pages without a gateway of their own
     python file NAME                      saved for the console examples of the page
     console                               "$ " commands are run; what they print is compared, "…" is anything
-    sql NAME                              run by the test of its page, test_docs_transaction.py
-    LANGUAGE recipe NAME                  run with real servers in tests/e2e, tests/node, tests/helpers or tests/doubt
+    LANGUAGE recipe NAME                  run by a test, which gets it from find_recipe()
+    LANGUAGE recipe FOLDER/FILE           quotes that file, which tests run; an empty line or "..." may leave lines out
     python scenario                       a test file, run by pytest with the fixtures of tests/e2e
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
     text idem.conf                        lines of that file, which "idem serve --check" takes without a warning
     text                                  no example: a formula, a drawing, a syntax
+
+A name after "nginx CONTEXT", "sh by-hand" or "text idem.conf" makes that example a recipe too. In one language, a name stands
+for one text, which several pages may show.
+
+Programs that run outside pytest load this file with runpy, so it imports only the standard library.
 """
 import functools
 import pathlib
 import re
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 KINDS = re.compile(
-    r"nginx (main|http|server|location)( gateway)?|console|"
-    r"sql \S+\.sql|\w+ recipe \S+|python scenario|python file \S+|sh by-hand|sh gateway|log|text( idem\.conf)?")
+    r"nginx (main|http|server|location)( \S+)?|(sh by-hand|text idem\.conf)( \S+)?|console|"
+    r"\w+ recipe \S+|python scenario|python file \S+|sh gateway|log|text")
 
 
 class Fence:
@@ -85,3 +90,50 @@ def anchors(page):
 
 def links(page):
     return re.findall(r"\]\(([^)\s]+)\)", prose(page))
+
+
+@functools.cache
+def read_manual():
+    """The text of each page that describes today's product, including the READMEs of the packages and helpers."""
+    readmes = [*ROOT.glob("*/README.md"), *ROOT.glob("helpers/*/README.md")]
+    found = {*pages(), *(str(path.relative_to(ROOT)) for path in readmes)} - {"CHANGELOG.md"}
+    return {page: read(page) for page in sorted(found)}
+
+
+@functools.cache
+def list_recipes():
+    """The language, the name and the text of each recipe."""
+    named = re.compile(r"(\w+) (?:recipe |(?!file )\S+ (?!gateway$))(\S+)")
+    return [(*found.groups(), fence.text) for page in read_manual() for fence in fences(page) if (found := named.fullmatch(fence.info))]
+
+
+def take_only(texts, sought):
+    different = set(texts)
+    assert different, f"no page has {sought}"
+    assert len(different) == 1, f"the manual has {len(different)} different texts for {sought}"
+    return different.pop()
+
+
+def find_recipe(language, name):
+    return take_only((text for *key, text in list_recipes() if key == [language, name]), f'the {language} recipe "{name}"')
+
+
+def find_recipes(*languages):
+    """The recipes of these languages by their names, without those that quote a file."""
+    found = [(name, text) for language, name, text in list_recipes() if language in languages and "/" not in name]
+    return {name: take_only((text for other, text in found if other == name), f'the recipe "{name}"') for name, _ in found}
+
+
+def find_text(pattern):
+    """Returns what the pattern matches, or its group. "^" and "$" match at each line."""
+    return take_only((found for text in read_manual().values() for found in re.findall(pattern, text, re.M)), f"the pattern {pattern}")
+
+
+def find_table(beginning):
+    """The table whose head begins with this text."""
+    return find_text(rf"^{re.escape(beginning)}.*\n\|-.*\n(?:\|.*\n)+")
+
+
+def find_section(title):
+    """The text from a heading below a page's title up to the next heading."""
+    return find_text(rf"(?s)^##+ {re.escape(title)}\n(.*?)(?=^##|\Z)")
