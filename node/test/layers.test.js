@@ -6,8 +6,8 @@ const { createRequire } = require("node:module");
 const { join, relative, sep } = require("node:path");
 const { test } = require("node:test");
 
-// From the bottom up. A folder loads only those before it.
-const FOLDERS = ["base", "options", "wasm", "engine", "compat", "http", "jobs", "operate", "frameworks"];
+// From the bottom up. A folder loads only those before it. The file addons.js counts as a folder.
+const FOLDERS = ["addons.js", "base", "options", "wasm", "engine", "compat", "http", "jobs", "operate", "frameworks"];
 const LIB = join(__dirname, "../lib");
 
 function listLoaded(file) {
@@ -17,7 +17,7 @@ function listLoaded(file) {
   return own.map((name) => relative(LIB, createRequire(path).resolve(name)));
 }
 
-const files = readdirSync(LIB, { recursive: true }).filter((file) => file.includes(sep) && file.endsWith(".js"));
+const files = readdirSync(LIB, { recursive: true }).filter((file) => (file.includes(sep) || FOLDERS.includes(file)) && file.endsWith(".js"));
 const loads = new Map(files.map((file) => [file, listLoaded(file)]));
 const getFolder = (file) => file.split(sep)[0];
 

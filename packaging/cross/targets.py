@@ -83,7 +83,7 @@ class Target:
 
     @property
     def node_platform(self) -> str:
-        """As findPlatform() in node/lib/engine/addons.js."""
+        """As findPlatform() in node/lib/addons.js."""
         return f"linux-{MACHINES[self.machine][1]}" + ("-musl" if self.libc == "musl" else "")
 
     def debian(self) -> pathlib.Path:

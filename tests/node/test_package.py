@@ -135,6 +135,24 @@ def test_an_application_with_only_the_javascript_is_told_about_bundlers(project)
     assert ['Mark "idem-middleware" as external' in line for line in lines] == [True] * 2
 
 
+@pytest.mark.release
+def test_a_bundle_works_with_the_package_as_external_or_with_a_copy_of_its_addons(project):
+    run(project, "npm", "install", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", "esbuild@0.28.2")
+    (project / "app.js").write_text("""(async () => {
+      const idem = require("idem-middleware").createIdem({ store: "memory:" });
+      for (const result of ["first", "second"]) console.log(await idem.once({ scope: "orders", key: 1 }, () => result));
+    })().catch((error) => console.log(error.message));""")
+
+    def run_bundle(*options):
+        run(project, "node_modules/.bin/esbuild", "app.js", "--bundle", "--platform=node", "--outdir=dist", *options)
+        return run(project, "node", "dist/app.js")[0]
+
+    assert run_bundle("--external:idem-middleware") == ["first", "first"]
+    assert 'Mark "idem-middleware" as external' in run_bundle()[0]
+    shutil.copytree(project / "node_modules/idem-middleware/prebuilds", project / "prebuilds")
+    assert run_bundle() == ["first", "first"]
+
+
 def test_webassembly_checks_its_options(project):
     answers = {"size=1m": ONCE, "size=2g": "1g", "size=4097m": "size", "key_file=keys": "No such file", "sise=1m": "size=SIZE"}
     lines, _ = run(project, "node", *arguments(*(f"memory:?{option}" for option in answers)), IDEM_ENGINE="wasm")

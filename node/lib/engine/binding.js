@@ -1,7 +1,7 @@
 // Chooses the engine for a store: the addon, the addon with libpq, or WebAssembly.
 "use strict";
 const { join } = require("node:path");
-const { checkFiles, loadAddon } = require("./addons");
+const { checkFiles, loadAddon } = require("../addons");
 const { listAuthorities } = require("./authorities");
 
 /**
@@ -33,7 +33,7 @@ const NEEDS_LIBPQ = "It needs libpq 15 or later: on Debian and Ubuntu, the packa
 const LMDB_OWNER = Symbol.for("idem-middleware.lmdb");
 let lmdbStores = 0;
 
-/** @type {(uri: string, failure: import("./addons").Failure) => Binding} */
+/** @type {(uri: string, failure: import("../addons").Failure) => Binding} */
 function loadWasm(uri, { cause, fix, isExpected }) {
   if (uri.startsWith("lmdb:"))
     throw new Error(`LMDB needs the addon, but ${cause}. Use Redis, PostgreSQL or "memory:", or ${fix}.`);
