@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures everything, and writes the tables of docs/performance.md and bench/README.md into BUILD/bench.md."""
+"""Measures everything, and writes the tables of docs/project/performance.md and bench/README.md into BUILD/bench.md."""
 import argparse
 import os
 import pathlib

@@ -152,6 +152,6 @@ def server_of(store: str, directory: str, wrapper: Sequence[str] = ()) -> Server
     """Starts the server for a name in stores.STORES; None: it needs none. wrapper: a command that runs it."""
     if store in ("redis", "redis-batches"):
         return Redis(directory, wrapper)
-    if store == "redis-durable":  # as docs/redis.md prescribes
+    if store == "redis-durable":  # as docs/operate/redis.md prescribes
         return Redis(directory, wrapper, ["--appendonly", "yes", "--appendfsync", "always"])
     return Postgres(directory, wrapper) if store == "postgres" else None

@@ -29,7 +29,7 @@ const (
 var adminPath = regexp.MustCompile(`(?:^|/)(keys(?:/lookup|/[[:xdigit:]]+)?)$`)
 
 // Admin returns a handler with the admin API, which lists keys and resolves their doubts.
-// docs/admin-api.md describes it.
+// docs/operate/doubts.md describes it.
 //
 //	private.Handle("/idem/", i.Admin(os.Getenv("IDEM_ADMIN_TOKEN")))
 //

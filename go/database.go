@@ -94,7 +94,7 @@ func (p pool) warnOfResolver(r *route) {
 	if p.hasResolver {
 		r.logger.Warn("not-finished", "GORM's plugin dbresolver sends statements past Idem's "+
 			"transaction, so rows stay after a failure, and a retry writes them again. Give GuardTx, "+
-			"OnceTx and their work a *gorm.DB without that plugin (docs/transactions.md).", nil)
+			"OnceTx and their work a *gorm.DB without that plugin (docs/packages/go-frameworks.md).", nil)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 
 const codeUnavailable = "store-unavailable"
 
-// An Error says why Idem has not run a job, or cannot give its result. docs/errors.md explains each
-// code.
+// An Error says why Idem has not run a job, or cannot give its result. docs/reference/errors.md
+// explains each code.
 type Error struct {
 	Code   string // such as "in-progress", "key-reused" or "outcome-unknown"
 	Detail string // The detail tells a person what to do.

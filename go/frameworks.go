@@ -21,7 +21,7 @@ func refuseAdapter(next http.Handler) {
 	}
 	if isEchosAdapter(next) {
 		panic("idem: with echo.WrapMiddleware, the error of a handler would be recorded as 200: " +
-			"use the recipe in docs/go-frameworks.md, which imports idemecho4 or idemecho5")
+			"use the recipe in docs/packages/go-frameworks.md, which imports idemecho4 or idemecho5")
 	}
 }
 
@@ -40,7 +40,7 @@ func isEchosAdapter(next http.Handler) bool {
 
 var errFibersAdapter = errors.New("with Fiber's adaptor.HTTPMiddleware, " +
 	"the handler runs after the guard has ended, " +
-	"so every response would be replayed as an empty 200: use the recipe for Fiber in docs/go.md")
+	"so every response would be replayed as an empty 200: use the recipe for Fiber in docs/packages/go-frameworks.md")
 
 // isInFibersAdapter reports whether Fiber's adaptor.HTTPMiddleware is making the guard, perhaps
 // within a chain of middleware. That happens for each request, and Fiber recovers from no panic by
@@ -75,7 +75,7 @@ func leadsToFibersAdapter(callers []uintptr) bool {
 const outerWriterFix = "A handler has answered through a writer from before the guard, " +
 	"so its response cannot be recorded, and its key is in doubt. " +
 	"Give the handler the writer and the request that the guard passes on. For Huma, " +
-	"docs/go.md has a recipe."
+	"docs/packages/go-frameworks.md has a recipe."
 
 // hasSentHead reports whether w, or a writer that it wraps, is known to have got a status. net/http
 // has no function for that, so this reads private fields of its writers.
@@ -150,7 +150,7 @@ type ginWriter interface {
 
 const bypassFix = "A handler has answered through Gin's own writer, past the guard. " +
 	"Its response cannot be recorded, and Gin would run it again after a replay. " +
-	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/go-frameworks.md."
+	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/packages/go-frameworks.md."
 
 var errAnswered = errors.New("the response has begun before the guard, " +
 	"so a retry runs the handler again: put the guard before it")

@@ -16,7 +16,7 @@ var (
 		"use Guard for this route, and OnceTx in its handler")
 	errHalfway  = errors.New("the handler has failed within its response, so its work is rolled back")
 	errBypassed = errors.New("the handler has answered past GuardTx, so its work is rolled back: " +
-		"use the recipe in docs/go.md, or for Gin and Echo that in docs/go-frameworks.md")
+		"use the recipe in docs/packages/go-frameworks.md")
 )
 
 // GuardTx returns middleware like [Idem.Guard] that also runs each request in a transaction of db.

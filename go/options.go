@@ -172,8 +172,8 @@ func AskJob(ask func(context.Context, Job, Attempt) (any, error)) Option {
 
 // Outcome gives a function that judges each whole response of a handler or of [Ask]. It returns
 // "executed" to replay the response, "not-executed" to let the retry run, "refused", "unknown", or
-// "" to let the status decide. docs/outcomes.md explains these words. Any other word, or a panic,
-// leaves the key in doubt. The Body is nil if it exceeds [MaxResponse].
+// "" to let the status decide. docs/reference/outcomes.md explains these words. Any other word,
+// or a panic, leaves the key in doubt. The Body is nil if it exceeds [MaxResponse].
 func Outcome(choose func(Response) string) Option {
 	return func(l *layer) error {
 		if choose == nil {
@@ -241,7 +241,7 @@ func MaxBody(bytes int64) Option { return Set("max_body", strconv.FormatInt(byte
 func MaxResponse(bytes int64) Option { return Set("max_response", strconv.FormatInt(bytes, 10)) }
 
 // Logger takes Idem's warnings, instead of [slog.Default]. Each has the attribute "code", which
-// docs/warnings.md explains.
+// docs/reference/warnings.md explains.
 func Logger(logger *slog.Logger) Option {
 	return func(l *layer) error {
 		l.logger = logger
@@ -274,8 +274,8 @@ var functionSettings = map[string]string{
 	"fingerprint":  "", "first_result": "", "label": "", "not_executed": "", "sources": "",
 }
 
-// Set gives a setting that has no function of its own, by its name and value. docs/options.md lists
-// them. For example:
+// Set gives a setting that has no function of its own, by its name and value.
+// docs/packages/options.md lists them. For example:
 //
 //	idem.Set("fingerprint-body", "json")   // A retry may order and space its JSON differently.
 //	idem.Set("store-error", "pass")        // Requests run unguarded while the store is down.

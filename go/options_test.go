@@ -227,7 +227,7 @@ func TestNoOptionLacksATest(t *testing.T) {
 	for _, path := range append(must(filepath.Glob("*_test.go")), "../tests/packages/options.json", "testdata/replica/main.go") {
 		tests += strings.ReplaceAll(string(must(os.ReadFile(path))), "_", "-")
 	}
-	settings := string(must(os.ReadFile("../docs/options.md")))
+	settings := string(must(os.ReadFile("../docs/packages/options.md")))
 	for form, options := range map[string][][]string{
 		"idem.%s": regexp.MustCompile(`(?m)^func ([A-Z]\w*)\(.* Option \{`).FindAllStringSubmatch(string(must(os.ReadFile("options.go"))), -1),
 		"%q":      regexp.MustCompile(`Set\("(.+?)"`).FindAllStringSubmatch(settings, -1),

@@ -60,7 +60,7 @@ tests:
               summary: Requests to _ have an unknown outcome.
               description: >-
                 The backend gave no complete response, or a client retried such a key. Find the keys with "idem list --state
-                in_doubt". With a package, see docs/doubts.md.
+                in_doubt". With a package, see docs/operate/doubts.md.
       - alertname: IdempotencyRequestsWithoutStore
         eval_time: 12m
 
@@ -258,7 +258,7 @@ tests:
               summary: The store keys has 3 keys in doubt.
               description: >-
                 Their requests may or may not have taken effect. The status page gives the causes. Check each key in the backend,
-                then run "idem resolve". With a package, see docs/doubts.md.
+                then run "idem resolve". With a package, see docs/operate/doubts.md.
       - alertname: IdempotencyKeysInDoubt
         eval_time: 95m
       - alertname: IdempotencyDoubtExpiring
@@ -282,7 +282,7 @@ tests:
             exp_annotations:
               summary: The gateway a may miss keys in doubt of the store keys.
               description: >-
-                The status page gives the cause and the fix. Until then, use "idem list --state in_doubt". With a package, see docs/doubts.md.
+                The status page gives the cause and the fix. Until then, use "idem list --state in_doubt". With a package, see docs/operate/doubts.md.
 
   # A doubt that a retry resolves after two minutes, on a route with a ttl of one hour.
   - interval: 1m

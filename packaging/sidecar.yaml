@@ -1,4 +1,4 @@
-# Idem in the pod of your application, for Kubernetes 1.29 or later. docs/deploy.md explains it.
+# Idem in the pod of your application, for Kubernetes 1.29 or later. docs/gateway/deploy.md explains it.
 #
 # Idem must stop first: a request that the application drops leaves its key in doubt. Kubernetes starts a restartable
 # init container before the ordinary containers, and stops it after they have exited. So the application is that init

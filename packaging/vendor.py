@@ -2,7 +2,7 @@
 """Builds one of Idem's packages into the folder third-party/ of your project. Run it in that project, and commit the result.
 
 Each build has a version of its own. An update writes that version into your package.json, pyproject.toml, requirements or go.mod,
-so that no installer keeps the old build. docs/install.md has the lines for each installer, and for Docker.
+so that no installer keeps the old build. docs/packages/install.md has the lines for each installer, and for Docker.
 """
 
 import argparse
@@ -182,7 +182,7 @@ def main() -> None:
         build = build_go()
     write_folder(folder, build)
     update_manifests(folder, build)
-    print(f"Now run your installer, as {ROOT}/docs/install.md describes.")
+    print(f"Now run your installer, as {ROOT}/docs/packages/install.md describes.")
 
 
 if __name__ == "__main__":

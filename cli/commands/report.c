@@ -166,7 +166,8 @@ run(struct context *context)
 			    "that has --log-format json");
 		else if (!report->failed)
 			say("found no request in %s: the report needs the standard output of \"idem serve "
-			    "--log-format json\", or the JSON log_format of docs/operate.md, plain or as "
+			    "--log-format json\", or the JSON log_format of docs/operate/troubleshooting.md, "
+			    "plain or as "
 			    "gzip",
 			    count_of(report->lines, "line"));
 		return EXIT_NO;

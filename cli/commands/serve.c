@@ -138,7 +138,7 @@ const struct command command_serve = {
 		"Idempotency-Key, and replays the response to retries. The gateway is nginx with Idem's "
 		"module, and runs in the foreground. Without --upstream or --config, it reads ./idem.conf.\v"
 		"Each of Idem's settings is an option too, such as --ttl 7d, --required off or --in-doubt "
-		"retry. docs/setup.md lists them all.\n\n"
+		"retry. docs/gateway/settings.md lists them all.\n\n"
 		"Each option can also come from the environment: --upstream-host is "
 		"IDEM_SERVE_UPSTREAM_HOST, and IDEM_SERVE_UPSTREAM_HOST_FILE names a file with its value. "
 		"Put several values on separate lines.\n\n"

@@ -123,7 +123,7 @@ print_next_steps(const struct serve *written)
 		             quote(log));
 	if (setup.serve.trusted.count > 0)
 		(void)puts("For restarts without errors behind a balancer, add drain-delay: see "
-		           "docs/production.md.");
+		           "docs/gateway.md.");
 	setup_show_recipes(&setup);
 	(void)puts("\nNow start the gateway:\n");
 	if (is_read_without_option())

@@ -95,7 +95,8 @@ check_losses(struct findings *findings, const json_t *store, json_int_t now_ms)
 		json_int_t age_ms = now_ms - json_integer_value(json_object_iter_value(each));
 
 		if (age_ms < LOSS_SHOWN_MS)
-			found_warning(findings, "retries of those keys are executed again (docs/redis.md)",
+			found_warning(findings,
+			              "retries of those keys are executed again (docs/operate/redis.md)",
 			              "the store may have lost keys %lld min ago: %s",
 			              (long long)age_ms / 60000, json_object_iter_key(each));
 	}

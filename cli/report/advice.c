@@ -88,7 +88,7 @@ list_gaps(struct report *report)
 	        "that the contract double-submit misses, because the visitor had no known session, or a "
 	        "cookie, header or address changed. "
 	        "The contract gives browsers a cookie that cures most of these, so observe with it "
-	        "(docs/double-submit.md).");
+	        "(docs/guides/double-submit.md).");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",
 	        pool_printf(
@@ -113,7 +113,7 @@ list_gaps(struct report *report)
 	        "ran after a try in doubt. The log cannot show whether that try had an effect too.");
 	mention(list, counts[WOULD_ASK], "request",
 	        "would make a guard ask your API about a doubt. Idem does not ask while it observes, so test "
-	        "that route yourself (docs/configure.md#asking-the-backend).");
+	        "that route yourself (docs/gateway/settings.md#asking-the-backend).");
 	mention(of_doubts, report->held_back, "duplicate", advise_on_held_back(report));
 	if (of_doubts != list)
 		mention(list, report->held_back, "refusal", "of a retry: see the decision retries-blocked.");

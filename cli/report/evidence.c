@@ -13,7 +13,8 @@ judge_files(struct report *report)
 			report, "old-log", "Observe with this version's log format",
 			pool_printf("The format of %s lacks the hosts and the gateway's warnings, so "
 		                    "expiring tokens and tenants with equal keys go unnoticed. Upgrade the "
-		                    "gateway, or take the log_format of docs/operate.md. Then leave the "
+		                    "gateway, or take the log_format of docs/operate/troubleshooting.md. "
+		                    "Then leave the "
 		                    "older lines out with --since.",
 		                    count_of(report->lacking_warnings, "line")));
 }
@@ -155,7 +156,8 @@ judge_stores(struct report *report)
 			(void)report_add_decision(
 				report, "memory-store", "Choose a store that survives a restart",
 				"The memory store loses its keys when the gateway stops, so a retry after a "
-				"restart is executed again. Use LMDB, Redis or PostgreSQL (docs/stores.md).");
+				"restart is executed again. Use LMDB, Redis or PostgreSQL "
+			        "(docs/operate/stores.md).");
 			return;
 		}
 	}

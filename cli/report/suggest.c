@@ -293,9 +293,9 @@ suggest_scope(const struct report *report, struct decision *decision, const char
 			pool_printf("%s $idempotency_%s", variables, has_token ? "caller" : "user"));
 		return;
 	}
-	decision->text = pool_printf(
-		"%s Add %s to the scope, in a map that stays empty for anonymous callers (docs/tenants.md).",
-		decision->text, variables);
+	decision->text = pool_printf("%s Add %s to the scope, in a map that stays empty for anonymous "
+	                             "callers (docs/gateway/callers.md).",
+	                             decision->text, variables);
 	if (options->first == NULL || options_find(options, "namespace") != NULL ||
 	    options_set_anywhere(options, "contract") || report->counts[GUARDED] > 0)
 		return;

@@ -55,7 +55,7 @@ advise_on_doubts(const struct report *report)
 	const char *text =
 		pool_printf("A key in doubt stays blocked until somebody resolves it, even if its first try "
 	                    "never ran. Let Idem ask your API with %s, or accept this and resolve such keys "
-	                    "by hand (docs/doubts.md).",
+	                    "by hand (docs/operate/doubts.md).",
 	                    report->file != NULL ? "\"ask /PATH\"" : "ask=URI");
 	struct idem_cause_advice advice;
 
@@ -231,11 +231,11 @@ judge_contracts(struct report *report, const struct summary *found)
 {
 	struct decision *decision;
 
-	decision =
-		report_add_decision(report, "contract", "Select the contract of these senders",
-	                            pool_printf("%s had the headers of %s. Without that contract, repeated "
-	                                        "deliveries are executed again (docs/contracts.md).",
-	                                        found->requests, found->subjects));
+	decision = report_add_decision(
+		report, "contract", "Select the contract of these senders",
+		pool_printf("%s had the headers of %s. Without that contract, repeated "
+	                    "deliveries are executed again (docs/reference/contracts.md).",
+	                    found->requests, found->subjects));
 	for (const struct finding *each = found->findings; each != NULL; each = each->next)
 		suggest_setting(report, decision, each, "contract", each->subject);
 	return decision;
@@ -279,7 +279,7 @@ offer_double_submit(struct report *report, const struct summary *found)
 		                          "both were intended. "
 		                          "So choose it for each route: for a checkout, but not for a login "
 		                          "or a button that adds "
-		                          "one more item (docs/double-submit.md).",
+		                          "one more item (docs/guides/double-submit.md).",
 		                          count_of(count, NULL),
 		                          count_of(report->counts[KEYLESS], "probable duplicate"),
 		                          list_words(&routes));

@@ -25,7 +25,7 @@ static void
 ask_for_keys(struct report *report, const char *code, const char *title, const char *finding)
 {
 	const char *text = pool_printf("%s A client makes one key for each operation, before its retry loop, "
-	                               "and sends it with every try (docs/clients.md).",
+	                               "and sends it with every try (docs/guides/clients.md).",
 	                               finding);
 
 	report_add_decision(report, code, title, text)->sample = client_sample;
@@ -92,7 +92,7 @@ judge_clients(struct report *report)
 			pool_printf(
 				"%s Otherwise check the setting \"key %s\" first: the id of a request or a "
 				"trace is new at each try, and a proxy may set it. If that setting is right, "
-				"correct the client (docs/clients.md), and leave these lines out with "
+				"correct the client (docs/guides/clients.md), and leave these lines out with "
 				"--since.",
 				finding, name_headers(key)));
 	else

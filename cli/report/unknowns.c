@@ -114,10 +114,11 @@ note_routes(struct report *report)
 	if (routes != NULL)
 		add_unknown(
 			report, "ask-proof",
-			pool_printf("Whether the lookup of \"ask\" answers about one key, on %s. Without "
-		                    "ask-proof=strict, any 200 counts as proof that the request ran, even a "
-		                    "list. A lost request then looks like a success (docs/doubts.md).",
-		                    routes));
+			pool_printf(
+				"Whether the lookup of \"ask\" answers about one key, on %s. Without "
+				"ask-proof=strict, any 200 counts as proof that the request ran, even a "
+				"list. A lost request then looks like a success (docs/operate/doubts.md).",
+				routes));
 	routes = list_routes(report, &report->evidence, has_never_asked);
 	if (routes != NULL)
 		add_unknown(report, "never-asked",
@@ -150,7 +151,7 @@ note_callers(struct report *report)
 			pool_printf(
 				"Whether callers are told apart. %s had a key that is no random UUID. With "
 				"such keys, the log cannot show a retry under a renewed opaque token, or "
-				"tenants in an unusual header (docs/callers.md).",
+				"tenants in an unusual header (docs/gateway/callers.md).",
 				count_of(report->unrandom_keys, "request")));
 }
 

@@ -1,6 +1,6 @@
 /*
  * The directives that the gateway sets by itself.  Most replace a default of nginx that would drop, limit or
- * change what an API sends and receives; docs/serve.md lists the differences that remain.
+ * change what an API sends and receives; docs/gateway/deploy.md lists the differences that remain.
  */
 #define _GNU_SOURCE /* environ */
 #include <errno.h>

@@ -25,7 +25,7 @@ setup_show_recipes(const struct setup *setup)
 	for (size_t i = 0; i < sizeof recipes / sizeof *recipes; i++) {
 		bool is_seen = setup->proxy != NULL && strcasestr(setup->proxy, recipes[i].proxy) != NULL;
 
-		(void)printf("  %-8s docs/backends.md#%s%s\n", recipes[i].proxy, recipes[i].anchor,
+		(void)printf("  %-8s docs/gateway/backends.md#%s%s\n", recipes[i].proxy, recipes[i].anchor,
 		             is_seen ? "  <- yours" : "");
 	}
 }

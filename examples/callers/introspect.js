@@ -1,5 +1,5 @@
 // Finds the owner of an opaque token, for introspection.conf: auth_request cannot read JSON itself.
-// See docs/oauth.md.
+// See docs/gateway/callers.md.
 import crypto from "crypto";
 
 const token = r => (/^Bearer +(\S+)$/i.exec(r.headersIn.Authorization || "") || ["", ""])[1];

@@ -1,4 +1,4 @@
-# Two gateways on one Redis, behind HAProxy on port 8080. docs/deploy.md explains it.
+# Two gateways on one Redis, behind HAProxy on port 8080. docs/gateway/deploy.md explains it.
 #
 #   UPSTREAM=http://api.internal:9000 docker compose up --build --wait
 name: idem

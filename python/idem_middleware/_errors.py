@@ -2,7 +2,7 @@
 
 
 class IdemError(Exception):
-    """A job was refused, or the store cannot be used. docs/errors.md explains each code."""
+    """A job was refused, or the store cannot be used. docs/reference/errors.md has each code."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(code, message)  # Queues pickle an exception by its arguments.

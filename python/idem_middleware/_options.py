@@ -1,4 +1,4 @@
-"""The options that the driver checks and applies. docs/options.md describes each."""
+"""The options that the driver checks and applies. docs/packages/options.md describes each."""
 
 import datetime
 import difflib

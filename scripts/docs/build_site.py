@@ -43,13 +43,10 @@ def read_navigation() -> dict[str, list[Page]]:
     return {title: pages for title, pages in parts.items() if pages}
 
 
-def find_moved(listed: list[Page]) -> list[str]:
-    """Returns the pages that only keep an old address alive. They are in neither the navigation nor the search."""
-    others = sorted({str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")} - {INDEX, *(page.path for page in listed)})
-    unlisted = [path for path in others if "\nThis page has moved" not in read(path)]
+def check_all_listed(listed: list[Page]) -> None:
+    unlisted = sorted({str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")} - {INDEX, *(page.path for page in listed)})
     if unlisted:
         raise Mismatch(f'Add these pages to the first column of a table in {INDEX}: {", ".join(unlisted)}')
-    return others
 
 
 def staged_name(path: str) -> str:
@@ -134,8 +131,9 @@ def mark_names(site: pathlib.Path) -> None:
 def build(work: pathlib.Path) -> None:
     parts = read_navigation()
     pages = [page for part in parts.values() for page in part]
+    check_all_listed(pages)
     stage = Stage(work / "pages")
-    for path in ["README.md", INDEX, *find_moved(pages)]:
+    for path in ["README.md", INDEX]:
         stage.add(path)
     shutil.copytree(HERE / "theme", work / "theme")
     version = find(r"\bversion\s*: '([^']+)'", read("meson.build"))[1]

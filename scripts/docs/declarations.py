@@ -65,7 +65,7 @@ def node_unions(settings: list[Setting], tables: dict[str, list[Row]]) -> dict[s
         members = " ".join(f'|"{name}"' for name in dict.fromkeys(names))
         return textwrap.fill(members, 140, initial_indent="  ", subsequent_indent="  ", break_on_hyphens=False).replace("|", "| ")
 
-    of_package = re.findall(r"^\| `([a-z-]+)` \|", find(r"^## Errors that Node throws.*", read("docs/errors.md"))[0], re.M)
+    of_package = re.findall(r"^\| `([a-z-]+)` \|", find(r"^## Errors that Node throws.*", read("docs/reference/errors.md"))[0], re.M)
     of_admin = [name for _, text in list_errors() for name in ERROR_CODE.findall(text)]
     return {
         "errors": unite(sorted(of_package + of_admin)),

@@ -6,6 +6,7 @@ In a page, a block stands between the lines "<!-- generated: NAME -->" and "<!--
 import argparse
 import difflib
 import pathlib
+import posixpath
 import re
 import sys
 from collections.abc import Iterator
@@ -46,16 +47,24 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "node/lib/options/answers.js", {"codes": "\n".join(f'  "{code}",' for code in codes)}
     yield "python/idem_middleware/_own_answers.py", {"codes": "\n".join(f'    "{code}",' for code in codes)}
     yield "include/idem/microhttpd.h", declarations.adapter_header(settings)
-    yield "docs/admin-api.md", page_admin.blocks()
-    yield "docs/admin.md", page_codes.causes(tables["causes"])
-    yield "docs/commands.md", page_commands.blocks(build / "cli/idem")
-    yield "docs/configure.md", page_settings.entries(settings)
-    yield "docs/errors.md", page_codes.errors(tables["problems"])
-    yield "docs/monitoring.md", page_metrics.blocks(tables["metrics"])
-    yield "docs/node-reference.md", page_node.blocks()
-    yield "docs/options.md", page_options.blocks(settings)
-    yield "docs/setup.md", page_settings.lines(settings, page_commands.read_gateway_lines(build / "cli/idem"))
-    yield "docs/warnings.md", page_warnings.blocks(tables["warnings"])
+    yield "docs/operate/doubts.md", page_admin.blocks() | page_codes.causes(tables["causes"])
+    yield "docs/gateway/commands.md", page_commands.blocks(build / "cli/idem")
+    lines = page_settings.lines(settings, page_commands.read_gateway_lines(build / "cli/idem"))
+    yield "docs/gateway/settings.md", page_settings.entries(settings) | lines
+    yield "docs/reference/errors.md", page_codes.errors(tables["problems"])
+    yield "docs/operate/monitoring.md", page_metrics.blocks(tables["metrics"])
+    yield "docs/packages/node-frameworks.md", page_node.blocks()
+    yield "docs/packages/options.md", page_options.blocks(settings)
+    yield "docs/reference/warnings.md", page_warnings.blocks(tables["warnings"])
+
+
+def place_links(page: str, block: str) -> str:
+    """A block's links begin at docs/. This lets them begin at its page."""
+    def place(link: re.Match[str]) -> str:
+        target, mark = f"docs/{link[1]}", link[2]
+        return mark if mark and target == page else posixpath.relpath(target, posixpath.dirname(page)) + mark
+
+    return re.sub(r"(?<=\]\()(?![a-z]+:)([^)#\s]+)(#?)", place, block)
 
 
 def fill(page: str, text: str, blocks: dict[str, str]) -> str:
@@ -67,6 +76,8 @@ def fill(page: str, text: str, blocks: dict[str, str]) -> str:
     faults += [f'{page} has "{name}", which the sources lack: remove its entry' for name in placed if name not in blocks]
     if faults:
         raise Mismatch("\n".join(faults))
+    if pattern is IN_PAGE:
+        blocks = {name: place_links(page, block) for name, block in blocks.items()}
     return pattern.sub(lambda block: f"{text[block.start():block.start(2)]}{gap}{blocks[block[1]]}\n{gap}{block[3]}", text)
 
 

@@ -33,7 +33,7 @@ def from_plain(text: str, keep_quotes: bool = False) -> str:
 
     text = CODE.sub(mark, " ".join(text.split()))
     text = re.sub(r"\bexamples/[\w/-]+\.\w+", r"[\g<0>](../\g<0>)", text)
-    return re.sub(r"\b(?:docs/)?([a-z-]+)\.md(?: in the manual)?", lambda page: f"[{page[1].capitalize()}]({page[1]}.md)", text)
+    return re.sub(r"\b(?:docs/)?((?:[a-z]+/)?([a-z-]+)\.md)(?: in the manual)?", lambda page: f"[{page[2].capitalize()}]({page[1]})", text)
 
 
 def sentence(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The blocks of admin-api.md, from the OpenAPI file."""
+"""The blocks of operate/doubts.md, from the OpenAPI file."""
 import json
 import re
 from collections.abc import Iterator

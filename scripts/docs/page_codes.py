@@ -1,4 +1,4 @@
-"""The blocks of the pages that explain codes: errors.md and admin.md."""
+"""The blocks of the pages that explain codes: reference/errors.md and operate/doubts.md."""
 from markup import table
 from tables import Row
 

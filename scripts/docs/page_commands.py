@@ -1,4 +1,4 @@
-"""The blocks of commands.md, from each command's --help and from the man page."""
+"""The blocks of gateway/commands.md, from each command's --help and from the man page."""
 import dataclasses
 import os
 import pathlib
@@ -17,9 +17,9 @@ SHARED = {"Store": ("get", "[for the store](#options-for-the-store)"),
           "Key": ("get", "[for a key](#options-for-a-key)"),
           "Filters": ("list", "[the filters](#filters)")}
 # Terms of the help texts that another page explains.
-TERMS = {"pins": "concepts.md#pins", "fast path": "postgres.md#the-fast-path", "index of doubts": "monitoring.md#the-index-of-doubts",
-         "a level": "defaults.md#levels", "whose label": "configure.md#idempotency_label", "contract acp": "contracts.md",
-         "/readyz": "serve.md#start-and-stop"}
+TERMS = {"pins": "concepts.md#pins", "fast path": "operate/postgres.md#the-fast-path", "index of doubts": "operate/monitoring.md#the-index-of-doubts",
+         "a level": "operate/upgrade.md#levels", "whose label": "gateway/settings.md#idempotency_label", "contract acp": "reference/contracts.md",
+         "/readyz": "gateway/deploy.md#start-and-stop"}
 # The page has these under "Exit status".
 USUAL_STATUS = re.compile(r"Exits with [^.]*\b3 if the store cannot be used[^.]*\.")
 
@@ -109,7 +109,7 @@ def read_gateway_lines(idem: pathlib.Path) -> list[Option]:
 
 
 def leave_lines_out(serve: Help, setup: Help) -> None:
-    """setup.md explains the options that are lines of idem.conf."""
+    """gateway/settings.md explains the options that are lines of idem.conf."""
     groups = read_gateway_options(serve)
     serve.groups = {"Options": groups.pop("Options")}
     serve.notes = [note for note in serve.notes if note.startswith("Example")]
@@ -120,7 +120,7 @@ def leave_lines_out(serve: Help, setup: Help) -> None:
 def link_terms(text: str) -> str:
     """Links each of TERMS and each directive to its explanation."""
     text = re.sub("|".join(rf"(?<!\w){term}\b" for term in TERMS), lambda term: f"[{term[0]}]({TERMS[term[0]]})", text)
-    return re.sub(r"`(idempotency_\w+)[^`]*`", r"[\g<0>](configure.md#\1)", text)
+    return re.sub(r"`(idempotency_\w+)[^`]*`", r"[\g<0>](gateway/settings.md#\1)", text)
 
 
 def list_options(options: list[Option]) -> str:

@@ -1,4 +1,4 @@
-"""The blocks of node-reference.md, from the package's type declarations."""
+"""The blocks of packages/node-frameworks.md, from the package's type declarations."""
 import dataclasses
 import re
 from collections.abc import Iterator
@@ -20,11 +20,11 @@ class Member:
 def link_terms(text: str) -> str:
     """Links Idem's own terms, because a reader may land on any entry of the page."""
     codes = "|".join(re.findall(r'"([a-z-]+)"', find(r"^export type ProblemCode = ([^\n]*)", read(DECLARATIONS))[1]))
-    text = re.sub(rf'(?<= )({codes})(?=[ .,])', r"[`\1`](errors.md#\1)", text)
-    text = text.replace("the older defaults", "[the older defaults](options.md#older-defaults)")
-    text = re.sub(r"(?<=^With )(?:a|the) contract", r"[\g<0>](options.md#contract)", text)
-    text = text.replace("(without a level:", "([older default](options.md#older-defaults):")
-    return re.sub(r"\bin doubt\b", "[in doubt](doubts.md)", text, count=1)
+    text = re.sub(rf'(?<= )({codes})(?=[ .,])', r"[`\1`](reference/errors.md#\1)", text)
+    text = text.replace("the older defaults", "[the older defaults](packages/options.md#older-defaults)")
+    text = re.sub(r"(?<=^With )(?:a|the) contract", r"[\g<0>](packages/options.md#contract)", text)
+    text = text.replace("(without a level:", "([older default](packages/options.md#older-defaults):")
+    return re.sub(r"\bin doubt\b", "[in doubt](operate/doubts.md)", text, count=1)
 
 
 def from_comment(comment: str) -> str:
@@ -60,7 +60,7 @@ def heading_of(option: str) -> str:
 
 
 def read_older_options() -> list[str]:
-    """Returns the options that defaults.md explains, because they only select an older default."""
+    """Returns the options that operate/upgrade.md explains, because they only select an older default."""
     names = re.findall(r'"(\w+)"', find(r"^type OlderOption =(.*?)// end", read(DECLARATIONS))[1])
     return [name for name in names if name != "askRule"]  # No level sets it.
 
@@ -81,7 +81,7 @@ def blocks() -> dict[str, str]:
     options, older = read_members("Options"), read_older_options()
 
     def link(name: str) -> str:
-        return f"[`{name}`](options.md#{'older-defaults' if name in older else heading_of(name)})"
+        return f"[`{name}`](packages/options.md#{'older-defaults' if name in older else heading_of(name)})"
 
     shared = ", ".join(map(link, read_job_options()))
     names = "|".join(option.name for option in options)

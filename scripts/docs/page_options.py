@@ -1,4 +1,4 @@
-"""The blocks of options.md: each option's name in the three packages, and its description from Node's declarations."""
+"""The blocks of packages/options.md: each option's name in the three packages, and its description from Node's declarations."""
 import re
 
 from markup import code, codes, paragraphs, table
@@ -16,8 +16,8 @@ DESCRIBED_BY_PAGE = ["scope", "former-scope", "key", "answers", "outcome", "ask"
 ENTRIES = {"user": "scope", "former-user": "former-scope", "ask-job": "ask", "guard-tx": "transaction"}
 NOTES = {
     "wait": "In Django, Flask and Celery, the default is 0.",
-    "timeout": "This [differs by framework](responses.md#differences-between-frameworks).",
-    "stream": "This [differs by framework](responses.md#differences-between-frameworks).",
+    "timeout": "This [differs by framework](packages/responses.md#differences-between-frameworks).",
+    "stream": "This [differs by framework](packages/responses.md#differences-between-frameworks).",
     "max-body": "Python keeps a large body in a temporary file.",
 }
 # Phrases of Node's comments, as a page for all packages needs them.
@@ -26,13 +26,12 @@ PHRASES = {
     "`createIdem()`": "the general options",
     "`Idem.open()`": "Node's `Idem.open()`",
     "With HTTP/2,": "With HTTP/2 in Node,",
-    "](options.md#": "](#",
 }
 
 
 def read_python_options() -> list[str]:
     classes = re.findall(r"^class \w+Options\(.*?\n\n\n", read("python/idem_middleware/_options.py"), re.M | re.S)
-    guards = [find(r"^def idempotent\(.*?^\)", read(f"python/idem_middleware/{name}.py"))[0] for name in ("fastapi", "django")]
+    guards = [find(r"^def idempotent\(.*?^\)", read(f"python/idem_middleware/{name}.py"))[0] for name in ("fastapi", "django/__init__")]
     return list(dict.fromkeys(re.findall(r"^    (\w+): ", "".join(classes + guards), re.M)))
 
 
@@ -51,7 +50,7 @@ def read_spellings() -> dict[str, list[str]]:
             entries.setdefault(heading, [[], [], []])[column].append(name)
     for heading, (node, python, go) in entries.items():
         if not node and heading not in DESCRIBED_BY_PAGE:
-            raise Mismatch(f"Node lacks the option {heading}: describe it in docs/options.md, and add it to DESCRIBED_BY_PAGE")
+            raise Mismatch(f"Node lacks the option {heading}: describe it in docs/packages/options.md, and add it to DESCRIBED_BY_PAGE")
         if node and python and not go and heading not in LIBRARIES:  # The driver applies it, so Go needs no function.
             go.append(f'Set("{heading}", …)')
     return {heading: [codes(names) or "—" for names in columns] for heading, columns in entries.items()}
@@ -60,8 +59,8 @@ def read_spellings() -> dict[str, list[str]]:
 def find_details(option: Member) -> str:
     """Returns the address of the gateway's setting of that name, or "" if there is none."""
     directive = "idempotency_" + heading_of(option.name).replace("-", "_")
-    exists = f"### {directive}\n" in read("docs/configure.md") and "=>" not in option.type
-    return f"configure.md#{directive}" if exists else ""
+    exists = f"### {directive}\n" in read("docs/gateway/settings.md") and "=>" not in option.type
+    return f"gateway/settings.md#{directive}" if exists else ""
 
 
 def describe_values(option: Member, settings: list[Setting]) -> str:
@@ -92,7 +91,7 @@ def describe(option: Member, cells: list[str], settings: list[Setting]) -> str:
 
 
 def describe_older(option: Member, cells: list[str]) -> list[str]:
-    place = find_details(option) or "defaults.md#what-05-changes"
+    place = find_details(option) or "operate/upgrade.md#what-05-changes"
     values = find(r"Default: `?([^`\s]+)`? \(.*?: `?([^`)]+)`?\)\.$", option.text)
     return [f"[{cells[0]}]({place})", *cells[1:], code(values[1]), code(values[2])]
 

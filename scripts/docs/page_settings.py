@@ -1,4 +1,4 @@
-"""The head of each entry in configure.md, and the lines of idem.conf in setup.md."""
+"""The head of each entry in gateway/settings.md, and the lines of idem.conf in gateway/settings.md."""
 import itertools
 import re
 
@@ -7,7 +7,7 @@ from page_commands import Option
 from source_text import Mismatch, read
 from tables import Setting, describe_levels, find_levels
 
-STATUSES = "see [Outcomes](outcomes.md)"
+STATUSES = "see [Outcomes](reference/outcomes.md)"
 # The directives that have a syntax of their own: their values, and their default unless settings.def has it.
 OWN_SYNTAX = {
     "idempotency": ("STORE [observe] | off", "`off`"),
@@ -68,7 +68,7 @@ OTHER_SPELLING: dict[str, tuple[list[str], list[str]]] = {
     "whoami": (["caller whoami PATH …", "whoami PATH …"], ['caller="whoami …"']),
 }
 # The lines that a section explains, instead of a directive's entry or the man page.
-IN_SECTIONS = {"caller": "#callers", "former-caller": "#callers", "route": "#routes", "set": "serve.md#routes-and-directives"}
+IN_SECTIONS = {"caller": "#callers", "former-caller": "#callers", "route": "#routes", "set": "gateway/settings.md#routes-and-directives"}
 CONTEXTS = {"MAIN_CONF": ", only in `http`", "LOC_CONF": ", only in `location`", "IDEMPOTENCY_ANYWHERE": ""}
 
 
@@ -97,7 +97,7 @@ def describe_default(name: str, settings: list[Setting]) -> str:
     if name not in rows:
         return OWN_SYNTAX[name][1]
     gateway, module = (describe_levels(rows[name][host], find_levels(settings), code)
-                       .replace("without a level", "if [your defaults line](defaults.md#levels) is missing").replace("or at 0.4", "or says 0.4")
+                       .replace("without a level", "if [your defaults line](operate/upgrade.md#levels) is missing").replace("or at 0.4", "or says 0.4")
                        for host in ("serve", "module"))
     if name == "stream":
         return f"{gateway}, with `linger={rows['linger']['serve'][-1]}`"
@@ -128,7 +128,7 @@ def describe_own_line(option: Option, names: set[str]) -> str:
 
 
 def lines(settings: list[Setting], options: list[Option]) -> dict[str, str]:
-    places = {line.split()[0]: f"configure.md#{name_directive(name)}"
+    places = {line.split()[0]: f"gateway/settings.md#{name_directive(name)}"
               for name, (values, _) in list_directives(settings).items() for line in spell_for_file(name, values)[0]} | IN_SECTIONS
     own = [option for option in options if option.name[2:] not in places]
     places |= {option.name[2:]: f"#{option.name[2:]}" for option in own}

@@ -1,4 +1,4 @@
-"""The table of risks in warnings.md, from the table of warnings.
+"""The table of risks in reference/warnings.md, from the table of warnings.
 
 The page words its fixes by hand, because a log line is too terse for it. tests/installed/test_docs_warnings.py holds
 those fixes to the settings that the log lines name.

@@ -56,17 +56,18 @@ const struct idem_cause idem_causes[] = {
          .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
                     "Give Idem a probe, so that it holds requests during a restart. Or let "
                     "that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
-                    "nothing. backends.md in the manual has both."},
-         .file_cure =
-                 "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
-                 "nothing. " ADD_PROBE
-                 " A probe must reach the backend through that proxy. backends.md in the manual has both."},
+                    "nothing. gateway/backends.md in the manual has both."},
+         .file_cure = "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
+                      "nothing. " ADD_PROBE " "
+                      "A probe must reach the backend through that proxy. "
+                      "gateway/backends.md in the manual has both."},
 	{"status-503",
          .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
                     "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds "
-                    "load send \"Idempotency-Outcome: not-executed\". backends.md in the manual has both."},
+                    "load send \"Idempotency-Outcome: not-executed\". gateway/backends.md in the manual has "
+                    "both."},
          .file_cure = "Let a server that sheds load send \"Idempotency-Outcome: not-executed\". " ADD_PROBE
-                      " backends.md in the manual has both."},
+                      " gateway/backends.md in the manual has both."},
 	{"status-504",
          .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
                     "Make that proxy wait longer than Idem's timeout and idempotency_late together."},

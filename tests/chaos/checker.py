@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Judges the history of a chaos run by the promises of docs/guarantees.md and docs/double-submit.md.
+"""Judges the history of a chaos run by the promises of docs/reference/guarantees.md and docs/guides/double-submit.md.
 
 Usage: checker.py HISTORY [KEY]     with KEY, it prints that key's events and the faults instead
 

@@ -173,7 +173,7 @@ def kinds(store):
 def schedule(store, seed):
     """Pairs of faults without end, dealt like cards so that each kind soon has its turn.
 
-    A pair never fails two of the store's machines, because docs/stores.md promises to survive the failure of one.
+    A pair never fails two of the store's machines, because docs/operate/stores.md promises to survive the failure of one.
     Nor does it lock a gateway out of a store that fails for all.
     """
     dice = random.Random(f"{seed} {store}")

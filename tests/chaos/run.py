@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs gateways, clients and a backend under two faults at a time, and checks the promises of docs/guarantees.md.
+"""Runs gateways, clients and a backend under two faults at a time, and checks the promises of docs/reference/guarantees.md.
 
 Each store gets its own PID, mount and network namespaces, so no process, mount or file outlives the run, however it ends.
 Exit status: 0 if all promises held, 1 if one was broken or the run proved nothing, 2 if it cannot run here.

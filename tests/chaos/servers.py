@@ -1,4 +1,4 @@
-"""The stores, each on small disks of its own and configured as docs/stores.md says for losing nothing."""
+"""The stores, each on small disks of its own and configured as docs/operate/stores.md says for losing nothing."""
 import contextlib
 import ctypes
 import errno

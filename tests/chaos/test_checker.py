@@ -1,4 +1,4 @@
-"""The checker accepts what docs/guarantees.md allows, and names the promise that a planted violation breaks."""
+"""The checker accepts what docs/reference/guarantees.md allows, and names the promise that a planted violation breaks."""
 import itertools
 
 import pytest

@@ -1,4 +1,4 @@
-"""The examples keep the rules of docs/halfway.md."""
+"""The examples keep the rules of docs/guides/jobs.md."""
 import json
 import os
 import re

@@ -1,4 +1,4 @@
-"""Checkouts that fail halfway, and their table in docs/guarantees.md."""
+"""Checkouts that fail halfway, and their table in docs/project/testing.md."""
 import collections
 import random
 from concurrent.futures import ThreadPoolExecutor

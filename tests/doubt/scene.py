@@ -1,8 +1,8 @@
-"""Real servers behind "idem serve", with or without the recipes of docs/backends.md.
+"""Real servers behind "idem serve", with or without the recipes of docs/gateway/backends.md.
 
 A request's body is its key. Each backend notes "start KEY PID" in the ledger, works for 40 ms (or ?ms=N), notes "commit KEY PID", and
 answers 201 with the key 20 ms later. For test_recipes.py, ?hold=1 waits for the file "go", and ?status=N changes the status.
-/health gets 200 at once (in Python, 503 while the file "sick" exists), and /by-key is the lookup of docs/doubts.md.
+/health gets 200 at once (in Python, 503 while the file "sick" exists), and /by-key is the lookup of docs/operate/doubts.md.
 For calm.py, /me names the caller, and ?block=1 makes the work block an event loop.
 For troubles.py, the ASGI application throws after it has answered /bug with 500, or /task with 200.
 """

@@ -1,4 +1,4 @@
-"""A proxy in Go resends a request without a body because of its key, unless a recipe of docs/backends.md is used."""
+"""A proxy in Go resends a request without a body because of its key, unless a recipe of docs/gateway/backends.md is used."""
 import re
 import subprocess
 

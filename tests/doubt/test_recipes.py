@@ -1,4 +1,4 @@
-"""The recipes of docs/backends.md release requests that reached no handler, and never one that did."""
+"""The recipes of docs/gateway/backends.md release requests that reached no handler, and never one that did."""
 import concurrent.futures
 import signal
 

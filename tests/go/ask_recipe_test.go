@@ -16,7 +16,8 @@ func TestTheRecipeForAsk(t *testing.T) {
 		return []byte("{}"), map[string]error{"absent": sql.ErrNoRows, "down": sql.ErrConnDone}[key]
 	}
 	ask := idem.Ask(func(r *http.Request, _ idem.Attempt) (*idem.Response, error) {
-		key := strings.Trim(r.Header.Get("Idempotency-Key"), `"`) // Do the same in the handler.
+		// Trim the key in the handler too.
+		key := strings.Trim(r.Header.Get("Idempotency-Key"), `"`)
 		receipt, err := findReceipt(r.Context(), userID(r), key)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, idem.ErrNotExecuted // The retry runs.

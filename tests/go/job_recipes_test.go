@@ -11,7 +11,7 @@ import (
 	"idem.invalid/middleware/idem"
 )
 
-// These tests have the recipes and the hazards that docs/go.md and docs/jobs.md show for jobs.
+// These tests have the recipes and the hazards that docs/go.md and docs/guides/jobs.md show for jobs.
 
 func openRepeatable(t *testing.T) *idem.Idem {
 	i, _ := open(t, "memory:")

@@ -1,4 +1,4 @@
-"""An operator follows docs/doubts.md with a Go service."""
+"""An operator follows docs/operate/doubts.md with a Go service."""
 import json
 import os
 import secrets

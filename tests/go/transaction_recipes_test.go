@@ -23,7 +23,7 @@ import (
 	"idem.invalid/tests/recipes/checks"
 )
 
-// These tests have the recipes of docs/transactions.md.
+// These tests have the recipes of docs/packages/go-frameworks.md.
 
 func order(w http.ResponseWriter, r *http.Request) {
 	var id int64

@@ -1,6 +1,6 @@
 """A service with its database, behind a gateway. Each service of services/ has these routes, and each route makes one charge:
 
-    /charges   the example of docs/helpers.md; it answers 201 with the id of the charge
+    /charges   the example of docs/gateway/helpers.md; it answers 201 with the id of the charge
     /echo      answers with the request's body, two cookies, ?headers= and ?status=; uses ?schema=; ?do= names a variation or a mistake
     /finish    runs the transaction itself, and records "recorded" by the helper's finish(); ?autocommit= begins none
     /uncast    (Node, Go, PHP) records the request's body without the helper; answers 400 with the SQLSTATE of an error
@@ -79,7 +79,7 @@ def services(*only, but=()):
 
 
 def cors_recipe():
-    """The lines of docs/browsers.md for http{} and for server{}, with the remedy for session cookies."""
+    """The lines of docs/guides/clients.md for http{} and for server{}, with the remedy for session cookies."""
     origins, server = re.search(r"(.*?)server {\s*listen \d+;(.*?)location", find_recipe("nginx", "cors"), re.S).groups()
     return origins, server + "idempotency_hide_header Set-Cookie;"
 
@@ -112,7 +112,7 @@ class Database(Postgres):
 
 
 class ServicePooler(Pooler):
-    """Logs in as the service, and admits JDBC and lib/pq as docs/helpers.md says."""
+    """Logs in as the service, and admits JDBC and lib/pq as docs/gateway/helpers.md says."""
 
     def start(self):
         settings = pathlib.Path(self.dir, "settings.ini")

@@ -1,4 +1,4 @@
-"""The recipes of docs/bullmq.md with real BullMQ: each job is committed exactly once, wherever its worker fails or dies."""
+"""The recipes of docs/packages/node-jobs.md with real BullMQ: each job is committed exactly once, wherever its worker fails or dies."""
 import contextlib
 import json
 import signal

@@ -1,4 +1,4 @@
-"""Each helper under its framework's compression, CORS and sessions, behind the recipe of docs/browsers.md.
+"""Each helper under its framework's compression, CORS and sessions, behind the recipe of docs/guides/clients.md.
 
 POST /login starts a session. POST /charges needs it, makes a charge and answers with 2 KB of JSON; its middleware sets the
 session's cookie again.

@@ -10,7 +10,7 @@ from fresh import commands
 from harness import go_service
 from harness.manual import ROOT, find_recipe
 
-PAGE, BUILD_PAGE = "docs/install.md", "docs/build.md"
+PAGE, BUILD_PAGE = "docs/packages/install.md", "docs/project/build.md"
 GO_FROM_FOLDER = find_recipe("sh", "install-go").partition("vendor.py go")[2].replace("./third-party/idem-go", "{}")
 FROM_GIT = commands(PAGE, 'pip install "git+$URL')
 WAYS = {

@@ -30,7 +30,7 @@ def shortened(text):
 
 
 def log_lines():
-    """What the module logs. What it says of bad values is not here: see configure.md."""
+    """What the module logs. What it says of bad values is not here: see gateway/settings.md."""
     lines = set()
     for call in re.findall(r"ngx_(?:conf_)?log_error\((.*?)\);", module_source(), re.S):
         text = joined(re.search(LITERALS, call.replace("ngx_open_dir_n", '"…"'))[0])

@@ -25,7 +25,7 @@ def before(machine):
 @pytest.fixture(scope="module")
 def installed(before, machine):
     """By the commands of the page."""
-    commands = [line.removeprefix("sudo ") for fence in fences("docs/build.md")
+    commands = [line.removeprefix("sudo ") for fence in fences("docs/project/build.md")
                 for line in fence.text.replace("\\\n", "").splitlines() if line.startswith("sudo apt-get install ./build/packages/")]
     assert len(commands) == 2
     for command in commands:
@@ -69,7 +69,7 @@ def test_a_gateway_as_a_service_needs_its_api_and_nothing_else(installed):
 
 
 def build(machine, name, package):
-    """An example of docs/embed.md, as its reader builds it: its path."""
+    """An example of docs/c.md, as its reader builds it: its path."""
     machine.path(f"tmp/{name}").write_text(read(f"examples/minimal/{name}"))
     machine("sh", "-c", f"cd /tmp && gcc -Wall -Wextra -Werror -o program {name} $(pkg-config --cflags --libs {package})")
     return "/tmp/program"

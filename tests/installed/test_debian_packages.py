@@ -25,7 +25,7 @@ def test_they_have_the_version_that_meson_has(packages):
 
 def test_the_release_has_the_manual_as_a_site(packages):
     listed = run("tar", "-tf", packages["idem"].parent / f"idem-{VERSION}-manual.tar.gz").split()
-    assert {f"idem-{VERSION}-manual/{name}" for name in ("index.html", "docs/warnings.html", "search/embedded.js")} <= set(listed)
+    assert {f"idem-{VERSION}-manual/{name}" for name in ("index.html", "docs/reference/warnings.html", "search/embedded.js")} <= set(listed)
 
 
 def test_each_file_of_the_release_has_its_checksum(packages):

@@ -1,4 +1,4 @@
-"""docs/build.md from a clone on a minimal Debian, as an ordinary user. The tests follow each other on one machine."""
+"""docs/project/build.md from a clone on a minimal Debian, as an ordinary user. The tests follow each other on one machine."""
 import contextlib
 import subprocess
 
@@ -9,7 +9,7 @@ from container import assert_charges_once, run_gateway, with_bundle
 from debian_nginx import Nginx
 from fresh import commands
 
-PAGE = "docs/build.md"
+PAGE = "docs/project/build.md"
 MODULE = "ngx_http_idempotency_module.so"
 
 
@@ -73,7 +73,7 @@ def test_built_installed_and_loaded_it_executes_a_charge_once(person, tally):
     person(commands(PAGE, "make PREFIX=/usr") + commands(PAGE, "ln -s"))
     assert person("find . ! -user new") == ""
     with charged_once(person, tally, "source"):
-        assert "a test key was claimed, recorded, replayed and deleted" in person(commands("docs/nginx.md", "idem doctor"))
+        assert "a test key was claimed, recorded, replayed and deleted" in person(commands("docs/gateway/nginx.md", "idem doctor"))
     person("idem serve --upstream http://127.0.0.1:9000 --check")
 
 

@@ -81,7 +81,7 @@ def install(namespace, **values):
 
 
 def follow_page(namespace, containing):
-    script = commands("docs/deploy.md", containing).replace("--wait", "")
+    script = commands("docs/gateway/deploy.md", containing).replace("--wait", "")
     script = re.sub(r"\b(helm|kubectl) ", rf"\1 --namespace={namespace.name} ", script)
     done = namespace.cluster.attempt("sh", "-ec", f'cd "$0"\n{script}', ROOT)
     assert done.returncode == 0 and "Warning" not in done.stderr, done.stderr

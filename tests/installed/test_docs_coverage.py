@@ -8,16 +8,13 @@ import sources
 from harness.manual import ROOT, anchors, fences, links, pages, prose, read
 from machine import BUILD, nginx_test
 
-CONFIGURE = "docs/configure.md"
+CONFIGURE = "docs/gateway/settings.md"
 INDEX = "docs/README.md"
 SECTION = re.compile(r"^### (idempotency\w*)\n[^#]*?^\* nginx: `([^`]*)`(?:, only in `(\w+)`)?$", re.M)
 DEFAULT = re.compile(r"^### (idempotency\w*)\n[^#]*?^\* Default: (?:.* Default in nginx: |(?!.* in nginx))(?:.* is missing[^`]*)?`([^`]*)`", re.M)
-REFERENCE = [f"docs/{name}.md" for name in "admin admin-api commands configure defaults errors monitoring node-reference options setup warnings".split()]
-# The messages, man pages, alerts and examples of 0.1.0 to 0.9.0 send their users to these pages and headings.
-NAMED_BY_RELEASES = """admin admin-api backends browsers bullmq callers callers#sessions causes clients configure configure#asking-the-backend
-    contracts defaults deploy double-submit doubts embed errors go guarantees#what-is-promised halfway helpers install install#another-nginx jobs
-    lmdb monitoring nextjs nginx node oauth operate options outcomes packages-in-production performance production python python-jobs
-    python-options redis serve sessions setup stores tenants threats transactions warnings""".split()
+REFERENCE = [CONFIGURE, "docs/gateway/commands.md", "docs/operate/doubts.md", "docs/operate/monitoring.md", "docs/packages/options.md",
+             "docs/reference/errors.md", "docs/reference/warnings.md"]
+FIRST_PAGES = [f"docs/{name}.md" for name in ("README", "c", "concepts", "gateway", "go", "node", "python")]
 LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknown", "idempotency_correctable": "refused"}
 
 
@@ -30,7 +27,7 @@ def told_defaults():
     """Each default without a level, as a directive. Those of the lists of statuses are in outcomes.md."""
     values = dict(DEFAULT.findall(read(CONFIGURE)))
     for name, outcome in LISTS.items():
-        values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/outcomes.md"), re.M)[1].replace(",", "")
+        values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/reference/outcomes.md"), re.M)[1].replace(",", "")
     return {name: f"{name} {value};" for name, value in values.items()}
 
 
@@ -89,8 +86,8 @@ def test_the_refused_types_of_tokens_are_those_of_the_module():
 
 
 def test_the_metrics_and_directives_that_are_named_exist():
-    told = set(re.findall(r"`(idempotency_\w+)`", "".join(map(prose, [*REFERENCE, "docs/operate.md"]))))
-    assert told - set(sources.directives()) - sources.metrics() == set()
+    told = set(re.findall(r"`(idempotency_\w+)`", "".join(map(prose, [*REFERENCE, "docs/operate/troubleshooting.md"]))))
+    assert told - set(sources.directives()) - sources.metrics() == {"idempotency_keyless_requests_total"}  # only packages have it
 
 
 def test_every_result_is_documented_and_nothing_else():
@@ -109,18 +106,18 @@ def entries(page):
 
 
 def test_every_error_code_has_an_entry():
-    assert set(entries("docs/errors.md")) == {code for _, code in sources.problems()}
+    assert set(entries("docs/reference/errors.md")) == {code for _, code in sources.problems()}
 
 
 def test_every_error_that_node_throws_is_explained():
     source = "".join(map(read, ["node/index.js", *ROOT.glob("node/lib/**/*.js")]))
     thrown = set(re.findall(r'(?:new IdemError|explain)\(\s*"([a-z-]+)"', source))
-    assert thrown and thrown - set(re.findall(r"`([a-z-]+)`", read("docs/errors.md") + read("docs/admin-api.md"))) == set()
+    assert thrown and thrown - set(re.findall(r"`([a-z-]+)`", read("docs/reference/errors.md") + read("docs/operate/doubts.md"))) == set()
 
 
 def test_every_code_of_a_warning_leads_to_its_entry():
     codes = set(re.findall(r'(?:WARNING\(\w+,|node_code =) "([a-z-]+)"', read("src/warnings/warnings.def")))
-    assert codes == set(entries("docs/warnings.md"))
+    assert codes == set(entries("docs/reference/warnings.md"))
 
 
 @pytest.mark.parametrize("page", REFERENCE)
@@ -128,31 +125,33 @@ def test_the_examples_of_the_reference_fit_80_columns(page):
     assert [line for fence in fences(page) for line in fence.text.splitlines() if len(line) > 80] == []
 
 
-def test_the_pages_that_messages_name_exist():
-    named = set(re.findall(r"\bdocs/([a-z-]+)\.md", "\n".join(sources.texts())))
-    assert named and [name for name in named if f"docs/{name}.md" not in pages()] == []
-
-
-@pytest.mark.parametrize("place", NAMED_BY_RELEASES)
-def test_what_a_release_names_stays_reachable(place):
-    name, _, anchor = place.partition("#")
-    assert anchor in {"", *anchors(f"docs/{name}.md")}
-
-
-def indexed(parts):
-    return {f"docs/{name}" for part in parts for name in re.findall(r"^\| \[.*?\]\(([\w-]+\.md)\)", part, re.M)}
+def test_the_pages_that_sources_and_examples_name_exist():
+    folders = "bench cli contracts examples go helpers include microhttpd nginx node packaging python scripts src wasm".split()
+    named = subprocess.check_output(["grep", "-rIoE", "--exclude-dir=node_modules", "--exclude-dir=.*", "--exclude-dir=translated",
+                                     r"\bdocs/[a-z/-]+\.md(#[a-z0-9_-]+)?", *folders], cwd=ROOT, text=True)
+    for line in named.splitlines():
+        page, _, anchor = line.partition(":")[2].partition("#")
+        assert (ROOT / page).exists() and anchor in {"", *anchors(page)}, line
 
 
 def test_the_index_lists_every_page():
     """The site's navigation is made of that list."""
-    current = {page for page in pages() if page.startswith("docs/") and "\nThis page has moved to " not in read(page)}
-    assert indexed([read(INDEX)]) == current - {INDEX}
+    listed = {f"docs/{name}" for name in re.findall(r"^\| \[.*?\]\(([\w/-]+\.md)\)", read(INDEX), re.M)}
+    assert listed == {page for page in pages() if page.startswith("docs/")} - {INDEX}
 
 
-def test_the_first_pages_need_no_nginx_variable():
-    first = indexed(read(INDEX).split("\n## ")[1:5])
-    assert len(first) > 9
-    assert [page for page in first if re.search(r"\$([a-z]+_\w+|host|uri)\b|--set\b|Idem\.open", read(page))] == []
+def test_all_but_the_first_pages_are_in_folders():
+    assert sorted(f"docs/{path.name}" for path in ROOT.glob("docs/[!.]*.*")) == FIRST_PAGES
+
+
+@pytest.mark.parametrize("guide", ["gateway", "go", "node", "python"])
+def test_a_guide_needs_no_nginx_variable(guide):
+    assert re.findall(r"\$(?:[a-z]+_\w+|host|uri)\b|--set\b|Idem\.open", read(f"docs/{guide}.md")) == []
+
+
+@pytest.mark.parametrize("page", [page for page in pages() if page.startswith("docs/")])
+def test_no_two_headings_have_one_anchor(page):
+    assert len(anchors(page)) == len(re.findall(r"^#+ ", prose(page), re.M))
 
 
 def quoted_messages():
@@ -185,7 +184,7 @@ def scenario(name):
 
 
 def test_each_threat_names_tests_that_exist():
-    rows = re.findall(r"^\| .*", read("docs/threats.md"), re.M)[1:]
+    rows = re.findall(r"^\| .*", read("docs/project/threats.md"), re.M)[1:]
     assert len(rows) > 10
     for row in rows:
         named = re.findall(r"`(test_\w+\.py)::(\w+)`", row)
@@ -193,7 +192,7 @@ def test_each_threat_names_tests_that_exist():
 
 
 def test_each_failure_names_tests_that_exist():
-    named = re.findall(r"`(test_\w+\.py)`", read("docs/testing.md"))
+    named = re.findall(r"`(test_\w+\.py)`", read("docs/project/testing.md"))
     assert named and [name for name in named if not scenario(name)] == []
 
 

@@ -8,8 +8,8 @@ import sources
 from harness.manual import ROOT, anchors, read
 from machine import IDEM, serve_check
 
-ENTRIES = dict(re.findall(r"^### (idempotency\w*)\n(.*?)(?=^##)", read("docs/configure.md"), re.M | re.S))
-LISTED = re.findall(r"\[`([\w-]+)`\]\(([^)]+)\)", re.search(r"generated: all lines(.*?)<!--", read("docs/setup.md"), re.S)[1])
+ENTRIES = dict(re.findall(r"^### (idempotency\w*)\n(.*?)(?=^##)", read("docs/gateway/settings.md"), re.M | re.S))
+LISTED = re.findall(r"\[`([\w-]+)`\]\(([^)]+)\)", re.search(r"generated: all lines(.*?)<!--", read("docs/gateway/settings.md"), re.S)[1])
 
 
 def spellings(entry):
@@ -34,8 +34,7 @@ def test_the_list_has_every_line_that_the_file_takes_and_no_other(tmp_path):
 
 def test_each_line_leads_to_a_place_that_shows_it():
     for name, link in LISTED:
-        page, _, anchor = link.partition("#")
-        page = f"docs/{page or 'setup.md'}"
+        page, anchor = "docs/gateway/settings.md", link.removeprefix("#")
         assert anchor in anchors(page), name
         section = re.search(rf"^#+ {anchor.replace('-', '.')}\n(.*?)(?=^##|\Z)", read(page), re.M | re.S | re.I)[1]
         assert re.search(rf"(`|^){name}[ `]", section, re.M), name

@@ -1,4 +1,4 @@
-"""A C program that follows the table in docs/embed.md finds the records of a gateway."""
+"""A C program that follows the table in docs/c.md finds the records of a gateway."""
 import contextlib
 import http.client
 import re

@@ -82,7 +82,7 @@ def test_pages_load_only_their_own_files_and_fit_a_phone(site, browser):
 
 def test_a_name_in_a_table_does_not_break_at_its_dash(site, browser):
     browser.look(390)
-    browser.open(built(site, "docs/defaults.md").as_uri())
+    browser.open(built(site, "docs/operate/upgrade.md").as_uri())
     lines = browser.value("[...document.querySelectorAll('td code')].filter((code) => /^\\S+-\\S+$/.test(code.textContent))"
                           ".map((code) => code.getClientRects().length)")
     assert set(lines) == {1}
@@ -102,33 +102,25 @@ def search(site, browser, words):
 
 FOUND_FIRST = {
     "409": "errors.html",
-    "config file": "setup.html",
-    "load balancer": "production.html",
-    "Load balancers": "production.html",
+    "config file": "settings.html",
+    "load balancer": "gateway.html",
+    "Load balancers": "gateway.html",
     "double click": "double-submit.html",
     "double cli": "double-submit.html",
     "nextjs": "nextjs.html",
-    "tracing": "operate.html",
+    "tracing": "troubleshooting.html",
     "[cookie-renewed]": "warnings.html#cookie-renewed",
-    "trusted-proxy": "setup.html#trusted-proxy",
-    "max-body": "setup.html#max-body",
-    "idempotency_ttl": "configure.html#idempotency_ttl",
+    "trusted-proxy": "settings.html#trusted-proxy",
+    "max-body": "settings.html#max-body",
+    "idempotency_ttl": "settings.html#idempotency_ttl",
 }
 
 
 def test_the_search_finds_the_right_page_first_without_a_server(site, browser):
     found = {words: search(site, browser, words)[0] for words in FOUND_FIRST}
     assert {words: links for words, links in found.items() if FOUND_FIRST[words] not in links} == {}
-    assert any("setup.html#tls-cert" in links for links in search(site, browser, "--tls-cert")[:3])
+    assert any("settings.html#tls-cert" in links for links in search(site, browser, "--tls-cert")[:3])
     assert browser.complaints == []
-
-
-def test_a_moved_page_keeps_its_address_but_is_not_offered(site, browser):
-    moved = [built(site, page) for page in MANUAL if "\nThis page has moved" in (ROOT / page).read_text("utf-8")]
-    assert moved and all(path.is_file() for path in moved)
-    offered = [links[0] for links in search(site, browser, "moved")]
-    offered += browser.value("[...document.querySelectorAll('a.md-nav__link')].map((link) => link.href.split('/').pop())")
-    assert [path.name for path in moved if path.name in offered] == []
 
 
 @pytest.mark.parametrize("name,text,said", [("a.md", "[b](b.md)", "docs/a.md links to b.md"), ("b.md", "# B", "in docs/README.md: docs/b.md")])

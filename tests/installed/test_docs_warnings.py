@@ -1,4 +1,4 @@
-"""The fixes in docs/warnings.md and docs/admin.md are written by hand, and name the same settings as the product's messages."""
+"""The fixes in docs/reference/warnings.md and docs/operate/doubts.md are written by hand, and name the same settings as the product's messages."""
 import json
 import re
 import subprocess
@@ -11,8 +11,8 @@ def read_entries(page):
     return dict(re.findall(r"^### (\S+)\n(.*?)(?=^#|\Z)", read(page), re.M | re.S))
 
 
-PAGE = read("docs/warnings.md")
-ENTRIES = read_entries("docs/warnings.md")
+PAGE = read("docs/reference/warnings.md")
+ENTRIES = read_entries("docs/reference/warnings.md")
 COMMON_PART, NGINX_PART = PAGE.split("\n## Mistakes in nginx's directives\n")
 
 
@@ -84,7 +84,7 @@ def test_only_the_last_part_has_fixes_in_the_words_of_nginx():
 
 def test_python_has_the_options_that_a_fix_for_the_middleware_names():
     """A fix that says what Python does instead, or that is only for Node, may name an option of Node."""
-    in_python = re.findall(r"^\| [^|]+ \| ([^|]+) \|", read("docs/options.md"), re.M)
+    in_python = re.findall(r"^\| [^|]+ \| ([^|]+) \|", read("docs/packages/options.md"), re.M)
     known = set(re.findall(r"`(\w+)", " ".join(in_python)))
     fixes = [fix for fix in list_fixes(PAGE, "idem.conf|gateway|Node") if not re.search("Python|In Node", fix)]
     named = {re.sub("[A-Z]", lambda letter: "_" + letter[0].lower(), name) for name in re.findall(r"option `(\w+)`", " ".join(fixes))}
@@ -92,6 +92,6 @@ def test_python_has_the_options_that_a_fix_for_the_middleware_names():
 
 
 def test_the_fix_for_a_cause_has_the_lines_that_the_gateway_prints():
-    entries = read_entries("docs/admin.md")
+    entries = read_entries("docs/operate/doubts.md")
     lines = [(row["name"] + "N" * row["name"].endswith("-"), line) for row in read_table("causes") for line in list_quoted(row["file"])]
     assert len(lines) > 15 and [(name, line) for name, line in lines if f"`{line}" not in entries[name]] == []

@@ -1,4 +1,4 @@
-"""A shop in C with the routes of docs/embed.md, built with pkg-config: on each store, in each mode, and under the sanitizers."""
+"""A shop in C with the routes of docs/c.md, built with pkg-config: on each store, in each mode, and under the sanitizers."""
 import contextlib
 import functools
 import itertools

@@ -1,4 +1,4 @@
-"""The Express function of docs/packages-in-production.md is frozen and killed, as on Lambda."""
+"""The Express function of docs/packages/serverless.md is frozen and killed, as on Lambda."""
 from recipes import STAND_INS, replace
 
 from harness.manual import find_recipe

@@ -1,4 +1,4 @@
-"""The application "idem_middleware.django" and the recipes of docs/django.md, in projects from Django's template."""
+"""The application "idem_middleware.django" and the recipes of docs/packages/django.md, in projects from Django's template."""
 
 import json
 import os

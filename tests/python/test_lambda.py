@@ -1,4 +1,4 @@
-"""The FastAPI function of docs/packages-in-production.md is frozen and killed under AWS's runtime client, as on Lambda."""
+"""The FastAPI function of docs/packages/serverless.md is frozen and killed under AWS's runtime client, as on Lambda."""
 
 import os
 

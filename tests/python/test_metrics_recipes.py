@@ -1,4 +1,4 @@
-"""The options prometheus and opentelemetry, as docs/package-metrics.md shows them."""
+"""The options prometheus and opentelemetry, as docs/operate/monitoring.md shows them."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The recipe of docs/webhooks.md for a sender without a contract, with Stripe's SDK as that sender's."""
+"""The recipe of docs/guides/webhooks.md for a sender without a contract, with Stripe's SDK as that sender's."""
 
 import os
 import pathlib

@@ -3,6 +3,7 @@
 A phrase is outdated if it comes from a string in the release's sources that today's sources no longer have. A statement that
 looks for an outdated phrase may fail, and the test goes on with its next statement. Conditions that are joined by "and" or in a
 tuple count one by one. Single words, such as codes, flags and metrics, are always compared.
+A test that looks for the path of a page that has moved looks for its new path instead.
 """
 import ast
 import contextlib
@@ -75,10 +76,26 @@ class State(threading.local):
 state = State()
 
 
+@functools.cache
+def read_moved_pages():
+    """Returns each old path with its first new one, from the table in the manual's index."""
+    table = (ROOT / "docs/README.md").read_text("utf-8").split("\n## Moved pages\n")[1]
+    rows = re.findall(r"^\| (`.*?`) \| \[.*?\]\(([^)#]+)", table, re.M)
+    return {f"docs/{old}": f"docs/{new}" for names, new in rows for old in re.findall("`(.*?)`", names)}
+
+
+def follow_moves(value):
+    if type(value) is list:
+        return [follow_moves(each) for each in value]
+    if type(value) is str:
+        return re.sub(r"docs/[a-z-]+\.md", lambda path: read_moved_pages().get(path[0], path[0]), value)
+    return value
+
+
 def seek(value):
     if isinstance(value, (str, bytes)) and len(value) < 4096:
         state.sought.append(value)
-    return value
+    return follow_moves(value)
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-// A checkout that a retry finishes. docs/halfway.md explains it.
+// A checkout that a retry finishes. docs/guides/jobs.md explains it.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Consumer settles each sale of a Kafka topic once. docs/consumers.md explains it.
+// Consumer settles each sale of a Kafka topic once. docs/packages/consumers.md explains it.
 package main
 
 import (

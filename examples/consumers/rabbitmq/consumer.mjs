@@ -1,4 +1,4 @@
-// Settles each sale of a RabbitMQ queue once. docs/consumers.md explains it.
+// Settles each sale of a RabbitMQ queue once. docs/packages/consumers.md explains it.
 import { setTimeout as sleep } from "node:timers/promises";
 import amqp from "amqplib";
 import { IdemError } from "idem-middleware";

@@ -1,4 +1,4 @@
-"""Settles each sale of an SQS queue once. docs/consumers.md explains it."""
+"""Settles each sale of an SQS queue once. docs/packages/consumers.md explains it."""
 
 import contextlib
 import json

@@ -115,7 +115,7 @@ function nameMissingLevel({ defaults, silence }) {
   const message =
     "Idem runs without the defaults of level 0.5. So a retry can be executed again after its credential was renewed, " +
     "or after its handler threw another API's error, and PUT and DELETE are not guarded. " +
-    'Use createIdem(), or set defaults: "0.5"; docs/defaults.md lists the changes. To stay as you are, set defaults: "off".';
+    'Use createIdem(), or set defaults: "0.5"; docs/operate/upgrade.md lists the changes. To stay as you are, set defaults: "off".';
   process.emitWarning(message, { type: "IdemWarning", code: "level-missing" });
 }
 

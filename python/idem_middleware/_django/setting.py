@@ -74,7 +74,7 @@ def _read_database(alias: str) -> dict[str, object]:
         raise ImproperlyConfigured(
             "idem: PostgreSQL needs psycopg 3: run \"pip install 'psycopg[binary]'\". Django then "
             "switches to it too, which can break raw SQL. To prevent that, first follow "
-            "docs/django.md#keep-psycopg2."
+            "docs/packages/django.md#keep-psycopg2."
         ) from error
     database = connections[alias].settings_dict
     known = {option.keyword.decode() for option in pq.Conninfo.get_defaults()}

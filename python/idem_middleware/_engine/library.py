@@ -11,7 +11,7 @@ import sysconfig
 _MACHINES = {"x86_64": "x64", "win-amd64": "x64", "aarch64": "arm64", "win-arm64": "arm64"}
 _BUILD_IT = (
     "On a platform without an engine, install the source distribution: "
-    'see "Platforms" in docs/install.md.'
+    'see "Platforms" in docs/packages/install.md.'
 )
 
 

@@ -28,7 +28,7 @@
  * of running requests. */
 #define REFUSE_PERCENT "90"
 
-/* The commands that the store and "idem doctor" use, as an ACL.  docs/redis.md has the same. */
+/* The commands that the store and "idem doctor" use, as an ACL.  docs/operate/redis.md has the same. */
 #define REDIS_RIGHTS                                                                                         \
 	"+eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish "                \
 	"+subscribe +unsubscribe +ping +wait +info +select +asking +scan "                                   \

@@ -1,4 +1,4 @@
-"""A payment API in Flask that is its own OAuth issuer, and answers Idem's questions with the recipe of docs/doubts.md.
+"""A payment API in Flask that is its own OAuth issuer, and answers Idem's questions with the recipe of docs/operate/doubts.md.
 
 "X-Crash: before", "during" or "after" closes the connection at that point of a charge, and "error" ends it with a 500.
 """

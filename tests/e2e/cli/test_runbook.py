@@ -1,4 +1,4 @@
-"""The steps of the runbook in docs/operate.md and docs/doubts.md, tried."""
+"""The steps of the runbook in docs/operate/troubleshooting.md and docs/operate/doubts.md, tried."""
 import os
 import pathlib
 import re

@@ -264,7 +264,7 @@ def test_the_doctor_tries_each_probe(site):
 def test_setup_ends_with_the_recipe_for_the_proxy(site, monkeypatch):
     monkeypatch.setattr(Site, "server_version", "nginx/1.22.1")
     said = idem("setup", site.url, "--yes", "--store", "lmdb:keys", *listeners())
-    assert re.findall(r"(\S+) +<- yours", said) == ["docs/backends.md#nginx"] and "docs/backends.md#haproxy" in said
+    assert re.findall(r"(\S+) +<- yours", said) == ["docs/gateway/backends.md#nginx"] and "docs/gateway/backends.md#haproxy" in said
 
 
 def test_a_probe_may_not_name_a_guarded_route(site):

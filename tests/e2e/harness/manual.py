@@ -4,7 +4,7 @@ The words after a fence say what an example is, and so how it is tested:
 
     nginx main|http|server|location       goes into a frame, and nginx -t takes it without a warning
     nginx ... gateway                     and the console examples of the page talk to it
-    sh gateway                            the commands of docs/start.md, also for pages without a gateway of their own
+    sh gateway                            the commands of docs/gateway.md, also for pages without a gateway of their own
     python file NAME                      saved for the console examples of the page
     console                               "$ " commands are run; what they print is compared, "…" is anything
     LANGUAGE recipe NAME                  run by a test, which gets it from find_recipe()

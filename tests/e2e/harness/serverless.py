@@ -1,4 +1,4 @@
-"""A mock of AWS Lambda's Runtime API, and what docs/packages-in-production.md promises under it in each language."""
+"""A mock of AWS Lambda's Runtime API, and what docs/packages/serverless.md promises under it in each language."""
 import base64
 import contextlib
 import http.server

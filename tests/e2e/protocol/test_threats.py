@@ -1,4 +1,4 @@
-"""The rows of docs/threats.md that no other story shows."""
+"""The rows of docs/project/threats.md that no other story shows."""
 import hashlib
 import pathlib
 import re

@@ -1,4 +1,4 @@
-"""The recipes of docs/browsers.md, in a real browser."""
+"""The recipes of docs/guides/clients.md, in a real browser."""
 import pathlib
 import socket
 

@@ -1,4 +1,4 @@
-"""Real servers, restarted as docs/backends.md says, answer both a running request and one that they have not yet accepted."""
+"""Real servers, restarted as docs/gateway/backends.md says, answer both a running request and one that they have not yet accepted."""
 import contextlib
 import glob
 import os

@@ -1,4 +1,4 @@
-"""A gateway that sets nothing behaves as the defaults in docs/configure.md say, at each level."""
+"""A gateway that sets nothing behaves as the defaults in docs/gateway/settings.md say, at each level."""
 import json
 import pathlib
 import re
@@ -14,7 +14,7 @@ from harness.tokens import ISSUER, Signer, publish
 
 pytestmark = pytest.mark.disk_only
 
-PAGE = pathlib.Path(ROOT, "docs/configure.md").read_text("utf-8")
+PAGE = pathlib.Path(ROOT, "docs/gateway/settings.md").read_text("utf-8")
 ALICE = ("Authorization", "alice")
 
 

@@ -16,7 +16,7 @@ from harness.client import Http1, request
 from harness.gateway import MODULE, ROOT
 from harness.idem import IDEM, idem
 from harness.load import code
-from harness.manual import find_recipe, find_table
+from harness.manual import find_recipe, find_table, find_text
 from harness.ports import free_port
 from harness.tokens import Signer, bearer, publish
 from harness.wait import wait_until
@@ -332,8 +332,8 @@ def test_the_examples_of_places_work_together(serve, tmp_path, key):
     texts = {*re.findall("`([^`]+)`", " ".join(cells)), *re.findall(r"as in '((?:contract )?/[^']+)'", helped),
              *re.findall(r"\\fB(\w+=\w+)\\fR means", read("cli/idem.1.in"))}
     assert len(texts) >= 9
-    lines = re.findall(r"`(contract /hooks [\w-]+|scope [^`]+|label [^`]+|set upstream [^`]+)`", read("docs/serve.md"))
-    assert len(lines) == 4
+    lines = ["contract /hooks github-webhooks", "scope $http_x_api_key required", 'label ""', "set upstream least_conn"]
+    assert all(find_text(re.escape(f"`{line}`")) for line in lines)
     (tmp_path / "idem.conf").write_text("\n".join(lines))
     words = ["--config", str(tmp_path / "idem.conf"), "--status", f"127.0.0.1:{free_port()}",
              *(word for text in texts for word in ("--set", text.replace("/etc/idem", str(tmp_path))))]

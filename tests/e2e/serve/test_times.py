@@ -1,4 +1,4 @@
-"""The situations of docs/production.md, with short times: each goes wrong unless the page's setting outlasts it."""
+"""The situations of docs/gateway.md, with short times: each goes wrong unless the page's setting outlasts it."""
 import pathlib
 import re
 

@@ -1,4 +1,4 @@
-// This file has the recipe for Fiber of docs/go.md.
+// This file has the recipe for Fiber of docs/packages/go-frameworks.md.
 
 package idem_test
 

@@ -106,7 +106,7 @@ func TestHumasOldContextLeavesADoubt(t *testing.T) {
 	for _, path := range []string{"/declined", "/bare"} {
 		expect(t, list(post(api, path, ""), post(api, path, "")), list(402, doubt))
 	}
-	said.await(t, "For Huma, docs/go.md has a recipe")
+	said.await(t, "For Huma, docs/packages/go-frameworks.md has a recipe")
 }
 
 func TestAFormBehindGorillasCSRFCheckIsReplayed(t *testing.T) {

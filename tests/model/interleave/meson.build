@@ -33,7 +33,7 @@ endforeach
 test('promise 1 fails if a pin can land before its claim', interleave, args: ['-pC', '-f1', '-b1', 'aA'],
   suite: ['model', 'planted', 'extra'], timeout: 300)
 
-# Each promise of docs/guarantees.md fails when its mechanism is taken out: promise, fault, file, cast.
+# Each promise of docs/reference/guarantees.md fails when its mechanism is taken out: promise, fault, file, cast.
 foreach each : [
   ['1', 'doubt_is_executed_again', 'step', 'aa'],
   ['1', 'lease_is_not_renewed', 'guard', 'a'],

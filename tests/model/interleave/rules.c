@@ -1,4 +1,4 @@
-/* The promises of docs/guarantees.md as rules. */
+/* The promises of docs/reference/guarantees.md as rules. */
 #include <string.h>
 
 #include "scene.h"

@@ -17,7 +17,7 @@
 /* A cell survives one era, but not two. */
 #define ERA_MS (TTL_MS / 4 * 3)
 
-/* The promises of docs/guarantees.md, by their numbers. */
+/* The promises of docs/reference/guarantees.md, by their numbers. */
 enum promise {
 	AT_MOST_ONE_EXECUTION = 1,
 	ONE_ANSWER,

@@ -1,4 +1,4 @@
-"""Follows docs/python-jobs.md. first_tasks.py and killed.py run its examples for Celery."""
+"""Follows docs/packages/python-jobs.md. first_tasks.py and killed.py run its examples for Celery."""
 
 import os
 import subprocess

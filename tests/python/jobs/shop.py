@@ -1,4 +1,4 @@
-"""What the examples of docs/python-jobs.md and docs/jobs.md leave to their reader."""
+"""What the examples of docs/packages/python-jobs.md and docs/guides/jobs.md leave to their reader."""
 
 import os
 import pathlib

@@ -185,7 +185,7 @@ TEST(a_store_that_nobody_writes_to_becomes_empty_by_itself_in_small_steps)
 	tear_down(&bench);
 }
 
-/* The worked example of docs/lmdb.md: so many records at a time, and what they take. */
+/* The worked example of docs/operate/lmdb.md: so many records at a time, and what they take. */
 #define LIVE 6000
 #define RECORD_LEN 337
 #define NEEDED ((size_t)LIVE * 570 * 13 / 10)

@@ -1,7 +1,7 @@
 /* Each minute, the Redis store checks that a new connection reaches the server that it uses. */
 #include "../servers/recheck.h"
 
-/* The ACL of docs/redis.md, as it was released. */
+/* The ACL of docs/operate/redis.md, as it was released. */
 #define RIGHTS                                                                                               \
 	"on >secret ~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set +del +pttl +pexpire "        \
 	"+setrange +time +publish +subscribe +unsubscribe +ping +wait +info +select +asking +scan "          \

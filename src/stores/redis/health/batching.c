@@ -57,7 +57,7 @@ idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info)
 		return "INFO does not show run_id";
 	if (uri->batch == BATCH_AUTO && !idem_redis_loads_all_transactions(info))
 		return "for more speed, add batch=on to the URI, but only if the server's user \"default\" "
-		       "may write the keys, now and later (docs/redis.md)";
+		       "may write the keys, now and later (docs/operate/redis.md)";
 	return NULL;
 }
 

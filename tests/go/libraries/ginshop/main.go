@@ -1,4 +1,4 @@
-// The service of docs/go-frameworks.md.
+// The service of docs/packages/go-frameworks.md.
 package main
 
 import (
