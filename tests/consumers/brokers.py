@@ -162,6 +162,13 @@ class RabbitMq(Broker):
                 "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name}-dead", "x-dead-letter-strategy": "at-least-once"})
         return {"AMQP_URL": f"amqp://127.0.0.1:{self.port}", "QUEUE": name}
 
+    def make_plain(self):
+        """Declares the queue without dead letters, as RabbitMQ's tutorial does. It then drops a rejected message."""
+        with self._open_channel() as channel:
+            channel.queue_delete(f"{self.name}-dead")
+            channel.queue_delete(self.name)
+            channel.queue_declare(self.name, durable=True, arguments={"x-queue-type": "quorum", "x-delivery-limit": LIMIT})
+
     def publish(self, bodies):
         """No consumer may be running."""
         with self._open_channel() as channel:

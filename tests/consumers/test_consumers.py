@@ -144,7 +144,9 @@ class TestRabbitMq(AnyQueue):
         assert fleet.join(first) == 1
         check_each_once(fleet)
 
-    def test_the_manuals_first_example_outlasts_a_duplicate(self, fleet):
+    @pytest.fixture
+    def first_example(self, fleet):
+        """Its effects return an object that JSON cannot hold, as axios does."""
         file = fleet.command[1].with_name("first.mjs")
         file.write_text("""
             import assert from "node:assert";
@@ -152,13 +154,23 @@ class TestRabbitMq(AnyQueue):
             import amqp from "amqplib";
             import { IdemError } from "idem-middleware";
             import { idem } from "./sale.mjs";
-            const channel = await (await amqp.connect(process.env.AMQP_URL)).createChannel();
-            await channel.prefetch(10);
+            const connection = await amqp.connect(process.env.AMQP_URL);
             const [payOut, sendReceipt] = ["/payouts", "/receipts"].map((path) => async (sale) => {
-              assert.ok((await fetch(process.env.API_URL + path, { method: "POST", body: JSON.stringify(sale) })).ok);
+              const response = await fetch(process.env.API_URL + path, { method: "POST", body: JSON.stringify(sale) });
+              assert.ok(response.ok);
+              return Object.assign(response, { request: { response } });
             });
-            """ + EXAMPLES["first-jobs"].replace('"sales"', "process.env.QUEUE").replace("5000", "100"))
+            """ + EXAMPLES["first-jobs"].replace('"sales', 'process.env.QUEUE + "').replace("5000", "100"))
         fleet.command = ["node", file]
+        fleet.broker.make_plain()
+
+    def test_the_manuals_first_example_keeps_a_refused_message(self, fleet, first_example):
+        fleet.api.statuses["/payouts", SALES[0]] = [429]
+        fleet.broker.publish(encode(SALES[:2]))
+        fleet.start()
+        assert fleet.finish() == encode(SALES[:1])
+
+    def test_the_manuals_first_example_outlasts_a_duplicate(self, fleet, first_example):
         fleet.api.statuses["/receipts", SALES[0]] = [429]
         start_until_held(fleet, sales=[*SALES, SLOW])
         fleet.wait_for_log("in-progress", 2 * LIMIT)

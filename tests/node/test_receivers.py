@@ -155,7 +155,7 @@ def test_a_redelivery_after_a_failure_behind_octokits_202(receiver, home, tmp_pa
 # ---- BullMQ ----
 
 JOBS = {**EXAMPLES, **RECIPES, "loop": re.sub(r": (string|unknown)(\[\])?", "", EXAMPLES["loop"]) + 'await mailAll("may", ["ann", "bob"]);',
-        "first-jobs": EXAMPLES["first-jobs"].partition("async function receive")[0] + "await handle(sale);"}
+        "first-jobs": EXAMPLES["first-jobs"].partition("const channel")[0] + "await handle(sale);"}
 
 
 def queue_twice(home, recipe, failures):

@@ -36,7 +36,8 @@ PROGRAMS = {
     "sale": IDEM + """import { setTimeout as sleep } from "node:timers/promises";
         type Sale = { id: string; cents: number };
         declare const payOut: (sale: Sale) => Promise<void>, sendReceipt: typeof payOut;
-        declare const channel: { ack: Function; reject: Function; consume(queue: string, call: (message: object) => void): void };
+        type Channel = Record<"assertQueue" | "prefetch" | "ack" | "reject" | "sendToQueue" | "waitForConfirms", Function>;
+        declare const connection: { createConfirmChannel(): Promise<Channel & { consume(queue: string, call: (message: object) => void): void }> };
         """ + EXAMPLES["first-jobs"].replace("handle(sale)", "handle(sale: Sale)").replace("receive(message) {", "receive(message: any) {"),
     "refusals": "%(nest-refusals)s",
     "contracts": IDEM + EXPRESS + """import { Webhook } from "svix"; import { exactlyOnce } from "idem-transaction";

@@ -12,7 +12,8 @@ const tried = [];
 
 async function tryEffect(name) {
   tried.push(name);
-  if (!failures.includes(name)) return;
+  // JSON cannot hold that, so a recipe must not return what it does not need.
+  if (!failures.includes(name)) return name === "charge" ? undefined : { id: 1n };
   failures.splice(failures.indexOf(name), 1);
   throw new Error(`${name} is refused`);
 }

@@ -15,19 +15,19 @@ def transfer(sale, cents):
     sent.append(sale)
     if sent.count(1042) == 1:
         raise TimeoutError
-    return {"paid": cents}
+    return object()  # Like a response of requests, it is no JSON.
 
 
 sent = []
 names = shop.follow("job", bank=types.SimpleNamespace(transfer=transfer))
 pay_out = names["pay_out"]
-expect([pay_out(1, 10), pay_out(1, 10), attempt(pay_out, 1, 20)], [{"paid": 10}, {"paid": 10}, "key-reused"])
+expect([pay_out(1, 10), pay_out(1, 10), attempt(pay_out, 1, 20)], [None, None, "key-reused"])
 expect([attempt(pay_out, 1042, 10) for _ in range(2)], ["TimeoutError", "outcome-unknown"])
 
 commands = shop.MANUAL["find_recipe"]("sh", "resolve-job")
 said = subprocess.check_output(["/bin/sh", "-ec", commands], env={**os.environ, "PATH": os.path.dirname(sys.executable)}, text=True)
 assert "TimeoutError" in said and "1042" in said, said
-expect([pay_out(1042, 10), sent], [{"paid": 10}, [1, 1042, 1042]])
+expect([pay_out(1042, 10), sent], [None, [1, 1042, 1042]])
 
 # A duplicate waits until the first run ends, however long that takes.
 started, may_end, receipts = threading.Event(), threading.Event(), []
