@@ -21,12 +21,13 @@ import middleware
 import python
 import serve
 import setups
+import shop
 import stores
 import workers
 from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
-PARTS = ("middleware", "behaviour", "cost", "python", "go", "calls", "latency", "stores", "level", "serve", "workers", "cluster", "parts")
+PARTS = ("middleware", "shop", "behaviour", "cost", "python", "go", "calls", "latency", "stores", "level", "serve", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -70,12 +71,13 @@ def main() -> None:
     go.add_other_option(parser)
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
-    if not options.any_node and {"behaviour", "cost", "middleware"} & set(options.only or PARTS):
+    if not options.any_node and {"behaviour", "cost", "middleware", "shop"} & set(options.only or PARTS):
         setups.select_node(build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
         "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
         "middleware": lambda: {"Node's engines": middleware.middleware_table(build, 1 if quick else cost.ROUNDS)},
+        "shop": lambda: {"Node's price": shop.shop_table(build, 1 if quick else cost.ROUNDS)},
         "python": lambda: {"Python": python.python_table(build, 1 if quick else cost.ROUNDS)},
         "go": lambda: go.go_tables(build, 1 if quick else cost.ROUNDS, options.other),
         "calls": lambda: calls.calls_tables(build),

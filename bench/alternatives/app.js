@@ -4,9 +4,11 @@
 // Usage: node app.js LIBRARY PORT REDIS-SOCKET LEDGER LOCK-MS
 // A request with X-Work-Ms takes that long, and first appends its key to the ledger.
 // With the query "bytes=N", its response has about that size.
+// A request for /orders also passes the login and makes the queries of shop.js.
 const fs = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const express = require("express");
+const shop = require("./shop");
 
 const [library, port, path, ledger, lockMs] = process.argv.slice(2);
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -18,6 +20,7 @@ async function charge(req) {
     fs.appendFileSync(ledger, req.get("Idempotency-Key") + "\n");
     await sleep(Number(req.get("X-Work-Ms")));
   }
+  if (req.user) await shop.order(req.user, req.body);
   if (req.url.includes("?")) return { id, receipt: "x".repeat(Number(req.query.bytes)) };
   return req.body?.binary ? Buffer.concat([Buffer.from(id), BYTES]) : { id, ...req.body, status: "succeeded" };
 }
@@ -115,6 +118,7 @@ handlers[library]().then((handler) => {
   express()
     .get("/executions", (_, res) => res.json(executions))
     .post("/charges", express.json(), handler)
+    .post("/orders", express.json(), shop.login, handler)
     .get("/health", (_, res) => res.sendStatus(204))
     .listen(Number(port), "127.0.0.1").keepAliveTimeout = 600000;
 });
