@@ -93,8 +93,7 @@ for _ in range(2):
 
 
 def test_the_readme(tmp_path):
-    login = re.search(r"^async def user_id.*?return 7\n", EXAMPLES["fastapi"], re.M | re.S)[0]
-    (tmp_path / "main.py").write_text(f"import os, uuid\nfrom fastapi import *\napp = FastAPI()\n{login}{EXAMPLES['readme-python']}")
+    (tmp_path / "main.py").write_text(EXAMPLES["readme-python"])
     with serve(tmp_path, "uvicorn", "main:app") as service:
         check_request(service)
 
