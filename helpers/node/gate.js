@@ -24,8 +24,7 @@ class Gate {
   #probed;
   /** The record was the last statement, and no statement has failed. That makes the PROBE needless. */
   #endsWithRecord = false;
-  /** A statement has failed, or one could fail without passing the gate. */
-  #mayHaveFailed = false;
+  #hasSeenError = false;
 
   /**
    * Calls send(), unless the statement is refused.
@@ -48,18 +47,13 @@ class Gate {
     const result = Promise.resolve(send());
     this.#endsWithRecord = false;
     this.#running.add(result);
-    result.catch(() => (this.#mayHaveFailed = true));
+    result.catch(() => (this.#hasSeenError = true));
     return result.finally(() => this.#running.delete(result));
   }
 
   /** Call it when the response has been recorded. */
   noteRecord() {
-    this.#endsWithRecord = this.#running.size === 0 && !this.#mayHaveFailed;
-  }
-
-  /** Call it if only some of the library's statements pass the gate. */
-  expectUnseenStatements() {
-    this.#mayHaveFailed = true;
+    this.#endsWithRecord = this.#running.size === 0 && !this.#hasSeenError;
   }
 
   /** Waits for the admitted work, because what runs after a ROLLBACK commits by itself. */

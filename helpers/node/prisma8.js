@@ -6,6 +6,10 @@
 const { PROBE } = require("./pools");
 const { endingOf } = require("./statements");
 
+// After a failed statement, COMMIT alone would roll back and report no error. Both are one text, so that no statement of
+// a model can come between them. It leaves an empty transaction for Prisma to end.
+const CHECK_AND_COMMIT = "SELECT 1; COMMIT AND CHAIN";
+
 /**
  * The plans of query(), whose caller passes the gate.
  * @type {WeakSet<object>}
@@ -47,13 +51,12 @@ const prisma8 = {
   poolOf: (db) => ({ owner: db, probe: () => query(db, PROBE, []) }),
   starters: (db) => [db, "transaction"],
   query,
-  transact(db, gate, work) {
-    gate.expectUnseenStatements();
-    return db.transaction(async (/** @type {unknown} */ tx) => {
+  transact: (db, gate, work) =>
+    db.transaction(async (/** @type {unknown} */ tx) => {
       await work(putBehindGate(tx, gate));
       await gate.prepareCommit();
-    });
-  },
+      await query(tx, CHECK_AND_COMMIT, []);
+    }),
 };
 
 module.exports = { prisma8 };

@@ -43,9 +43,23 @@ describe("models", () => {
     });
   }
 
-  test("a failed statement that nobody awaits is no success", async () => {
-    await assert.rejects(runJob(randomUUID(), (tx) => book(tx, 1).then(() => void book(tx, 1).catch(ignore))), /aborted/);
-    assert.deepEqual(await listSeats(), []);
+  for (const before of [0, 1, 2, 3]) {
+    test(`work that nobody awaits fails after ${before} statements, and the job succeeds only with its seat`, async () => {
+      async function failLater(tx) {
+        for (let i = 0; i < before; i++) await tx.orm.public.Seat.all();
+        await book(tx, 1);
+      }
+      const [{ status }] = await Promise.allSettled([runJob(randomUUID(), (tx) => book(tx, 1).then(() => void failLater(tx).catch(ignore)))]);
+      assert.deepEqual(await listSeats(), status === "fulfilled" ? [1] : []);
+    });
+  }
+
+  test("after a failed commit, only the next delivery books", async () => {
+    await query(db, "ALTER TABLE seats ADD aisle integer DEFAULT 1 UNIQUE INITIALLY DEFERRED");
+    const key = randomUUID();
+    await assert.rejects(runJob(key, (tx) => book(tx, 1).then(() => book(tx, 2))));
+    await runJob(key, (tx) => book(tx, 3));
+    assert.deepEqual(await listSeats(), [3]);
   });
 
   test("work that outlives its job writes nothing", async () => {
