@@ -3,8 +3,8 @@
 That guard encoded a view's data with Flask's JSON, which knows more types than those libraries.
 Now they get the data, so Flask's JSON becomes their last resort, in guarded requests only.
 
-The application's settings stay as they are. A default there would override the encoder in
-dumps(data, cls=Own, **settings). So each function that encodes gets a second try instead.
+An encoder in the application's settings is extended. But none is added, because it would override
+that in dumps(data, cls=Own, **settings). So each function that encodes also gets a second try.
 """
 
 import contextlib
@@ -41,6 +41,7 @@ def allow_flask_json() -> None:
     with _lock:
         for library, setting, module in _LIBRARIES:
             if library in sys.modules:
+                _extend_own_encoder(setting)
                 _wrap_dumps(sys.modules.get(module))
                 _wrap_own_functions(sys.modules[library], setting)
     current_app.extensions[_EXTENDED] = True
@@ -48,6 +49,13 @@ def allow_flask_json() -> None:
 
 def _is_allowed() -> bool:
     return has_request_context() and _ALLOWED in request.environ
+
+
+def _extend_own_encoder(setting: str) -> None:
+    """Serves each reader of the settings at its first try, which may use up an iterator."""
+    settings = dict(current_app.config.get(setting, {}))
+    if settings.get("default") or inspect.isclass(settings.get("cls")):
+        current_app.config[setting] = _extend(settings)
 
 
 @functools.cache
@@ -131,4 +139,6 @@ def _convert(value: object, convert_as_usual: Callable[[object], object]) -> obj
     try:
         return convert_as_usual(value)
     except TypeError:
+        if not _is_allowed():
+            raise
         return current_app.json.loads(current_app.json.dumps(value))

@@ -90,5 +90,19 @@ def test_an_own_function_takes_a_guarded_uuid(name, place, encoding):
     check_uuid(make_app(name, place, make_own_output(name, **encoding), {"id": ORDER}))
 
 
+class Listing(json.JSONEncoder):
+    def default(self, value):
+        return list(value)
+
+
+@pytest.mark.parametrize("settings", [{"cls": Listing}, {"default": list}], ids=["cls", "default"])
+@pytest.mark.parametrize("place", PLACES)
+def test_an_encoder_in_the_settings_loses_no_iterator_before_a_uuid(name, place, settings):
+    app = make_app(name, place, make_own_output(name), {"items": iter([1, 2]), "id": ORDER})
+    app.config[LIBRARIES[name][1]] = settings
+    assert send(app, "POST") == ("200", {"items": [1, 2], "id": str(ORDER)})
+    assert send(app, "GET")[0] == "500"  # As without Idem.
+
+
 def test_what_flask_cannot_encode_still_fails(name):
     assert send(make_app(name, "representation", make_own_output(name), {"id": object()}), "POST")[0] == "500"
