@@ -6,6 +6,7 @@ import inspect
 import json
 import tempfile
 import threading
+import time
 import tracemalloc
 from typing import Annotated
 
@@ -489,16 +490,19 @@ async def test_duplicates_of_all_keys_are_limited_if_a_dependency_yields(app, de
 
 @pytest.fixture
 def make_engine(cleanup, tmp_path):
-    def make(size, overflow, **options):
-        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow, **options)
+    def make(size, overflow):
+        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop", pool_size=size, max_overflow=overflow)
         cleanup.callback(engine.dispose)
         return engine
 
     return make
 
 
-async def click_twice(app, log_in, users, refused, **options):
-    """Each first request commits halfway, and goes on when so many duplicates have been refused. The others must get replays."""
+async def click_twice(app, log_in, users, refused, displaced=0, reconnects=True, **options):
+    """Each first request commits halfway, and goes on when so many duplicates have been refused.
+
+    The others must get replays, except for at most so many that are displaced when others need their connections.
+    """
     entered, opened, keys = threading.Semaphore(0), threading.Event(), [f"order-{user}" for user in range(users)]
 
     @app.post("/a")
@@ -507,7 +511,8 @@ async def click_twice(app, log_in, users, refused, **options):
         db.commit()
         entered.release()
         opened.wait(60)
-        db.connection()
+        if reconnects:
+            db.connection()
 
     firsts = [Client(app, key=key) for key in keys]
     assert all([await asyncio.to_thread(entered.acquire, timeout=60) for _ in keys])
@@ -517,7 +522,9 @@ async def click_twice(app, log_in, users, refused, **options):
     await asyncio.sleep(1)  # The route outlasts the short wait that any duplicate gets.
     opened.set()
     assert {await each.read() for each in firsts} == {"200"}
-    assert {await each for each in duplicates} == {"200 replayed"}
+    others = [answer for each in duplicates if (answer := await each) != "200 replayed"]
+    assert set(others) <= {"409 in-progress"}
+    assert len(others) <= displaced
     await asyncio.gather(*(each.served for each in firsts + seconds))  # Their sessions close after the responses.
 
 
@@ -535,15 +542,22 @@ def set_extra_wait(monkeypatch):
     return functools.partial(monkeypatch.setattr, "idem_middleware._starlette.waiting.EXTRA_WAIT_SECONDS")
 
 
-@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (0, 6, 2), (-1, 12, 0)])
+@pytest.mark.parametrize(("overflow", "users", "refused"), [(10, 12, 0), (10, 18, 4), (-1, 12, 0)])
 async def test_double_clicks_wait_unless_they_would_take_the_whole_pool(app, make_engine, set_extra_wait, overflow, users, refused):
     set_extra_wait(120)
     await click_twice(app, make_login(make_engine(5, overflow)), users, refused)
 
 
-async def test_twelve_double_clicks_exhaust_no_pool_of_ten(app, make_engine):
-    # Further duplicates may wait five seconds. If they held this pool so long, others would get 500.
-    await click_twice(app, make_login(make_engine(5, 5, pool_timeout=4.5)), users=12, refused=4)
+@pytest.mark.parametrize(("size", "users", "displaced"), [(10, 12, 2), (5, 6, 1)])
+async def test_double_clicks_give_way_in_a_small_pool(app, make_engine, set_extra_wait, size, users, displaced):
+    set_extra_wait(120)
+    await click_twice(app, make_login(make_engine(5, size - 5)), users, refused=users - size, displaced=displaced)
+
+
+@pytest.mark.parametrize("size", [1, 5, 9])
+async def test_double_clicks_keep_a_pool_that_nobody_needs(app, make_engine, set_extra_wait, size):
+    set_extra_wait(120)
+    await click_twice(app, make_login(make_engine(size, 0)), users=size, refused=0, reconnects=False)
 
 
 async def test_further_double_clicks_wait_for_a_limited_time(app, make_engine, set_extra_wait):
@@ -552,7 +566,9 @@ async def test_further_double_clicks_wait_for_a_limited_time(app, make_engine, s
 
 
 async def test_the_option_waiters_overrides_the_share_of_a_pool(app, make_engine):
-    await click_twice(app, make_login(make_engine(5, 5)), users=9, refused=0, waiters=5)
+    engine = make_engine(5, 5)
+    sqlalchemy.event.listen(engine, "checkout", lambda *_: time.sleep(0.1))  # So first requests queue for the last connection.
+    await click_twice(app, make_login(engine), users=9, refused=0, waiters=5)
 
 
 async def test_pools_that_a_duplicate_does_not_hold_do_not_count(app, make_engine, set_extra_wait):
@@ -585,7 +601,7 @@ async def test_a_connection_that_middleware_has_opened_counts(app, make_engine):
         return request.state.db
 
     engine = make_engine(5, 0)
-    await click_twice(app, log_in, users=6, refused=2)
+    await click_twice(app, log_in, users=6, refused=1, displaced=1)
 
 
 async def test_duplicates_occupy_a_quarter_of_the_threads(app):

@@ -1,4 +1,7 @@
-"""Finds the pools of SQLAlchemy whose connections the current request holds."""
+"""Finds the pools of SQLAlchemy whose connections a request holds, and who waits for one.
+
+It wraps Pool.connect(), because no event tells of a wait.
+"""
 
 import contextvars
 import functools
@@ -7,39 +10,50 @@ import sys
 import weakref
 from typing import Any, TypeAlias
 
-Connections: TypeAlias = set[weakref.ref[Any]]
+# Each has its pool. The keys are weak, because only the garbage collector returns a forgotten one.
+Connections: TypeAlias = dict[weakref.ref[Any], Any]
 
-# The references are weak, because only the garbage collector returns a forgotten connection.
 opened_connections: contextvars.ContextVar[Connections] = contextvars.ContextVar("idem.connections")
+_asked_pools: list[Any] = []  # once for each running call of connect()
 
 
 def watch_connections() -> contextvars.Token[Connections]:
     """Call it when a request begins. The threads and tasks of that request inherit its context."""
-    if engine_class := getattr(sys.modules.get("sqlalchemy.engine"), "Engine", None):
-        _listen(engine_class)
-    return opened_connections.set(set())
+    if pool_class := getattr(sys.modules.get("sqlalchemy.pool"), "Pool", None):
+        _wrap_connect(pool_class)
+    return opened_connections.set({})
 
 
 @functools.cache
-def _listen(engine_class: type) -> None:
-    from sqlalchemy import event
+def _wrap_connect(pool_class: Any) -> None:
+    connect = pool_class.connect
 
-    event.listen(engine_class, "engine_connect", _note_connection)
+    @functools.wraps(connect)
+    def connect_and_note(pool: Any, *args: Any, **kwargs: Any) -> Any:
+        _asked_pools.append(pool)
+        try:
+            connection = connect(pool, *args, **kwargs)
+        finally:
+            _asked_pools.remove(pool)
+        if (opened := opened_connections.get(None)) is not None:
+            opened[weakref.ref(connection, opened.pop)] = pool
+        return connection
 
-
-def _note_connection(connection: object, *_: object) -> None:
-    opened = opened_connections.get(None)
-    if opened is not None:
-        opened.add(weakref.ref(connection, opened.discard))
+    pool_class.connect = connect_and_note
 
 
 def list_held_pools() -> list[Any]:
     """Lists a pool once for each connection that is still open."""
-    connections = (reference() for reference in list(opened_connections.get(())))
-    return [each.engine.pool for each in connections if each and not each.closed]
+    opened = opened_connections.get({}).copy()
+    return [pool for reference, pool in opened.items() if (each := reference()) and each.is_valid]
 
 
 def find_capacity(pool: Any) -> float:
     """SQLAlchemy has no public name for max_overflow. A pool without a limit has none, or -1."""
     overflow = getattr(pool, "_max_overflow", -1)
     return pool.size() + overflow if overflow >= 0 else math.inf
+
+
+def is_awaited(pool: Any) -> bool:
+    """Tells whether somebody waits for a connection of this pool, which has a limit."""
+    return pool in _asked_pools and pool.checkedout() >= find_capacity(pool)

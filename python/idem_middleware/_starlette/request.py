@@ -27,7 +27,7 @@ from .body import RequestBody
 from .pools import opened_connections, watch_connections
 from .response import Responder
 from .routes import list_lifetimes
-from .waiting import SHORT_WAIT_SECONDS, admit_waiter
+from .waiting import SHORT_WAIT_SECONDS, admit_waiter, wait_until_in_the_way
 
 TRACKED = "idem.tracked"
 # With these, an application would send a body that the recorder cannot see.
@@ -272,7 +272,7 @@ class TrackedAsgiRequest(TrackedRequest):
         with admit_waiter(operation, waiters, holds_connection, holds_thread) as seconds:
             if seconds:
                 with anyio.move_on_after(seconds):
-                    await self._body.wait_for_disconnect()
+                    await wait_until_in_the_way(self._body, waiters, holds_connection)
         if self._exchange:
             self._exchange.send(Command.LEAVE)
 

@@ -1,5 +1,6 @@
 """Keeps the duplicates that wait for a first request from delaying other requests."""
 
+import asyncio
 import collections
 import contextlib
 import math
@@ -9,7 +10,8 @@ from typing import Final
 
 from anyio import to_thread
 
-from .pools import find_capacity, list_held_pools
+from .body import RequestBody
+from .pools import find_capacity, is_awaited, list_held_pools
 
 SHORT_WAIT_SECONDS: Final = 0.25
 """Any number of duplicates may wait this long, so a burst on a quick route gets only replays."""
@@ -26,6 +28,8 @@ after a commit. Otherwise they and their duplicates would wait for each other.
 """
 EXTRA_WAIT_SECONDS: Final = 5
 """Those further duplicates wait only so long, because Idem sees only SQLAlchemy's pools."""
+POOL_CHECK_SECONDS: Final = 0.02
+"""Duplicates beyond a pool's share look this often whether somebody needs their connections."""
 
 _waiters: collections.Counter[Hashable] = collections.Counter()
 _lock = threading.Lock()  # Each thread can have an event loop.
@@ -56,17 +60,31 @@ def _has_room(limits: dict[Hashable, float]) -> bool:
 
 
 def _find_share(pool: Hashable, holds_connection: bool) -> float:
-    """Returns how many of a pool's connections duplicates may hold, which is never all."""
+    """Returns how many of a pool's connections duplicates keep while others wait for one."""
     share = find_capacity(pool) - 1
     if holds_connection and share < FIRST_WAITERS:  # It is too small for further first duplicates.
         return min(share, 2 * WAITERS)
     return share
 
 
-def _crowds_pool(pools: list[Hashable], holds_connection: bool) -> bool:
-    return any(
-        _waiters[pool] + pools.count(pool) > _find_share(pool, holds_connection) for pool in pools
-    )
+def _list_crowded(pools: list[Hashable], holds_connection: bool) -> list[Hashable]:
+    return [pool for pool in pools if _waiters[pool] > _find_share(pool, holds_connection)]
+
+
+async def wait_until_in_the_way(
+    body: RequestBody, waiters: int | None, holds_connection: bool
+) -> None:
+    """Waits for the client's departure, or until somebody needs this duplicate's connection."""
+    pools = [] if waiters else list_held_pools()
+    departure = asyncio.create_task(body.wait_for_disconnect())
+    try:
+        while not departure.done() and (crowded := _list_crowded(pools, holds_connection)):
+            if any(is_awaited(pool) for pool in crowded):
+                return
+            await asyncio.wait([departure], timeout=POOL_CHECK_SECONDS)
+        await departure
+    finally:
+        departure.cancel()
 
 
 @contextlib.contextmanager
@@ -78,9 +96,7 @@ def admit_waiter(
     limits = _find_limits(*duplicate, is_first=False)
     pools = list_held_pools()
     with _lock:
-        if not waiters and _crowds_pool(pools, holds_connection):
-            seconds = 0.0
-        elif _has_room(limits):
+        if _has_room(limits):
             seconds = math.inf
         elif not _waiters[operation] and _has_room(_find_limits(*duplicate, is_first=True)):
             seconds = EXTRA_WAIT_SECONDS
