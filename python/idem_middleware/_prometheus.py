@@ -73,6 +73,15 @@ class Exporter:
         if counter := self._counters.get(name):
             (counter.labels(*labels) if labels else counter).inc()
 
+    def create_files(self) -> None:
+        """In multiprocess mode, a forked worker writes its zeros only when it first uses a counter.
+
+        Those of its parent may be gone, because servers empty the folder after a preload.
+        """
+        for name in self._counters.keys() - {_REQUESTS}:
+            with contextlib.suppress(OSError):  # The next count reports it.
+                self._counters[name].inc(0)
+
     def collect(self) -> Iterator[Metric]:
         for counter in self._counters.values():
             yield from counter.collect()
@@ -108,6 +117,8 @@ def _complete_scrapes() -> None:
 
     @functools.wraps(collect)
     def collect_with_idem(self: CollectorRegistry) -> Iterator[Metric]:
+        if _is_multiprocess() and (shared := _exporters.get(REGISTRY)):
+            shared.create_files()
         names = set()
         for metric in collect(self):
             names.add(metric.name)

@@ -147,6 +147,22 @@ def test_each_series_of_the_pasted_recipe_comes_once(pasted_series, tmp_path, se
     assert ("Remove the pasted recipe" in done.stderr) == ("both" in setup)
 
 
+PRELOADED = """
+from prometheus_client import generate_latest
+for file in os.scandir(os.environ["PROMETHEUS_MULTIPROC_DIR"]):  # As in gunicorn's hook on_starting.
+    os.remove(file)
+if os.fork():
+    os.wait()
+else:
+    print(generate_latest(registry).decode())
+"""
+
+
+def test_an_idle_worker_has_all_series_after_its_parent_emptied_the_folder(pasted_series, tmp_path):
+    done = run_python("-c", SETUPS["workers"] + PRELOADED, IDEM_STORE_URI="memory:", PROMETHEUS_MULTIPROC_DIR=str(tmp_path))
+    assert list_series(done.stdout) == [series for series in pasted_series if "executed" not in series]
+
+
 ROLL_BACK = """
 import flask, sqlalchemy.orm
 from idem_middleware.flask import idempotent, install
