@@ -632,7 +632,7 @@ TEST_F(a_refused_job_is_told_which_option_helps)
 	assert_int_equal(begin_job().type, IDEM_REPLY_EXECUTE);
 	assert_has(begin_job().text, "raise the option wait");
 	assert_has(begin(LIST("jobs", "ship"), LIST("order", "7"), IDEM_PIECE_LAST, "[]").text,
-	           "set the job's input");
+	           "set the job's input to only what is equal in every delivery. That helps only new keys");
 }
 
 TEST_F(only_a_harmless_error_releases_a_job)
@@ -664,6 +664,7 @@ TEST_F(a_result_that_is_too_long_is_reported_and_never_runs_again)
 	assert_int_equal(end_job(false, true, "1234", NOTHING).answer, IDEM_ANSWER_OWN);
 	assert_has(world.warnings, "Return less, as JSON or bytes.");
 	assert_string_equal(begin_job().code, "response-not-kept");
+	assert_has(begin_job().text, "only what JSON can hold");
 	assert_has(begin_job().text, "raise the option max_response");
 }
 

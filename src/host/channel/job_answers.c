@@ -10,15 +10,17 @@ static const char *const job_details[IDEM_PROBLEM_COUNT] = {
 	[IDEM_PROBLEM_SCOPE_MISSING] = "A job needs a scope, such as the name of the queue.",
 	[IDEM_PROBLEM_KEY_REUSED] =
 		"The job's key was used before with another input. If this is other work, give it its own "
-		"key. If it is the same work, set the job's input to only what is equal in every delivery.",
+		"key. If it is the same work, set the job's input to only what is equal in every delivery. "
+		"That helps only new keys, and older ones then get this error until their ttl ends.",
 	[IDEM_PROBLEM_IN_PROGRESS] =
 		"Another call still has the job's key. Keep the message, and try it again later. To wait "
 		"longer for that call's result, raise the option {option_wait}.",
 	[IDEM_PROBLEM_OUTCOME_UNKNOWN] = "A run of the job has no known result, and may have had an effect. "
-                                         "Check that, and {resolve}.",
+					 "Check that, and {resolve}.",
 	[IDEM_PROBLEM_RESPONSE_NOT_KEPT] =
-		"The job is done, but its result cannot be replayed. If it was too large, return less, or "
-		"raise the option {option_max_response}. Do not run the job with a new key.",
+		"The job is done, but its result cannot be replayed. Do not run the job with a new key. "
+		"For later keys, return only what JSON can hold. If the result was too large, return less, "
+		"or raise the option {option_max_response}.",
 };
 
 static void
