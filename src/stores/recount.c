@@ -7,7 +7,7 @@
 
 #define DOUBTS_MIN 8 /* fewer cost no more than asking for news */
 #define PER_DOUBT_MS 2000
-#define LIMIT_MS 1800000
+#define LIMIT_MS 1800000 /* no count stands for longer than half an hour */
 
 void
 idem_recount_begin(struct idem_recount *recount, struct idem_store *store)

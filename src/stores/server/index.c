@@ -24,7 +24,7 @@
 #define FAILURES_MAX 5
 /*
  * A program's workers may end all the time without closing the store.  So after KEEPER_BURST searches in a
- * row, a keeper pauses KEEPER_PAGE_MS for each page of a search, up to KEEPER_PAGES_MAX.
+ * row, a keeper pauses KEEPER_PAGE_MS for each page of a search, up to KEEPER_PAGES_MAX: five minutes.
  */
 #define KEEPER_BURST 4
 #define KEEPER_PAGE_MS 10000

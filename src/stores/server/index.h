@@ -10,7 +10,8 @@
  *    or in doubt.
  *  - Versions before 0.4 do neither.  So each gateway also patrols: it searches one page every 12 seconds, or
  *    45 when idle.  Gateways with traffic repeat a large store's first search at growing intervals, because
- *    an upgrade may be under way.
+ *    an upgrade may be under way.  With traffic, a patrol takes 14 hours per million keys in Redis, or 100
+ *    minutes per GB in PostgreSQL.
  *
  * An idle process removes its heartbeat, and then sends nothing unless it maintains the index.
  *
