@@ -157,7 +157,7 @@ judge_stores(struct report *report)
 				report, "memory-store", "Choose a store that survives a restart",
 				"The memory store loses its keys when the gateway stops, so a retry after a "
 				"restart is executed again. Use LMDB, Redis or PostgreSQL "
-			        "(docs/operate/stores.md).");
+				"(docs/operate/stores.md).");
 			return;
 		}
 	}
