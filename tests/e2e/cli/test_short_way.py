@@ -1,4 +1,4 @@
-"""The production file and the commands of Callers, Roll out, Production and Keys in doubt run as the manual has them."""
+"""The production file and the commands of the gateway's guide run as the manual has them."""
 import json
 import os
 import re
@@ -81,6 +81,7 @@ def production(reader, nginx):
     ports = {"idem.conf": free_port(), "second.conf": free_port()}
     for name, port in ports.items():
         text = reader.recipe("idem.conf", "text").replace("listen 8080", f"listen 127.0.0.1:{port}")
+        text = text.replace("route POST /charges\n", reader.recipe("gateway-ask", "text"))
         (reader.home / name).write_text(text.replace("10.0.1.5:8081", f"127.0.0.1:{free_port()}"))
     reader.run(reader.recipe("secrets"))
     for name, port in ports.items():

@@ -8,7 +8,7 @@ from harness.client import Http1, request
 from harness.clicks import RAN, REPLAYED, send
 from harness.gateway import ROOT, settle
 from harness.idem import idem
-from harness.manual import find_recipe, find_table, find_text
+from harness.manual import find_table, find_text
 from harness.outcomes import describe
 from harness.recipes import serve_lines
 from harness.wait import wait_until
@@ -25,7 +25,7 @@ def count_seconds(time):
 
 
 def shorten(lines, name, situation, stand_in, default=None):
-    """The situation lasts longer than the default, and less than the page's value. So a short stand_in acts like the default."""
+    """The situation lasts longer than the default, and less than the value in the lines. So a short stand_in acts like the default."""
     value, = re.findall(rf"\b{name}[ =](\w+)", lines)
     assert count_seconds(default or DEFAULTS[name]) < count_seconds(situation) < count_seconds(value)
     return re.sub(rf"\b({name}[ =])\w+", rf"\g<1>{stand_in}", lines) if stand_in else lines
@@ -48,7 +48,7 @@ def test_the_table_has_the_defaults():
 @pytest.mark.slow
 @with_and_without
 def test_a_mobile_client_without_keys_repeats_a_message(start, is_raised):
-    gateway = start(shorten(find_recipe("text", "long-window"), "window", "30s", None if is_raised else "2s"))
+    gateway = start(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s"))
     assert [send(gateway, "/messages", body) for body in (b"a", b"b")] == [RAN, RAN]
     settle(3.1)
     assert send(gateway, "/messages", b"a") == (REPLAYED if is_raised else RAN)
@@ -56,7 +56,7 @@ def test_a_mobile_client_without_keys_repeats_a_message(start, is_raised):
 
 @with_and_without
 def test_a_mobile_client_retries_after_days(start, key, is_raised):
-    gateway = start(shorten(find_recipe("text", "long-ttl"), "ttl", "3d", None if is_raised else "1s"))
+    gateway = start(shorten("route POST /orders ttl=7d\n", "ttl", "3d", None if is_raised else "1s"))
     assert describe(request(gateway, "/orders", key, headers=ALICE)) == RAN
     settle(2.1)
     assert describe(request(gateway, "/orders", key, headers=ALICE)) == (REPLAYED if is_raised else RAN)
@@ -65,7 +65,7 @@ def test_a_mobile_client_retries_after_days(start, key, is_raised):
 @pytest.mark.parametrize("left_out, answers", [("upstream-timeout", ["504 in-progress", REPLAYED]), ("wait", [RAN, "409 in-progress"]),
                                                (None, [RAN, REPLAYED])], ids=["default timeout", "default wait", "raised"])
 def test_a_slow_model_answers_the_first_client_and_its_retry(start, tally, key, left_out, answers):
-    lines = find_recipe("text", "slow-model")
+    lines = "upstream-timeout 5m\nroute POST /generate wait=5m\n"
     for name in "upstream-timeout", "wait":
         lines = shorten(lines, name, "3m", "1s" if name == left_out else None)
     gateway = start(lines)
@@ -80,7 +80,7 @@ def test_a_slow_model_answers_the_first_client_and_its_retry(start, tally, key, 
 
 @with_and_without
 def test_a_retry_gets_the_result_of_a_long_job(start, tally, key, is_raised):
-    gateway = start(shorten(find_recipe("text", "long-job"), "late", "1h", None if is_raised else "500ms") + "upstream-timeout 1s\n")
+    gateway = start(shorten("route POST /exports late=2h\n", "late", "1h", None if is_raised else "500ms") + "upstream-timeout 1s\n")
     assert describe(request(gateway, "/exports?gate=job", key, headers=ALICE)) == "504 in-progress"
     settle(1.5)
     tally.open("job")
@@ -91,7 +91,7 @@ def test_a_retry_gets_the_result_of_a_long_job(start, tally, key, is_raised):
 @with_and_without
 def test_a_sender_replays_an_old_event(start, is_raised):
     of_contract = re.search(r"idempotency_ttl +(\w+);", idem("contract", "standard-webhooks"))[1]
-    gateway = start(shorten(find_recipe("text", "late-replays"), "ttl", "30d", None if is_raised else "1s", of_contract))
+    gateway = start(shorten("route POST /hooks contract=standard-webhooks ttl=90d\n", "ttl", "30d", None if is_raised else "1s", of_contract))
     assert send(gateway, "/hooks", cookie=None, webhook_id="msg_1") == RAN
     settle(2.1)
     assert send(gateway, "/hooks", cookie=None, webhook_id="msg_1") == (REPLAYED if is_raised else RAN)
