@@ -1,6 +1,6 @@
 """A service with its database, behind a gateway. Each service of services/ has these routes, and each route makes one charge:
 
-    /charges   the example of docs/gateway/helpers.md; it answers 201 with the id of the charge
+    /charges   the example of the helper's README; it answers 201 with the id of the charge
     /echo      answers with the request's body, two cookies, ?headers= and ?status=; uses ?schema=; ?do= names a variation or a mistake
     /finish    runs the transaction itself, and records "recorded" by the helper's finish(); ?autocommit= begins none
     /uncast    (Node, Go, PHP) records the request's body without the helper; answers 400 with the SQLSTATE of an error

@@ -1,4 +1,4 @@
-"""The services of docs/gateway/helpers.md, in front of a real PostgreSQL, behind that page's gateway or nginx: each charges once."""
+"""The services of docs/gateway/helpers.md, in front of a real PostgreSQL, behind the manual's gateway or nginx: each charges once."""
 import http.server
 import json
 import re

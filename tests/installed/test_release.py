@@ -16,7 +16,8 @@ TARBALL = f"idem-{VERSION}.tar.gz"
 WITHOUT_PACKAGES = ["packaging/release", "--no-packages", "build"]
 REPEATED_IN = {"CHANGELOG.md", "packaging/debian/changelog", "packaging/Containerfile", "packaging/helm/Chart.yaml", "packaging/sidecar.yaml",
                "helpers/go/idem.go", "helpers/java/pom.xml", "helpers/node/package.json", "helpers/php/composer.json",
-               "helpers/python/pyproject.toml", "python/pyproject.toml", "docs/gateway/helpers.md", "node/package.json", "package.json",
+               "helpers/python/pyproject.toml", "python/pyproject.toml", "helpers/go/README.md", "helpers/java/README.md",
+               "node/package.json", "package.json",
                "src/libidem.map", "packaging/debian/libidem0.symbols"}
 
 

@@ -44,7 +44,7 @@ class Fence:
 
 def pages():
     """Every page, relative to the root."""
-    found = sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/**/*.md")) + [ROOT / "tests/README.md"]
+    found = sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/**/*.md")) + sorted(ROOT.glob("helpers/*/README.md")) + [ROOT / "tests/README.md"]
     return [str(page.relative_to(ROOT)) for page in found]
 
 
@@ -95,7 +95,7 @@ def links(page):
 @functools.cache
 def read_manual():
     """The text of each page that describes today's product, including the READMEs of the packages and helpers."""
-    readmes = [*ROOT.glob("*/README.md"), *ROOT.glob("helpers/*/README.md")]
+    readmes = ROOT.glob("*/README.md")
     found = {*pages(), *(str(path.relative_to(ROOT)) for path in readmes)} - {"CHANGELOG.md"}
     return {page: read(page) for page in sorted(found)}
 

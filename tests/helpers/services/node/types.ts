@@ -1,4 +1,4 @@
-// Compiled only, with the examples of docs/gateway/helpers.md appended: the handler gets the transaction type of its database.
+// Compiled only, with the examples of helpers/node/README.md appended: the handler gets the transaction type of its database.
 import type { PrismaClient } from "@prisma/client";
 import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import type { PgTable } from "drizzle-orm/pg-core";
