@@ -20,7 +20,7 @@ import backends
 from harness.client import Http1
 from harness.gateway import BUILD, NGINX, ROOT, temp_paths
 from harness.idem import IDEM
-from harness.manual import find_recipe
+from harness.manual import find_recipe, read
 from harness.ports import free_port, listener
 from harness.redis import Redis
 from harness.served import Served
@@ -34,6 +34,7 @@ TIED = ("setsid", "setpriv", "--pdeathsig", "TERM")
 LANGUAGES = {"setup": "text", "nginx": "nginx", "haproxy": "haproxy", "rename-serve": "text", "rename-module": "nginx",
              "uvicorn": "python", "gateway": "sh", "gunicorn": "sh", "node": "js"}
 RECIPES = {name: find_recipe(language, name).rstrip() for name, language in LANGUAGES.items()}
+RECIPES["uvicorn"] = read("examples/backends/limiter.py") + RECIPES["uvicorn"]
 # What stands in their places otherwise.
 PLAIN = {"gateway": "idem serve --upstream http://127.0.0.1:9000", "nginx": "", "haproxy": "", "uvicorn": "",
          "gunicorn": "gunicorn --bind 127.0.0.1:9000 --threads 8 shop:application",

@@ -19,7 +19,7 @@ import pytest
 import installers
 from harness.client import Http1
 from harness.gateway import Gateway, alive
-from harness.manual import find_recipe
+from harness.recipes import EXAMPLES
 from harness.ports import free_port
 from harness.postgres import Pooler, Postgres
 from harness.wait import wait_until
@@ -80,7 +80,7 @@ def services(*only, but=()):
 
 def cors_recipe():
     """The lines of docs/guides/clients.md for http{} and for server{}, with the remedy for session cookies."""
-    origins, server = re.search(r"(.*?)server {\s*listen \d+;(.*?)location", find_recipe("nginx", "cors"), re.S).groups()
+    origins, server = re.search(r"(.*?)server {\s*listen \d+;(.*?)location", EXAMPLES["origins.conf"], re.S).groups()
     return origins, server + "idempotency_hide_header Set-Cookie;"
 
 

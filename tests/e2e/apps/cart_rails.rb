@@ -81,6 +81,6 @@ class CartsController < ActionController::Base
   end
 end
 
-# RECIPE whoami.rb
+# EXAMPLE whoami/rails.rb
 
 Rack::Handler::WEBrick.run(Cart, Host: "127.0.0.1", Port: ENV["PORT"])

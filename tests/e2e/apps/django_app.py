@@ -34,7 +34,7 @@ def me(request):
     return JsonResponse({"user": {"id": request.user.pk}})
 
 
-# RECIPE whoami_django.py
+# EXAMPLE whoami/django_view.py
 
 urlpatterns = [path("login", login), path("charges", charge), path("api/me", me), path("whoami", globals()["whoami"])]
 application = get_wsgi_application()

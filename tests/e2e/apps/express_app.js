@@ -16,6 +16,6 @@ app.post("/charges", (req, res) => {
     });
 });
 
-// RECIPE whoami.js
+// EXAMPLE whoami/express.js
 
 app.listen(process.env.PORT, "127.0.0.1");

@@ -20,6 +20,7 @@ def charge():
     return session["last"], 201
 
 
-# RECIPE whoami_flask.py
+# EXAMPLE whoami/flask_view.py
 
+app.add_url_rule("/whoami", view_func=globals()["whoami"])
 app.run("127.0.0.1", int(os.environ["PORT"]))

@@ -36,7 +36,7 @@ $web = [Illuminate\Cookie\Middleware\EncryptCookies::class, Illuminate\Session\M
 Route::middleware($web)->group(function () {
     Route::get('/login', function () { auth()->loginUsingId(request('user')); });
     Route::post('/charges', fn () => response(bin2hex(random_bytes(16)), 201, ['Content-Length' => 32]));
-// RECIPE whoami_laravel.php
+// EXAMPLE whoami/laravel.php
 });
 
 Route::dispatch($app['request'])->send();

@@ -14,5 +14,5 @@ case '/charges':
     echo bin2hex(random_bytes(16));
     break;
 case '/whoami':
-// RECIPE whoami.php
+// EXAMPLE whoami/plain.php
 }

@@ -30,6 +30,6 @@ class ShopController < ActionController::Base
   end
 end
 
-# RECIPE whoami.rb
+# EXAMPLE whoami/rails.rb
 
 Rack::Handler::WEBrick.run(Shop, Host: "127.0.0.1", Port: ENV["PORT"])

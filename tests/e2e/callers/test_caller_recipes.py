@@ -1,4 +1,4 @@
-"""The recipes of docs/gateway/callers.md and examples/callers, as they stand there, with the real frameworks."""
+"""The recipes of examples/callers and examples/whoami, as they stand there, with the real frameworks."""
 import base64
 import functools
 import json

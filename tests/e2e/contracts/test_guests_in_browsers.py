@@ -9,7 +9,6 @@ import pytest
 from harness import apps, hooks
 from harness.browser import Browser
 from harness.fronts import start_caddy
-from harness.manual import find_recipe
 from harness.node import find_modules
 from harness.ports import free_port
 from harness.status import status, store
@@ -30,7 +29,7 @@ def start_shop(serve, tally, tmp_path):
     """Starts Caddy, `idem serve` and an application. The Node package needs no gateway."""
     def start(name, settings=""):
         port, ruby = free_port(), tmp_path / "cart.rb"
-        ruby.write_text((apps.APPS / "cart_rails.rb").read_text().replace("# RECIPE whoami.rb", find_recipe("ruby", "whoami.rb")))
+        ruby.write_text(apps.read_application("cart_rails.rb"))
         command = {"django": [sys.executable, f"{apps.APPS}/cart_django.py"], "rails": ["ruby", str(ruby)]}
         environment = {**find_modules(), "PORT": str(port), "TALLY": f"http://127.0.0.1:{tally.port}"}
         if name == "node package":

@@ -10,23 +10,28 @@ import types
 
 import pytest
 
-from .manual import find_recipe
+from .manual import find_recipe, read
 from .ports import free_port
 from .wait import wait_until
 
 APPS = pathlib.Path(__file__).parents[1] / "apps"
-LANGUAGES = {"js": "js", "php": "php", "py": "python", "rb": "ruby", "sql": "sql"}
+LANGUAGES = {"py": "python", "sql": "sql"}
+
+
+def read_application(name):
+    """In a file of apps/, the comment "RECIPE NAME" stands for a recipe of the manual, and "EXAMPLE PATH" for a file of examples/."""
+    text = re.sub(r"^\S+ RECIPE (\w+\.(\w+))\n", lambda found: find_recipe(LANGUAGES[found[2]], found[1]), (APPS / name).read_text(), flags=re.M)
+    return re.sub(r"^\S+ EXAMPLE (\S+)\n", lambda found: read(f"examples/{found[1]}").removeprefix("<?php\n"), text, flags=re.M)
 
 
 @pytest.fixture
 def application(tmp_path):
-    """Runs a file of apps/, with the recipe that its line "RECIPE NAME" asks for."""
+    """Runs a file of apps/."""
     processes = []
 
     def start(name, fastcgi=False):
         path, port = tmp_path / name, free_port()
-        path.write_text(re.sub(r"^\S+ RECIPE (\w+\.(\w+))\n", lambda found: find_recipe(LANGUAGES[found[2]], found[1]),
-                           (APPS / name).read_text(), flags=re.M))
+        path.write_text(read_application(name))
         if path.suffix == ".js":
             for file in APPS.glob("package*.json"):
                 shutil.copy(file, tmp_path)

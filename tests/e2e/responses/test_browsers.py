@@ -6,7 +6,7 @@ import pytest
 
 from harness.client import request
 from harness.gateway import open_files
-from harness.manual import find_recipe
+from harness.manual import find_recipe, read
 from harness.ports import free_port
 from harness.recipes import serve_lines
 from harness.stores import store_line
@@ -14,7 +14,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("no store changes it")
 USER = '{"user": {"id": 7}}'
-CORS = find_recipe("nginx", "cors")
+CORS = read("examples/callers/origins.conf")
 
 
 @pytest.fixture
