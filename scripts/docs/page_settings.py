@@ -1,11 +1,11 @@
-"""The head of each entry in gateway/settings.md, and the lines of idem.conf in gateway/settings.md."""
+"""The blocks of gateway/settings.md: the head of each entry, the older defaults, and the lines of idem.conf."""
 import itertools
 import re
 
-from markup import bullets, code, paragraphs
+from markup import bullets, code, paragraphs, table
 from page_commands import Option
 from source_text import Mismatch, read
-from tables import Setting, describe_levels, find_levels
+from tables import Setting, find_levels
 
 STATUSES = "see [Outcomes](reference/outcomes.md)"
 # The directives that have a syntax of their own: their values, and their default unless settings.def has it.
@@ -87,37 +87,44 @@ def list_directives(settings: list[Setting]) -> dict[str, tuple[str, str]]:
     return found
 
 
-def spell_for_file(name: str, values: str) -> tuple[list[str], list[str]]:
-    line = name.replace("_", "-")
-    return OTHER_SPELLING.get(name, ([f"{line} {values}"], [f'{line}="…"' if " " in values else f"{line}={values}"]))
+def spell_for_file(name: str, values: str) -> list[str]:
+    return OTHER_SPELLING[name][0] if name in OTHER_SPELLING else [f"{name.replace('_', '-')} {values}"]
 
 
 def describe_default(name: str, settings: list[Setting]) -> str:
     rows = {each.name: each.defaults for each in settings if "module" in each.defaults}
     if name not in rows:
         return OWN_SYNTAX[name][1]
-    gateway, module = (describe_levels(rows[name][host], find_levels(settings), code)
-                       .replace("without a level", "if [your defaults line](operate/upgrade.md#levels) is missing").replace("or at 0.4", "or says 0.4")
-                       for host in ("serve", "module"))
+    gateway, module = (code(rows[name][host][-1]) for host in ("serve", "module"))
     if name == "stream":
         return f"{gateway}, with `linger={rows['linger']['serve'][-1]}`"
     return gateway if gateway == module else f"{gateway}. Default in nginx: {module}"
 
 
 def describe_entry(name: str, values: str, context: str, default: str) -> str:
-    lines, options = spell_for_file(name, values)
+    """The page says once how a line is spelled for a route and for nginx, so an entry shows only exceptions."""
     joint = " and " if name == "admin" else " or "
-    if len(values.split()) > 2 and lines[0].endswith(values):
-        values = "…"
-    return bullets(filter(None, [
-        f"`idem.conf`: {joint.join(map(code, lines))}" + (f". Route: {joint.join(map(code, options))}" if options else ""),
-        f"nginx: `{f'{name_directive(name)} {values}'.strip()};`{context}",
-        default and f"Default: {default}"]))
+    head = joint.join(map(code, spell_for_file(name, values))) + (f". Default: {default}" if default else "")
+    if name not in OTHER_SPELLING:
+        return head
+    options = joint.join(map(code, OTHER_SPELLING[name][1])) or "no such option"
+    return paragraphs(head, bullets([f"Route: {options}", f"nginx: `{f'{name_directive(name)} {values}'.strip()};`{context}"]))
+
+
+def describe_older_defaults(settings: list[Setting]) -> str:
+    directives = list_directives(settings)
+    rows = []
+    for each in settings:
+        gateway, module = each.defaults.get("serve", []), each.defaults.get("module", [])
+        if each.name in directives and max(len(set(gateway)), len(set(module))) > 1:
+            cells = [code(value) + (f" (nginx: {code(in_nginx)})" if in_nginx != value else "") for value, in_nginx in zip(gateway, module)]
+            rows.append([f"[`{each.name.replace('_', '-')}`](#{name_directive(each.name)})", *cells])
+    return table(["setting", "no `defaults` line", *(code(f"defaults {level}") for level in find_levels(settings)[1:])], sorted(rows))
 
 
 def entries(settings: list[Setting]) -> dict[str, str]:
     return {name: describe_entry(name, values, context, describe_default(name, settings))
-            for name, (values, context) in list_directives(settings).items()}
+            for name, (values, context) in list_directives(settings).items()} | {"older defaults": describe_older_defaults(settings)}
 
 
 def describe_own_line(option: Option, names: set[str]) -> str:
@@ -129,7 +136,7 @@ def describe_own_line(option: Option, names: set[str]) -> str:
 
 def lines(settings: list[Setting], options: list[Option]) -> dict[str, str]:
     places = {line.split()[0]: f"gateway/settings.md#{name_directive(name)}"
-              for name, (values, _) in list_directives(settings).items() for line in spell_for_file(name, values)[0]} | IN_SECTIONS
+              for name, (values, _) in list_directives(settings).items() for line in spell_for_file(name, values)} | IN_SECTIONS
     own = [option for option in options if option.name[2:] not in places]
     places |= {option.name[2:]: f"#{option.name[2:]}" for option in own}
     return {

@@ -6,12 +6,11 @@ import pytest
 
 import sources
 from harness.manual import ROOT, anchors, fences, links, pages, prose, read
+from harness.settings_page import ENTRIES, read_defaults, read_directive
 from machine import BUILD, nginx_test
 
 CONFIGURE = "docs/gateway/settings.md"
 INDEX = "docs/README.md"
-SECTION = re.compile(r"^### (idempotency\w*)\n[^#]*?^\* nginx: `([^`]*)`(?:, only in `(\w+)`)?$", re.M)
-DEFAULT = re.compile(r"^### (idempotency\w*)\n[^#]*?^\* Default: (?:.* Default in nginx: |(?!.* in nginx))(?:.* is missing[^`]*)?`([^`]*)`", re.M)
 REFERENCE = [CONFIGURE, "docs/gateway/commands.md", "docs/operate/doubts.md", "docs/operate/monitoring.md", "docs/packages/options.md",
              "docs/reference/errors.md", "docs/reference/warnings.md"]
 FIRST_PAGES = [f"docs/{name}.md" for name in ("README", "c", "concepts", "gateway", "go", "node", "python")]
@@ -20,12 +19,12 @@ LISTS = {"idempotency_retryable": "not-executed", "idempotency_unknown": "unknow
 
 def sections():
     """(name, syntax, context) of each directive in the page."""
-    return [(name, syntax, context or "http, server, location") for name, syntax, context in SECTION.findall(read(CONFIGURE))]
+    return [(name, *read_directive(entry)) for name, entry in ENTRIES.items()]
 
 
 def told_defaults():
     """Each default without a level, as a directive. Those of the lists of statuses are in outcomes.md."""
-    values = dict(DEFAULT.findall(read(CONFIGURE)))
+    values = read_defaults("off", in_nginx=True)
     for name, outcome in LISTS.items():
         values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/reference/outcomes.md"), re.M)[1].replace(",", "")
     return {name: f"{name} {value};" for name, value in values.items()}
@@ -34,7 +33,7 @@ def told_defaults():
 def test_every_directive_is_documented_and_nothing_else():
     assert sources.directives() == {name: context for name, _, context in sections()}
     assert len(sections()) > 20
-    index = read(CONFIGURE).split("\n### ")[0]
+    index = read(CONFIGURE).split("\n## Directives\n")[1].split("\n### ")[0]
     assert re.findall(r"\(#(idempotency\w*)\)", index) == [name for name, _, _ in sections()]
 
 

@@ -6,16 +6,10 @@ import pytest
 
 import sources
 from harness.manual import ROOT, anchors, read
+from harness.settings_page import ENTRIES, read_defaults, spellings
 from machine import IDEM, serve_check
 
-ENTRIES = dict(re.findall(r"^### (idempotency\w*)\n(.*?)(?=^##)", read("docs/gateway/settings.md"), re.M | re.S))
 LISTED = re.findall(r"\[`([\w-]+)`\]\(([^)]+)\)", re.search(r"generated: all lines(.*?)<!--", read("docs/gateway/settings.md"), re.S)[1])
-
-
-def spellings(entry):
-    """Returns the lines and the route options at the head of an entry."""
-    lines, _, options = re.search(r"^\* `idem.conf`: (.*)", entry, re.M)[1].partition("Route:")
-    return re.findall("`([^`]+)`", lines), re.findall("`([^`]+)`", options)
 
 
 def complaint(line, directory):
@@ -72,11 +66,11 @@ def test_each_word_of_a_choice_is_taken_as_a_line_and_on_a_route(place, tmp_path
 
 def test_each_default_is_taken_as_a_line_and_on_a_route(tmp_path):
     lines = []
-    for name, entry in ENTRIES.items():
-        line, default = name.removeprefix("idempotency_").replace("_", "-"), re.search(r"^\* Default: `([^`]+)`", entry, re.M)
-        if default and name not in ("idempotency", "idempotency_scope", "idempotency_token", "idempotency_whoami"):  # "caller" sets these.
-            lines += [f"{line} {default[1]}\n"]
-            lines += [f"route POST /{line} {line}='{default[1]}'\n"] * any(each.startswith(f"{line}=") for each in spellings(entry)[1])
+    for name, default in read_defaults("0.5").items():
+        line, entry = name.removeprefix("idempotency_").replace("_", "-"), ENTRIES[name]
+        if name not in ("idempotency", "idempotency_scope", "idempotency_token", "idempotency_whoami"):  # "caller" sets these.
+            lines += [f"{line} {default}\n"]
+            lines += [f"route POST /{line} {line}='{default}'\n"] * any(each.startswith(f"{line}=") for each in spellings(entry)[1])
     assert len(lines) > 90
     code, said = serve_check("".join(lines), tmp_path)
     assert code == 0, said

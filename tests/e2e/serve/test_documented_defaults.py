@@ -1,32 +1,24 @@
 """A gateway that sets nothing behaves as the defaults in docs/gateway/settings.md say, at each level."""
 import json
-import pathlib
 import re
 import uuid
 
 import pytest
 
+from harness import settings_page
 from harness.client import request
-from harness.gateway import ROOT
 from harness.idem import idem
 from harness.outcomes import problem
 from harness.tokens import ISSUER, Signer, publish
 
 pytestmark = pytest.mark.disk_only
 
-PAGE = pathlib.Path(ROOT, "docs/gateway/settings.md").read_text("utf-8")
 ALICE = ("Authorization", "alice")
 
 
 def read_defaults(level, in_nginx=False):
     """Returns the default that each entry shows for this level."""
-    told = {}
-    for name, text in re.findall(r"^### idempotency_(\w+)\n[^#]*?^\* Default: (`.*)", PAGE, re.M):
-        texts = text.split("Default in nginx: ")
-        shown = texts[-1] if in_nginx else texts[0]
-        older = re.search({"off": "is missing", "0.4": r"says 0\.4", "0.5": "^"}[level] + r"[^`]*`([^`]*)`", shown)
-        told[name] = older[1] if older else shown.partition("`")[2].partition("`")[0]
-    return told
+    return {name.removeprefix("idempotency_"): value for name, value in settings_page.read_defaults(level, in_nginx).items()}
 
 
 def test_what_idem_defaults_prints_is_what_the_levels_change():
