@@ -79,7 +79,7 @@ def services(*only, but=()):
 
 
 def cors_recipe():
-    """The lines of docs/guides/clients.md for http{} and for server{}, with the remedy for session cookies."""
+    """The lines of origins.conf for http{} and for server{}, with the remedy for session cookies."""
     origins, server = re.search(r"(.*?)server {\s*listen \d+;(.*?)location", EXAMPLES["origins.conf"], re.S).groups()
     return origins, server + "idempotency_hide_header Set-Cookie;"
 

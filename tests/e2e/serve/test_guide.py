@@ -20,7 +20,7 @@ from harness.redis import Redis
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.level("0.5")]
+pytestmark = [pytest.mark.disk_only, pytest.mark.level("0.5"), pytest.mark.waits]
 
 ROWS = re.findall(r"^\| (.*) \| (.*) \|$", find_table("| at the gateway, the first request |"), re.M)[1:]
 ALICE = [("Authorization", "Bearer alice")]
@@ -117,13 +117,13 @@ def lack_the_store(customer, _):
 def answer_too_much(customer, _):
     customer.start()
     query = f"len={(1 << 20) + 1}"
-    assert customer.send(query) == "201"
+    assert customer.send(query) == "200"
     yield customer.retry(query)
 
 
 def expire(customer, _):
     customer.start("--ttl", "1s")
-    assert customer.send() == "201"
+    assert customer.send() == "200"
     yield wait_until(lambda: "same response" not in (answer := customer.retry()) and answer)
 
 
@@ -141,7 +141,7 @@ def test_a_retry_gets_what_its_row_says(serve, tally, situation, promise):
 def test_only_a_rejected_request_can_be_corrected(serve, tally):
     customer = Customer(serve, tally)
     customer.start()
-    for status, answer in {201: "422 key-reused", 500: "422 key-reused", 400: "201", 422: "201"}.items():
+    for status, answer in {201: "422 key-reused", 500: "422 key-reused", 400: "200", 422: "200"}.items():
         customer.key = str(uuid.uuid4())
         customer.send(f"status={status}")
         assert customer.send(body=b"corrected") == answer
@@ -150,7 +150,7 @@ def test_only_a_rejected_request_can_be_corrected(serve, tally):
 def test_the_four_routes_differ_for_a_request_without_a_key(serve, tmp_path):
     gateway = serve_lines(serve, tmp_path, find_recipe("text", "gateway-routes"))
     sent = {"body": b'{"id":"evt_1"}', "headers": [*ALICE, ("Content-Type", "application/json")]}
-    for path, second in {"/charges": "400 key-missing", "/users/7/refunds": "201", "/checkout": "201 replayed", "/hooks/stripe": "201 replayed"}.items():
+    for path, second in {"/charges": "400 key-missing", "/users/7/refunds": "200", "/checkout": "200 replayed", "/hooks/stripe": "200 replayed"}.items():
         request(gateway, path, **sent)
         assert describe(request(gateway, path, **sent)) == second
 
@@ -176,7 +176,6 @@ def demo(serve, tmp_path):
     api.stop()
 
 
-@pytest.mark.waits
 def test_the_check_passes(demo):
     _, run = demo
     run(find_recipe("sh", "gateway-check"))
