@@ -24,6 +24,11 @@ def codes(texts: Iterable[str]) -> str:
     return ", ".join(map(code, texts))
 
 
+def anchor(name: str) -> str:
+    """Lets a link lead to a row of a table."""
+    return f'<a id="{name}"></a>'
+
+
 def from_plain(text: str, keep_quotes: bool = False) -> str:
     """Marks the code in a message or a comment, and links the pages that it names."""
     def mark(found: re.Match[str]) -> str:

@@ -1,5 +1,5 @@
-"""The blocks of operate/monitoring.md, from the module's table of metrics."""
-from markup import code, codes
+"""The table in operate/monitoring.md, from the module's table of metrics."""
+from markup import anchor, code, codes, table
 from tables import Row
 
 FIRST_LABELS = {"ZONE": ["store", "zone"], "STORE": ["store"], "REMOTE_STORE": ["store"], "GATEWAY": []}
@@ -31,20 +31,19 @@ MEANINGS = {
 def describe_label(label: str) -> str:
     name, _, listed = label.partition("=")
     values = listed.split(",")
-    if name == "result":
-        return "[`result`](gateway/settings.md#results)"
-    if name == "zone":
-        return "[`zone`](#metrics)"
+    if name == "result":  # The page links to its many values.
+        return code(name)
     if name == "le":
         return f"`le` (buckets from {float(values[0]):f}".rstrip("0") + f" to {float(values[-2]):g} s)"
     return code(name) + (f" ({codes(values)})" if listed else "")
 
 
-def describe(row: Row) -> str:
+def describe(row: Row) -> list[str]:
+    name = row["name"] + ("_total" if row["type"] == "counter" else "")
     labels = ", ".join(map(describe_label, FIRST_LABELS[row["of"]] + row["labels"].split()))
     stores = " Only Redis and PostgreSQL have this metric." if row["of"] == "REMOTE_STORE" else ""
-    return f"{MEANINGS.get(row['name'], row['help'])}{stores} Type: {row['type']}. Labels: {labels or 'none'}."
+    return [f"{anchor(name)}{code(name)}<br>{row['type']}", MEANINGS.get(row["name"], row["help"]) + stores, labels]
 
 
-def blocks(table: list[Row]) -> dict[str, str]:
-    return {row["name"] + ("_total" if row["type"] == "counter" else ""): describe(row) for row in table}
+def blocks(rows: list[Row]) -> dict[str, str]:
+    return {"metrics": table(["metric and type", "meaning", "labels"], map(describe, rows))}

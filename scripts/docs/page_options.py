@@ -1,12 +1,13 @@
 """The blocks of packages/options.md: each option's name in the three packages, and its description from Node's declarations."""
 import re
 
-from markup import code, codes, paragraphs, table
+from markup import anchor, code, codes, table
 from page_node import DECLARATIONS, Member, heading_of, read_members, read_older_options
 from source_text import Mismatch, find, read
 from tables import Setting
 
 LANGUAGES = ["Node", "Python", "Go"]
+ABSENT = "—"
 # These options connect a library, so the driver does not know them.
 LIBRARIES = ["prometheus", "opentelemetry"]
 # These differ by language, so the page describes them, and only their names are generated.
@@ -53,7 +54,7 @@ def read_spellings() -> dict[str, list[str]]:
             raise Mismatch(f"Node lacks the option {heading}: describe it in docs/packages/options.md, and add it to DESCRIBED_BY_PAGE")
         if node and python and not go and heading not in LIBRARIES:  # The driver applies it, so Go needs no function.
             go.append(f'Set("{heading}", …)')
-    return {heading: [codes(names) or "—" for names in columns] for heading, columns in entries.items()}
+    return {heading: [codes(names) or ABSENT for names in columns] for heading, columns in entries.items()}
 
 
 def find_details(option: Member) -> str:
@@ -76,7 +77,7 @@ def describe_values(option: Member, settings: list[Setting]) -> str:
     return "true or false" if option.type == "boolean" else "a text"
 
 
-def describe(option: Member, cells: list[str], settings: list[Setting]) -> str:
+def describe(option: Member, cells: list[str], settings: list[Setting]) -> list[str]:
     if not option.text:
         raise Mismatch(f"the option {option.name} needs a comment in {DECLARATIONS}")
     heading = heading_of(option.name)
@@ -87,7 +88,11 @@ def describe(option: Member, cells: list[str], settings: list[Setting]) -> str:
         text += " " + NOTES[heading]
     if details := find_details(option):
         text += f" [Details]({details})."
-    return paragraphs(f"### {heading}", table([*LANGUAGES, "value"], [[*cells, describe_values(option, settings)]]), text)
+    return [anchor(heading) + "<br>".join(cells), describe_values(option, settings), text]
+
+
+def list_names(cells: list[str]) -> str:
+    return " ".join(f"{language}: {names}." for language, names in zip(LANGUAGES, cells, strict=True) if names != ABSENT)
 
 
 def describe_older(option: Member, cells: list[str]) -> list[str]:
@@ -106,7 +111,7 @@ def blocks(settings: list[Setting]) -> dict[str, str]:
         elif heading not in DESCRIBED_BY_PAGE:
             others.append(describe(option, spellings[heading], settings))
     return {
-        **{heading: table(LANGUAGES, [spellings[heading]]) for heading in DESCRIBED_BY_PAGE},
-        "others": paragraphs(*others),
+        **{heading: list_names(spellings[heading]) for heading in DESCRIBED_BY_PAGE},
+        "others": table(["<br>".join(LANGUAGES), "value", "meaning"], others),
         "older": table([*LANGUAGES, "default", "older default"], older),
     }

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 import sources
-from harness.manual import ROOT, anchors, fences, links, pages, prose, read
+from harness.manual import ROOT, anchors, fences, find_table, links, pages, prose, read
 from harness.settings_page import ENTRIES, read_defaults, read_directive
 from machine import BUILD, nginx_test
 
@@ -89,6 +89,11 @@ def test_the_metrics_and_directives_that_are_named_exist():
     assert told - set(sources.directives()) - sources.metrics() == {"idempotency_keyless_requests_total"}  # only packages have it
 
 
+def test_every_alert_is_listed_with_its_severity():
+    rules = re.findall(r"- alert: (\w+).*?severity: (\w+)", read("packaging/prometheus-alerts.yml"), re.S)
+    assert sorted(re.findall(r"^\| `(\w+)` \| (\w+) \|", find_table("| alert | severity | fires when |"), re.M)) == sorted(rules)
+
+
 def test_every_result_is_documented_and_nothing_else():
     table = re.search(r"^\| result \|.*?\n\n", read(CONFIGURE), re.M | re.S)[0]
     assert sources.results() == re.findall(r"^\| `(\w+)` \|", table, re.M)
@@ -150,7 +155,7 @@ def test_a_guide_needs_no_nginx_variable(guide):
 
 @pytest.mark.parametrize("page", [page for page in pages() if page.startswith("docs/")])
 def test_no_two_headings_have_one_anchor(page):
-    assert len(anchors(page)) == len(re.findall(r"^#+ ", prose(page), re.M))
+    assert len(anchors(page)) == len(re.findall(r"^#+ |<a id=", prose(page), re.M))
 
 
 def quoted_messages():

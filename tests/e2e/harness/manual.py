@@ -80,8 +80,8 @@ def prose(page):
 
 @functools.cache
 def anchors(page):
-    """What can stand behind # in a link to the page, as GitHub makes it of headings."""
-    found = set()
+    """What can stand behind # in a link to the page, as GitHub makes it of headings, or as a table's row names it."""
+    found = set(re.findall(r'<a id="([^"]+)">', prose(page)))
     for heading in re.findall(r"^#+ (.*)$", prose(page), re.M):
         plain = re.sub(r"[`*]", "", heading).strip().lower()
         found.add(re.sub(r"[^\w\- ]", "", plain).replace(" ", "-"))
