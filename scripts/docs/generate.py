@@ -20,7 +20,6 @@ import page_metrics
 import page_node
 import page_options
 import page_settings
-import page_warnings
 from source_text import ROOT, Mismatch, find, read
 from tables import Setting, read_tables
 
@@ -55,7 +54,6 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "docs/operate/monitoring.md", page_metrics.blocks(tables["metrics"])
     yield "docs/packages/node-frameworks.md", page_node.blocks()
     yield "docs/packages/options.md", page_options.blocks(settings)
-    yield "docs/reference/warnings.md", page_warnings.blocks(tables["warnings"])
 
 
 def place_links(page: str, block: str) -> str:

@@ -124,6 +124,12 @@ def test_every_code_of_a_warning_leads_to_its_entry():
     assert codes == set(entries("docs/reference/warnings.md"))
 
 
+def test_a_warning_s_entry_begins_with_its_risk():
+    told = entries("docs/reference/warnings.md")
+    risks = re.findall(r'WARNING\(\w+, "([a-z-]+)", (\w+)', read("src/warnings/warnings.def"))
+    assert risks and [code for code, risk in risks if not told[code].startswith(f"\nRisk: `{risk.lower()}`.")] == []
+
+
 @pytest.mark.parametrize("page", REFERENCE)
 def test_the_examples_of_the_reference_fit_80_columns(page):
     assert [line for fence in fences(page) for line in fence.text.splitlines() if len(line) > 80] == []
