@@ -27,6 +27,7 @@ def told_defaults():
     values = read_defaults("off", in_nginx=True)
     for name, outcome in LISTS.items():
         values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/reference/outcomes.md"), re.M)[1].replace(",", "")
+    values["idempotency_retryable"] = "307 308 " + values["idempotency_retryable"]  # The page shows level 0.5, which records them.
     return {name: f"{name} {value};" for name, value in values.items()}
 
 

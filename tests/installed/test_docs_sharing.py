@@ -1,10 +1,10 @@
-"""A C program that follows the table in docs/c.md finds the records of a gateway."""
+"""A C program that follows the list in idem/idem.h finds the records of a gateway."""
 import contextlib
 import http.client
 import re
 import subprocess
 
-from harness.manual import Fence, find_text
+from harness.manual import Fence, read
 from machine import Gateway, compile_c
 
 CONFIGURATION = """
@@ -62,8 +62,8 @@ def upload(boundary):
 
 
 def test_a_program_replays_the_upload_that_a_gateway_recorded(tmp_path):
-    row = find_text(r"^\| a multipart body \|.*")
-    assert re.findall(r"`(idem_\w+)\(\)`", row) == re.findall(r"\b(idem_(?:request|fingerprint)_make|idem_body_(?!free)\w+)\(", PROGRAM)
+    item = re.search(r"- A multipart body:.*?  - ", read("include/idem/idem.h"), re.S)[0]
+    assert re.findall(r"(idem_\w+)\(\)", item) == re.findall(r"\b(idem_(?:request|fingerprint)_make|idem_body_(?!free)\w+)\(", PROGRAM)
     (tmp_path / "share.c").write_text(PROGRAM, encoding="ascii")
     compile_c(tmp_path / "share.c", "-o", str(tmp_path / "share"))
 
