@@ -322,6 +322,7 @@ DJANGO_CASES = {
     "configure(IDEM={'store': 'memory:', 'lease': 'soon'}); idempotent()": "lease",
     "configure(IDEM={'store': 'redis://127.0.0.1:1'}); idempotent(transaction=True)": "needs a PostgreSQL store",
     "configure(IDEM={'database': 'default', 'store': 'memory:'}); idempotent()": "not both",
+    "configure(IDEM={'store': None}); idempotent()": "store is empty",
     "configure(IDEM={'database': 'other'}); idempotent()": "must be an alias",
     "configure(IDEM={'database': 'default', 'lease': 'soon'}); idempotent()": "lease",
     "idempotent(transaction='other')": "an alias from the setting DATABASES",

@@ -15,7 +15,7 @@ from .._idem import Idem, get_store
 from .._route import FOR_JOBS, Route
 from .._store import Plan, Store
 from .._wire import Fields
-from .setting import Setting
+from .setting import Setting, has_application
 
 
 @contextlib.contextmanager
@@ -74,13 +74,20 @@ class LateIdem(Idem):
 _for_databases: list[tuple[Setting, Idem]] = []
 
 
+def _is_checked_late(setting: Setting) -> bool:
+    if setting.store:
+        # Whether memory: is allowed depends on the command.
+        return str(setting.store).startswith("memory:")
+    # A project without the application relies on the import to stop a worker that lacks its URI.
+    return setting.alias is not None or has_application()
+
+
 def make_idem(setting: Setting) -> Idem:
-    """A server's URI is checked at once. Whether memory: is allowed depends on the command."""
     for earlier, idem in _for_databases:
         if earlier == setting:
             return idem
     with _blame_setting():
-        if setting.store and not str(setting.store).startswith("memory:"):
+        if not _is_checked_late(setting):
             return Idem(setting.store, **setting.options)
         idem = LateIdem(setting)
     if setting.alias:

@@ -11,6 +11,7 @@ from django.db import connections
 
 from .._store import is_django_test
 
+APPLICATION = "idem_middleware.django"
 _LIBPQ_NAMES = {
     "NAME": "dbname",
     "USER": "user",
@@ -38,6 +39,11 @@ class Setting(NamedTuple):
             return "memory:"
         query = urlencode(_read_database(self.alias), quote_via=quote)
         return "postgres://?" + "&".join(filter(None, (query, self.uri_options)))
+
+
+def has_application() -> bool:
+    """Reads the settings, because a job may be declared before Django has loaded its registry."""
+    return any(str(entry).startswith(APPLICATION) for entry in settings.INSTALLED_APPS)
 
 
 def read_setting() -> Setting:
