@@ -56,14 +56,22 @@ def _wake_all(futures: list["asyncio.Future[None]"]) -> None:
 
 
 class Channel:
-    def __init__(self, uri: str, route: Route, counters: Counters, *, has_census: bool) -> None:
+    def __init__(
+        self,
+        uri: str,
+        route: Route,
+        counters: Counters,
+        *,
+        has_census: bool,
+        reword: Callable[[str], str],
+    ) -> None:
         """Begins to open the store. route has the options of the Idem."""
         self.has_ended = False
         self.last_report = ""
         self.family = Family(uri)
         self._executing: set[int] = set()  # the numbers of exchanges
         self._last_body = b""  # of a REPLACE in this step
-        self._route, self._counters = route, counters
+        self._route, self._counters, self._reword = route, counters, reword
         self._inboxes: dict[int, Inbox] = {}
         # No number returns soon, so the driver ignores a command that has crossed its last reply.
         self._numbers = itertools.count(1)
@@ -104,7 +112,8 @@ class Channel:
         if kind == Kind.WARN:
             reply = Reply(kind, rest)
             if not reply.is_repeat:
-                log(reply.code.decode(), reply.body.decode(errors="replace"), reply.id)
+                message = self._reword(reply.body.decode(errors="replace"))
+                log(reply.code.decode(), message, reply.id)
         elif kind < Out.DONE:
             inbox = (
                 self._inboxes.pop(which, None) if kind >= Kind.PASS else self._inboxes.get(which)
@@ -115,7 +124,7 @@ class Channel:
                     inbox.lane.leave(which, has_failed=RESULTS[reply.result] == "store_error")
                 self._deliver(inbox, reply)
         elif kind == Out.REPORT:
-            self._report(_rules.word_report(rest))
+            self._report(self._reword(_rules.word_report(rest)))
         elif which == STOPPING:
             self._instance.stop()
         elif kind == Out.DONE:

@@ -93,6 +93,8 @@ class Store(Plan):
         super().__init__(uri, options)
         self._has_census = has_census
         self.on_result: Callable[[Result], object] | None = options.get("on_result")
+        # Lets a framework name its own commands in the engine's warnings.
+        self.reword: Callable[[str], str] = lambda message: message
         self.counters = Counters()
         self.route.refuse_fault("store_fault")
         try:
@@ -138,7 +140,11 @@ class Store(Plan):
             channel = self._channels.get(process)
             if not channel or channel.has_ended:
                 channel = self._channels[process] = Channel(
-                    self._uri, self.route, self.counters, has_census=self._has_census
+                    self._uri,
+                    self.route,
+                    self.counters,
+                    has_census=self._has_census,
+                    reword=self.reword,
                 )
                 atexit.unregister(self.close_at_exit)
                 atexit.register(self.close_at_exit)

@@ -82,6 +82,7 @@ def make_shop(home, versions="newest", has_task=True, overrides=True):
 def test_migrate_prepares_a_store_that_servers_share_even_if_they_resemble_tests(tmp_path, versions):
     project = make_shop(tmp_path, versions, has_task=False)
     project.use_postgres(sslmode="disable", server_side_binding=False, options="-c statement_timeout=60s")
+    assert "is missing: create it with manage.py migrate\n" in project.run("-c", BOOK, code=1)
     assert 'idem: created the schema "idem"' in project.manage("migrate")
     with_runner = "import sys, django.test.runner, django.core.management.commands.test; django.core.mail.outbox = []; sys.argv[1:] = ['test']"
     with_environment = "import django.test.utils; django.test.utils.setup_test_environment()"
@@ -109,8 +110,11 @@ def test_another_alias_gets_its_schema_with_the_assumed_role(tmp_path):
     project.add("settings", 'SQLITE = DATABASES["default"]')
     project.use_postgres(assume_role=role)
     project.sql(f'CREATE ROLE "{role}" ROLE {project.name}; ALTER DATABASE {project.name} OWNER TO "{role}"')
-    project.add("settings", 'DATABASES = {"default": SQLITE, "keys": DATABASES["default"]}', 'IDEM = {"database": "keys?schema=mine"}')
+    project.add("settings", 'DATABASES = {"default": SQLITE, "keys": DATABASES["default"]}', 'IDEM = {"database": "keys?schema=mine&timeout=20s"}')
     assert "idem:" not in project.manage("migrate")
+    project.add("bare", "from shop.settings import *", 'INSTALLED_APPS.remove("idem_middleware.django")')
+    said = project.run("-c", "from idem_middleware.django import get_idem; get_idem().ready()", code=1, DJANGO_SETTINGS_MODULE="shop.bare")
+    assert 'manage.py migrate --database keys, after adding "idem_middleware.django"' in said
     project.manage("migrate", "--database=keys")
     assert project.sql("SELECT pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname = 'mine'") == role
 

@@ -5,17 +5,21 @@ up its test environment, and a command such as collectstatic may have no store a
 """
 
 import contextlib
+import functools
 import sys
 import threading
 from collections.abc import Iterator
 
 from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS
 
 from .._idem import Idem, get_store
 from .._route import FOR_JOBS, Route
 from .._store import Plan, Store
 from .._wire import Fields
-from .setting import Setting, has_application
+from .setting import APPLICATION, Setting, has_application
+
+_COMMAND = "python -m idem_middleware"
 
 
 @contextlib.contextmanager
@@ -24,6 +28,15 @@ def _blame_setting() -> Iterator[None]:
         yield
     except (TypeError, ValueError) as error:
         raise ImproperlyConfigured(f"{error} (in the setting IDEM)") from None
+
+
+def _name_django_commands(alias: str, message: str) -> str:
+    """The package's own command needs a URI, which a project with "database" does not have."""
+    migrate = "manage.py migrate" + ("" if alias == DEFAULT_DB_ALIAS else f" --database {alias}")
+    if not has_application():
+        migrate += f', after adding "{APPLICATION}" to INSTALLED_APPS'
+    message = message.replace(f"{_COMMAND} init or postgres.sql", migrate)
+    return message.replace(_COMMAND, "manage.py idem") if has_application() else message
 
 
 class LatePlan(Plan):
@@ -38,8 +51,10 @@ class LatePlan(Plan):
         if is_test not in self._stores:
             with self._lock, _blame_setting():
                 if is_test not in self._stores:
-                    idem = Idem(self._setting.find_uri(), **self.options)
-                    self._stores[is_test] = get_store(idem)
+                    store = get_store(Idem(self._setting.find_uri(), **self.options))
+                    if alias := self._setting.alias:
+                        store.reword = functools.partial(_name_django_commands, alias)
+                    self._stores[is_test] = store
         return self._stores[is_test]
 
     def make_route(
