@@ -92,13 +92,17 @@ def test_migrate_prepares_a_store_that_servers_share_even_if_they_resemble_tests
 
 
 @release
-def test_a_role_without_the_right_is_told_the_command_that_helps(tmp_path):
+@pytest.mark.parametrize(("option", "uri"), [("", "URI"), ("&schema=keys", "'URI?schema=keys'")])
+def test_a_role_without_the_right_is_told_the_command_that_helps(tmp_path, option, uri):
     project = make_shop(tmp_path)
     project.use_postgres()
+    project.add("settings", f'IDEM["database"] += "{option}"')
     project.sql(f"REVOKE CREATE ON DATABASE {project.name} FROM {project.name}")
     said = project.manage("migrate", code=1)
-    assert "permission denied" in said and f"manage.py idem init --role {project.name} URI" in said and "Traceback" not in said
-    project.manage("idem", "init", "--role", project.name, project.find_admin_uri())
+    assert "permission denied" in said and f"manage.py idem init --role {project.name} {uri}" in said and "Traceback" not in said
+    project.manage("idem", "init", project.find_admin_uri() + option)
+    assert "grant it access with manage.py idem init --role" in project.run("-c", BOOK, code=1)
+    project.manage("idem", "init", "--role", project.name, project.find_admin_uri() + option)
     assert project.manage("migrate", "--verbosity=0") == ""
     assert project.run("-c", BOOK) == project.run("-c", BOOK)
 

@@ -1,7 +1,9 @@
 """Lets "manage.py migrate" create Idem's schema."""
 
+import shlex
 import sys
 from typing import TextIO
+from urllib.parse import parse_qsl
 
 from django.apps import AppConfig
 from django.core.management import CommandError
@@ -23,10 +25,12 @@ def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_
     except IdemError as error:
         database = connections[using].settings_dict
         role = database["OPTIONS"].get("assume_role") or database["USER"] or "ROLE"
+        schema = dict(parse_qsl(setting.uri_options)).get("schema")
+        uri = f"'URI?schema={schema}'" if schema else "URI"
         raise CommandError(
             f"idem: your migrations are applied, but Idem's schema is not ready: {error.args[1]}\n"
             "If the role lacks a right, run this once with an administrator's URI: "
-            f"manage.py idem init --role {role} URI"
+            f"manage.py idem init --role {shlex.quote(role)} {uri}"
         ) from None
     if verbosity:
         (stdout or sys.stdout).write(f"idem: {report.splitlines()[0]}\n")
