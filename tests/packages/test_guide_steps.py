@@ -1,0 +1,187 @@
+"""A reader follows the guides for Python, Node and Go: their tests, their jobs, and a crash of one of two replicas."""
+
+import json
+import os
+import re
+import secrets
+import socket
+import subprocess
+import types
+
+import pytest
+
+from harness.client import Http1, request as send
+from harness.go_service import GO, SOURCES, find_environment
+from harness.manual import find_recipe
+from harness.node import WASM, find_modules
+from harness.outcomes import describe
+from harness.ports import free_port
+from harness.postgres import postgres
+from harness.python_package import find_package, find_python
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.extra
+
+ALICE = [("Authorization", "Bearer alice")]
+
+
+def replace(pattern, new, text):
+    changed, count = re.subn(pattern, lambda _: new, text, count=1, flags=re.S)
+    assert count, pattern
+    return changed
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+class Project:
+    """write_service() writes steps 2 and 5, with a short lease. If HOLD is set, the handler prints a line and hangs."""
+
+    def __init__(self, home, uri, environment):
+        self.home, self.environment = home, {**environment, "IDEM_STORE_URI": uri}
+
+    def run(self, command, **variables):
+        return subprocess.check_output(["sh", "-ec", command], cwd=self.home, env={**self.environment, **variables}, text=True, timeout=600)
+
+    def start(self, request, command, **variables):
+        port, admin = free_port(), f"127.0.0.1:{free_port()}"
+        self.environment |= {"PORT": str(port), "ADDR": f"127.0.0.1:{port}", "ADMIN_ADDR": admin, "ADMIN": f"http://{admin}/idem"}
+        log = self.home / f"{port}.log"
+        process = subprocess.Popen(["sh", "-c", f"exec {command} > {log.name}"], cwd=self.home, env={**self.environment, **variables})
+        request.addfinalizer(process.wait)
+        request.addfinalizer(process.kill)
+        wait_until(lambda: is_listening(port) or process.poll() is not None, 120)
+        return types.SimpleNamespace(port=port, process=process, log=log)
+
+    def resolve(self, key, recipe):
+        listing = find_recipe("sh", self.DOUBTS)
+        key_id = re.search(rf"(?m)^(\w+) .*gateway-died +{key} POST /charges", self.run(listing))[1]
+        assert re.search(r"caller\W+7\b", self.run(replace("list .*", f"get {key_id}", listing)))
+        self.run(find_recipe("sh", recipe).rstrip() + " --yes", ID=key_id)
+
+
+class Python(Project):
+    DOUBTS, RELEASE, RECORD = "python-doubts", "python-release", "python-record"
+
+    def __init__(self, home, uri):
+        path = f"{os.path.dirname(find_python('newest'))}:{os.environ['PATH']}"
+        super().__init__(home, uri, {**os.environ, "PATH": path, "PYTHONPATH": find_package()})
+
+    def write_service(self):
+        production = replace("ttl=", 'lease="3s", ttl=', find_recipe("python", "python-production"))
+        program = replace(r"idem = Idem.*?\n", production, find_recipe("python", "fastapi"))
+        hold = 'if "HOLD" in os.environ: print("held", flush=True); await asyncio.sleep(600)\n    return {'
+        (self.home / "main.py").write_text("import asyncio\n" + replace(r"return \{", hold, program))
+        return "python -m uvicorn main:app --port $PORT"
+
+
+class Node(Project):
+    DOUBTS, RELEASE, RECORD = "node-doubts", "node-release", "node-record"
+
+    def __init__(self, home, uri):
+        super().__init__(home, uri, {**find_modules(), **WASM})
+        (home / "node_modules").symlink_to(find_modules()["NODE_PATH"])
+
+    def run(self, command, **variables):
+        """The package is only linked, so npx does not know its command."""
+        return super().run(command.replace("npx idem-middleware", "node node_modules/idem-middleware/lib/cli.js"), **variables)
+
+    def write_service(self, more=""):
+        production = replace("ttl:", 'lease: "3s", ttl:', find_recipe("js", "node-production"))
+        program = replace(r"const idem = .*?ready\(\);", production, find_recipe("js", "app.mjs"))
+        hold = 'if (process.env.HOLD) return console.log("held"); res.status(201)'
+        (self.home / "app.mjs").write_text(replace(r"res.status\(201\)", hold, program) + more)
+        return "node app.mjs"
+
+
+class Go(Project):
+    RELEASE, RECORD = "go-admin-release", "go-record"
+
+    def __init__(self, home, uri):
+        super().__init__(home, uri, {**find_environment(), "IDEM_ADMIN_TOKEN": secrets.token_hex(32)})
+
+    def write_service(self):
+        production = replace("idem.TTL", "idem.Lease(3*time.Second), idem.TTL", find_recipe("go", "go-production"))
+        program = replace(r"i, err := .*?(?=mux :=)", production, find_recipe("go", "tests/go/recipes/first/main.go"))
+        program = replace("w.WriteHeader", 'if os.Getenv("HOLD") != "" { fmt.Println("held"); select {} }; w.WriteHeader', program)
+        (self.home / "main.go").write_text(replace('":8000"', 'os.Getenv("ADDR")', program))
+        subprocess.run([GO, "build", "-race", "-o", self.home / "service", self.home / "main.go"], cwd=SOURCES, env=self.environment, check=True)
+        return "./service"
+
+    def resolve(self, key, recipe):
+        (doubt,) = (each for each in json.loads(self.run(find_recipe("sh", "go-admin-list")))["keys"] if key in each["label"])
+        assert doubt["cause"] == "gateway-died" and '"caller": "7"' in json.dumps(doubt), doubt
+        self.run(find_recipe("sh", recipe), ID=doubt["id"], ETAG=doubt["etag"])
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("store", ["redis", "postgres"])
+@pytest.mark.parametrize("language", [Python, Node, Go])
+def test_the_keys_of_a_killed_replica_are_resolved(request, tmp_path, uri, key, language):
+    project = language(tmp_path, uri)
+    command = project.write_service()
+    victim, survivor = project.start(request, command, HOLD="1"), project.start(request, command)
+    lost, done = f"lost-{key}", f"done-{key}"
+    with Http1(victim.port) as one, Http1(victim.port) as other:
+        one.send("/charges", lost, headers=ALICE)
+        other.send("/charges", done, headers=ALICE)
+        wait_until(lambda: victim.log.read_text().count("held") == 2)
+        victim.process.kill()
+
+    def retry(key):
+        return send(survivor, "/charges", key, headers=ALICE)
+
+    wait_until(lambda: describe(retry(lost)) == describe(retry(done)) == "409 outcome-unknown")
+    project.resolve(lost, project.RELEASE)
+    project.resolve(done, project.RECORD)
+    assert describe(retry(lost)) in ("200", "201")
+    assert describe(retry(done)) == "201 replayed" and b"ch_1" in retry(done).body
+
+
+def test_pythons_test_passes_and_a_task_repeats_only_its_receipt(tmp_path):
+    project = Python(tmp_path, "memory:")
+    project.write_service()
+    (tmp_path / "test_main.py").write_text("".join(find_recipe("python", name) for name in ("python-test", "guide-jobs", "guide-task")) + """
+from unittest.mock import Mock
+bank, mailer = Mock(transfer=Mock(return_value=1)), Mock(send=Mock(side_effect=[OSError, None]))
+
+def test_the_task():
+    assert [settle.apply((1042, 500)).state for _ in range(2)] == ["SUCCESS", "SUCCESS"]
+    assert (bank.transfer.call_count, mailer.send.call_count) == (1, 2)
+""")
+    assert "2 passed" in project.run("python -m pytest")
+
+
+def test_nodes_test_passes(tmp_path):
+    project = Node(tmp_path, "memory:")
+    project.write_service()
+    (tmp_path / "app.test.mjs").write_text(find_recipe("js", "app.test.mjs"))
+    assert "pass 1" in project.run("node --test", PORT="0")
+
+
+@pytest.mark.parametrize("store", ["postgres"])
+def test_nodes_jobs_repeat_only_what_has_failed(request, tmp_path, uri, key):
+    project, table = Node(tmp_path, uri), f"seats_{key[:8]}"
+    postgres().sql(f"CREATE TABLE {table} (seat int PRIMARY KEY)")
+    command = project.write_service(find_recipe("js", "guide-jobs") + find_recipe("js", "express-job") + """
+        import pg from "pg";
+        const pool = new pg.Pool({ connectionString: process.env.DATABASE }), seats = process.env.TABLE;
+        class SeatTaken extends Error {}
+        let receipts = 0;
+        const payOut = () => console.log("payout");
+        function sendReceipt() {
+          console.log("receipt");
+          if (++receipts === 1) throw new Error("the mail server is busy");
+        }
+        async function sellSeat(tx, seat) {
+          const { rowCount } = await tx.query(`INSERT INTO ${seats} VALUES ($1) ON CONFLICT DO NOTHING`, [seat]);
+          if (!rowCount) throw new SeatTaken();
+          await handle({ id: seats, cents: 500 });
+          return { seat };
+        }""")
+    service = project.start(request, command, TABLE=table, DATABASE=f"postgres://owner@{postgres().host}:{postgres().port}/postgres")
+    answers = [describe(send(service, "/seats/1", f"{buyer}-{key}", headers=ALICE)) for buyer in "aaab"]
+    assert answers == ["500", "201", "201 replayed", "409"]
+    assert service.log.read_text().split() == ["payout", "receipt", "receipt"]
