@@ -64,7 +64,7 @@ def is_part_of(example, file):
 
 
 def test_the_other_examples():
-    assert set(EXAMPLES) == {"app.mjs", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics", "nest-refusals",
+    assert set(EXAMPLES) == {"app.mjs", "route", "fastify", "job", "transaction", "steps", "ordered", "metrics",
                              "hono", "koa", "nest", "next.config.ts", "instrumentation.ts", "idem.ts", "route.ts",
                              "readme", "bullmq-open", "job-transaction", "bullmq", "bullmq-add", "traces", "job-in-route", "first-jobs",
                              "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts", "wrong-pin", "loop", "schedule"}

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from harness.hooks import RECIPES
+from harness.manual import ROOT
 from harness.node import APP, EXAMPLES, find_modules
 
 pytestmark = pytest.mark.sweep
@@ -39,7 +40,6 @@ PROGRAMS = {
         type Channel = Record<"assertQueue" | "prefetch" | "ack" | "reject" | "sendToQueue" | "waitForConfirms", Function>;
         declare const connection: { createConfirmChannel(): Promise<Channel & { consume(queue: string, call: (message: object) => void): void }> };
         """ + EXAMPLES["first-jobs"].replace("handle(sale)", "handle(sale: Sale)").replace("receive(message) {", "receive(message: any) {"),
-    "refusals": "%(nest-refusals)s",
     "contracts": IDEM + EXPRESS + """import { Webhook } from "svix"; import { exactlyOnce } from "idem-transaction";
         import pg from "pg"; import Stripe from "stripe"; declare const stripe: Stripe, pool: pg.Pool;
         declare const secret: string, fulfil: (...given: unknown[]) => Promise<void>, placeOrder: express.Handler;
@@ -95,6 +95,7 @@ def compiled(tmp_path_factory):
     directory = tmp_path_factory.mktemp("typescript")
     (directory / "node_modules").symlink_to(find_modules(for_sweep=True)["NODE_PATH"])
     shutil.copy(APP / "nest.mts", directory)
+    shutil.copy(ROOT / "examples/frameworks/job-refusals.ts", directory / "refusals.mts")
     for name, text in PROGRAMS.items():
         (directory / f"{name}.mts").write_text(text % EXAMPLES)
     subprocess.run("node_modules/.bin/tsc --strict --skipLibCheck --preserveSymlinks --module nodenext --target es2022 --experimentalDecorators *.mts",

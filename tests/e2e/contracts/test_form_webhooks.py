@@ -1,4 +1,4 @@
-"""A sender that posts forms, and is told of a failure by the body "fail": the lines of docs/guides/webhooks.md, and the same as options."""
+"""A sender that posts forms, and is told of a failure by the body "fail": the lines of examples/webhooks, and the same as options."""
 
 import pytest
 

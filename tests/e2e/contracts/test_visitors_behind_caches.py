@@ -7,7 +7,7 @@ import uuid
 import pytest
 
 from harness.fronts import start_varnish
-from harness.manual import find_recipe
+from harness.manual import read
 
 pytestmark = [pytest.mark.sweep, pytest.mark.disk_only, pytest.mark.level("0.5")]
 
@@ -20,7 +20,7 @@ GUESTS = 3
 REMOVE_KNOWN = r"""set req.http.Cookie = regsuball(req.http.Cookie, "(^|; *)(_ga|tracker)=[^;]*", "");
                    set req.http.Cookie = regsub(req.http.Cookie, "^; *", "");
                    if (req.http.Cookie == "") { unset req.http.Cookie; }"""
-REMOVE_IDEMS_IF_ALONE = find_recipe("text", "varnish")
+REMOVE_IDEMS_IF_ALONE = read("examples/contracts/visitor_cookie.vcl")
 REMOVE_IDEMS_ALWAYS = REMOVE_KNOWN.replace("tracker", "tracker|idem_visitor")
 
 

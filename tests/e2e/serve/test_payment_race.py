@@ -1,4 +1,4 @@
-"""The recipe of docs/guides/webhooks.md, with its own idem.conf and its own handlers."""
+"""The recipe of examples/webhooks, with its own idem.conf and its own handlers."""
 import concurrent.futures
 import json
 import re

@@ -19,8 +19,16 @@ import (
 	"github.com/gorilla/csrf"
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 
+	"idem.invalid/libraries/guards"
 	"idem.invalid/middleware/idem"
 )
+
+type userKey struct{}
+
+func userInContext(r *http.Request) string {
+	id, _ := r.Context().Value(userKey{}).(string)
+	return id
+}
 
 // makeRequest uses the path as the key.
 func makeRequest(method, path, body string) *http.Request {
@@ -41,7 +49,7 @@ func sendToFiber(app *fiber.App, method, path, body string) answer {
 }
 
 func TestFibersRecipeReplaysSuccessesAndErrors(t *testing.T) {
-	i, _ := open(t, "memory:", idem.User(userInContext))
+	i, _ := open(t, "memory:", idem.User(guards.FiberUser))
 	login := func(c fiber.Ctx) error {
 		c.Locals("user", c.Get("X-User"))
 		c.Set("X-Request", rand.Text())
@@ -49,7 +57,7 @@ func TestFibersRecipeReplaysSuccessesAndErrors(t *testing.T) {
 	}
 	app := fiber.New()
 	app.Use(adaptor.HTTPMiddleware(func(next http.Handler) http.Handler { return next })) // Other middleware may use the adapter.
-	app.Post("/:card", login, guardFiber(i.Guard), func(c fiber.Ctx) error {
+	app.Post("/:card", login, guards.Fiber(i.Guard), func(c fiber.Ctx) error {
 		c.Cookie(&fiber.Cookie{Name: "cart", Value: "empty"})
 		if c.Params("card") == "bad" {
 			return fiber.NewError(402, rand.Text())
@@ -89,7 +97,7 @@ func serveHuma(guard func(huma.Context, func(huma.Context))) http.Handler {
 
 func TestHumasRecipeReplaysSuccessesAndErrors(t *testing.T) {
 	i, _ := open(t, "memory:", idem.User(userInContext))
-	api := serveHuma(guardHuma(i.Guard))
+	api := serveHuma(guards.Huma(i.Guard))
 	for path, status := range map[string]string{"/declined": "402", "/bare": "402", "/echo": "200"} {
 		first, retry := post(api, path, "7"), post(api, path, "7")
 		expect(t, list(first, retry, retry.body), list(status, status+" replayed", first.body))

@@ -17,6 +17,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/gofiber/fiber/v3"
 
+	"idem.invalid/libraries/guards"
 	"idem.invalid/tests/recipes/checks"
 )
 
@@ -45,7 +46,7 @@ func serveShopInFiber(t *testing.T, shop *checks.Shop) string {
 	})
 	app.Post("/notes", func(c fiber.Ctx) error { return c.SendStatus(shop.Note(c.Context())) })
 	if shop.Guard != nil {
-		app.Use(guardFiber(shop.Guard))
+		app.Use(guards.Fiber(shop.Guard))
 	}
 	app.All("/orders/:kind", func(c fiber.Ctx) error {
 		receipt, err := shop.Order(c.Context(), bytes.NewReader(c.Body()))
@@ -62,7 +63,7 @@ func serveShopInFiber(t *testing.T, shop *checks.Shop) string {
 
 func TestFiberUnderLoad(t *testing.T) {
 	kinds := slices.Collect(maps.Keys(listFibersResponses(nil, nil, checks.Receipt{})))
-	checks.CompareUnderLoad(t, checks.Framework{Serve: serveShopInFiber, UserID: userInContext, Kinds: kinds, Libraries: []string{"gorm"}})
+	checks.CompareUnderLoad(t, checks.Framework{Serve: serveShopInFiber, UserID: guards.FiberUser, Kinds: kinds, Libraries: []string{"gorm"}})
 }
 
 type withBody[T any] struct{ Body T }
@@ -88,7 +89,7 @@ func serveShopInHuma(t *testing.T, shop *checks.Shop) string {
 		return &struct{ Status int }{shop.Note(ctx)}, nil
 	})
 	if shop.Guard != nil {
-		api.UseMiddleware(guardHuma(shop.Guard))
+		api.UseMiddleware(guards.Huma(shop.Guard))
 	}
 	addOrderToHuma(api, shop, "json", func(r checks.Receipt) withBody[checks.Receipt] { return withBody[checks.Receipt]{r} })
 	addOrderToHuma(api, shop, "bytes", func(r checks.Receipt) withBody[[]byte] { return withBody[[]byte]{[]byte(r.String())} })

@@ -9,7 +9,7 @@ import { Test } from "@nestjs/testing";
 import { Exclude } from "class-transformer";
 import { Idem, IdemError, IdemModule, Idempotent, createIdem } from "idem-middleware";
 import { retry, tap } from "rxjs";
-import { JobRefusals } from "./refusals.mjs"; // the recipe of docs/packages/node-frameworks.md
+import { JobRefusals } from "./refusals.mjs"; // examples/frameworks/job-refusals.ts
 
 const warnings: string[] = [];
 subscribe("idem:warning", ({ code, message }: any) => code === "wrong-form" && warnings.push(message));

@@ -1,6 +1,6 @@
-// This file has the recipe for Huma of docs/packages/go-frameworks.md.
+// Copy this file into your project. docs/packages/go-frameworks.md has its limits.
 
-package idem_test
+package guards
 
 import (
 	"net/http"
@@ -9,8 +9,9 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// Use it as in api.UseMiddleware(login, guardHuma(i.Guard)).
-func guardHuma(wrap func(http.Handler) http.Handler) func(huma.Context, func(huma.Context)) {
+// Huma turns a guard into middleware of Huma.
+// Use it as in api.UseMiddleware(login, guards.Huma(i.Guard)).
+func Huma(wrap func(http.Handler) http.Handler) func(huma.Context, func(huma.Context)) {
 	return func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
 		wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

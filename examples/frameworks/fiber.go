@@ -1,6 +1,6 @@
-// This file has the recipe for Fiber of docs/packages/go-frameworks.md.
+// Copy this file into your project. docs/packages/go-frameworks.md has its limits.
 
-package idem_test
+package guards
 
 import (
 	"context"
@@ -13,14 +13,16 @@ import (
 
 type userKey struct{}
 
-// Give this to idem.User.
-func userInContext(r *http.Request) string {
+// FiberUser returns the string that your login has stored with c.Locals("user", id).
+// Give it to idem.User.
+func FiberUser(r *http.Request) string {
 	id, _ := r.Context().Value(userKey{}).(string)
 	return id
 }
 
-// Use it as in app.Post("/charges", login, guardFiber(i.Guard), charge).
-func guardFiber(wrap func(http.Handler) http.Handler) fiber.Handler {
+// Fiber turns a guard into middleware of Fiber 3.
+// Use it as in app.Post("/charges", login, guards.Fiber(i.Guard), charge).
+func Fiber(wrap func(http.Handler) http.Handler) fiber.Handler {
 	return func(c fiber.Ctx) error {
 		r, err := adaptor.ConvertRequest(c, true)
 		if err != nil {

@@ -1,0 +1,1 @@
+../../../../examples/frameworks/huma.go
