@@ -17,8 +17,11 @@ const STALL_MS = 250;
 const PAUSE_MAX_MS = 60_000;
 const IDLE_MS = 1000;
 const CHECK_MS = 2500;
+// A wait of this length for a connection is logged.
 const LONG_WAIT_MS = 5000;
+// Those next in line for the free connection may exceed the pool's time limit by this, or by that limit if it is longer.
 const EXTRA_WAIT_MS = 30_000;
+// A pool is deadlocked if it serves no query for this long, while as many queries wait as transactions run.
 const DEADLOCK_MS = 30_000;
 const WARN_AGAIN_MS = 60_000;
 const CURE =
