@@ -17,7 +17,6 @@ import page_admin
 import page_codes
 import page_commands
 import page_metrics
-import page_node
 import page_options
 import page_settings
 from source_text import ROOT, Mismatch, find, read
@@ -52,7 +51,6 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "docs/gateway/settings.md", page_settings.entries(settings) | lines
     yield "docs/reference/errors.md", page_codes.errors(tables["problems"])
     yield "docs/operate/monitoring.md", page_metrics.blocks(tables["metrics"])
-    yield "docs/packages/node-frameworks.md", page_node.blocks()
     yield "docs/packages/options.md", page_options.blocks(settings)
 
 

@@ -1,9 +1,9 @@
-"""The blocks of packages/node-frameworks.md, from the package's type declarations."""
+"""Reads Node's options from the package's type declarations, for packages/options.md."""
 import dataclasses
 import re
 from collections.abc import Iterator
 
-from markup import bullets, code, from_plain, paragraphs
+from markup import from_plain
 from source_text import find, read
 
 DECLARATIONS = "node/index.d.ts"
@@ -45,15 +45,6 @@ def read_members(owner: str) -> list[Member]:
     return list(parse_members(find(rf"^export (?:interface|class) {owner}\b[^\n]*\n(.*?)^}}", read(DECLARATIONS))[1]))
 
 
-def read_job_options() -> list[str]:
-    """Returns the options that jobs share with routes."""
-    return re.findall(r'"(\w+)"', find(r"interface Job\b[^\n]* extends Pick<Options,(.*?)>", read(DECLARATIONS))[1])
-
-
-def read_comment(name: str) -> str:
-    return from_comment(find(rf"^{COMMENT}\nexport \w+ {name}\b", read(DECLARATIONS))[1])
-
-
 def heading_of(option: str) -> str:
     """Returns max-body for maxBody, max_body and MaxBody."""
     return re.sub(r"_|(?<=[a-z])(?=[A-Z])", "-", option).lower()
@@ -63,32 +54,3 @@ def read_older_options() -> list[str]:
     """Returns the options that operate/upgrade.md explains, because they only select an older default."""
     names = re.findall(r'"(\w+)"', find(r"^type OlderOption =(.*?)// end", read(DECLARATIONS))[1])
     return [name for name in names if name != "askRule"]  # No level sets it.
-
-
-def describe_method(method: Member) -> str:
-    """Shows the names of its parameters, without their types."""
-    without_inner_names = re.sub(r"{[^{}]*}|(?<=: )\([^()]*\) =>", "", method.type)
-    parameters, is_called, _ = without_inner_names.partition("):")
-    names = ", ".join(re.findall(r"(\w+\??):", parameters))
-    return f"**`{method.name}({names})`**: {method.text}" if is_called else f"**`{method.name}`**: {method.text}"
-
-
-def list_members(owner: str) -> str:
-    return bullets(f"**{code(member.name)}**: {member.text}" for member in read_members(owner))
-
-
-def blocks() -> dict[str, str]:
-    options, older = read_members("Options"), read_older_options()
-
-    def link(name: str) -> str:
-        return f"[`{name}`](packages/options.md#{'older-defaults' if name in older else heading_of(name)})"
-
-    shared = ", ".join(map(link, read_job_options()))
-    names = "|".join(option.name for option in options)
-    inherited = re.sub(rf"`?\b({names})\b`?", lambda found: link(found[1]), read_comment("Job"))
-    methods = {method.name: method for method in read_members("Idem") if method.text}  # The last overload is the plain one.
-    return {
-        "Job": paragraphs(list_members("Job"), f"A job can also set these options of routes: {shared}.", inherited),
-        "Idem": bullets(describe_method(method) for method in methods.values()),
-        "IdemError": list_members("IdemError"),
-    }
