@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"idem.invalid/middleware/idem/internal/adapter"
 )
 
 // The obvious ways to use a guard in Echo, Fiber, Huma and Gin fail silently. This file recognizes
@@ -150,13 +152,22 @@ type ginWriter interface {
 
 const bypassFix = "A handler has answered through Gin's own writer, past the guard. " +
 	"Its response cannot be recorded, and Gin would run it again after a replay. " +
-	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/packages/go-frameworks.md."
+	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/packages/go-frameworks.md. " +
+	forwardFix
+
+const forwardFix = "If a route forwards with Gin's HandleContext, guard only its target."
 
 var errAnswered = errors.New("the response has begun before the guard, " +
 	"so a retry runs the handler again: put the guard before it")
 
-// noteBypass makes checkGin stop all further requests.
-func (r *route) noteBypass() {
+// noteBypass makes checkGin stop all further requests. Behind idemgin.Wrap, no retry runs the
+// handler, so only a transaction needs that: its client has got a success for rolled-back work.
+func (r *route) noteBypass(ctx context.Context) {
+	if adapter.IsAttached(ctx) && !r.hasTransaction {
+		r.logger.Warn("sent-past", "A handler has answered through Gin's own writer, "+
+			"so its response cannot be recorded, and its key is in doubt. "+forwardFix, nil)
+		return
+	}
 	r.isBypassed.Store(true)
 	r.logger.Warn("sent-past", bypassFix, nil)
 }

@@ -430,7 +430,7 @@ func (rec *recorder) reportBypass(hasHead bool) bool {
 	w, isGins := rec.client.ResponseWriter.(ginWriter)
 	if isGins && !hasHead && (w.Written() || w.Status() != rec.ginStatus) {
 		if ended == nil || w.Status() < http.StatusBadRequest {
-			rec.route.noteBypass()
+			rec.route.noteBypass(rec.clientCtx)
 		}
 		return true
 	}

@@ -10,10 +10,16 @@ import (
 
 type key[Call any] struct{}
 
+type attachedKey struct{}
+
 // Attach returns a copy of r in which [Find] finds call.
 func Attach[Call any](r *http.Request, call *Call) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), key[Call]{}, call))
+	ctx := context.WithValue(r.Context(), attachedKey{}, true)
+	return r.WithContext(context.WithValue(ctx, key[Call]{}, call))
 }
+
+// IsAttached reports whether the request of ctx has passed [Attach].
+func IsAttached(ctx context.Context) bool { return ctx.Value(attachedKey{}) != nil }
 
 // Find returns nil for a request that has not passed [Attach].
 func Find[Call any](r *http.Request) *Call {

@@ -287,3 +287,34 @@ func TestAMissingUserStopsTheStart(t *testing.T) {
 	}()
 	idemgin.Wrap(i.Guard, nil)
 }
+
+// HandleContext gives the next handler Gin's own writer.
+func TestAForwardBehindTheGuardStopsNoOtherRoute(t *testing.T) {
+	var said bytes.Buffer
+	logger := idem.Logger(slog.New(slog.NewTextHandler(&said, nil)))
+	i, err := idem.Open("memory:", idem.User(func(*http.Request) string { return "7" }), logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	router, guard, runs := gin.New(), idemgin.Wrap(i.Guard, nil), 0
+	charge := func(c *gin.Context) { runs++; c.Status(201) }
+	router.Use(gin.RecoveryWithWriter(io.Discard))
+	router.POST("/guarded", guard, charge)
+	router.POST("/plain", charge)
+	router.POST("/behind", guard, func(c *gin.Context) { c.Request.URL.Path = "/plain"; router.HandleContext(c) })
+	router.POST("/before", func(c *gin.Context) { c.Request.URL.Path = "/guarded"; router.HandleContext(c); c.Abort() })
+
+	var successes []bool
+	for _, path := range []string{"/behind", "/behind", "/guarded", "/guarded", "/before", "/before"} {
+		response, request := httptest.NewRecorder(), httptest.NewRequest("POST", path, nil)
+		request.Header.Set("Idempotency-Key", "order"+path)
+		router.ServeHTTP(response, request)
+		successes = append(successes, response.Code == 201)
+	}
+	if err := i.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if fmt.Sprint(successes) != "[true false true true true true]" || runs != 3 || !strings.Contains(said.String(), "HandleContext") {
+		t.Fatal(successes, runs, &said)
+	}
+}
