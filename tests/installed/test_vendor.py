@@ -139,6 +139,8 @@ def test_pip_installs_what_uv_exports(tmp_path, origin):
     project = Project(tmp_path, origin, "uv")
     project.add_idem()
     project.save_example()
+    # pip ignores uv's sources, and must not take a stranger's package from PyPI.
+    assert f'"idem-middleware=={VERSION}+h' in (project.directory / "pyproject.toml").read_text()
     project.shell("uv export --output-file requirements.txt")
     build_later_commit(project)
     project.shell("rm -r .venv; python3 -m venv .venv; PIP_CONSTRAINT= pip install -r requirements.txt")
