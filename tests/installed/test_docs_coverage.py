@@ -131,7 +131,7 @@ def test_a_warning_s_entry_begins_with_its_risk():
     assert risks and [code for code, risk in risks if not told[code].startswith(f"\nRisk: `{risk.lower()}`.")] == []
 
 
-@pytest.mark.parametrize("page", REFERENCE)
+@pytest.mark.parametrize("page", [*REFERENCE, "docs/gateway/callers.md", "docs/operate/upgrade.md", "docs/packages/node-frameworks.md"])
 def test_the_examples_of_the_reference_fit_80_columns(page):
     assert [line for fence in fences(page) for line in fence.text.splitlines() if len(line) > 80] == []
 
@@ -155,9 +155,12 @@ def test_all_but_the_first_pages_are_in_folders():
     assert sorted(f"docs/{path.name}" for path in ROOT.glob("docs/[!.]*.*")) == FIRST_PAGES
 
 
-@pytest.mark.parametrize("guide", ["gateway", "go", "node", "python"])
-def test_a_guide_needs_no_nginx_variable(guide):
-    assert re.findall(r"\$(?:[a-z]+_\w+|host|uri)\b|--set\b|Idem\.open", read(f"docs/{guide}.md")) == []
+@pytest.mark.parametrize("page", [
+    *(f"docs/{name}.md" for name in ("gateway", "go", "node", "python", "guides/jobs", "operate/doubts", "operate/monitoring")),
+    *(page for page in pages() if page.startswith("docs/packages/") and page not in REFERENCE),
+])
+def test_a_page_for_newcomers_needs_no_nginx_variable(page):
+    assert re.findall(r"\$(?:[a-z]+_\w+|host|uri)\b|--set\b|Idem\.open", read(page)) == []
 
 
 @pytest.mark.parametrize("page", [page for page in pages() if page.startswith("docs/")])

@@ -37,7 +37,7 @@ def unindent(text):
 @pytest.mark.parametrize("file, text", [pytest.param(name, text, id=name) for _, name, text in list_recipes() if "/" in name])
 def test_a_quotation_is_part_of_its_file(file, text):
     source = unindent(read(file))
-    pieces = re.split(r"^\s*(?:\.\.\.)?\n", text, flags=re.M)
+    pieces = [text] if file.endswith(".go") else re.split(r"^\s*(?:\.\.\.)?\n", text, flags=re.M)
     assert [piece for piece in pieces if unindent(piece) not in source] == []
 
 

@@ -8,7 +8,7 @@ The words after a fence say what an example is, and so how it is tested:
     python file NAME                      saved for the console examples of the page
     console                               "$ " commands are run; what they print is compared, "…" is anything
     LANGUAGE recipe NAME                  run by a test, which gets it from find_recipe()
-    LANGUAGE recipe FOLDER/FILE           quotes that file, which tests run; an empty line or "..." may leave lines out
+    LANGUAGE recipe FOLDER/FILE           quotes that file, which tests run; an empty line or "..." may leave lines out, except in Go
     python scenario                       a test file, run by pytest with the fixtures of tests/e2e
     sh by-hand                            not run, because it changes the machine; its syntax is checked
     log                                   a line that the sources can write
