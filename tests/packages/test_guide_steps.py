@@ -145,7 +145,7 @@ def test_pythons_test_passes_and_a_task_repeats_only_its_receipt(tmp_path):
     project.write_service()
     (tmp_path / "test_main.py").write_text("".join(find_recipe("python", name) for name in ("python-test", "guide-jobs", "guide-task")) + """
 from unittest.mock import Mock
-bank, mailer = Mock(transfer=Mock(return_value=1)), Mock(send=Mock(side_effect=[OSError, None]))
+bank, mailer = Mock(transfer=Mock(return_value=object())), Mock(send=Mock(side_effect=[OSError, None]))
 
 def test_the_task():
     assert [settle.apply((1042, 500)).state for _ in range(2)] == ["SUCCESS", "SUCCESS"]
@@ -170,7 +170,7 @@ def test_nodes_jobs_repeat_only_what_has_failed(request, tmp_path, uri, key):
         const pool = new pg.Pool({ connectionString: process.env.DATABASE }), seats = process.env.TABLE;
         class SeatTaken extends Error {}
         let receipts = 0;
-        const payOut = () => console.log("payout");
+        const payOut = () => (console.log("payout"), 1n); // JSON cannot hold that result.
         function sendReceipt() {
           console.log("receipt");
           if (++receipts === 1) throw new Error("the mail server is busy");
