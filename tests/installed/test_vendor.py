@@ -299,19 +299,18 @@ def test_an_update_reaches_workspaces_but_no_project_with_its_own_build(tmp_path
     assert (tmp_path / "apps/other/package.json").read_text() == old
 
 
-def test_an_update_renews_hashes_and_poetrys_platforms(tmp_path, origin):
+@pytest.mark.parametrize("rest", ["\n# lint\n[other]", ""])
+def test_an_update_renews_hashes_and_poetrys_platforms(tmp_path, origin, rest):
     text = "idem-middleware=={} \\\n    --hash=sha256:{}\nother==1 --hash=sha256:11\n"
     (tmp_path / "requirements.txt").write_text(text.format("0.1.0+h0123456789ab", "00"))
     (tmp_path / "pyproject.toml").write_text("""
 [[tool.poetry.dependencies.idem-middleware]]
 path = "third-party/idem-python/idem_middleware-0.1.0+h0123456789ab-py3-none-win_amd64.whl"
-markers = "sys_platform == 'win32'"
-# lint
-[other]""")
+markers = "sys_platform == 'win32'\"""" + rest)
     run(origin / "packaging/vendor.py", "python", cwd=tmp_path)
     wheel, = tmp_path.rglob("*.whl")
     assert (tmp_path / "requirements.txt").read_text() == text.format(wheel.name.split("-")[1], hashlib.sha256(wheel.read_bytes()).hexdigest())
-    assert (tmp_path / "pyproject.toml").read_text() == wheel.with_name("for-poetry.toml").read_text() + "# lint\n[other]"
+    assert (tmp_path / "pyproject.toml").read_text() == wheel.with_name("for-poetry.toml").read_text() + rest[1:]
 
 
 def test_an_update_keeps_poetrys_tables_if_the_user_has_edited_one(tmp_path, origin):
@@ -319,7 +318,7 @@ def test_an_update_keeps_poetrys_tables_if_the_user_has_edited_one(tmp_path, ori
     text = table % "win32" + table % "darwin" + 'extras = ["postgres"]\n'
     old = "idem_middleware-0.9.0+h0123456789ab-py3-none-"
     (tmp_path / "pyproject.toml").write_text(text.format(f"{old}win_amd64.whl", f"{old}macosx_11_0_arm64.whl"))
-    run(origin / "packaging/vendor.py", "python", "windows-x64", "macos-arm64", cwd=tmp_path)
+    assert "keep their markers" in run(origin / "packaging/vendor.py", "python", "windows-x64", "macos-arm64", cwd=tmp_path)
     wheel, = tmp_path.rglob("*.whl")
     assert (tmp_path / "pyproject.toml").read_text() == text.format(wheel.name, wheel.name)
 
