@@ -33,7 +33,8 @@ def compile_engines(source: Files, names: Sequence[str]) -> dict[str, bytes]:
     compiler, engines = tools.find_zig_cc(), {}
     pool = ThreadPoolExecutor(os.cpu_count())
     try:
-        builds = {pool.submit(compile_once, source, [*compiler, "-target", PLATFORMS[name].zig_target], name): name for name in names}
+        # Windows comes last in PLATFORMS but takes longest, because Zig first compiles its runtime.
+        builds = {pool.submit(compile_once, source, [*compiler, "-target", PLATFORMS[name].zig_target], name): name for name in reversed(names)}
         for build in as_completed(builds):
             engines[builds[build]] = build.result().read_bytes()
             progress.say(f"engine {len(engines)} of {len(names)} is ready: {builds[build]}")

@@ -287,7 +287,7 @@ def release_check(build: str) -> Iterator[Part]:
     yield from (parts[name] for name in STORE_SANITIZERS)
     yield Part("package-mutants", "command", ["scripts/mutants", build, "--packages"], alone=True)
     yield Part("notice-mutants", "command", ["scripts/mutants", build, "notice"], alone=True)
-    yield from (parts[name] for name in ("packages", "chaos", "released", "doubt", "readme-bookworm", "readme-trixie"))
+    yield from (parts[name] for name in ("packages", "chaos", "released", "doubt", "python-platforms", "readme-bookworm", "readme-trixie"))
 
 
 def goals(build: str) -> dict[str, list[Part]]:
