@@ -34,7 +34,7 @@ def compile_engines(source: Files, names: Sequence[str]) -> dict[str, bytes]:
     pool = ThreadPoolExecutor(os.cpu_count())
     try:
         # Windows comes last in PLATFORMS but takes longest, because Zig first compiles its runtime.
-        builds = {pool.submit(compile_once, source, [*compiler, "-target", PLATFORMS[name].zig_target], name): name for name in reversed(names)}
+        builds = {pool.submit(compile_once, source, [*compiler, "-target", PLATFORMS[name].zig_target], name): name for name in names[::-1]}
         for build in as_completed(builds):
             engines[builds[build]] = build.result().read_bytes()
             progress.say(f"engine {len(engines)} of {len(names)} is ready: {builds[build]}")
