@@ -69,7 +69,7 @@ def write_protocol() -> bytes:
 def gather_generated() -> Files:
     files = {f"helper_{name}": data for name, data in read_matching(ROOT / "helpers/go", "*.go").items() if name != "host.go"}
     files.update(translate())
-    files["internal/translated/NOTICE"] = engine.read_libc_notice()
+    files["internal/translated/NOTICE"] = engine.read_libc_notice().rstrip() + b"\n"
     files["internal/wire/protocol.go"] = write_protocol()
     return files | read_matching(ROOT, "LICENSE")
 
