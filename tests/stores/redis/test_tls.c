@@ -270,6 +270,8 @@ TEST(a_handshake_that_was_cut_off_is_begun_anew)
 	begin(&scene, "server", "no");
 	loop = scene.actor.loop;
 	hasty_loop_init(&hasty, loop, TIMES);
+	/* Otherwise the store takes a stall of 8 ms for a freeze, and begins its handshake again. */
+	hasty.max_step_ms = 100;
 	scene.world.timeout_ms = TIMEOUT_MS * TIMES;
 	proxy = proxy_make(loop, NULL, NULL, scene.world.redis.port);
 	for (int way = PROXY_TO_SERVER; way <= PROXY_TO_CLIENT; way++) {
