@@ -120,6 +120,7 @@ def test_the_job_of_a_second_copy_stays_apart_from_the_handler(shop):
 each_library = pytest.mark.parametrize("library", ["knex", "sequelize", "drizzle", "postgresjs", "kysely", "typeorm", "prisma", "prisma8"])
 
 
+@pytest.mark.release
 @each_library
 def test_a_shop_under_load_behaves_as_without_idem(installed, database, library):
     run_on_postgres(database, "production.test.js", "load", installed(node_all) / "node_modules", FRAMEWORK="express", LIBRARY=library)

@@ -24,6 +24,6 @@ def test_on_the_memory_store(tests, name):
     run_node(tests / name)
 
 
-@pytest.mark.parametrize("store", ["lmdb", "redis", "postgres"])
+@pytest.mark.parametrize("store", ["lmdb", *(pytest.param(store, marks=pytest.mark.release) for store in ("redis", "postgres"))])
 def test_options_jobs_and_threads(tests, uri):
     assert "# pass 13\n" in run_node("--test-reporter=tap", tests / "api.test.js", STORE=uri)

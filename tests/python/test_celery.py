@@ -5,7 +5,7 @@ import os
 import pytest
 
 from harness.postgres import postgres
-from harness.python_jobs import both_versions, run_python
+from harness.python_jobs import run_python
 from harness.redis import Redis
 
 pytestmark = pytest.mark.extra
@@ -18,7 +18,7 @@ def broker():
     server.stop()
 
 
-@both_versions
+@pytest.mark.parametrize("versions", ["newest", pytest.param("oldest", marks=pytest.mark.release)])
 @pytest.mark.parametrize("pool, store", [("prefork", "redis"), ("threads", "redis"), ("eager", "memory")])
 def test_tasks_run_once(pool, uri, broker, versions):
     run_python("-m", "with_celery", versions=versions, STORE=uri, BROKER=broker, POOL=pool)

@@ -123,6 +123,7 @@ def test_an_engine_without_memory_raises_an_exception(python):
             print(error)""") == "idem: there is no memory for the engine\n"
 
 
+@pytest.mark.release
 def test_without_a_compiler_the_source_distribution_names_the_cure(tmp_path):
     with pytest.raises(AssertionError, match=r'there is no C compiler "cc".*Install gcc or clang'):
         install(tmp_path, pack().source)
