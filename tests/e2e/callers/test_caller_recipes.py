@@ -22,7 +22,7 @@ def recipe(nginx):
     return functools.partial(start_recipe, nginx)
 
 
-@pytest.mark.sweep
+@pytest.mark.release
 @pytest.mark.parametrize("name", ["rails_app.rb", "flask_app.py", "django_app.py", "express_app.js", "php_app.php", "laravel_app.php"])
 def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, application, key, name):
     app = application(name)
@@ -56,7 +56,7 @@ def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, applicat
     assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/by-cookie", "cookie-renewed")]
 
 
-@pytest.mark.sweep
+@pytest.mark.release
 @pytest.mark.parametrize("name", ["php_app.php", "laravel_app.php"])
 def test_a_session_is_one_caller_over_fastcgi_too(recipe, application, key, tmp_path, name):
     app, script = application(name, fastcgi=True), str(tmp_path / name)
@@ -70,7 +70,7 @@ def test_a_session_is_one_caller_over_fastcgi_too(recipe, application, key, tmp_
     assert request(gateway, "/charges", key).status == 401
 
 
-@pytest.mark.sweep
+@pytest.mark.release
 def test_opaque_tokens_of_one_caller_have_one_scope(recipe, application, tally, key, tmp_path):
     oauth = application("oauth_server.py")
     (tmp_path / "introspect.js").write_text(EXAMPLES["introspect.js"])

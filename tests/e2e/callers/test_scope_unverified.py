@@ -61,7 +61,7 @@ def assert_refused(gateway, verified, other):
     ("TOKEN;" + ACCOUNT, {"account": 42}, "42"),
     ("TOKEN; idempotency_token_claim $account /account; idempotency_scope 'account $account';", {"account": 42}, "account 42"),
 ], ids=["default", "no-issuer", "odd-issuer", "composed", "map", "set", "claim", "prefixed-claim"])
-@pytest.mark.parametrize("way", ["fallback", pytest.param("location", marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("way", ["fallback", "location"])
 def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, jwt, claims, scope, way):
     other = {"location": "idempotency_scope $mapped unverified;", "fallback": jwt + "idempotency_fallback_scope $http_x_api_key;"}[way]
     gateway = site(jwt=jwt, other=other)
@@ -70,7 +70,7 @@ def test_a_client_that_sends_a_verified_callers_scope_has_keys_of_its_own(site, 
     assert_apart(gateway, ("/jwt", token), ("/other", [("X-Api-Key", scope)]))
 
 
-@pytest.mark.parametrize("jwt,scope", [pytest.param("TOKEN;", ALICE, marks=pytest.mark.sweep), ("TOKEN;" + ACCOUNT, "42")],
+@pytest.mark.parametrize("jwt,scope", [("TOKEN;", ALICE), ("TOKEN;" + ACCOUNT, "42")],
                          ids=["default", "claim"])
 @pytest.mark.parametrize("other,sub", [("", None), ("TOKEN; idempotency_scope $http_x_api_key;", "mallory"),
                                        (SESSION + "$http_x_api_key;", None)])

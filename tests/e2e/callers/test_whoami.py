@@ -203,7 +203,7 @@ def test_the_option_leaves_out_webhooks_and_paths_with_their_own_scope(serve, ta
     wait_until(lambda: "[whoami-guest]" in served.said())
 
 
-@pytest.mark.sweep
+@pytest.mark.release
 def test_django_sessions(serve, application, key):
     app = application("django_app.py")
     served = serve("--whoami", "/api/me /user/id", upstream=f"http://127.0.0.1:{app.port}", scope=None).ready()
