@@ -123,6 +123,8 @@ def _extend(settings: dict[str, Any]) -> dict[str, Any]:
     encoder, default = settings.get("cls"), settings.get("default")
     if default or not encoder:
         return settings | {"default": lambda value: _convert(value, default or _refuse)}
+    if not inspect.isclass(encoder):  # A factory, such as a partial, can have no subclass.
+        return settings
 
     class Encoder(encoder):  # type: ignore[valid-type,misc]
         def default(self, value: object) -> object:

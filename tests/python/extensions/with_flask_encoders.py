@@ -1,6 +1,7 @@
 """An application's own ways to encode JSON in Flask-RESTX and Flask-RESTful."""
 
 import datetime
+import functools
 import json
 import uuid
 
@@ -72,6 +73,12 @@ def test_a_guard_changes_no_own_encoder(name, place, encoding):
     app = make_app(name, place, make_own_output(name, **encoding), {"due": datetime.date(2030, 1, 2)})
     answers = [send(app, method) for method in ("GET", "POST", "POST", "GET")]
     assert answers == [(status, {"due": "2030-01-02"}) for status in ("200", "200", "200 replayed", "200")]
+
+
+def test_the_settings_may_name_a_function_that_makes_the_encoder(name):
+    app = make_app(name, "representation", LIBRARIES[name][2], {"due": datetime.date(2030, 1, 2)})
+    app.config[LIBRARIES[name][1]] = {"cls": functools.partial(Own)}
+    assert send(app, "POST") == send(app, "GET")  # With ujson, Flask-RESTX refuses any cls in both.
 
 
 def check_uuid(app):
