@@ -9,6 +9,7 @@ import threading
 import time
 import tracemalloc
 from typing import Annotated
+from unittest import mock
 
 import anyio.to_thread
 import fastapi.dependencies.utils
@@ -602,6 +603,15 @@ async def test_a_connection_that_middleware_has_opened_counts(app, make_engine):
 
     engine = make_engine(5, 0)
     await click_twice(app, log_in, users=6, refused=1, displaced=1)
+
+
+async def test_a_mock_of_the_pool_gets_its_usual_arguments(app, monkeypatch):
+    class Pool:  # Earlier tests have already shown the real class to Idem.
+        connect = mock.Mock(side_effect=lambda: "connection")
+
+    monkeypatch.setattr(sqlalchemy.pool, "Pool", Pool)
+    app.post("/a")(idempotent(user=lambda: 7)(lambda: Pool().connect()))
+    assert await Client(app, key="order-1").read() == "200"
 
 
 async def test_duplicates_occupy_a_quarter_of_the_threads(app):

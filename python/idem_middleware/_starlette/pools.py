@@ -5,6 +5,7 @@ It wraps Pool.connect(), because no event tells of a wait.
 
 import contextvars
 import functools
+import inspect
 import math
 import sys
 import weakref
@@ -19,7 +20,8 @@ _asked_pools: list[Any] = []  # once for each running call of connect()
 
 def watch_connections() -> contextvars.Token[Connections]:
     """Call it when a request begins. The threads and tasks of that request inherit its context."""
-    if pool_class := getattr(sys.modules.get("sqlalchemy.pool"), "Pool", None):
+    pool_class = getattr(sys.modules.get("sqlalchemy.pool"), "Pool", None)
+    if pool_class and inspect.isroutine(pool_class.connect):  # A test's mock takes no self.
         _wrap_connect(pool_class)
     return opened_connections.set({})
 
