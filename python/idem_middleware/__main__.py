@@ -9,6 +9,7 @@ import logging
 import os
 import re
 import sys
+from collections.abc import Callable
 from typing import Any, NoReturn
 
 from . import _admin
@@ -307,7 +308,7 @@ def init(store: Store, uri: str, given: argparse.Namespace) -> None:
     print("the store answers, and needs no schema")
 
 
-def run(given: argparse.Namespace) -> None:
+def run(given: argparse.Namespace, reword: Callable[[str], str] | None = None) -> None:
     uri = (
         given.store
         or getattr(given, "uri", None)
@@ -319,6 +320,8 @@ def run(given: argparse.Namespace) -> None:
     if uri.startswith("memory:"):
         raise ValueError("only its own process can read a memory: store")
     store = Store(uri, {}, has_census=False)
+    if reword:
+        store.reword = reword
     if given.command == "init":
         init(store, uri, given)
     else:
@@ -333,10 +336,10 @@ def complain(message: str) -> None:
     )
 
 
-def execute(given: argparse.Namespace) -> int:
+def execute(given: argparse.Namespace, reword: Callable[[str], str] | None = None) -> int:
     """Runs a command, reports its error, and returns its exit code."""
     try:
-        run(given)
+        run(given, reword)
         sys.stdout.flush()
     except IdemError as error:
         complain(error.args[1])

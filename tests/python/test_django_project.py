@@ -108,6 +108,22 @@ def test_a_role_without_the_right_is_told_the_command_that_helps(tmp_path, optio
 
 
 @release
+def test_the_command_names_migrate_only_for_the_settings_database(tmp_path):
+    project = Project(tmp_path)
+    project.use_postgres()
+    said = project.manage("idem", "list", code=3)
+    assert "create it with manage.py migrate" in said and "python -m" not in said
+    assert "migrate" not in project.manage("idem", "list", "--store", project.find_admin_uri(), code=3)
+
+
+@release
+def test_commands_refuse_sqlite_without_a_traceback(tmp_path):
+    project = Project(tmp_path)
+    for said in (project.manage("migrate", code=1), project.manage("idem", "list", code=2)):
+        assert "is not PostgreSQL" in said and "Traceback" not in said
+
+
+@release
 def test_another_alias_gets_its_schema_with_the_assumed_role(tmp_path):
     project = Project(tmp_path)
     role = f"Owner of {project.name}"

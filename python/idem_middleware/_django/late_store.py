@@ -30,7 +30,7 @@ def _blame_setting() -> Iterator[None]:
         raise ImproperlyConfigured(f"{error} (in the setting IDEM)") from None
 
 
-def _name_django_commands(alias: str, message: str) -> str:
+def name_django_commands(alias: str, message: str) -> str:
     """The package's own command needs a URI, which a project with "database" does not have."""
     migrate = "manage.py migrate" + ("" if alias == DEFAULT_DB_ALIAS else f" --database {alias}")
     if not has_application():
@@ -53,7 +53,7 @@ class LatePlan(Plan):
                 if is_test not in self._stores:
                     store = get_store(Idem(self._setting.find_uri(), **self.options))
                     if alias := self._setting.alias:
-                        store.reword = functools.partial(_name_django_commands, alias)
+                        store.reword = functools.partial(name_django_commands, alias)
                     self._stores[is_test] = store
         return self._stores[is_test]
 

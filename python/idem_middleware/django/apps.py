@@ -6,6 +6,7 @@ from typing import TextIO
 from urllib.parse import parse_qsl
 
 from django.apps import AppConfig
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError
 from django.db import connections
 from django.db.models.signals import post_migrate
@@ -22,6 +23,8 @@ def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_
         return
     try:
         report = make_schema(setting.find_uri(), role="", only_prints=False, upgrades=False)
+    except ImproperlyConfigured as error:
+        raise CommandError(f"{error}\nYour migrations are applied.") from error
     except IdemError as error:
         database = connections[using].settings_dict
         role = database["OPTIONS"].get("assume_role") or database["USER"] or "ROLE"

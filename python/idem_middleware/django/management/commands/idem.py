@@ -2,13 +2,26 @@
 
 import argparse
 import contextlib
+import functools
 import sys
 from typing import Any
 
-from django.core.management.base import BaseCommand
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management.base import BaseCommand, CommandError
 
-from ....__main__ import execute, make_parser
+from ....__main__ import USAGE, execute, make_parser
+from ...._django.late_store import name_django_commands
 from ...._django.setting import read_setting
+
+
+def _execute_with_setting(given: argparse.Namespace) -> int:
+    try:
+        setting = read_setting()
+        given.store = setting.find_uri()
+    except ImproperlyConfigured as error:
+        raise CommandError(str(error), returncode=USAGE) from error
+    reword = functools.partial(name_django_commands, setting.alias) if setting.alias else None
+    return execute(given, reword)
 
 
 class Command(BaseCommand):
@@ -34,6 +47,7 @@ class Command(BaseCommand):
             contextlib.redirect_stderr(options.get("stderr") or sys.stderr),
         ):
             given = parser.parse_args(obeyed.parse_known_args(words)[1])
-            given.store = given.store or getattr(given, "uri", None) or read_setting().find_uri()
-            if code := execute(given):
+            has_uri = given.store or getattr(given, "uri", None)
+            code = execute(given) if has_uri else _execute_with_setting(given)
+            if code:
                 sys.exit(code)
