@@ -88,6 +88,17 @@ def test_in_a_transaction_that_is_rolled_back():
         assert Session(bind=connection).query(Ticket).count() == 1
 """
 
+ENGINE_SETTINGS = 'isolation_level="SERIALIZABLE", connect_args={"options": "-c search_path=shop"}'
+WITH_SETTINGS = """
+from sqlalchemy import event
+
+def test_the_job_is_serializable():
+    levels = []
+    event.listen(Ticket, "after_insert", lambda _, connection, __: levels.append(connection.get_isolation_level()))
+    assert [post("/seats/1", "a") for _ in range(2)] == [200, 200]
+    assert levels == ["SERIALIZABLE"]
+"""
+
 
 @pytest.fixture
 def server():
@@ -98,8 +109,8 @@ def server():
     server.stop()
 
 
-def run_tests(directory, server, store, tests):
-    (directory / "test_shop.py").write_text(RECIPES["fastapi"] + PROJECT + RECIPES["fastapi-job"] + tests)
+def run_tests(directory, server, store, tests, recipe=RECIPES["fastapi-job"]):
+    (directory / "test_shop.py").write_text(RECIPES["fastapi"] + PROJECT + recipe + tests)
     url = f"postgresql+psycopg://owner@/postgres?host={server.dir}&port={server.port}"
     environment = {**os.environ, "PYTHONPATH": find_package(), "DATABASE_URL": url, "IDEM_STORE_URI": store}
     subprocess.run([find_python("newest"), "-m", "pytest"], cwd=directory, env=environment, check=True, timeout=300)
@@ -110,6 +121,13 @@ def test_refusals_and_retries_leave_no_doubt(tmp_path, server):
     run_tests(tmp_path, server, store, IN_PRODUCTION)
     assert server.sql("SELECT seat FROM tickets ORDER BY seat").split() == ["1", "2"]
     assert idem("list", "--store", store, "--state", "in_doubt", "--json") == ""
+
+
+def test_the_job_keeps_the_engines_search_path_and_isolation_level(tmp_path, server):
+    server.sql("CREATE SCHEMA shop CREATE TABLE tickets (seat int PRIMARY KEY)")
+    recipe = RECIPES["fastapi-job"].replace("(DATABASE_URL)", f"(DATABASE_URL, {ENGINE_SETTINGS})", 1)
+    run_tests(tmp_path, server, server.uri("idem") + "&timeout=10s", WITH_SETTINGS, recipe)
+    assert server.sql("SELECT seat FROM shop.tickets") == "1"
 
 
 def test_the_manuals_tests_leave_the_real_database_alone(tmp_path, server):
