@@ -1,15 +1,11 @@
-/*
- * Chooses a request's route.
- *
- * Only the handler knows which spellings of a path it takes for the same.  So the route that matches the path
- * as it is written wins, unless another reading leads to a route that protects more.
- */
+/* Finds a request's route, in each way in which a handler may read its path. */
 #include "adapter.h"
 
 #include <stdlib.h>
 
 #include "../src/formats/percent.h"
 #include "../src/formats/route.h"
+#include "../src/formats/route_choice.h"
 
 enum protection {
 	GUARDS_NONE,
@@ -21,7 +17,7 @@ enum protection {
 struct search {
 	struct route *routes;
 	struct idem_bytes method;
-	enum protection without_route;
+	struct idem_rated_route without_route;
 };
 
 bool
@@ -34,10 +30,8 @@ idem_mhd_has_method(struct idem_bytes list, struct idem_bytes method)
 }
 
 static enum protection
-rate(const struct search *search, const struct route *route)
+rate(const struct route *route)
 {
-	if (route == NULL)
-		return search->without_route;
 	if (route->is_off)
 		return GUARDS_NONE;
 	if (route->base.settings.required)
@@ -45,28 +39,22 @@ rate(const struct search *search, const struct route *route)
 	return route->base.rules.is_for_events ? GUARDS_EVENTS : GUARDS_WITH_KEY;
 }
 
-static struct route *
-choose_safer(const struct search *search, struct route *preferred, struct route *other)
-{
-	return rate(search, other) > rate(search, preferred) ? other : preferred;
-}
-
 /* The path is still encoded if the program has its own MHD_OPTION_UNESCAPE_CALLBACK. */
-static struct route *
+static struct idem_rated_route
 find_route(const struct search *search, struct idem_bytes path)
 {
-	struct route *similar = NULL, *route;
+	struct idem_route_choice choice = {0};
 
-	for (route = search->routes; route != NULL; route = route->next) {
+	for (struct route *route = search->routes; route != NULL; route = route->next) {
 		if (!idem_mhd_has_method(route->given.methods, search->method) ||
 		    (!idem_route_matches(route->pattern, path, false) &&
 		     !idem_route_matches(route->pattern, path, true)))
 			continue;
-		if (idem_route_matches_exactly(route->pattern, path))
+		if (idem_route_offer(&choice, (struct idem_rated_route){route, rate(route)},
+		                     idem_route_matches_exactly(route->pattern, path)))
 			break;
-		similar = similar != NULL ? choose_safer(search, similar, route) : route;
 	}
-	return similar != NULL ? choose_safer(search, route, similar) : route;
+	return idem_route_choose(&choice, search->without_route);
 }
 
 /* libmicrohttpd leaves the scheme and the host in a target such as http://shop.example/charges. */
@@ -108,30 +96,30 @@ resolve(char *path)
 bool
 idem_mhd_match(const struct request *request, const char *url, const char *method, struct route **ret_route)
 {
-	struct search search = {request->mhd->routes, idem_bytes_of(method), GUARDS_NONE};
+	struct search search = {request->mhd->routes, idem_bytes_of(method), {NULL, GUARDS_NONE}};
 	const char *path = skip_host(url), *target = skip_host(request->target);
 	const struct idem_bytes sent = {target, strcspn(target, "?")};
-	struct route *route;
+	struct idem_rated_route chosen;
 
 	if (search.routes == NULL) {
 		*ret_route = NULL;
 		return true;
 	}
 	if (idem_mhd_guards(request, method))
-		search.without_route = GUARDS_ALL;
-	route = find_route(&search, idem_bytes_of(path));
+		search.without_route.protection = GUARDS_ALL;
+	chosen = find_route(&search, idem_bytes_of(path));
 
 	/* A parameter may hold "%2F", which libmicrohttpd has turned into a separator. */
 	if (idem_ascii_contains(sent, "%2f"))
-		route = choose_safer(&search, route, find_route(&search, sent));
+		chosen = idem_route_choose_safer(chosen, find_route(&search, sent));
 	if (strpbrk(path, ".%") != NULL) {
 		char *copy = strdup(path);
 
 		if (copy == NULL)
 			return false;
-		route = choose_safer(&search, route, find_route(&search, resolve(copy)));
+		chosen = idem_route_choose_safer(chosen, find_route(&search, resolve(copy)));
 		free(copy);
 	}
-	*ret_route = route;
+	*ret_route = chosen.route;
 	return true;
 }

@@ -12,6 +12,7 @@
 
 #include "gateway.h"
 #include "../../src/formats/route.h"
+#include "../../src/formats/route_choice.h"
 
 
 typedef struct {
@@ -28,10 +29,10 @@ typedef struct {
 
 static ngx_int_t ngx_http_idem_serve_read_pattern(ngx_conf_t *cf,
     ngx_http_idem_serve_route_t *route);
-static void ngx_http_idem_serve_find_routes(ngx_http_request_t *r,
-    ngx_array_t *routes, void ***loose, void ***exact);
+static void **ngx_http_idem_serve_find_route(ngx_http_request_t *r,
+    ngx_array_t *routes);
 static struct idem_bytes ngx_http_idem_serve_sent_path(ngx_http_request_t *r);
-static ngx_uint_t ngx_http_idem_serve_protection(void **loc_conf);
+static struct idem_rated_route ngx_http_idem_serve_rate(void **loc_conf);
 static ngx_uint_t ngx_http_idem_serve_has_method(ngx_str_t *methods,
     ngx_str_t *method);
 static ngx_uint_t ngx_http_idem_serve_has_path(ngx_http_request_t *r,
@@ -130,8 +131,7 @@ ngx_http_idem_serve_read_pattern(ngx_conf_t *cf,
 ngx_int_t
 ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
 {
-    void                        **loose, **exact;
-    ngx_uint_t                    protection;
+    void                        **loc_conf;
     ngx_http_core_loc_conf_t     *clcf;
     ngx_http_idem_serve_conf_t   *conf;
 
@@ -142,45 +142,25 @@ ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
         return NGX_DECLINED;
     }
 
-    ngx_http_idem_serve_find_routes(r, conf->routes, &loose, &exact);
+    loc_conf = ngx_http_idem_serve_find_route(r, conf->routes);
 
-    if (loose == NULL) {
-        return NGX_DECLINED;
+    if (loc_conf != r->loc_conf) {
+        r->loc_conf = loc_conf;
+        ngx_http_update_location_config(r);
     }
-
-    /* another spelling may be another handler, so it never lifts a guard */
-
-    protection = ngx_http_idem_serve_protection(loose);
-
-    if (exact && ngx_http_idem_serve_protection(exact) >= protection) {
-        r->loc_conf = exact;
-
-    } else if (exact
-               || protection >= ngx_http_idem_serve_protection(r->loc_conf))
-    {
-        r->loc_conf = loose;
-    }
-
-    ngx_http_update_location_config(r);
 
     return NGX_DECLINED;
 }
 
 
-/*
- * Finds the first route that matches some spelling of the path, and the first
- * that matches it as it is written.  Either may be NULL.
- */
+/* Returns the configuration of a route's location, or the request's own. */
 
-static void
-ngx_http_idem_serve_find_routes(ngx_http_request_t *r, ngx_array_t *routes,
-    void ***loose, void ***exact)
+static void **
+ngx_http_idem_serve_find_route(ngx_http_request_t *r, ngx_array_t *routes)
 {
+    struct idem_route_choice      choice = { .keeps_first_similar = true };
     struct idem_route_digest      path;
     ngx_http_idem_serve_route_t  *route, *end;
-
-    *loose = NULL;
-    *exact = NULL;
 
     path = idem_route_digest_path(ngx_http_idempotency_bytes(&r->uri),
                                   ngx_http_idem_serve_sent_path(r));
@@ -197,15 +177,15 @@ ngx_http_idem_serve_find_routes(ngx_http_request_t *r, ngx_array_t *routes,
             continue;
         }
 
-        if (*loose == NULL) {
-            *loose = route->loc_conf;
-        }
-
-        if (ngx_http_idem_serve_has_path(r, route, 1)) {
-            *exact = route->loc_conf;
-            return;
+        if (idem_route_offer(&choice, ngx_http_idem_serve_rate(route->loc_conf),
+                             ngx_http_idem_serve_has_path(r, route, 1)))
+        {
+            break;
         }
     }
+
+    return idem_route_choose(&choice,
+                             ngx_http_idem_serve_rate(r->loc_conf)).route;
 }
 
 
@@ -228,20 +208,23 @@ ngx_http_idem_serve_sent_path(ngx_http_request_t *r)
 }
 
 
-/* 0: not guarded, 1: observed, 2: guarded. */
+/*
+ * 0: not guarded, 1: observed, 2: guarded.  A required key does not rate
+ * higher, or existing configurations would refuse requests that they accept.
+ */
 
-static ngx_uint_t
-ngx_http_idem_serve_protection(void **loc_conf)
+static struct idem_rated_route
+ngx_http_idem_serve_rate(void **loc_conf)
 {
     ngx_http_idempotency_loc_conf_t  *conf;
 
     conf = loc_conf[ngx_http_idempotency_module.ctx_index];
 
     if (conf->store == NULL) {
-        return 0;
+        return (struct idem_rated_route) { loc_conf, 0 };
     }
 
-    return conf->observe ? 1 : 2;
+    return (struct idem_rated_route) { loc_conf, conf->observe ? 1 : 2 };
 }
 
 

@@ -52,6 +52,11 @@ def test_the_most_specific_route_wins_in_any_order(serve):
         assert [send_twice(service, f"POST /users/{rest}") for rest in ("7/refunds", "7", "7.5", "me")] == [GUARDED, PASSES, PASSES, GUARDED]
 
 
+def test_of_the_routes_that_match_another_spelling_the_safest_wins(serve):
+    service = serve("POST /users/me off", "POST /users/{id}")
+    assert [send_twice(service, f"POST {path}") for path in ("/users/me", "/Users/me")] == [PASSES, GUARDED]
+
+
 def list_spellings():
     """Some handler takes each of these for /users/ID/refunds."""
     starts = "/", "//", "/./", "/%2f", "/../", "/open/../", "/open/%2e%2E/", "/open/a/..%2f..%2f", "/open\\..\\", "http://shop.example/"

@@ -95,6 +95,21 @@ def test_another_spelling_never_lifts_a_guard(serve):
         assert [request(gateway, path, "k").status for path in ("/api/any", "/api/Any")] == [200, 400]
 
 
+@pytest.mark.parametrize("lines, statuses", [
+    ("route POST /* required=off\nroute POST /charges", [400, 200, 200, 200]),
+    ("guard /\nrequired off\nroute POST /charges required=on", [400, 400, 400, 200]),
+], ids=["a wider route", "a prefix"])
+def test_only_a_wider_route_makes_the_key_optional_in_another_spelling(serve, lines, statuses):
+    with serve(lines) as gateway:
+        assert [request(gateway, path, headers=ALICE).status for path in ("/charges", "/Charges", "/charges.json", "/cart")] == statuses
+        assert is_guarded(gateway, "POST /Charges")
+
+
+def test_of_the_routes_that_match_another_spelling_only_the_most_specific_counts(serve):
+    with serve("route POST /users/me off\nroute POST /users/{id}") as gateway:
+        assert [is_guarded(gateway, f"POST {path}") for path in ("/users/me", "/Users/me", "/users/Me", "/Users/7")] == [False, False, True, True]
+
+
 def test_an_exception_alone_leaves_the_rest_guarded(serve):
     with serve("route POST /login off") as gateway:
         assert is_guarded(gateway, "POST /orders") and not is_guarded(gateway, "POST /login")
