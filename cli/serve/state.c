@@ -50,6 +50,8 @@ static void
 put_state(FILE *out, const struct serve_state *state)
 {
 	(void)fputs(state->draining ? "draining\n" : "serving\n", out);
+	if (state->in_delay)
+		(void)fputs("listening\n", out);
 	for (const struct followed *one = state->servers; one != NULL; one = one->next) {
 		for (size_t i = 0; i < one->addresses.count; i++)
 			(void)fprintf(out, "%s %s\n", one->server.text, one->addresses.all[i]);
@@ -83,9 +85,10 @@ write_state(struct serve_state *state)
 }
 
 void
-serve_start_draining(struct serve_state *state)
+serve_start_draining(struct serve_state *state, bool in_delay)
 {
 	state->draining = true;
+	state->in_delay = in_delay;
 	(void)write_state(state);
 }
 

@@ -41,6 +41,7 @@ typedef struct {
     /* a worker's own */
     ngx_str_t                      state;     /* the file as it was read last */
     ngx_uint_t                     draining;
+    ngx_uint_t                     stopping;  /* "drain-delay" is over */
     ngx_uint_t                     resolved;  /* there has been an address */
     ngx_http_idem_serve_peers_t   *peers;     /* NULL: there is no address */
 } ngx_http_idem_serve_conf_t;

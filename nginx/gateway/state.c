@@ -2,7 +2,8 @@
 /*
  * The file in which "idem serve" tells the workers what changes without a
  * reload.  It replaces the file atomically.  The first line is "serving" or
- * "draining"; each further line is "SERVER ADDRESS" (see upstream.c).
+ * "draining".  While "drain-delay" runs, the second line is "listening".  Each
+ * further line is "SERVER ADDRESS" (see upstream.c).
  */
 
 
@@ -104,7 +105,9 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 
     ngx_http_idem_serve_read_state(conf);
 
-    if (ngx_exiting && conf->draining) {
+    /* a worker also exits after a reload, while the gateway listens */
+
+    if (ngx_exiting && conf->stopping) {
 
         if (polls == 0) {
             ngx_http_idem_serve_limit_holds(ev->log);
@@ -179,6 +182,8 @@ ngx_http_idem_serve_read_state(ngx_http_idem_serve_conf_t *conf)
     }
 
     conf->draining = (ngx_strncmp(text.data, "draining\n", 9) == 0);
+    conf->stopping = conf->draining
+                     && ngx_strncmp(text.data + 9, "listening\n", 10) != 0;
 
     if (ngx_http_idempotency_equal(&text, &conf->state)
         || ngx_http_idem_serve_update_peers(conf, &text) != NGX_OK)

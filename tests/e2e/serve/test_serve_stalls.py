@@ -123,6 +123,19 @@ def test_payments_wait_for_a_busy_api_while_the_gateway_listens(start, pay, tall
     assert {client.read().status for client in clients} == {201}
 
 
+@pytest.mark.release
+def test_a_worker_that_is_left_from_a_reload_refuses_its_payments_only_after_the_drain(start, pay, tally):
+    served = start("--drain-delay=1h")
+    pay(served, KEYS)
+    served.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: "gracefully shutting down" in served.said(), what="the reload")
+    served.process.terminate()
+    settle(DOCKER_WAITS + 2)
+    assert "because the gateway is stopping" not in served.said()
+    stop_as_docker(served)  # A second signal ends the delay.
+    check_that_unsent_payments_can_be_retried(start, tally, KEYS)
+
+
 def test_a_stopping_gateway_sends_its_payments_if_the_api_recovers_in_time(start, pay, tally):
     served = start()
     clients = pay(served, KEYS)
