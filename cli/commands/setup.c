@@ -125,6 +125,7 @@ print_next_steps(const struct serve *written)
 		(void)puts("For restarts without errors behind a balancer, add drain-delay: see "
 		           "docs/gateway.md.");
 	setup_show_recipes(&setup);
+	setup_warn_of_ports(&setup);
 	(void)puts("\nNow start the gateway:\n");
 	if (is_read_without_option())
 		(void)puts("  idem serve");

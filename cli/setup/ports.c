@@ -91,17 +91,39 @@ setup_choose_ports(struct setup *setup)
 		return false;
 	if (serve->status != NULL)
 		return true;
-	status_port = find_free_port(setup, STATUS_HOST, STATUS_PORT);
 
 	/* The file may replace that of a running gateway, whose clients and health checks need both its
 	 * ports. */
-	if (is_taken(setup, serve->listens.all[0])) {
-		found_warning(&setup->findings,
-		              pool_printf("unless this gateway replaces it, write \"listen %u\" and "
-		                          "\"status " STATUS_HOST "%u\"",
-		                          find_free_port(setup, "", LISTEN_PORT), status_port),
-		              "another program listens on %s", serve->listens.all[0]);
+	if (is_taken(setup, serve->listens.all[0]))
 		status_port = find_unnamed_port(serve, STATUS_PORT);
-	}
+	else
+		status_port = find_free_port(setup, STATUS_HOST, STATUS_PORT);
 	return set_text(&serve->status, STATUS_HOST "%u", status_port);
+}
+
+/* Returns the same [ADDRESS:]PORT with a free port. */
+static const char *
+find_free_listener(const struct setup *setup, const char *listener, unsigned first_port)
+{
+	const char *colon = strrchr(listener, ':');
+	const char *host = colon != NULL ? pool_copy(listener, (size_t)(colon + 1 - listener)) : "";
+
+	return pool_printf("%s%u", host, find_free_port(setup, host, first_port));
+}
+
+void
+setup_warn_of_ports(struct setup *setup)
+{
+	const char *listener = setup->serve.listens.all[0], *status = setup->serve.status, *lines;
+
+	if (!is_taken(setup, listener))
+		return;
+	lines = pool_printf("\"listen %s\"", find_free_listener(setup, listener, LISTEN_PORT));
+	if (is_taken(setup, status))
+		lines = pool_printf("%s and \"status %s\"", lines,
+		                    find_free_listener(setup, status, STATUS_PORT));
+	(void)putchar('\n');
+	found_warning(&setup->findings,
+	              pool_printf("unless this gateway replaces it, write %s in %s", lines, setup->file),
+	              "another program listens on %s", listener);
 }

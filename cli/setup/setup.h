@@ -64,6 +64,8 @@ bool setup_check_caller(struct setup *setup, const char *text);
 
 /* Sets "listen" and "status", unless flags have. */
 bool setup_choose_ports(struct setup *setup);
+/* Warns if the gateway's port is taken, and names free ones. */
+void setup_warn_of_ports(struct setup *setup);
 
 /* prefix.c */
 

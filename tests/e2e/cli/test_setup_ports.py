@@ -63,3 +63,14 @@ def test_a_file_that_may_replace_a_running_gateway_keeps_its_ports(set_up, tmp_p
         said = set_up("new")
     assert "Clients connect to port 8080. The status page is http://127.0.0.1:8081/" in said
     assert 'write "listen 8090" and "status 127.0.0.1:8091"' in said
+
+
+@pytest.mark.parametrize("words, lines", [
+    ((), '"listen 8090" and "status 127.0.0.1:8091"'),
+    (("--listen=127.0.0.1:8080",), '"listen 127.0.0.1:8090" and "status 127.0.0.1:8091"'),
+    (("--status=127.0.0.1:7001",), '"listen 8090"'),
+], ids=["by default", "on one address", "with a status port"])
+def test_the_last_step_before_the_start_names_free_ports(set_up, tmp_path, words, lines):
+    assert "another program" not in set_up("first")
+    with serving(tmp_path, "first", 8081):
+        assert f"write {lines} in second.conf\n\nNow start the gateway" in set_up("second", *words)
