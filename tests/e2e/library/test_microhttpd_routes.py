@@ -132,9 +132,14 @@ def test_the_contract_of_another_sender_is_noticed(serve):
     wait_until(lambda: "key-not-found" in service.warnings())
 
 
-@pytest.mark.parametrize("method, warnings", [("DELETE", set()), ("POST", {"key-not-found"})])
-def test_missing_keys_are_no_reason_to_warn_if_the_method_needs_none(serve, method, warnings):
-    service = serve("POST,DELETE /* required=off")
+@pytest.mark.parametrize("method, settings, warnings", [
+    ("DELETE", "required=off", set()),
+    ("DELETE", "required=off contract=draft", set()),
+    ("DELETE", "contract=stripe-webhooks", {"key-not-found"}),
+    ("POST", "required=off", {"key-not-found"}),
+])
+def test_missing_keys_are_no_reason_to_warn_if_the_method_needs_none(serve, method, settings, warnings):
+    service = serve(f"POST,DELETE /* {settings}")
     with Http1(service.port) as client:
         for _ in range(300):
             client.send("/cart", method=method)
