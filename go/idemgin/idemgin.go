@@ -56,6 +56,7 @@ func Context(r *http.Request) *gin.Context {
 // renderErrors is your middleware that turns c.Errors into a response, or nil if you have none.
 // Wrap runs it behind the guard, because Idem must see that response. Keep it in its old place too.
 // An error that nothing renders gets 500, because Gin's empty 200 would be replayed as a success.
+// To answer it with that 200, call c.Status(200) after c.Error.
 func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) gin.HandlerFunc {
 	engine := new(gin.Engine) // Gin makes a writer only as part of an engine's context.
 	guarded := guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -79,30 +80,35 @@ func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) g
 				c.Abort()
 			}
 		}()
-		guarded.ServeHTTP(c.Writer, adapter.Attach(c.Request, current))
+		client := c.Writer
+		if current.lacksRoute() {
+			client = &unrouted{ResponseWriter: client}
+		}
+		guarded.ServeHTTP(client, adapter.Attach(c.Request, current))
 	}
+}
+
+func (current *call) lacksRoute() bool {
+	return current.status != http.StatusOK && current.c.FullPath() == ""
 }
 
 // respond runs the remaining handlers, and completes their response.
 func (current *call) respond(renderErrors gin.HandlerFunc) {
 	c := current.c
-	earlierErrors := len(c.Errors)
+	writer := &watched{ResponseWriter: c.Writer, c: c}
+	c.Writer = writer
 	c.Status(current.status)
 	if renderErrors != nil {
 		renderErrors(c)
 	}
 	c.Next() // This does nothing if renderErrors has called it.
-	if len(c.Errors) > 0 {
+	if current.lacksRoute() && c.Writer.Status() == current.status && !c.Writer.Written() {
+		c.Header(unansweredHeader, "true")
+	} else if len(c.Errors) > 0 {
 		current.writer = answered{current.writer}
 	}
-	if len(c.Errors) > earlierErrors && c.Writer.Status() == http.StatusOK && !c.Writer.Written() {
+	if len(c.Errors) > writer.knownErrors && c.Writer.Status() == http.StatusOK && !c.Writer.Written() {
 		c.Status(http.StatusInternalServerError)
 	}
 	c.Writer.WriteHeaderNow()
 }
-
-// answered keeps outer middleware from rendering the errors a second time.
-type answered struct{ gin.ResponseWriter }
-
-func (answered) Write(data []byte) (int, error)       { return len(data), nil }
-func (answered) WriteString(text string) (int, error) { return len(text), nil }

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 
@@ -316,5 +317,84 @@ func TestAForwardBehindTheGuardStopsNoOtherRoute(t *testing.T) {
 	}
 	if fmt.Sprint(successes) != "[true false true true true true]" || runs != 3 || !strings.Contains(said.String(), "HandleContext") {
 		t.Fatal(successes, runs, &said)
+	}
+}
+
+func TestARequestWithoutARouteIsAnsweredAsWithoutTheGuard(t *testing.T) {
+	for name, prepare := range map[string]func(*gin.Engine){
+		"Gin's 404": func(*gin.Engine) {},
+		"Gin's 405": func(router *gin.Engine) {
+			router.HandleMethodNotAllowed = true
+			router.DELETE("/", func(*gin.Context) {})
+		},
+		"an empty 404": func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.AbortWithStatus(404) }) },
+		"a page":       func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.JSON(404, "lost") }) },
+		"a status":     func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.Status(410) }) },
+		"an error":     func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.Error(io.EOF) }) },
+		"outer middleware": func(router *gin.Engine) {
+			router.Use(func(c *gin.Context) { c.Next(); c.JSON(404, "lost") })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			answer := func(router *gin.Engine) string {
+				response := send(t.Context(), router, "1")
+				body, _ := io.ReadAll(response.Body)
+				if response.ContentLength >= 0 && response.ContentLength != int64(len(body)) || response.Header["Idem-Unanswered"] != nil {
+					t.Error(response.Header)
+				}
+				return fmt.Sprint(response.StatusCode, response.Header["Content-Type"], response.Header["Allow"], string(body))
+			}
+			plain, guarded := gin.New(), gin.New()
+			prepare(plain)
+			prepare(guarded)
+			guarded.Use(idemgin.Wrap(openForOneUser(t).Guard, nil))
+			if wanted, first, retry := answer(plain), answer(guarded), answer(guarded); first != wanted || retry != wanted {
+				t.Errorf("%q and %q instead of %q", first, retry, wanted)
+			}
+		})
+	}
+}
+
+func TestAnEmpty200CountsOnlyIfItIsSetAfterTheLastError(t *testing.T) {
+	for name, each := range map[string]struct {
+		status  int
+		handler gin.HandlerFunc
+	}{
+		"after":           {200, func(c *gin.Context) { c.Error(io.EOF); c.Status(200) }},
+		"before":          {500, func(c *gin.Context) { c.Status(200); c.Error(io.EOF) }},
+		"between":         {500, func(c *gin.Context) { c.Error(io.EOF); c.Status(200); c.Error(io.EOF) }},
+		"no status":       {500, func(c *gin.Context) { c.Error(io.EOF); c.Status(-1) }},
+		"a failed render": {500, func(c *gin.Context) { c.JSON(200, func() {}) }},
+	} {
+		router := gin.New()
+		router.POST("/", gin.RecoveryWithWriter(io.Discard), idemgin.Wrap(openForOneUser(t).Guard, nil), each.handler)
+		if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != each.status || retry != each.status {
+			t.Error(name, first, retry)
+		}
+	}
+}
+
+func TestAHandlerLiftsItsDeadlineAsWithoutTheGuard(t *testing.T) {
+	lift := func(c *gin.Context) {
+		c.JSON(200, http.NewResponseController(c.Writer).SetWriteDeadline(time.Time{}) == nil)
+	}
+	router := gin.New()
+	router.POST("/plain", lift)
+	router.NoRoute(idemgin.Wrap(openForOneUser(t).Guard, nil), lift)
+	server := httptest.NewServer(router)
+	defer server.Close()
+	answer := func(path string) string {
+		request, _ := http.NewRequest("POST", server.URL+path, nil)
+		request.Header.Set("Idempotency-Key", "1")
+		response, err := server.Client().Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		body, _ := io.ReadAll(response.Body)
+		return string(body)
+	}
+	if plain, guarded := answer("/plain"), answer("/guarded"); plain != guarded {
+		t.Fatal(plain, guarded)
 	}
 }
