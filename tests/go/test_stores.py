@@ -215,6 +215,7 @@ def test_init_makes_a_schema_once_however_many_call_it(key):
     with GoWorker() as worker:
         said = worker.ask("try_uri", uri, "ready")
         assert "the store is not ready" in said and "idem init" in said, said
+        assert '"go run idem.invalid/middleware/idem/cmd/idem-middleware init"' in said, said
         assert worker.ask("init", uri, 6) == WORKS
         worker.ask("open_store", uri)
         assert [worker.ask("ready"), worker.ask("ship", key, 1)] == [WORKS, 1]

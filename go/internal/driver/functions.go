@@ -24,7 +24,12 @@ func wordReport(sentence []byte) string {
 	if err != nil {
 		return string(sentence)
 	}
-	return result.Text()
+	message := result.Text()
+	// Only the gateway's command has the options that follow "idem init STORE".
+	if strings.Contains(message, "idem init") && !strings.Contains(message, "idem init STORE --") {
+		message += ` (in Go, "idem init" is "go run idem.invalid/middleware/idem/cmd/idem-middleware init")`
+	}
+	return message
 }
 
 // MakeVisitorCookie returns a line for each Set-Cookie to add to an unguarded response, or "" if it
