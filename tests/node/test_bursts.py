@@ -38,7 +38,8 @@ def test_an_exit_records_the_results_that_wait(uri, engine):
     pytest.param("redis", "bytes", {}, id="redis-addon", marks=pytest.mark.release),
     pytest.param("postgres", "bytes", WASM, id="postgres-bytes", marks=pytest.mark.release),
 ])
-def test_simultaneous_replays_of_a_large_result_leave_little_memory(uri, result, engine):
-    figures = json.loads(run_node("--expose-gc", "replays.js", COUNT="300", RESULT=result, STORE=uri, **engine))
+@pytest.mark.parametrize("jobs", ["1", pytest.param("3", marks=pytest.mark.release)])
+def test_simultaneous_replays_of_a_large_result_leave_little_memory(uri, result, engine, jobs):
+    figures = json.loads(run_node("--expose-gc", "replays.js", COUNT="300", JOBS=jobs, RESULT=result, STORE=uri, **engine))
     print(figures)
     assert figures["replayed"] == 300 and figures["keptMb"] <= 200

@@ -188,6 +188,20 @@ find_leader(const struct swap *swap, const struct swap *const *steps, size_t cou
 	return count;
 }
 
+/*
+ * Puts a call behind the others of its step.  Equal responses are then handed out in a row, so a host can
+ * keep one copy for all of them.
+ */
+static void
+add_call(struct batch *batch, struct swap *swap)
+{
+	size_t at = batch->count++;
+
+	for (; at > 0 && ((const struct swap *)batch->calls[at - 1])->step > swap->step; at--)
+		batch->calls[at] = batch->calls[at - 1];
+	batch->calls[at] = &swap->base;
+}
+
 /* Moves the first waiting call into the batch, then as many later ones of its kind as fit, in order. */
 static void
 gather_calls(struct batch *batch)
@@ -214,9 +228,9 @@ gather_calls(struct batch *batch)
 		if (batch->count > 0 && (alone || batch->columns[COLUMN_PAYLOAD].len + len > BATCH_BYTES))
 			break;
 		idem_server_store_leave_queue(call);
-		batch->calls[batch->count++] = call;
 		swap->step = find_leader(swap, steps, batch->steps);
 		swap->follows = swap->step < batch->steps;
+		add_call(batch, swap);
 		if (swap->follows)
 			continue;
 		steps[batch->steps++] = swap;

@@ -1,11 +1,11 @@
-// COUNT duplicates of a job get its result of 1 MB together. It prints how much more memory stays resident after that.
+// COUNT duplicates of JOBS jobs get their results of 1 MB together. It prints how much more memory stays resident after that.
 "use strict";
 const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { createIdem } = require("idem-middleware");
 
-const { COUNT, RESULT, STORE } = process.env;
+const { COUNT, JOBS, RESULT, STORE } = process.env;
 const MB = 1_000_000;
 
 async function measureMemory() {
@@ -17,16 +17,19 @@ async function measureMemory() {
 
 async function main() {
   const idem = createIdem({ store: STORE });
-  const key = randomUUID();
-  const result = RESULT === "bytes" ? Buffer.alloc(MB, "x") : "x".repeat(MB);
-  const deliver = () => idem.once({ scope: "reports", key }, () => result);
-  async function check() {
-    const own = await deliver();
-    assert.deepEqual(own, result);
+  const jobs = Array.from({ length: JOBS }, (_, number) => {
+    const bytes = Buffer.alloc(MB, `${number},`);
+    return { key: randomUUID(), result: RESULT === "bytes" ? bytes : String(bytes) };
+  });
+  const deliver = ({ key, result }) => idem.once({ scope: "reports", key }, () => result);
+  async function check(_, number) {
+    const job = jobs[number % jobs.length];
+    const own = await deliver(job);
+    assert.deepEqual(own, job.result);
     if (RESULT === "bytes") own[0] = 0; // No other caller may see this.
   }
 
-  await deliver();
+  await Promise.all(jobs.map(deliver));
   const beforeMb = await measureMemory();
   await Promise.all(Array.from({ length: COUNT }, check));
   const keptMb = Math.round((await measureMemory()) - beforeMb);
