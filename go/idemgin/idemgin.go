@@ -56,7 +56,7 @@ func Context(r *http.Request) *gin.Context {
 // renderErrors is your middleware that turns c.Errors into a response, or nil if you have none.
 // Wrap runs it behind the guard, because Idem must see that response. Keep it in its old place too.
 // An error that nothing renders gets 500, because Gin's empty 200 would be replayed as a success.
-// To answer it with that 200, call c.Status(200) after c.Error.
+// To answer it with that 200, call c.AbortWithStatus(200).
 func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) gin.HandlerFunc {
 	engine := new(gin.Engine) // Gin makes a writer only as part of an engine's context.
 	guarded := guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -80,34 +80,26 @@ func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) g
 				c.Abort()
 			}
 		}()
-		client := c.Writer
-		if current.lacksRoute() {
-			client = &unrouted{ResponseWriter: client}
-		}
-		guarded.ServeHTTP(client, adapter.Attach(c.Request, current))
+		guarded.ServeHTTP(&client{ResponseWriter: c.Writer}, adapter.Attach(c.Request, current))
 	}
-}
-
-func (current *call) lacksRoute() bool {
-	return current.status != http.StatusOK && current.c.FullPath() == ""
 }
 
 // respond runs the remaining handlers, and completes their response.
 func (current *call) respond(renderErrors gin.HandlerFunc) {
 	c := current.c
-	writer := &watched{ResponseWriter: c.Writer, c: c}
-	c.Writer = writer
+	earlierErrors := len(c.Errors)
 	c.Status(current.status)
 	if renderErrors != nil {
 		renderErrors(c)
 	}
 	c.Next() // This does nothing if renderErrors has called it.
-	if current.lacksRoute() && c.Writer.Status() == current.status && !c.Writer.Written() {
-		c.Header(unansweredHeader, "true")
-	} else if len(c.Errors) > 0 {
+	lacksRoute := current.status != http.StatusOK && c.FullPath() == ""
+	if len(c.Errors) > 0 {
 		current.writer = answered{current.writer}
+	} else if lacksRoute && c.Writer.Status() == current.status && !c.Writer.Written() {
+		c.Header(unansweredHeader, "true")
 	}
-	if len(c.Errors) > writer.knownErrors && c.Writer.Status() == http.StatusOK && !c.Writer.Written() {
+	if len(c.Errors) > earlierErrors && c.Writer.Status() == http.StatusOK && !c.Writer.Written() {
 		c.Status(http.StatusInternalServerError)
 	}
 	c.Writer.WriteHeaderNow()

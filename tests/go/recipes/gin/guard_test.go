@@ -330,7 +330,6 @@ func TestARequestWithoutARouteIsAnsweredAsWithoutTheGuard(t *testing.T) {
 		"an empty 404": func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.AbortWithStatus(404) }) },
 		"a page":       func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.JSON(404, "lost") }) },
 		"a status":     func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.Status(410) }) },
-		"an error":     func(router *gin.Engine) { router.NoRoute(func(c *gin.Context) { c.Error(io.EOF) }) },
 		"outer middleware": func(router *gin.Engine) {
 			router.Use(func(c *gin.Context) { c.Next(); c.JSON(404, "lost") })
 		},
@@ -355,15 +354,37 @@ func TestARequestWithoutARouteIsAnsweredAsWithoutTheGuard(t *testing.T) {
 	}
 }
 
-func TestAnEmpty200CountsOnlyIfItIsSetAfterTheLastError(t *testing.T) {
+func TestAnErrorWithoutARouteIsReplayedAsItWasAnswered(t *testing.T) {
+	router := gin.New()
+	router.Use(func(c *gin.Context) {
+		if c.Next(); len(c.Errors) > 0 {
+			c.JSON(502, "failed")
+		}
+	}, idemgin.Wrap(openForOneUser(t).Guard, nil))
+	router.NoRoute(func(c *gin.Context) { c.Error(io.EOF) })
+	if first, retry := post(t.Context(), router, "1"), post(t.Context(), router, "1"); first != retry {
+		t.Fatal(first, retry)
+	}
+}
+
+func TestAReplicaThatHasTheRouteSendsNoMarkOfAnothers404(t *testing.T) {
+	guard, older, newer := idemgin.Wrap(openForOneUser(t).Guard, nil), gin.New(), gin.New()
+	older.Use(guard)
+	newer.POST("/", guard, func(c *gin.Context) { c.Status(201) })
+	post(t.Context(), older, "1")
+	if retry := send(t.Context(), newer, "1"); retry.StatusCode != 404 || retry.Header["Idem-Unanswered"] != nil {
+		t.Fatal(retry)
+	}
+}
+
+func TestAnEmpty200AnswersAnErrorOnlyIfItIsWritten(t *testing.T) {
 	for name, each := range map[string]struct {
 		status  int
 		handler gin.HandlerFunc
 	}{
-		"after":           {200, func(c *gin.Context) { c.Error(io.EOF); c.Status(200) }},
-		"before":          {500, func(c *gin.Context) { c.Status(200); c.Error(io.EOF) }},
-		"between":         {500, func(c *gin.Context) { c.Error(io.EOF); c.Status(200); c.Error(io.EOF) }},
-		"no status":       {500, func(c *gin.Context) { c.Error(io.EOF); c.Status(-1) }},
+		"written": {200, func(c *gin.Context) { c.Error(io.EOF); c.AbortWithStatus(200) }},
+		// Middleware that buffers the response does this after any handler.
+		"only set":        {500, func(c *gin.Context) { c.Error(io.EOF); c.Writer.WriteHeader(200) }},
 		"a failed render": {500, func(c *gin.Context) { c.JSON(200, func() {}) }},
 	} {
 		router := gin.New()
