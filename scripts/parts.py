@@ -173,17 +173,18 @@ def test(build: str) -> Iterator[Part]:
 def extra(build: str) -> Iterator[Part]:
     yield Part("node", "pytest", [*NODE, *IN_CI])
     yield Part("python", "pytest", [*PYTHON, *IN_CI])
-    yield Part("go", "pytest", ["tests/go", *IN_CI])
-    for store in ("memory", "postgres"):
-        yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
-    yield Part("extra-installed", "pytest", [*INSTALLED, *EXTRA])
-    yield Part("python-and-go", "pytest", ["tests/packages", *IN_CI])
-    yield Part("extra-c", "meson", [build, "--suite=root", "--suite=extra", "--suite=fuzz"])
-    yield Part("checkout", "pytest", ["tests/checkout", *IN_CI])
-    yield Part("helpers", "pytest", ["tests/helpers", *IN_CI])
+    yield Part("extra-memory", "pytest", [*all_but(OPERATORS), *EXTRA])
+    yield Part("extra-postgres", "pytest", ["tests/e2e", *EXTRA], store="postgres")
+    yield Part("extra-operators", "pytest", [*OPERATORS, *EXTRA])
     for store in ("redis", "lmdb"):
         yield Part(f"extra-{store}", "pytest", ["tests/e2e", *EXTRA], store=store)
+    yield Part("python-and-go", "pytest", ["tests/packages", *IN_CI])
+    yield Part("extra-installed", "pytest", [*INSTALLED, *EXTRA])
+    yield Part("go", "pytest", ["tests/go", *IN_CI])
     yield Part("extra-late", "pytest", [*LATE, *IN_CI], Setting({"IDEM_MODULE": f"{build}/{LATE_MODULE}"}))
+    yield Part("checkout", "pytest", ["tests/checkout", *IN_CI])
+    yield Part("extra-c", "meson", [build, "--suite=root", "--suite=extra", "--suite=fuzz"])
+    yield Part("helpers", "pytest", ["tests/helpers", *IN_CI])
     yield Part("parsers", "pytest", [*PARSERS, *IN_CI], asan(build, MODULE))
     for store in STORES:
         yield Part(f"waits-{store}", "pytest", ["tests/e2e", *WAITING], store=store, waits=True, may_be_empty=True)
