@@ -23,8 +23,14 @@ IN_SWEEP = "fastapi-decorator-oldest", "starlette-oldest", "django-asgi-oldest"
 BLIND_FORMS = "django-asgi-oldest", "django-asgi-blocking-oldest"
 
 
+def choose_tier(form):
+    if form in IN_SWEEP:
+        return pytest.mark.sweep
+    return pytest.mark.release if form.endswith("-oldest") else pytest.mark.extra
+
+
 def list_forms(without=()):
-    return [pytest.param(form, marks=[pytest.mark.sweep] * (form in IN_SWEEP)) for form in FORMS if form not in without]
+    return [pytest.param(form, marks=choose_tier(form)) for form in FORMS if form not in without]
 
 
 @pytest.fixture(scope="module")

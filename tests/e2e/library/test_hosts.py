@@ -322,6 +322,8 @@ def list_cases():
         marks = [pytest.mark.level("off" if profile == "no level" else level.DEFAULT)]
         if form:
             marks.append(pytest.mark.extra if form in FIRST_FORMS else pytest.mark.sweep)
+            if form.endswith("-oldest"):
+                marks.append(pytest.mark.release)
         if any(scenario.applies(profile, form) for scenario in SCENARIOS):
             yield pytest.param(form, profile, marks=marks)
 
