@@ -492,10 +492,16 @@ class Case(Key):
             if request["audit"] and is_final(request) and not (self.source(request) in self.effects or self.had_no_room(request)):
                 self.broken("liveness", request, f"got {answer(request)}, although an operator looked after the key")
 
+    def failed_after_resolution(self, request):
+        """An operator has resolved the key of a frozen worker. No doubt is left to report, so its client gets nginx's own 502."""
+        writes = self.truthful("PUT", ACCEPTED + UNCONFIRMED) + self.truthful("DELETE", ACCEPTED + UNCONFIRMED)
+        return (request["status"] == 502 and self.was_cut(request, request["end"])
+                and any(request["start"] < write["start"] < request["end"] for write in writes))
+
     def responses_last(self):
         known = {event["digest"] for event in self.executions + self.truthful("PUT", ACCEPTED + UNCONFIRMED)}
         for request in self.answered():
-            if not request["code"] and request["digest"] not in known:
+            if not request["code"] and request["digest"] not in known and not self.failed_after_resolution(request):
                 self.broken("PUT", request, "got a response that neither the backend nor an accepted write gave")
         given = [request for request in self.answered() if (source := self.source(request)) and has_effect(source)
                  and (request["replayed"] or self.acknowledged(source))]

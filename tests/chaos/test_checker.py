@@ -418,6 +418,15 @@ def test_a_written_response_that_the_execution_overwrites(history, planted):
 
 
 @breaks("PUT")
+def test_a_plain_502_although_nobody_has_resolved_the_key_yet(history, planted):
+    request, execution = history.execute(key="case", code="outcome-unknown", result="in_doubt")
+    execution.update(sent=False, cut=execution["end"])
+    write = history.write("PUT", 200)
+    request.update(code=None, status=502, end=write["start"] - 1 if planted else write["end"] + 1)
+    history.replay(execution, digest="written", audit=True)
+
+
+@breaks("PUT")
 def test_a_failed_write_that_takes_effect(history, planted):
     execution = history.lose()
     history.write("PUT", 503 if planted else 504)
