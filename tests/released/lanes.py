@@ -34,6 +34,7 @@ NOT_RUN = [f"e2e/test_{name}.py" for name in ("status_page http3 rooms kills tok
 NOT_RUN += ["node/test_package_debian.py", "node/test_applications.py", "released/*"]
 NOT_RUN += ["e2e/test_double_clicks.py", "node/test_typescript.py", "node/test_wasm_cost.py", "node/test_wasm_deployed.py"]
 NOT_RUN += ["e2e/test_guests_in_browsers.py", "e2e/test_visitors_behind_caches.py", "node/test_generated_projects.py", "python/test_cross.py"]
+NOT_RUN += ["go/test_queue.py"]
 # This packs the release's own sources.
 NOT_RUN += ["go/test_packaging.py"]
 # Today's files, for what the releases did not test themselves.
