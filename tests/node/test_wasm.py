@@ -210,7 +210,12 @@ def test_close_waits_to_remove_its_heartbeat(address, key, tmp_path):
       const beats = async () => (await pool.query(`TABLE ${process.env.SCHEMA}.doubt_heartbeats`)).rowCount > 0;
       for (let key = 0; key < 9 || !(await beats()); key++) await wasm.job(key, () => sleep(50));
       await wasm.job("last", Date);
-      proxy.down = () => false;
+      // Only the removal goes unanswered, because close() first waits for a sweep or a heartbeat that is under way.
+      const no = [0, 0, 0, 1, 0], removal = Buffer.from([...no, ...no, 0, 0, 0, 4, ...Buffer.from("none")]); // beats, missed, step
+      proxy.up = (data) => {
+        if (data.includes(removal)) proxy.down = () => false;
+        return true;
+      };
       const began = performance.now();
       await wasm.close();
       const hasWaited = performance.now() - began >= 400;
