@@ -495,7 +495,7 @@ class Case(Key):
     def failed_after_resolution(self, request):
         """An operator has resolved the key of a frozen worker. No doubt is left to report, so its client gets nginx's own 502."""
         writes = self.truthful("PUT", ACCEPTED + UNCONFIRMED) + self.truthful("DELETE", ACCEPTED + UNCONFIRMED)
-        return (request["status"] == 502 and self.was_cut(request, request["end"])
+        return (request["status"] == 502 and not request["replayed"] and self.was_cut(request, request["end"])
                 and any(self.suspends(fault, request) for fault in self.faults_of(request))
                 and any(request["start"] < write["start"] < request["end"] for write in writes))
 

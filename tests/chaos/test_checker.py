@@ -417,17 +417,19 @@ def test_a_written_response_that_the_execution_overwrites(history, planted):
     history.replay(execution, audit=True)
 
 
-@pytest.mark.parametrize("is_resolved, is_frozen", [(True, True), (True, False), (False, True)])
-def test_only_a_frozen_worker_whose_key_was_resolved_may_give_a_plain_502(is_resolved, is_frozen):
+@pytest.mark.parametrize("flaw", [None, "unresolved", "awake", "uncut", "status", "replayed"])
+def test_only_a_frozen_worker_whose_key_was_resolved_may_give_a_plain_502(flaw):
     history = History()
     request, execution = history.execute(key="case", code="outcome-unknown", result="in_doubt")
-    execution.update(sent=False, cut=execution["end"])
+    if flaw != "uncut":
+        execution.update(sent=False, cut=execution["end"])
     write = history.write("PUT", 200)
-    request.update(code=None, status=502, end=write["end"] + 1 if is_resolved else write["start"] - 1)
-    if is_frozen:
+    request.update(code=None, status=500 if flaw == "status" else 502, replayed=flaw == "replayed",
+                   end=write["start"] - 1 if flaw == "unresolved" else write["end"] + 1)
+    if flaw != "awake":
         history.fault("freeze-worker", request, 0, [7])
     history.replay(execution, digest="written", audit=True)
-    assert history.broken() == (set() if is_resolved and is_frozen else {"PUT"})
+    assert "PUT" in history.broken() if flaw else not history.broken()
 
 
 @breaks("PUT")
