@@ -429,7 +429,7 @@ def test_only_a_frozen_worker_whose_key_was_resolved_may_give_a_plain_502(flaw):
     if flaw != "awake":
         history.fault("freeze-worker", request, 0, [7])
     history.replay(execution, digest="written", audit=True)
-    assert "PUT" in history.broken() if flaw else not history.broken()
+    assert history.broken() == ({"PUT"} if flaw else set())
 
 
 @breaks("PUT")
