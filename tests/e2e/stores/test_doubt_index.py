@@ -340,7 +340,9 @@ def test_a_doubt_that_cannot_be_read_makes_the_count_inexact(site_with):
     (gateway,) = site.start(1, 0)
     leave_doubts(gateway, 3)
     wait_until(lambda: site.indexed() == 3, 60)
-    site.server.cli("SETRANGE", max(site.server.cli("KEYS", "idem:*").split(), key=len), "5", "2")  # a newer format
+    doubts = [name for name, _, _ in site.server.records("idem:")]
+    assert len(doubts) == 3
+    site.server.cli("SETRANGE", doubts[0], "5", "2")  # a newer format
     wait_until(lambda: "idem verify" in str(store(gateway)["doubts"]["advice"]), 30)
     wait_for_doubts([gateway], {"reset": 2}, exact=False)
 
