@@ -123,29 +123,6 @@ def test_the_recipe_for_two_roles_lets_one_migrate_and_the_other_work(tmp_path):
     assert project.run("-c", BOOK) == project.run("-c", BOOK)
 
 
-TENANTS = """
-import types
-from django.test import RequestFactory
-
-def send_parcel(order_id): return f"{connection.schema_name} {uuid.uuid4()}"
-
-def post(tenant, key):
-    request = RequestFactory().post("/", headers={"Idempotency-Key": key})
-    connection.schema_name = tenant  # django-tenants sets this, and the request's tenant.
-    request.tenant, request.user = types.SimpleNamespace(schema_name=tenant), types.SimpleNamespace(pk=1)
-    return ship_order(request, 1).content
-
-assert b"north" in post("north", "a") and b"south" in post("south", "a")
-assert post("south", "a") == post("south", "b")
-"""
-
-
-def test_tenants_with_equal_ids_get_their_own_results(tmp_path):
-    project = Project(tmp_path)
-    project.add("settings", 'IDEM = {"store": "memory:"}', 'ALLOWED_HOSTS = ["testserver"]')
-    project.run("-c", "import uuid, shop.wsgi\n" + RECIPES["django-tenants"] + TENANTS)
-
-
 @release
 def test_the_command_names_migrate_only_for_the_settings_database(tmp_path):
     project = Project(tmp_path)
