@@ -177,8 +177,9 @@ def demo(serve, tmp_path):
 
 
 def test_the_check_passes(demo):
+    """The API takes its time. Otherwise a busy gateway may see the hang-up before it forwards the request, which is inconclusive."""
     _, run = demo
-    run(find_recipe("sh", "gateway-check"))
+    run(find_recipe("sh", "gateway-check").rstrip() + " -H 'X-Demo-Fault: slow=0.5'")
 
 
 def test_the_key_of_a_killed_replica_is_resolved(demo):
