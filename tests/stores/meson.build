@@ -60,11 +60,15 @@ foreach name : ['lmdb', 'memory', 'pooled_postgres', 'server']
   programs += {name: executable(f'test_@name@_conformance', f'conformance/test_@name@.c',
     c_args: store_test_args, kwargs: store_program)}
 endforeach
-sqlite_conformance = executable('test_sqlite_conformance',
-  ['conformance/test_sqlite.c', '../../wasm/sqlite/sql.c', '../../wasm/sqlite/store.c', '../../wasm/sqlite/trouble.c'],
-  c_args: store_test_args, link_with: store_program['link_with'],
-  dependencies: store_program['dependencies'] + dependency('sqlite3'))
-test('sqlite', sqlite_conformance, suite: 'conformance', timeout: 300)
+# The cross builds have no SQLite library.
+sqlite = dependency('sqlite3', required: get_option('tests'))
+if sqlite.found()
+  sqlite_conformance = executable('test_sqlite_conformance',
+    ['conformance/test_sqlite.c', '../../wasm/sqlite/sql.c', '../../wasm/sqlite/store.c', '../../wasm/sqlite/trouble.c'],
+    c_args: store_test_args, link_with: store_program['link_with'],
+    dependencies: store_program['dependencies'] + sqlite)
+  test('sqlite', sqlite_conformance, suite: 'conformance', timeout: 300)
+endif
 test('lmdb', programs['lmdb'], suite: 'conformance', timeout: 300)
 test('memory', programs['memory'], suite: 'conformance', timeout: 300)
 test('late memory', programs['memory'], args: 'late', suite: 'stores', timeout: 180)
