@@ -136,20 +136,17 @@ func TestAnErrorPassesOuterCompressionWhole(t *testing.T) {
 }
 
 func TestCompressionAddsNothingToAnEmptyReplay(t *testing.T) {
-	e := echo.New()
-	e.Use(middleware.Gzip(), login)
-	accept := func(c echo.Context) error { return c.NoContent(202) }
-	e.POST("/plain", accept)
-	e.POST("/guarded", accept, idemecho4.Wrap(checks.Open(t, userID).Guard, nil))
-	post := func(path string) *httptest.ResponseRecorder {
-		request, response := httptest.NewRequest("POST", path, nil), httptest.NewRecorder()
-		request.Header = http.Header{"Idempotency-Key": {"1"}, "X-User": {"alice"}, "Accept-Encoding": {"gzip"}}
-		e.ServeHTTP(response, request)
-		return response
+	status := 202
+	if echo.Version == "4.11.0" { // Its Gzip loses each status without a body, also without Idem.
+		status = 200
 	}
-	status := post("/plain").Code // The Gzip of Echo 4.11.0 turns each status without a body into 200.
+	e := echo.New()
+	e.Use(middleware.Gzip(), login, idemecho4.Wrap(checks.Open(t, userID).Guard, nil))
+	e.POST("/", func(c echo.Context) error { return c.NoContent(202) })
 	for range 2 {
-		if response := post("/guarded"); response.Code != status || response.Body.Len() > 0 || response.Header().Get("Content-Type") != "" {
+		request, response := httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
+		request.Header = http.Header{"Idempotency-Key": {"1"}, "X-User": {"alice"}, "Accept-Encoding": {"gzip"}}
+		if e.ServeHTTP(response, request); response.Code != status || response.Body.Len() > 0 || response.Header().Get("Content-Type") != "" {
 			t.Error(response.Result())
 		}
 	}
