@@ -6,7 +6,7 @@ import pytest
 
 from django_project import RECIPES, Project
 
-pytestmark = [pytest.mark.extra, pytest.mark.release]
+pytestmark = pytest.mark.extra
 
 SETTINGS = """
 DATABASES["default"]["ENGINE"] = "django_tenants.postgresql_backend"
