@@ -22,6 +22,8 @@ from repeats import Repeats, Suite
 HERE = pathlib.Path(__file__).resolve().parent
 LANES = 8
 FILES_PER_PROCESS = 8
+# Released tests fail on some lower ports: fetch() refuses 10080, and one test also finds 10000 and 11000 in "size=1100000".
+DEFAULT_PORTS = "12000-29999"
 
 # Paths below tests/, as flatten() gives them.
 # These install or pack the build, and compile against it, so they get today's own build directory.
@@ -132,7 +134,7 @@ def run(selected, cases, repeats, directory):
 
     cases: patterns of test names. repeats: the names of the tests that a pair leaves out.
     """
-    first, last = map(int, os.environ.get("IDEM_PORTS", "10000-29999").split("-"))
+    first, last = map(int, os.environ.get("IDEM_PORTS", DEFAULT_PORTS).split("-"))
     each, free = (last + 1 - first) // LANES, queue.SimpleQueue()
     for lane in range(LANES):
         free.put(f"{first + lane * each}-{first + (lane + 1) * each - 1}")
