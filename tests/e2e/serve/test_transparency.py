@@ -243,7 +243,7 @@ def play(shop, port, send, method, path, attempts, key):
         fields = {name: value for name, value in answer.headers.items() if name not in TRANSPORT and not name.startswith("idempoten")}
         results.append({
             "status": answer.status or "gives-up",
-            "url": answer.url.replace(f":{port}/", ":PORT/"),
+            "url": re.sub(rf"(:|%3A){port}\b", r"\1PORT", answer.url),  # FastAPI repeats the whole URL in ?next=.
             "compressed": fields.pop("content-encoding", None) is not None,
             "headers": fields,
             "body": re.sub("x{100,}", lambda filler: f"{len(filler[0])} x", answer.body),
