@@ -15,11 +15,18 @@ SHOWN = """<script type="module">
 </script>"""
 
 
+def make_field(item=""):
+    field = find_recipe("html", "form-key-field").replace("KEY", str(uuid.uuid4()))
+    return field.replace('"key"', f'"key{item}"').replace("formKey", f"formKey{item}")
+
+
+@pytest.mark.parametrize("has_neighbors", [False, True])
 @pytest.mark.parametrize("caching", ["private", "no-store"])
-def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching):
+def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching, has_neighbors):
     def render():
-        field = find_recipe("html", "form-key-field").replace("KEY", str(uuid.uuid4()))
-        form = f'<form method="post" action="/bills">{field}<input id="amount" name="amount"><button>Pay</button></form>'
+        form = f'<form method="post" action="/bills">{make_field()}<input id="amount" name="amount"><button>Pay</button></form>'
+        if has_neighbors:
+            form = f"<form>{make_field(17)}</form>{form}<form>{make_field(18)}</form>"
         return 200, [HTML, ("Cache-Control", caching)], (EMPTY_PAGE + form + SHOWN).encode()
 
     def pay(amount):
