@@ -34,7 +34,7 @@ def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching,
     def confirm():
         script = find_recipe("html", "form-key-done")
         if site == "a payment page":
-            script = script.replace("</script>", f'location.replace("{provider.url}/payment" + location.search);</script>')
+            script = script.replace('"module">', f'"module">location.replace("{provider.url}/payment" + location.search);')
         return 200, [HTML], (EMPTY_PAGE + script).encode()
 
     def pay(amount):
