@@ -3,12 +3,12 @@
 A phrase is outdated if it comes from a string in the release's sources that today's sources no longer have. A statement that
 looks for an outdated phrase may fail, and the test goes on with its next statement. Conditions that are joined by "and" or in a
 tuple count one by one. Single words, such as codes, flags and metrics, are always compared.
+pytest.raises() drops an outdated match, and still expects its exception.
 A test that looks for the path of a page that has moved looks for its new path instead.
 """
 import ast
 import contextlib
 import functools
-import itertools
 import pathlib
 import re
 import sys
@@ -17,8 +17,8 @@ import traceback
 import warnings
 
 from releases import ROOT
+from source_strings import find_strings
 
-C_STRING = r'"(?:[^"\\\n]|\\.)*"'
 VALUE = r'"[^" ]*"|\b\d+\b|%[-.*\d]*(?:u[A-Zdilz]|[lz]*[A-Za-z])'
 SEARCHES = {"count", "startswith", "endswith", "index", "split", "partition", "search", "match", "fullmatch", "findall", "sub"}
 
@@ -27,14 +27,6 @@ def words(text):
     """The words of a message, a format or a pattern, with % for each value."""
     plain = re.sub(r"\\[A-Za-z]", " ", text).replace("\\", "")
     return tuple(re.findall(r"%|[A-Za-z][\w-]*", re.sub(VALUE, " % ", plain)))
-
-
-def strings(tree, sql_tree):
-    for path in itertools.chain(*(tree.glob(f"{directory}/**/*.[ch]") for directory in ("src", "nginx", "cli", "microhttpd"))):
-        for adjacent in re.findall(rf"/\*.*?\*/|'\\?.'|((?:{C_STRING}\s*)+)", path.read_text("utf-8"), re.S):
-            yield from "".join(string[1:-1] for string in re.findall(C_STRING, adjacent)).split(r"\n")
-    for path in sql_tree.glob("src/**/*.sql"):
-        yield from re.findall(r"RAISE \w+ '([^']*)'", path.read_text("utf-8"))
 
 
 def runs(sequence, length):
@@ -47,13 +39,13 @@ def runs(sequence, length):
 def outdated_phrases():
     """Returns the strings that are gone, the short ones among them, and the runs of two and three words in all of them."""
     tree = pathlib.Path.cwd()
-    gone = {words(text) for text in set(strings(tree, tree / "original")) - set(strings(ROOT, ROOT)) if " " in text}
+    gone = {words(text) for text in set(find_strings(tree, tree / "original")) - set(find_strings(ROOT, ROOT)) if " " in text}
     return gone, {each for each in gone if len(each) == 2}, {run for each in gone for run in runs(each, 2) | runs(each, 3)}
 
 
 @functools.cache
 def current_messages():
-    return {words(text) for text in strings(ROOT, ROOT)}
+    return {words(text) for text in find_strings(ROOT, ROOT)}
 
 
 def is_outdated(text):
@@ -96,6 +88,13 @@ def seek(value):
     if isinstance(value, (str, bytes)) and len(value) < 4096:
         state.sought.append(value)
     return follow_moves(value)
+
+
+def drop_if_outdated(pattern):
+    if isinstance(pattern, str) and is_outdated(pattern):
+        warnings.warn(f"not compared: {pattern[:100]!r}", stacklevel=2)
+        return None
+    return pattern
 
 
 @contextlib.contextmanager
@@ -163,6 +162,10 @@ class Rewriter(ast.NodeTransformer):
         self.generic_visit(node)
         if getattr(node.func, "attr", None) in SEARCHES and node.args and not isinstance(node.args[0], ast.Starred):
             node.args[0] = call("seek", node.args[0])
+        if getattr(node.func, "attr", None) == "raises":
+            for keyword in node.keywords:
+                if keyword.arg == "match":
+                    keyword.value = call("drop_if_outdated", keyword.value)
         return node
 
 
