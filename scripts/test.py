@@ -6,7 +6,8 @@ Usage: test.py [--dry-run] [--resume] BUILD NAME...
 A name is a goal, a part of one, or a pattern of parts ('asan-*'). Parts run side by side; each prints a line when it has
 ended, and its output if it failed. A skipped test counts as failed.
 --dry-run only prints the commands that would build what the parts need in BUILD.
---resume leaves out what has passed in an earlier run with --resume, unless the product has changed since.
+--resume leaves out what has passed in an earlier run with --resume, unless the product has changed since. It also
+prints a table of the times of all parts, including those that have passed earlier.
 IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
 """
 import collections
@@ -133,11 +134,15 @@ class Run:
         failed = sum(not passed for _, passed in results)
         if not failed:  # else the servers' logs in it are wanted
             shutil.rmtree(scratch, ignore_errors=True)
+        seconds = time.monotonic() - began
+        if self.progress:
+            with (self.progress / f"{part.name}.times").open("a") as times:
+                print(seconds, cpu_times[log], file=times)
         if self.progress and not failed:
             (self.progress / f"{part.name}.passed").touch()
         output = f"==== {part.name}\n{log.read_text(errors='replace')}" if failed and not interrupted.is_set() else ""
         outcome = f"{failed} of {len(results)} FAILED" if failed else f"{len(results):4} ok"
-        print(f"{output}  {part.name:16} {outcome} ({time.monotonic() - began:.0f} s, {cpu_times[log]:.0f} s of CPU)\n", end="", flush=True)
+        print(f"{output}  {part.name:16} {outcome} ({seconds:.0f} s, {cpu_times[log]:.0f} s of CPU)\n", end="", flush=True)
         return [(f"{part.name} {name}", passed) for name, passed in results]
 
     def results(self, parts: Sequence[Part]) -> Iterator[Result]:
@@ -216,6 +221,19 @@ def print_parts(heading: str, parts: Sequence[Part]) -> None:
         print(textwrap.fill(f"{heading}: " + " ".join(part.name for part in parts), 100, break_on_hyphens=False), flush=True)
 
 
+def print_times(progress: pathlib.Path, parts: Sequence[Part]) -> None:
+    """Prints the longest part first. A part that was resumed has the sum of its runs."""
+    rows = []
+    for part in parts:
+        if (path := progress / f"{part.name}.times").exists():
+            numbers = [float(word) / 60 for word in path.read_text().split()]
+            rows.append((sum(numbers[0::2]), sum(numbers[1::2]), part.name))
+    print(f"\n  {'part':24}{'minutes':>8}{'of CPU':>8}")
+    for minutes, cpu_minutes, name in sorted(rows, reverse=True):
+        print(f"  {name:24}{minutes:8.1f}{cpu_minutes:8.1f}")
+    print()
+
+
 def main() -> int:
     is_dry_run = "--dry-run" in sys.argv
     words = [word for word in sys.argv[1:] if word not in ("--dry-run", "--resume")]
@@ -243,6 +261,8 @@ def main() -> int:
     results = [result for together in rounds for result in Run(build, progress).results(together)]
     if interrupted.is_set():
         results.append(("the run was interrupted", False))
+    if progress:
+        print_times(progress, [*finished, *parts])
     failed = [name for name, passed in results if not passed]
     for name in failed:
         print("FAILED", name)

@@ -1,4 +1,5 @@
 """The release check goes on where it was, until the product changes."""
+import re
 import shutil
 import subprocess
 import sys
@@ -34,7 +35,7 @@ def test_last(alerts): pass
 
 
 @pytest.mark.extra
-def test_only_what_has_not_passed_with_this_product_runs(tmp_path):
+def test_only_what_has_not_passed_with_this_product_runs(tmp_path, capfd):
     for folder in ("scripts", "tests", "build"):
         (tmp_path / folder).mkdir()
     for name in ("test.py", "resume.py"):
@@ -55,7 +56,9 @@ def test_only_what_has_not_passed_with_this_product_runs(tmp_path):
     assert check() == (1, ["bad", "good", "shell"])
     assert check() == (1, ["bad"])
     (tmp_path / "tests/test_it.py").write_text(TESTS.replace('== "good"', ""))
+    capfd.readouterr()
     assert check() == (0, ["bad"])
+    assert re.search(r"minutes +of CPU\n(  (python|shell) +[\d.]+ +[\d.]+\n){2}\n1 passed, 0 failed\n$", capfd.readouterr().out)
     assert check() == (0, [])
     (tmp_path / "idem.c").write_text("new")
     assert check() == (0, ["bad", "good", "shell"])
