@@ -13,8 +13,7 @@
 #include "../stores/stores.h"
 
 
-typedef struct ngx_http_idem_serve_peers_s     ngx_http_idem_serve_peers_t;
-typedef struct ngx_http_idem_serve_unrouted_s  ngx_http_idem_serve_unrouted_t;
+typedef struct ngx_http_idem_serve_peers_s  ngx_http_idem_serve_peers_t;
 
 
 typedef struct {
@@ -34,7 +33,7 @@ typedef struct {
     ngx_array_t                   *trusted;   /* ngx_cidr_t */
 
     ngx_array_t                   *routes;    /* "idem_serve_route" */
-    ngx_http_idem_serve_unrouted_t *unrouted; /* in shared memory */
+    struct idem_unrouted          *unrouted;  /* in shared memory */
 
     ngx_uint_t                     readyz;    /* "idem_serve_ready" is used */
 
