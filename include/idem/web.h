@@ -82,7 +82,8 @@ IDEM_API int idem_web_set(struct idem_web *web, const char *name, const char *va
  *   POST /hooks contract=stripe-webhooks
  *
  * In a path, {name} or :name matches one segment, and a star as the last segment matches all the rest.  The
- * most specific route wins.  A request that matches no route is not guarded.
+ * most specific route wins.  A request that matches no route is not guarded.  If it is a POST, PUT, PATCH or
+ * DELETE with a key, the note route-missing names its path, even if your server then answers with a 4xx.
  *
  * A route takes the settings above, except hide-headers and local-store.  It also takes repeatable,
  * caller=shared, contract, event-id and ignore.  A contract must be one for webhooks, or "draft".

@@ -228,8 +228,10 @@ idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_
 static bool
 has_code(const struct idem_warning_row *row, enum idem_host host, struct idem_bytes code)
 {
-	return get_cure(row, host) != NULL &&
-	       (idem_bytes_is(code, row->code) || idem_bytes_is(code, get_code(row, host)));
+	/* idem/web.h has the adapter's settings, so it silences its own warnings as that host. */
+	bool is_given = get_cure(row, host) != NULL || (host == IDEM_HOST_ADAPTER && row->web != NULL);
+
+	return is_given && (idem_bytes_is(code, row->code) || idem_bytes_is(code, get_code(row, host)));
 }
 
 bool

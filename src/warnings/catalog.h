@@ -62,7 +62,7 @@ struct idem_warning_row {
 	 * embedded also for the adapter.  Their texts can have the phrases of language.h.
 	 */
 	const char *gateway, *node, *adapter, *embedded;
-	const char *web; /* what replaces the adapter's cure for idem/web.h, or NULL */
+	const char *web; /* the cure for idem/web.h; NULL: it has the adapter's */
 
 	/*
 	 * What replaces the gateway's texts for IDEM_HOST_FILE.  The cure has each line in double quotes, and

@@ -78,9 +78,10 @@ refuse_order(struct idem_web *web)
 
 /* ---- the head ---- */
 
-/* False: out of memory. */
+/* Finds the request's route, or notes that it is missing.  False: out of memory. */
 static bool
-find_route(const struct idem_web *web, const char *method, const char *target, struct route **ret_route)
+find_route(struct idem_web *web, const char *method, const char *target, struct idem_fields fields,
+           struct route **ret_route)
 {
 	const size_t len = strcspn(target, "?");
 	char *path = malloc(len + 1);
@@ -91,6 +92,8 @@ find_route(const struct idem_web *web, const char *method, const char *target, s
 		return false;
 	path[idem_percent_copy(target, len, 0, path)] = '\0';
 	has_worked = idem_service_match(&web->service, &query, ret_route);
+	if (has_worked && *ret_route == NULL)
+		idem_web_note_unrouted(web, method, path, fields);
 	free(path);
 	return has_worked;
 }
@@ -125,7 +128,7 @@ idem_web_call_new(struct idem_web *web, const char *method, const char *target,
 			"Nothing is guarded: give idem_web_route() a line such as \"POST /charges\".");
 		return IDEM_E_INVALID;
 	}
-	if (!find_route(web, method, target, &route))
+	if (!find_route(web, method, target, (struct idem_fields){fields, field_count}, &route))
 		return IDEM_E_NOMEM;
 	if (route == NULL || route->is_off) {
 		*ret_call = NULL;

@@ -57,9 +57,8 @@ find_route(const struct search *search, struct idem_bytes path)
 	return idem_route_choose(&choice, search->without_route);
 }
 
-/* A server may leave the scheme and the host in a target such as http://shop.example/charges. */
-static const char *
-skip_host(const char *url)
+const char *
+idem_service_skip_host(const char *url)
 {
 	const char *slash = strchr(url, '/');
 
@@ -98,7 +97,8 @@ idem_service_match(const struct idem_service *service, const struct idem_service
                    struct route **ret_route)
 {
 	struct search search = {service->routes, idem_bytes_of(query->method), {NULL, GUARDS_NONE}};
-	const char *path = skip_host(query->path), *target = skip_host(query->target);
+	const char *path = idem_service_skip_host(query->path),
+		   *target = idem_service_skip_host(query->target);
 	const struct idem_bytes sent = {target, strcspn(target, "?")};
 	struct idem_rated_route chosen;
 

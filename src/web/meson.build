@@ -9,5 +9,6 @@ web_sources = files(
   'prepare.c',
   'routes.c',
   'service.c',
+  'unrouted.c',
   'web.c',
 )

@@ -65,6 +65,9 @@ struct idem_service_query {
 /* The list has a space between its methods. */
 bool idem_service_has_method(struct idem_bytes list, struct idem_bytes method);
 
+/* A server may leave the scheme and the host in a target such as http://shop.example/charges. */
+const char *idem_service_skip_host(const char *url);
+
 /* *ret_route is NULL if no route applies.  False: out of memory. */
 IDEM_PRIVATE_API bool idem_service_match(const struct idem_service *service,
                                          const struct idem_service_query *query,

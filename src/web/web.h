@@ -4,6 +4,7 @@
 
 #include <idem/web.h>
 
+#include "../warnings/unrouted.h"
 #include "bridge.h"
 
 struct idem_web {
@@ -12,6 +13,7 @@ struct idem_web {
 
 	/* When each trouble was last reported. */
 	atomic_ulong no_routes_ms, partial_body_ms, invalid_field_ms, wrong_order_ms, no_memory_ms;
+	struct idem_unrouted unrouted;
 };
 
 /* ---- copy.c ---- */
@@ -25,6 +27,11 @@ void *idem_web_copy_head(const char *method, const char *target, struct idem_fie
 /* own is the handler's response, which a RELEASE sends. */
 struct idem_web_answer *idem_web_copy_answer(const struct idem_reply *reply,
                                              const struct idem_recording *own);
+
+/* ---- unrouted.c ---- */
+
+/* Logs route-missing if a request without a route has a key.  It may overwrite the decoded path. */
+void idem_web_note_unrouted(struct idem_web *web, const char *method, char *path, struct idem_fields fields);
 
 /* ---- call.c ---- */
 

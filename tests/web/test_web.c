@@ -121,6 +121,49 @@ TEST_F(settings_are_copied_and_a_route_overrides_them)
 	assert_says(why, "must precede");
 }
 
+TEST_F(each_path_with_a_key_but_no_route_is_named_once)
+{
+	add_route("POST /charges");
+	add_route("POST /refunds key-header=X-Key");
+	for (int i = 0; i < 100; i++) {
+		char target[64];
+
+		(void)snprintf(target, sizeof target, "/api/users/%d/avatar?token=secret", i);
+		assert_int_equal(post(target, "Idempotency-Key:1", "alice", ""), 0);
+	}
+	assert_string_equal(
+		reports, "POST /api/users/{id}/avatar came with an idempotency key but has no route, so its "
+			 "retry is executed again. Give idem_web_route() the line \"POST "
+			 "/api/users/{id}/avatar\", or \"POST /api/users/{id}/avatar off\" if it needs no "
+			 "guard. [route-missing]\n");
+	assert_int_equal(post("http://shop.example/api/charges", "idempotency-key:1", "alice", ""), 0);
+	assert_says(reports, "\nPOST /api/charges came");
+	assert_int_equal(post("/api/refunds/a%0Ab", "X-Key:1", "alice", ""), 0);
+	assert_says(reports, "\nPOST /api/refunds/{id} came");
+}
+
+TEST_F(nothing_is_said_of_requests_that_need_no_route)
+{
+	const struct idem_field key = {bytes_of("Idempotency-Key"), bytes_of("1")};
+	struct idem_web_call *call;
+
+	add_route("POST /charges");
+	add_route("POST /login off");
+	assert_int_equal(post("/login", "Idempotency-Key:1", "alice", ""), 0);
+	assert_int_equal(post("/search", "Accept:*/*", "alice", ""), 0);
+	assert_int_equal(post("/search", "Idempotency-Key:", "alice", ""), 0);
+	assert_ok(idem_web_call_new(web, "GET", "/orders", &key, 1, &call));
+	assert_string_equal(reports, "");
+}
+
+TEST_F(a_missing_route_can_be_silenced)
+{
+	assert_ok(idem_web_set(web, "silence", "route-missing", why, sizeof why));
+	add_route("POST /charges");
+	assert_int_equal(post("/api/charges", "Idempotency-Key:1", "alice", ""), 0);
+	assert_string_equal(reports, "");
+}
+
 static void
 assert_without_adapter(const char *text)
 {
