@@ -12,6 +12,41 @@ guard_text(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
+static bool
+has_field(const struct idem_web_answer *answer, const char *name)
+{
+	for (size_t i = 0; i < answer->field_count; i++)
+		if (strcasecmp(answer->fields[i].name.data, name) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * Adds the headers of the option additional_header, which CivetWeb adds only to responses that it makes
+ * itself. The answer's own header of the same name wins, because browsers refuse a repeated CORS header.
+ */
+static int
+add_server_fields(struct mg_connection *connection, const struct idem_web_answer *answer)
+{
+	char *lines = strdup(mg_get_option(mg_get_context(connection), "additional_header")), *rest;
+	int rc = 0;
+
+	if (lines == NULL)
+		return -1;
+	for (char *name = strtok_r(lines, "\r\n", &rest); name != NULL;
+	     name = strtok_r(NULL, "\r\n", &rest)) {
+		char *value = strchr(name, ':');
+
+		if (value == NULL)
+			continue;
+		*value++ = '\0';
+		if (!has_field(answer, name))
+			rc |= mg_response_header_add(connection, name, value + strspn(value, " \t"), -1);
+	}
+	free(lines);
+	return rc;
+}
+
 static int
 send_answer(struct mg_connection *connection, const struct idem_web_answer *answer)
 {
@@ -24,6 +59,7 @@ send_answer(struct mg_connection *connection, const struct idem_web_answer *answ
 	for (size_t i = 0; i < answer->field_count; i++)
 		rc |= mg_response_header_add(connection, answer->fields[i].name.data,
 		                             answer->fields[i].value.data, -1);
+	rc |= add_server_fields(connection, answer);
 	if (rc != 0 || mg_response_header_send(connection) != 0 ||
 	    mg_write(connection, answer->body.data, answer->body.len) < 0)
 		mg_disable_connection_keep_alive(connection); /* so that the client retries */

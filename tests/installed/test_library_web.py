@@ -159,6 +159,24 @@ def test_a_path_that_civetweb_has_decoded_keeps_its_meaning(open_shop):
     assert [describe(shop.charge("l", target="/ch%61rges")) for _ in range(2)] == ["201", "201 replayed"]
 
 
+@pytest.mark.extra
+def test_each_answer_has_civetwebs_additional_headers_once(installed, tmp_path, request):
+    """The handler sets Content-Type too."""
+    source, program = ROOT / "examples/civetweb", tmp_path / "shop"
+    option = r'"additional_header", "Access-Control-Allow-Origin: https://shop.example\r\ncontent-type: text/html"'
+    (tmp_path / "shop.c").write_text((source / "shop.c").read_text("utf-8").replace("address, NULL}", f"address, {option}, NULL}}"), "utf-8")
+    subprocess.run(["cc", "-o", program, tmp_path / "shop.c", source / "guard.c", f"-I{source}", *installed.flags("--cflags", "--libs"),
+                    "-lcivetweb", f"-Wl,-rpath,{installed.libraries}"], check=True)
+    shop = Shop(program, "memory:", tmp_path / "log", {})
+    request.addfinalizer(shop.stop)
+    wait_until(lambda: "listening" in shop.said())
+    answers = [shop.charge("k"), shop.charge("k"), shop.charge(None), shop.charge(None, target="/upload")]
+    assert list(map(describe, answers)) == ["201", "201 replayed", "400 key-missing", "200"]
+    for answer in answers:
+        assert answer.all("Access-Control-Allow-Origin") == ["https://shop.example"]
+        assert ["json" in value for value in answer.all("Content-Type")] == [True]
+
+
 @matrix(["memory"])
 def test_a_body_that_is_cut_short_is_not_charged(open_shop):
     shop = open_shop()
