@@ -7,6 +7,7 @@
 #include "io/secrets.h"
 #include "io/text.h"
 #include "serve/serve.h"
+#include "stores/kinds.h"
 
 #define VALUE_FILE_MAX 65536
 
@@ -47,14 +48,22 @@ remember_secrets(const char *name, const char *line)
 	return secrets_remember(line);
 }
 
+/* An unknown scheme counts too, because the URI's parser has a better message for it. */
+static bool
+has_scheme(const char *line)
+{
+	size_t len = strspn(line, "abcdefghijklmnopqrstuvwxyz+");
+
+	return idem_kind_find(line) != NULL || (len > 0 && line[len] == ':');
+}
+
 /* A secret store often has the bare password beside the URI, and no message may quote it. */
 bool
 serve_has_form(const char *name, const char *line)
 {
-	size_t scheme_len = strspn(line, "abcdefghijklmnopqrstuvwxyz+");
 	struct directive directive = serve_parse_directive(line);
 
-	if (strcmp(name, "store") == 0 && (scheme_len == 0 || line[scheme_len] != ':'))
+	if (strcmp(name, "store") == 0 && !has_scheme(line))
 		say("a line is not a store's URI, such as redis://HOST");
 	else if (strcmp(name, "set") == 0 && (directive.name[0] == '\0' || directive.value[0] == '='))
 		say("a line is not of the form [PLACE ]NAME=VALUE");

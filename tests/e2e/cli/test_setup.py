@@ -368,6 +368,14 @@ def test_a_store_is_tried_and_its_password_kept_apart(site, tmp_path):
     assert "hunter2" not in out + (tmp_path / "etc/pay.conf").read_text() and (tmp_path / "etc/pay.store").stat().st_mode & 0o777 == 0o600
 
 
+def test_the_gateway_takes_each_scheme_from_the_file_of_setup_and_from_its_variable(site):
+    for number, scheme in enumerate(("postgresql+psycopg2", "postgresql+pg8000", "postgresql+psycopg_async")):
+        uri = f"{scheme}://shop:hunter2@127.0.0.1:1/shop"
+        idem("setup", site.url, "--yes", "--no-check", "--config", f"{number}.conf", "--store", uri)
+        assert scheme in idem("serve", "--config", f"{number}.conf", "--print-config", code=None)
+        assert scheme in idem("serve", "--upstream", site.url, "--print-config", env={"IDEM_SERVE_STORE": uri}, code=None)
+
+
 @pytest.mark.parametrize("name", ["idem.conf", "idem.store"])
 def test_no_file_is_overwritten(site, name):
     os.symlink("other", name)
