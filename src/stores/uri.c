@@ -272,16 +272,51 @@ take_all(struct store_uri *uri, const char *text, struct uri_fault *ret_fault)
 	return rc;
 }
 
+/*
+ * Tells whether the URI ends in a directory, a prefix or a password.  A line break can be a working part of
+ * those, so removing it would hide the stored keys, or fail the login.
+ */
+static bool
+ends_in_free_text(const struct store_kind *kind, const char *text)
+{
+	const char *name = strchr(text, '?'), *end;
+
+	if (name == NULL)
+		return kind->in_directory;
+	if (strchr(name, '&') != NULL)
+		name = strrchr(name, '&');
+	name++;
+	end = name + strcspn(name, "=");
+	return idem_text_ends_with(name, end, "prefix") || idem_text_ends_with(name, end, "password");
+}
+
+/* Copies the URI without its final white space, such as the line break of a secret that "echo" has made. */
+static char *
+copy_trimmed(const struct store_kind *kind, const char *text)
+{
+	size_t len = strlen(text);
+
+	if (!ends_in_free_text(kind, text))
+		while (len > 0 && strchr(URI_WHITE_SPACE, text[len - 1]) != NULL)
+			len--;
+	return strndup(text, len);
+}
+
 int
 idem_uri_parse(const char *text, struct store_uri *ret_uri, struct uri_fault *ret_fault)
 {
 	struct store_uri uri = {.kind = idem_kind_find(text)};
+	char *trimmed;
 	int rc;
 
 	if (uri.kind == NULL)
 		return refuse(NULL, URI_FAULT_SCHEME, text, SIZE_MAX, ret_fault);
 	uri.address_at = strlen(idem_scheme_find(uri.kind->schemes, text));
-	rc = take_all(&uri, text, ret_fault);
+	trimmed = copy_trimmed(uri.kind, text);
+	if (trimmed == NULL)
+		return refuse(uri.kind, URI_FAULT_NO_MEMORY, "", 0, ret_fault);
+	rc = take_all(&uri, trimmed, ret_fault);
+	free_secret(trimmed);
 	if (rc == IDEM_OK)
 		*ret_uri = uri;
 	else

@@ -12,6 +12,9 @@
 #include "address.h"
 #include "options.h"
 
+/* The parser drops these from a URI's end, unless that is a directory, a prefix or a password. */
+#define URI_WHITE_SPACE " \t\r\n"
+
 struct store_kind;
 
 struct store_uri {

@@ -13,7 +13,7 @@ from harness.go_service import GoWorker
 from harness.hosted import WORKS, Hosted, make_certificate
 from harness.job_workers import check_uris, start_server
 from harness.logins import make_keys, start_postgres, start_redis
-from harness.postgres import Pooler, Standby
+from harness.postgres import Pooler, Standby, postgres
 from harness.python_jobs import Worker, run_python
 from harness.redis import Cluster, Watched, redis
 from harness.wait import wait_until
@@ -65,6 +65,19 @@ def test_logins_to_postgres(keys, request, language):
     check_uris(WORKERS[language], {uri("sslmode=require", "gateway"): WORKS}, PGPASSWORD="s3cret:é")
     pathlib.Path(keys, "services").write_text("[shop]\npassword=s3cret:é\n", "utf-8")
     check_uris(WORKERS[language], {uri("service=shop", "gateway"): WORKS}, PGSERVICEFILE=f"{keys}/services")
+
+
+@languages
+def test_a_uri_may_end_in_a_line_break(key, language):
+    """A final prefix keeps the break, because its keys are stored under it."""
+    postgres().need("idem")
+    with WORKERS[language]() as worker:
+        for uri in ("memory:", f"unix:{redis().socket}?prefix={key}:&timeout=10s", postgres().uri("idem").replace("?", "?timeout=10s&")):
+            worker.ask("open_store", uri + "\n")
+            assert worker.ask("ship", key, "first") == "first"
+        for ending, result in ("\n", "second"), ("%0A", "third"):
+            worker.ask("open_store", f"unix:{redis().socket}?timeout=10s&prefix={key}:{ending}")
+            assert worker.ask("ship", key, result) == "second"
 
 
 @with_oldest

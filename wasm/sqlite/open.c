@@ -50,6 +50,17 @@ names_file(const char *path)
 	return false;
 }
 
+/* A directory with such a name is rare, but one that exists may hold keys. */
+static bool
+has_stray_white_space(const char *path)
+{
+	char inside[PATH_MAX + 2];
+
+	(void)snprintf(inside, sizeof inside, "%s/.", path);
+	return strchr(URI_WHITE_SPACE, path[strlen(path) - 1]) != NULL && access(inside, F_OK) != 0 &&
+	       errno == ENOENT;
+}
+
 static const char *
 find_path_fault(const char *path, bool is_windows)
 {
@@ -107,6 +118,10 @@ idem_sqlite_open(const struct store_uri *uri, const struct store_host *host, str
 		                "sqlite: %s. Idem makes its own file, and cannot share your database. "
 		                "Name a directory for it, as in %s",
 		                fault, is_windows ? "sqlite:C:/ProgramData/myapp/idem" : IDEM_SQLITE_EXAMPLE);
+	if (has_stray_white_space(uri->address))
+		return idem_say(why, cap, IDEM_E_INVALID,
+		                "sqlite: the path ends in a line break or a space, and no directory has that "
+		                "name. Remove that character from the URI");
 	if (sign != NULL && (uri->given & 1u << URI_OPTION_SINGLE_SERVER) == 0)
 		return idem_say(
 			why, cap, IDEM_E_INVALID,

@@ -1,4 +1,4 @@
-"""nginx, the idem command and idem_store_check() accept the same store URIs.  Nothing here connects to a server."""
+"""nginx, the idem command and idem_store_check() accept the same store URIs."""
 import os
 import pathlib
 import subprocess
@@ -7,6 +7,7 @@ import pytest
 
 from harness.gateway import BUILD
 from harness.idem import idem
+from harness.redis import Redis
 
 pytestmark = pytest.mark.memory_only("each URI names its store itself")
 
@@ -76,3 +77,13 @@ def test_the_gateway_refuses_a_working_directory_that_would_end_a_path(tmp_path,
     (tmp_path / directory / "keys").touch()
     said = idem("serve", "--upstream", "http://127.0.0.1:1", "--store", store, "--print-config", cwd=tmp_path / directory, code=None)
     assert not said and f'the working directory has a "{directory[1]}"' in idem.said
+
+
+def test_the_command_drops_a_final_line_break_except_from_a_password():
+    redis = Redis()
+    try:
+        idem("stats", f"redis://127.0.0.1:{redis.port}\n")
+        redis.cli("CONFIG", "SET", "requirepass", "hunter2\n")
+        idem("stats", f"redis://127.0.0.1:{redis.port}?password=hunter2\n")
+    finally:
+        redis.stop()
