@@ -66,13 +66,13 @@ const struct output_head *EXPORTED(step)(void);
 enum input_type {
 	/* The engine answers each of these with OUT_DONE or OUT_FAILED, under the same number. */
 	IN_COMPUTE = 32, /* the input of idem_channel_compute(); it needs no store, and ends in that step */
-	IN_OPEN,         /* a process, and the store's URI; OUT_DONE has its timeout_ms */
+	IN_OPEN,         /* a process, and the store's URI; OUT_DONE has the ms that IN_STOP adds */
 	IN_INIT,         /* a process, and the inputs of struct schema_task; OUT_DONE has a report */
 
 	/*
 	 * Gives up all exchanges without a reply, and closes the store.  The message has the milliseconds for
-	 * which records may still be written.  A second IN_STOP changes that time, and only the last IN_STOP
-	 * is answered.
+	 * which records may still be written, to which the engine adds some.  A second IN_STOP changes that
+	 * time, and only the last IN_STOP is answered.
 	 */
 	IN_STOP,
 

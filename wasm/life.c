@@ -32,6 +32,7 @@ static struct idem_driver driver;
 static struct idem_operator self;
 static struct schema_task schema_task;
 static uint32_t first_number, stop_number; /* of IN_OPEN or IN_INIT, and of IN_STOP */
+static size_t stop_extra_ms;               /* how long a stop waits for the store after its grace time */
 static double stop_at_ms;
 
 static void
@@ -80,6 +81,16 @@ make_region(struct store_host *host)
 	return idem_memory_format(host->region, host->region_len, (struct idem_bytes){"idem", 4});
 }
 
+/* A store's longer default does not apply to a stop, because a platform kills a process that stops slowly. */
+static void
+choose_timeouts(void)
+{
+	env.store_timeout_ms = uri.timeout_ms != 0 ? uri.timeout_ms : IDEM_DEFAULT_STORE_TIMEOUT_MS;
+	stop_extra_ms = 2 * (size_t)env.store_timeout_ms;
+	if (uri.timeout_ms == 0 && uri.kind->default_timeout_ms != 0)
+		env.store_timeout_ms = uri.kind->default_timeout_ms;
+}
+
 static int
 open_store(const char *text, char *why, size_t cap)
 {
@@ -89,7 +100,7 @@ open_store(const char *text, char *why, size_t cap)
 
 	if (rc != IDEM_OK)
 		return rc;
-	env.store_timeout_ms = uri.timeout_ms != 0 ? uri.timeout_ms : IDEM_DEFAULT_STORE_TIMEOUT_MS;
+	choose_timeouts();
 	host.timeout_ms = env.store_timeout_ms;
 	rc = idem_uri_read_keyring(&uri, &keyring, why, cap);
 	if (rc == IDEM_OK && uri.kind->in_region)
@@ -112,7 +123,7 @@ confirm_opening(void *unused)
 		return NULL;
 	}
 	start = idem_wire_begin_message(&output, OUT_DONE, first_number);
-	idem_wire_write_number(&output, (size_t)env.store_timeout_ms);
+	idem_wire_write_number(&output, stop_extra_ms);
 	idem_wire_end_message(&output, start);
 	return NULL;
 }
@@ -160,7 +171,7 @@ static void
 stop(uint32_t number, uint32_t grace_ms)
 {
 	stop_number = number;
-	stop_at_ms = now_ms() + grace_ms + 2 * (double)env.store_timeout_ms;
+	stop_at_ms = now_ms() + grace_ms + (double)stop_extra_ms;
 	if (state == OPEN) {
 		state = STOPPING;
 		idem_operator_stop(&self);

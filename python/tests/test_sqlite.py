@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import signal
@@ -9,6 +10,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
@@ -54,6 +56,22 @@ def make_job(tmp_path, cleanup):
         return lambda order, label: attempt(job, order, label)
 
     return make
+
+
+@pytest.fixture
+def slow_down(monkeypatch):
+    """Its function makes the store's creation take so many seconds longer, as slow syncs do."""
+
+    def add_delay(seconds):
+        class SlowConnection(sqlite3.Connection):
+            def execute(self, statement, *values):
+                if statement.startswith("CREATE TABLE IF NOT EXISTS cells"):
+                    time.sleep(seconds)
+                return super().execute(statement, *values)
+
+        monkeypatch.setattr(sqlite3, "connect", functools.partial(sqlite3.connect, factory=SlowConnection))
+
+    return add_delay
 
 
 def connect(file):
@@ -197,6 +215,56 @@ def test_a_foreign_lock_refuses_keys_only_while_it_lasts(make_job, file):
         assert ship("b", 1) == REFUSED
     wait_until(lambda: ship("b", 2) == 2)
     assert has_alerted("keeps the file locked")
+
+
+def test_with_the_defaults_a_burst_on_a_slow_disk_runs_each_job_once(tmp_path, slow_down, cleanup):
+    slow_down(1.2)
+    idem, runs, orders = Idem(f"sqlite:{tmp_path}"), [], [*range(18)] * 2
+    cleanup.callback(idem.close)
+
+    @idem.once("ship", key=by_order)
+    def ship(order):
+        runs.append(order)
+        return order
+
+    def deliver(order):
+        while (result := attempt(ship, order)) == "in-progress":
+            pass
+        return result
+
+    with concurrent.futures.ThreadPoolExecutor(len(orders)) as pool:
+        assert list(pool.map(deliver, orders)) == orders
+    assert sorted(runs) == orders[:18]
+
+
+def test_a_slow_disk_is_not_blamed_on_another_process(make_job, slow_down):
+    slow_down(0.6)
+    assert make_job("timeout=500ms")("a", 1) == REFUSED
+    wait_until(lambda: has_alerted("the disk is too slow"))
+    assert not has_alerted("another process")
+
+
+def test_a_stop_waits_two_seconds_for_a_locked_store_and_not_twice_its_default_timeout(tmp_path, file):
+    idem, has_begun, may_end = Idem(f"sqlite:{tmp_path}"), threading.Event(), threading.Event()
+    ship = idem.once("ship", key=by_order)(lambda order: has_begun.set() or may_end.wait(60))
+    with concurrent.futures.ThreadPoolExecutor() as pool, connect(file) as tool:
+        pool.submit(attempt, ship, "a")
+        assert has_begun.wait(60)
+        tool.execute("BEGIN EXCLUSIVE")
+        began = time.monotonic()
+        idem.close(0)
+        seconds = time.monotonic() - began
+        may_end.set()
+    assert 1.9 < seconds < 9
+
+
+def test_a_line_break_after_the_uri_is_dropped_from_an_option_and_named_in_a_path(make_job, tmp_path):
+    assert make_job("timeout=30s\r\n")("a", 1) == 1
+    with refuses("ends in a line break", ValueError):
+        Idem(f"sqlite:{tmp_path}/keys\n")
+    (tmp_path / "keys\n").mkdir()
+    with contextlib.closing(Idem(f"sqlite:{tmp_path}/keys\n")) as idem:
+        assert idem.once("ship", key=by_order)(by_order)("a") == "a"
 
 
 def test_a_file_that_was_switched_to_wal_is_switched_back(make_job, file):

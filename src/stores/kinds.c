@@ -307,6 +307,7 @@ const struct store_kind idem_kinds[] = {
 		.default_size = (size_t)1 << 30,
 		.min_size_text = "1m",
 		.max_size_text = "3g",
+		.default_timeout_ms = 5000, /* in a burst, requests queue for the disk's syncs */
 		.in_directory = true,
 		.limit_name = "size",
 		.payload_max = IDEM_SQLITE_PAYLOAD_MAX,

@@ -40,6 +40,8 @@ struct store_kind {
 	const char *min_size_text, *max_size_text;
 	bool remembers_size; /* size=0 keeps the size of an existing store */
 
+	uint64_t default_timeout_ms; /* 0: the host chooses it */
+
 	/* Where the keys are.  Exactly one is true. */
 	bool in_region;    /* in shared memory that the host provides */
 	bool in_directory; /* in files of this machine */

@@ -43,7 +43,8 @@ struct sqlite_store {
 	enum { CLOSED, OPENING, OPEN, MUST_CLOSE } state;
 	size_t step; /* of the opening */
 	bool awaits_host;
-	bool was_locked; /* the last statement did not get the lock */
+	bool was_locked;        /* the last statement did not get the lock */
+	uint64_t locked_due_ms; /* a call that is due by then began before SQLite last reported a lock */
 	uint64_t sent_ms, resumes_ms, patience_ms;
 	char path[PATH_MAX + sizeof FILE_NAME];
 };
@@ -75,6 +76,13 @@ report(struct sqlite_store *self, enum sqlite_trouble trouble, const char *error
 {
 	idem_report(&self->reporter, trouble, "sqlite: %.200s: %s%s%s", self->path, sqlite_advice[trouble],
 	            error[0] != '\0' ? ". The error was: " : "", error);
+}
+
+/* Blames another process only if SQLite has reported a lock while the call waited. */
+static void
+report_overdue(struct sqlite_store *self, const struct call *call)
+{
+	report(self, call->due_ms <= self->locked_due_ms ? SQLITE_TROUBLE_LOCKED : SQLITE_TROUBLE_SLOW, "");
 }
 
 /* ---- finishing calls ---- */
@@ -257,6 +265,8 @@ take_error(struct sqlite_store *self, uint32_t type, struct idem_bytes words)
 		trouble = sqlite_find_trouble(error);
 	if (trouble == SQLITE_TROUBLE_OTHER && self->state == CLOSED)
 		trouble = SQLITE_TROUBLE_ACCESS;
+	if (trouble == SQLITE_TROUBLE_LOCKED)
+		self->locked_due_ms = read_clock(self) + self->patience_ms;
 	if (trouble == SQLITE_TROUBLE_LOCKED && !sql_leaves_wal(self->step)) {
 		self->was_locked = true;
 		self->resumes_ms = read_clock(self) + RETRY_MS;
@@ -364,11 +374,11 @@ take_turn(struct idem_timer *timer)
 	struct call *call;
 
 	if (self->awaits_host) {
-		report(self, SQLITE_TROUBLE_LOCKED, "");
+		report(self, SQLITE_TROUBLE_SLOW, "");
 		return;
 	}
 	while ((call = TAILQ_FIRST(&self->calls)) != NULL && now_ms > call->due_ms) {
-		report(self, SQLITE_TROUBLE_LOCKED, "");
+		report_overdue(self, call);
 		fail(self, call, IDEM_E_UNAVAILABLE);
 	}
 	/* If the file was switched to WAL, an idle connection that has not noticed would keep it so. */
@@ -406,7 +416,7 @@ static void
 cancel_call(struct sqlite_store *self, struct call *call)
 {
 	if (read_clock(self) > call->due_ms)
-		report(self, SQLITE_TROUBLE_LOCKED, "");
+		report_overdue(self, call);
 	call->io = NULL;
 	call->scan = NULL;
 	if (!call->is_sent)

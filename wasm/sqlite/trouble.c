@@ -9,6 +9,9 @@ const char *const sqlite_advice[] = {
 	[SQLITE_TROUBLE_LOCKED] =
 		"another process keeps the file locked, or its disk is too slow for this load. "
 		"End that process's transaction, or raise the URI's timeout",
+	[SQLITE_TROUBLE_SLOW] =
+		"a request has waited too long, because the disk is too slow for this load, or this process "
+		"is too busy. Raise the URI's timeout, or use Redis or PostgreSQL",
 	[SQLITE_TROUBLE_DISK_FULL] = "the disk is full, so new keys are refused. Free some space",
 	[SQLITE_TROUBLE_SIZE] =
 		"the store is full, so new keys are refused until old ones expire. Raise the URI's size",

@@ -18,7 +18,7 @@ const COMMAND_BYTES = 1024 * 1024;
 // Of other variables, the engine only needs to know whether they are set.
 const READ_VARIABLES = /^(PG.*|IDEM_CENSUS)$/;
 
-/** @typedef {{ timeoutMs: number }} Opened */
+/** @typedef {{ stopExtraMs: number }} Opened */
 
 function findDirectory() {
   try {
@@ -107,7 +107,7 @@ class Instance {
   /** @type {(uri: string) => Promise<Opened>} */
   async open(uri) {
     const result = new Reader(await this.#call(IN.OPEN, (out) => describeProcess(out).bytes(uri)));
-    return { timeoutMs: result.number() };
+    return { stopExtraMs: result.number() };
   }
 
   /** @type {(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean) => Promise<string>} */
