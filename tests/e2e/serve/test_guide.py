@@ -1,4 +1,4 @@
-"""The gateway's guide is true: each row of its table of retries, its routes, its check, and its crash of a replica.
+"""The gateway's guide is true: its first example, each row of its table of retries, its routes, its check, and its crash of a replica.
 
 The times are shortened. test_times.py compares the guide's defaults with the product's.
 """
@@ -10,9 +10,9 @@ import uuid
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import BUILD, MODULE
+from harness.gateway import BUILD, MODULE, NGINX
 from harness.idem import IDEM
-from harness.manual import find_recipe, find_table
+from harness.manual import all_fences, find_recipe, find_table
 from harness.outcomes import describe
 from harness.ports import free_port
 from harness.recipes import serve_lines
@@ -153,6 +153,22 @@ def test_the_four_routes_differ_for_a_request_without_a_key(serve, tmp_path):
     for path, second in {"/charges": "400 key-missing", "/users/7/refunds": "200", "/checkout": "200 replayed", "/hooks/stripe": "200 replayed"}.items():
         request(gateway, path, **sent)
         assert describe(request(gateway, path, **sent)) == second
+
+
+@pytest.mark.root
+def test_the_first_example_works_for_root(open_place):
+    """Root's workers are another user. The other tests let them run as root."""
+    api, port = free_port(), free_port()
+    (start,) = all_fences("sh gateway")
+    options = f"--listen 127.0.0.1:{port} --status 127.0.0.1:{free_port()} --nginx {NGINX} --module {MODULE}"
+    steps = (find_recipe("sh", "gateway-directory") + start.text).replace("9000", str(api))
+    charge = f"curl -si http://127.0.0.1:{port}/charges -H 'Authorization: Bearer alice' -H 'Idempotency-Key: order-1' -d '{{\"amount\":10}}'"
+    script = f"""
+        trap 'kill $(jobs -p); wait' EXIT
+        {steps.replace("build/", f"{BUILD}/").replace("--yes", f"--yes {options}")}
+        until {charge} | grep 'Idempotent-Replayed: true'; do kill -0 $!; sleep 0.1; done"""
+    environment = os.environ | {"PATH": f"{os.path.dirname(IDEM)}:{os.environ['PATH']}", "TMPDIR": str(open_place), "no_proxy": "*"}
+    subprocess.run(["timeout", "60", "bash", "-ec", script], env=environment, check=True)
 
 
 @pytest.fixture
