@@ -12,7 +12,7 @@ import pytest
 
 from harness.client import Http1, request as send
 from harness.go_service import GO, SOURCES, find_environment
-from harness.manual import find_recipe
+from harness.manual import find_recipe, find_text
 from harness.node import WASM, find_modules
 from harness.outcomes import describe
 from harness.ports import free_port
@@ -107,7 +107,8 @@ class Go(Project):
         production = replace("idem.TTL", "idem.Lease(3*time.Second), idem.TTL", find_recipe("go", "go-production"))
         program = replace(r"i, err := .*?(?=mux :=)", production, find_recipe("go", "tests/go/recipes/first/main.go"))
         program = replace("w.WriteHeader", 'if os.Getenv("HOLD") != "" { fmt.Println("held"); select {} }; w.WriteHeader', program)
-        (self.home / "main.go").write_text(replace('":8000"', 'os.Getenv("ADDR")', program))
+        program = replace('"context"', '"cmp"; "context"', program)
+        (self.home / "main.go").write_text(replace('":8000"', find_text(r'replace `":8000"` with\s`(.*?)`'), program))
         subprocess.run([GO, "build", "-race", "-o", self.home / "service", self.home / "main.go"], cwd=SOURCES, env=self.environment, check=True)
         return "./service"
 
@@ -221,6 +222,19 @@ def test_the_step_of_the_deployment_fails_on_a_wrong_uri(tmp_path, uri, store, l
     project.run(check)
     with pytest.raises(subprocess.CalledProcessError):
         project.run(check, IDEM_STORE_URI=f"{store}://127.0.0.1:{free_port()}")
+
+
+@pytest.mark.release
+@pytest.mark.root
+def test_gos_service_listens_on_no_address_that_was_not_given(tmp_path):
+    """Go takes an empty address for port 80 of every interface, so the service gets a network of its own."""
+    project = Go(tmp_path, "memory:")
+    command = project.write_service()
+    said = project.run(f"unshare --net timeout 30 {command} 2>&1 || echo status $?")
+    assert "ADMIN_ADDR is not set" in said and said.endswith("status 1\n")
+    ask = "curl -s --noproxy '*' --retry 30 --retry-connrefused --retry-delay 1 http://127.0.0.1:8000/"
+    script = f"ip link set lo up; {command} & trap 'kill $!' EXIT; {ask}"
+    assert "404" in project.run('unshare --net sh -ec "$SCRIPT"', SCRIPT=script, ADMIN_ADDR="127.0.0.1:9000")
 
 
 def test_pythons_test_passes_and_a_task_repeats_only_its_receipt(tmp_path):
