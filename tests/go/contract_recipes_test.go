@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,4 +63,55 @@ func TestTheRecipeForAForm(t *testing.T) {
 		mux.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	expect(t, runs, 2)
+}
+
+type providersPayment struct {
+	ID     string
+	IsPaid bool
+}
+
+// A lenientProvider also finds an id in upper case.
+type lenientProvider struct{}
+
+func (lenientProvider) Fetch(_ context.Context, id string) (providersPayment, error) {
+	return providersPayment{strings.ToLower(id), id != "unpaid"}, nil
+}
+
+func TestTheRecipeForAPaymentsReturn(t *testing.T) {
+	i, _ := open(t, "memory:")
+	provider, tried := lenientProvider{}, []string{}
+	page, closePage := context.WithCancel(t.Context())
+	defer closePage()
+	createOrder := func(ctx context.Context, id string) (string, error) {
+		tried = append(tried, id)
+		if len(tried) == 1 {
+			return "", errors.New("busy")
+		}
+		closePage()
+		return "order of " + id, ctx.Err()
+	}
+	jobs := i.With(idem.Repeatable(), idem.TTL(30*24*time.Hour))
+	confirm := func(ctx context.Context, id string) (string, error) {
+		payment, err := provider.Fetch(ctx, id)
+		if err != nil || !payment.IsPaid {
+			return "", err
+		}
+		ctx = context.WithoutCancel(ctx) // The buyer may close the page.
+		job := idem.Job{Queue: "confirm", Key: payment.ID}
+		return idem.Once(ctx, jobs, job, func(ctx context.Context) (string, error) {
+			return createOrder(ctx, payment.ID) // It returns the order's id.
+		})
+	}
+
+	expect(t, list(confirm(page, "unpaid")), list("", nil))
+	expect(t, list(confirm(page, "a")), list("", "busy"))
+	expect(t, list(confirm(page, "a")), list("order of a", nil))
+	var visits sync.WaitGroup
+	orders := make([]string, 4)
+	for n, id := range []string{"A", "b", "b", "B"} {
+		visits.Go(func() { orders[n] = must(confirm(t.Context(), id)) })
+	}
+	visits.Wait()
+	expect(t, orders, list("order of a", "order of b", "order of b", "order of b"))
+	expect(t, tried, list("a", "a", "b"))
 }
