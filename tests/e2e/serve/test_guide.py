@@ -81,7 +81,7 @@ def answer_with_each_status(customer, situation):
     for status, header in re.findall(r"(\d{3})( with `Retry-After`)?", situation):
         customer.key = str(uuid.uuid4())
         query = f"status={status}" + "&h=Retry-After:1" * bool(header)
-        assert customer.send(query).startswith(status)
+        assert customer.send(query).startswith("504" if status == "408" else status)  # The gateway turns a 408 into 504.
         yield customer.retry(query)
 
 
