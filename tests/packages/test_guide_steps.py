@@ -43,6 +43,9 @@ class Project:
     def __init__(self, home, uri, environment):
         self.home, self.environment = home, {**environment, "IDEM_STORE_URI": uri}
 
+    def compile(self):
+        """Only Go needs this step."""
+
     def run(self, command, **variables):
         return subprocess.check_output(["sh", "-ec", command], cwd=self.home, env={**self.environment, **variables}, text=True, timeout=600)
 
@@ -109,8 +112,11 @@ class Go(Project):
         program = replace("w.WriteHeader", 'if os.Getenv("HOLD") != "" { fmt.Println("held"); select {} }; w.WriteHeader', program)
         program = replace('"context"', '"cmp"; "context"', program)
         (self.home / "main.go").write_text(replace('":8000"', find_text(r'replace `":8000"` with\s`(.*?)`'), program))
-        subprocess.run([GO, "build", "-race", "-o", self.home / "service", self.home / "main.go"], cwd=SOURCES, env=self.environment, check=True)
+        self.compile()
         return "./service"
+
+    def compile(self):
+        subprocess.run([GO, "build", "-race", "-o", self.home / "service", self.home / "main.go"], cwd=SOURCES, env=self.environment, check=True)
 
     def resolve(self, key, recipe):
         doubts = json.loads(self.run(find_recipe("sh", "go-admin-list").rstrip() + " | jq --slurp ."))
@@ -235,6 +241,28 @@ def test_gos_service_listens_on_no_address_that_was_not_given(tmp_path):
     ask = "curl -s --noproxy '*' --retry 30 --retry-connrefused --retry-delay 1 http://127.0.0.1:8000/"
     script = f"ip link set lo up; {command} & trap 'kill $!' EXIT; {ask}"
     assert "404" in project.run('unshare --net sh -ec "$SCRIPT"', SCRIPT=script, ADMIN_ADDR="127.0.0.1:9000")
+
+
+@pytest.mark.parametrize(("language", "file", "place", "option"), [
+    (Python, "main.py", r"(?=user=user_id)", r"as in `(key=lambda x_request_key.*?)`"),
+    (Node, "app.mjs", r"(?<=idem\.guard\()", r'give the guard `({ key: ".*?)`'),
+    (Node, "app.mjs", r"(?<=idem\.guard\()", r"or `({ key: \(req\).*?)`"),
+    pytest.param(Go, "main.go", r"(?=idem\.User)", r"^`(idem\.Key\(func.*?)`", marks=pytest.mark.release),
+], ids=["python", "node-header", "node-body", "go"])
+def test_a_client_can_send_its_key_in_another_place(request, tmp_path, language, file, place, option):
+    project = language(tmp_path, "memory:")
+    command = project.write_service()
+    (tmp_path / file).write_text(replace(place, find_text(option) + ", ", (tmp_path / file).read_text()))
+    project.compile()
+    service = project.start(request, command)
+
+    def pay(key):
+        headers = [*ALICE, ("Content-Type", "application/json"), ("X-Request-Key", key)]
+        return send(service, "/charges", None, headers=headers, body=json.dumps({"id": key}).encode())
+
+    first, retry, other = pay("order-1"), pay("order-1"), pay("order-2")
+    assert retry.replayed and retry.body == first.body != other.body and other.status == first.status < 300
+    assert describe(send(service, "/charges", None, headers=ALICE)) == "400 key-missing"
 
 
 def test_pythons_test_passes_and_a_task_repeats_only_its_receipt(tmp_path):

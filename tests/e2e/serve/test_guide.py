@@ -12,7 +12,7 @@ import pytest
 from harness.client import Http1, request
 from harness.gateway import BUILD, MODULE, NGINX
 from harness.idem import IDEM
-from harness.manual import all_fences, find_recipe, find_table
+from harness.manual import all_fences, find_recipe, find_table, find_text
 from harness.outcomes import describe
 from harness.ports import free_port
 from harness.recipes import serve_lines
@@ -153,6 +153,17 @@ def test_the_four_routes_differ_for_a_request_without_a_key(serve, tmp_path):
     for path, second in {"/charges": "400 key-missing", "/users/7/refunds": "200", "/checkout": "200 replayed", "/hooks/stripe": "200 replayed"}.items():
         request(gateway, path, **sent)
         assert describe(request(gateway, path, **sent)) == second
+
+
+@pytest.mark.parametrize("line", find_text(r"add the line `(key .*)` or `(key .*)`"))
+def test_own_services_need_no_login_and_can_send_the_key_elsewhere(serve, tmp_path, line):
+    gateway = serve_lines(serve, tmp_path, find_text(r"^\| nothing, because .*? \| `(.*?)`") + f"\n{line}\n")
+
+    def send(key):
+        return describe(request(gateway, "/charges", body=b'{"id":"%s"}' % key.encode(), headers=[("X-Request-Key", key)]))
+
+    one, other = str(uuid.uuid4()), str(uuid.uuid4())
+    assert [send(one), send(one), send(other)] == ["200", "200 replayed", "200"]
 
 
 @pytest.mark.root
