@@ -1,6 +1,7 @@
 /*
- * Derives a second body from the first.  It may be executed, so no value changes that could name an account,
- * a person or an object.  Nor does one that an API may rightly ignore, such as a timestamp.
+ * Derives a second body from the first.  The API may execute the second body, so no value is changed that
+ * could name an account, a person or an object.  Values that an API may rightly ignore, such as a timestamp,
+ * also stay unchanged.
  */
 #include "check/change.h"
 
@@ -19,7 +20,7 @@ is_small_number(const char *value)
 	        (value[whole] == '.' && value[whole + 1 + strspn(value + whole + 1, "0123456789")] == '\0'));
 }
 
-/* How well it suits; 0: not at all. */
+/* Rates how suitable the field is for the change.  Higher is better, and 0 means that it must not change. */
 static int
 rank(const struct field *field)
 {

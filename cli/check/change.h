@@ -4,7 +4,10 @@
 
 #include "check/request.h"
 
-/* Changes one value of the body, other than the key, and says which.  NULL: none is safe to change. */
+/*
+ * Changes one value of the body, other than the key, and returns a description of the change.  Returns NULL
+ * if no value is safe to change.
+ */
 const char *change_body(struct request *request, struct place key_place);
 
 #endif

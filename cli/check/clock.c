@@ -49,7 +49,7 @@ clock_http_date(void)
 	struct tm parts = {0};
 	char date[32];
 
-	(void)gmtime_r(&now, &parts); /* cannot fail for the present */
+	(void)gmtime_r(&now, &parts); /* cannot fail for the current time */
 	return pool_copy(date, strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", &parts));
 }
 

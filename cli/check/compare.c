@@ -40,7 +40,10 @@ is_accepted(const struct baseline *baseline, const struct reply *reply)
 	return !reports_error(reply) || (!fields_have(&reply->fields, "/jsonrpc") && reports_error(first));
 }
 
-/* A contract has its own status and shape for this refusal, but keeps Idem's code or its detail. */
+/*
+ * A contract may change the status and format of a caller-changed refusal, but keeps Idem's error code or
+ * detail text.
+ */
 bool
 says_caller_changed(const struct reply *reply)
 {
@@ -66,7 +69,7 @@ equal(const char *a, const char *b)
 	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-/* Describes this exchange rather than what it did. */
+/* Whether the field describes this HTTP exchange, as a trace id does, rather than the operation's result. */
 static bool
 is_volatile(const struct baseline *baseline, const struct reply *reply, const char *name)
 {
@@ -113,13 +116,16 @@ has_more(const struct baseline *baseline, const struct reply *reply, const struc
 	return reply->fields.partial;
 }
 
-/* The first name of each kind. */
+/* For each kind of match or difference between two responses, the name of the first such field. */
 struct tally {
 	const char *same_id, *other_id, *same_value, *other_value;
 	bool other_constant;
 };
 
-/* values: of a, b, and the baseline's two responses. */
+/*
+ * values holds the field's value in four responses: the two being compared, then the baseline's first and
+ * second.
+ */
 static void
 tally_value(struct tally *tally, const char *name, bool identifier, const char *const values[4],
             bool has_second)
@@ -172,7 +178,10 @@ compare(const struct baseline *baseline, const struct reply *a, const struct rep
 		return (struct likeness){LIKE_UNCLEAR, masked(tally.other_value), false};
 	if (tally.same_value != NULL)
 		return (struct likeness){LIKE_SAME, masked(tally.same_value), false};
-	/* The second response lies between the first and any retry, so a mere clock cannot look like this. */
+	/*
+	 * The equal bodies show a replay if the baseline's two bodies differ.  A mere timestamp cannot
+	 * explain that: the baseline's second response came between the first and any retry.
+	 */
 	if (equal_bytes(a, b) && has_second && !equal_bytes(baseline->first, baseline->second))
 		return (struct likeness){LIKE_SAME, "body", false};
 	if (equal_bytes(a, b))
@@ -188,7 +197,10 @@ quoted_identifier(const struct baseline *baseline, const struct reply *reply)
 {
 	const struct fields *first = &baseline->first->fields;
 
-	/* A number or a very short text could be there by chance, and the key is no secret to its sender. */
+	/*
+	 * Skip numbers and very short values, which could match by chance, and parts of the key, which the
+	 * sender already knows.
+	 */
 	for (const struct field *field = first->at; field < first->at + first->count; field++)
 		if (is_accepted(baseline, baseline->second) && is_identifier(field->name) &&
 		    !is_volatile(baseline, baseline->first, field->name) && strlen(field->value) >= 4 &&

@@ -8,26 +8,30 @@
 struct baseline {
 	const struct reply *first, *second;
 	const char *first_key;
-	/* A retry that had no effect, or NULL.  What differs in it from the first response is volatile. */
+	/*
+	 * The response to a retry that had no effect, or NULL.  Fields in which it differs from the first
+	 * response are volatile.
+	 */
 	const struct reply *replay;
 };
 
 struct likeness {
 	enum {
 		LIKE_UNCLEAR,   /* they differ, but perhaps only in a timestamp or the current state */
-		LIKE_CONSTANT,  /* they are equal, and so may the responses of two executions be */
-		LIKE_SAME,      /* they agree in what tells two executions apart */
-		LIKE_DIFFERENT, /* they name two resources */
+		LIKE_CONSTANT,  /* they are equal, but two executions might give equal responses too */
+		LIKE_SAME,      /* they agree in a value that differs between executions */
+		LIKE_DIFFERENT, /* they name different resources */
 	} kind;
 	const char *where; /* "/id", "Location", "body"; fit to print */
-	bool differs;      /* also in a value that is the same for every key, such as the owner */
+	/* with LIKE_SAME: they still differ in a field that does not vary with the key, such as the owner */
+	bool differs;
 };
 
 /* JSON-RPC, GraphQL and others report errors with a 200. */
 bool reports_error(const struct reply *reply);
-/* Whether it succeeded as the first request did. */
+/* Whether the reply is a success, judged by comparison with the first response. */
 bool is_accepted(const struct baseline *baseline, const struct reply *reply);
-/* Whether the API turned it down for good: no rate limit, no server error. */
+/* Whether the API refused the request permanently.  A rate limit or a server error does not count. */
 bool is_refused(const struct baseline *baseline, const struct reply *reply);
 /* Whether the request was recognized as a retry under another credential. */
 bool says_caller_changed(const struct reply *reply);
@@ -35,7 +39,10 @@ bool says_caller_changed(const struct reply *reply);
 /* LIKE_UNCLEAR unless both were accepted. */
 struct likeness compare(const struct baseline *baseline, const struct reply *a, const struct reply *b);
 
-/* The name of an identifier of the first response whose value the reply repeats, or NULL.  Fit to print. */
+/*
+ * If the reply contains an identifier from the first response, returns that field's name, fit to print.
+ * Otherwise returns NULL.
+ */
 const char *quoted_identifier(const struct baseline *baseline, const struct reply *reply);
 
 #endif

@@ -120,7 +120,10 @@ terms_apply(struct terms *terms, const struct request *request)
 	                   covered);
 }
 
-/* For the body of a 2xx.  "alone" only chooses among the kinds of failure. */
+/*
+ * Whether a condition of idempotency_outcome holds for a 2xx response with these fields.  The condition
+ * "alone" always holds here, because it only chooses among the kinds of failure.
+ */
 static bool
 holds(const char *condition, const struct fields *fields)
 {
@@ -154,7 +157,10 @@ terms_say_undone(const struct terms *terms, const struct reply *reply)
 	return false;
 }
 
-/* Clients look for the top-level members, and tell errors apart by their code, or else by their type. */
+/*
+ * Compares the received body (got) with the contract's body (text), and returns a missing part, or NULL.
+ * Checks only what clients rely on: the top-level members, and the error's code, or else its type.
+ */
 static const char *
 missing_part(const char *text, const struct fields *got)
 {

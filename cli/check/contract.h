@@ -8,21 +8,21 @@
 
 #define PLACES_MAX 8
 
-/* All zero: no contract, so every dialect is right. */
+/* A zeroed struct means that there is no contract, so any common convention passes. */
 struct terms {
 	const char *name;
 	const char *const *methods;      /* the words of idempotency_methods; NULL: any */
 	struct place places[PLACES_MAX]; /* of the key */
-	bool follows_or[PLACES_MAX];     /* the place begins a further alternative */
+	bool follows_or[PLACES_MAX];     /* places[i] comes after "or", and so begins another alternative */
 	size_t place_count;
 	enum { KEY_MAY_BE_REQUIRED, KEY_REQUIRED, KEY_OPTIONAL } requirement;
 	bool quoted_key;
-	struct place first_sent; /* of the date that goes with each key */
+	struct place first_sent; /* where the request carries the date on which its key was first sent */
 	const struct outcome_rule {
 		const struct outcome_rule *next;
 		const char *const *conditions;
 	} * undone;  /* responses that are no success, whatever their status */
-	bool events; /* deliveries of a sender, which accepts any refusal */
+	bool events; /* the requests are webhooks or events, whose sender accepts any refusal */
 	bool stops_double_submits;
 	bool json_rpc; /* the request must be a JSON-RPC call */
 	struct answer {
@@ -36,11 +36,14 @@ bool terms_read(const char *name, struct terms *ret_terms);
 /* "acp, cloudevents, ..." */
 const char *terms_names(void);
 
-/* Adapts the terms to the request's method.  Returns NULL, or why they do not cover it. */
+/*
+ * Adapts the terms to the request's method.  Returns NULL, or a message if the contract does not cover the
+ * request.
+ */
 const char *terms_apply(struct terms *terms, const struct request *request);
 bool terms_say_undone(const struct terms *terms, const struct reply *reply);
 
-/* How a refusal differs from the contract's: "stripe wants 400".  NULL: it does not. */
+/* How a refusal differs from the contract's: "the contract stripe requires 400".  NULL: it does not. */
 const char *terms_breach(const struct terms *terms, enum idem_problem_code code, const struct reply *refusal);
 
 #endif

@@ -19,7 +19,7 @@
 
 #define OUTPUT_BYTES 512
 
-/* Of standard output and standard error. */
+/* Captures the command's standard output or standard error. */
 struct output {
 	int ends[2];
 	char text[OUTPUT_BYTES];
@@ -36,7 +36,7 @@ start(const char *command, struct output outputs[2])
 		return -1;
 	pid = fork();
 	if (pid > 0)
-		(void)setpgid(pid, pid); /* fails only if the child was first */
+		(void)setpgid(pid, pid); /* fails only if the child has already set its group */
 	if (pid != 0)
 		return pid;
 	if (setpgid(0, 0) == 0 && dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) != -1 &&
@@ -53,7 +53,9 @@ close_end(int *end)
 	*end = -1;
 }
 
-/* Keeps the beginning of what has arrived.  False: nothing has. */
+/*
+ * Reads the available output, and keeps only as much as fits in text.  Returns false if nothing has arrived.
+ */
 static bool
 collect(struct output outputs[2], int wait_ms)
 {
@@ -79,7 +81,7 @@ collect(struct output outputs[2], int wait_ms)
 	return true;
 }
 
-/* False: it had to be killed. */
+/* Waits for the command to exit.  Returns false if it was killed because of the timeout or a signal. */
 static bool
 await(pid_t pid, struct output outputs[2], uint64_t timeout_ms, int *ret_status)
 {
@@ -97,7 +99,7 @@ await(pid_t pid, struct output outputs[2], uint64_t timeout_ms, int *ret_status)
 	return false;
 }
 
-/* One line that begins with a number: "wc -l FILE" adds the file's name. */
+/* Accepts one line that begins with a number.  Text may follow, because "wc -l FILE" adds the file's name. */
 static bool
 read_number(const char *text, long long *ret_number)
 {

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* Runs it with /bin/sh, and reads the number that it prints.  Returns NULL, or what went wrong. */
+/* Runs the command with /bin/sh, and reads the number that it prints.  Returns NULL, or an error message. */
 const char *count_run(const char *command, uint64_t timeout_ms, long long *ret_count);
 
 #endif

@@ -4,7 +4,7 @@
 #include "check/clock.h"
 #include "check/count.h"
 
-/* The pause before a count that must include effects which nobody expects. */
+/* The pause before reading the count, so that unexpected effects have time to appear. */
 #define QUIET_MS 30
 
 static const char unsteady[] = "something else changed the count: stop other traffic, or raise --settle";
@@ -71,7 +71,10 @@ effects_step(struct effects *effects, int expected, int possible)
 	if (effects->unit == 0)
 		effects->unit = added;
 	excess = added / effects->unit - expected;
-	/* An effect that an earlier step has missed must not be blamed on this one. */
+	/*
+	 * Distrust the count if the change is impossible, or if the excess could be a late effect of an
+	 * earlier step.
+	 */
 	if (added < 0 || added % effects->unit != 0 || added / effects->unit > possible ||
 	    (excess > 0 && excess <= effects->owed)) {
 		effects->trouble = unsteady;

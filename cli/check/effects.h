@@ -8,23 +8,26 @@
 
 struct effects {
 	const struct check_options *options;
-	const char *trouble; /* why the numbers prove nothing, also those returned earlier; NULL: they do */
-	long long count;     /* the latest */
-	long long unit;      /* what the first request added */
-	int owed;            /* executions that were expected and have not shown */
-	bool late;           /* effects come after the response */
+	/* why all counts, even those already returned, prove nothing; NULL if they are reliable */
+	const char *trouble;
+	long long count; /* the latest */
+	long long unit;  /* how much the first request raised the count */
+	int owed;        /* executions that were expected and have not shown */
+	bool late;       /* effects come after the response */
 };
 
 /* Takes the first count.  Returns NULL, or what is wrong with the command. */
 const char *effects_begin(struct effects *effects, const struct check_options *options);
 /*
- * Returns the executions since the last call, or NOT_COUNTED.  expected: how many to wait for.  possible: how
- * many requests were sent.
+ * Returns the number of executions since the last call, or NOT_COUNTED.  The arguments are the number of
+ * executions to wait for (expected) and of requests sent (possible).
  */
 int effects_step(struct effects *effects, int expected, int possible);
 /* Makes sure that the count has come to rest. */
 void effects_end(struct effects *effects);
-/* After that, for a request whose effect may have another size: 1 if the count has risen, 0, or NOT_COUNTED.
+/*
+ * Returns 1 if the count has risen, 0 if not, or NOT_COUNTED.  Use it after effects_end(), for a request that
+ * may raise the count by an amount other than effects->unit.
  */
 int effects_any(struct effects *effects);
 

@@ -39,7 +39,8 @@ add_scalar(struct walk *walk, const struct idem_json_value *value, size_t name_s
 		end++;
 	} else {
 		end += value->len;
-		start -= start > 0 && text[start - 1] == '-'; /* the reader takes -0 for 0 */
+		/* include the sign of -0, which the JSON reader drops */
+		start -= start > 0 && text[start - 1] == '-';
 	}
 	field->start = start;
 	field->end = end;
@@ -64,7 +65,7 @@ append_name(struct walk *walk, size_t len, const char *name, size_t name_len)
 	return true;
 }
 
-/* The length of a name limits the depth. */
+/* The recursion is bounded, because each level lengthens the name, which must fit in NAME_BYTES. */
 static void
 add_value(struct walk *walk, struct idem_json_value *value, size_t name_start)
 {
@@ -93,7 +94,8 @@ add_value(struct walk *walk, struct idem_json_value *value, size_t name_start)
 struct fields
 fields_of_json(struct text text)
 {
-	struct fields fields = {.text = text, .at = pool_alloc(0)}; /* never NULL: loops add to it */
+	/* .at is never NULL, because loops compute at + count */
+	struct fields fields = {.text = text, .at = pool_alloc(0)};
 	struct walk walk = {.fields = &fields, .offset = byte_order_mark_len(text.data, text.len)};
 	size_t len = text.len - walk.offset;
 	int rc = idem_json_read(pool_copy(text.data + walk.offset, len), len, &walk.json);

@@ -21,14 +21,14 @@ struct fields {
 	bool partial; /* there were too many, or their names were too long */
 };
 
-/* The scalars of a JSON text.  FORMAT_OTHER: it is none. */
+/* Returns the scalars of a JSON text.  The result's format is FORMAT_OTHER if the text is not JSON. */
 struct fields fields_of_json(struct text text);
 /* The fields of a query or of an application/x-www-form-urlencoded body. */
 struct fields fields_of_form(struct text text);
 
 /* NULL: there is none of that name. */
 const struct field *fields_find(const struct fields *fields, const char *name);
-/* The same for its value. */
+/* Returns the value of the field with that name, or NULL if there is no such field. */
 const char *fields_value(const struct fields *fields, const char *name);
 /* Whether the name is that of a field, or of an object or array with fields in it. */
 bool fields_have(const struct fields *fields, const char *name);
@@ -36,10 +36,16 @@ bool fields_have(const struct fields *fields, const char *name);
 /* False for null, false, 0 and "". */
 bool field_is_truthy(const struct field *field);
 
-/* Returns the text with another value, which needs no escaping, or without the field if value is NULL. */
+/*
+ * Returns the text with the field's value replaced, or with the field removed if value is NULL.  The new
+ * value is not escaped.
+ */
 struct text fields_replace(const struct fields *fields, const struct field *field, const char *value);
 
-/* Whether one of the words, which spaces separate, is a word of the name: "id" is in "/orderId/0". */
+/*
+ * Whether the name contains one of the space-separated words as a whole word.  For example, "/orderId/0"
+ * contains "id".
+ */
 bool name_has_word(const char *name, const char *words);
 /* The part of a JSON Pointer after its last "/". */
 const char *name_leaf(const char *name);

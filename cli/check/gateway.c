@@ -45,7 +45,7 @@ take_contract(const struct route *route, struct terms *terms)
 		struct directive directive = serve_parse_directive(route->sets.all[i]);
 
 		if (strcmp(directive.name, "idempotency_contract") == 0)
-			(void)terms_read(directive.value, terms); /* "off" leaves them empty */
+			(void)terms_read(directive.value, terms); /* "off" leaves the terms empty */
 	}
 }
 

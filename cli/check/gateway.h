@@ -4,7 +4,10 @@
 
 #include "check/options.h"
 
-/* Returns the URL of options->path, and takes its route's contract if none is given.  Exits on failure. */
+/*
+ * Returns the gateway's URL for options->path.  If no contract was given, sets options->terms from the
+ * contract of the path's route.  Exits on failure.
+ */
 const char *gateway_aim(struct check_options *options, const struct argp_state *state);
 
 #endif

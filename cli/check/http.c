@@ -16,9 +16,12 @@
 #include "io/libcurl.h"
 
 #define BODY_MAX_MB 4
-/* A server that serves one connection at a time would never let the other racers catch up. */
+/*
+ * The longest wait for the remaining racers (duplicates that are sent at once).  Without a limit, a server
+ * that serves one connection at a time would block the race.
+ */
 #define HOLD_MS 1000
-/* The server's time to accept the racers' connections, and then to read what they have sent. */
+/* How long the server gets to accept the racers' connections, and then to read what they have sent. */
 #define ACCEPT_MS 20
 #define READ_MS 50
 
@@ -40,7 +43,10 @@ struct transfer {
 struct batch {
 	struct transfer transfers[RACERS];
 	size_t count;
-	/* A server looks up the key after the headers or after the body, so racers meet at both points. */
+	/*
+	 * What the racers hold back until all are ready.  A server looks up the key after either the headers
+	 * or the body, so they are synchronized at both points.
+	 */
 	enum { HOLD_NOTHING, HOLD_HEADERS, HOLD_LAST_BYTE } hold;
 	uint64_t hold_until_ms;
 	bool all_wait, hangs_up_at_once;
@@ -225,7 +231,10 @@ configure(struct transfer *transfer, const struct transport *transport)
 #undef SET
 }
 
-/* An event stream ends with its result. */
+/*
+ * Parses the body as JSON.  For an event stream of JSON-RPC, parses the last JSON event, which holds the
+ * result.
+ */
 static struct fields
 fields_of_body(struct text body)
 {
@@ -258,7 +267,7 @@ error_text(const struct transfer *transfer, CURLcode code)
 		                           : "no connection within --timeout";
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
 		return pool_printf("%s; --cacert FILE trusts a private CA", masked(transfer->error));
-	/* The details of these would quote a proxy's URL. */
+	/* Use the generic message if the detailed one is empty or could quote a proxy's URL. */
 	if (transfer->error[0] == '\0' || code == CURLE_COULDNT_RESOLVE_PROXY ||
 	    strstr(transfer->error, "://") != NULL)
 		return curl_easy_strerror(code);
@@ -280,7 +289,7 @@ finish(struct transfer *transfer, CURLcode code)
 		reply->error = code != CURLE_OK ? error_text(transfer, code) : "it is not a final response";
 		return;
 	}
-	/* They stay 0 if libcurl does not know them. */
+	/* These variables stay 0 if libcurl does not know their values. */
 	(void)curl_easy_getinfo(transfer->curl, CURLINFO_RETRY_AFTER, &retry_after_s);
 	(void)curl_easy_getinfo(transfer->curl, CURLINFO_NAMELOOKUP_TIME_T, &resolved_us);
 	(void)curl_easy_getinfo(transfer->curl, CURLINFO_CONNECT_TIME_T, &connected_us);
@@ -326,7 +335,10 @@ is_waiting(const struct transfer *transfer)
 	return transfer->held && (ioctl(transfer->socket, SIOCOUTQNSD, &unsent) != 0 || unsent == 0);
 }
 
-/* Whether all racers wait and the server has had its time, or some have waited long enough. */
+/*
+ * Whether to release the racers: either all are waiting and ACCEPT_MS or READ_MS has passed, or some have
+ * waited for HOLD_MS.
+ */
 static bool
 hold_is_over(struct batch *batch)
 {
@@ -343,7 +355,9 @@ hold_is_over(struct batch *batch)
 	return clock_ms() >= batch->hold_until_ms;
 }
 
-/* libcurl writes into corked sockets, so that only one system call separates two racers.  False: it failed.
+/*
+ * Sends what the racers have held back. libcurl writes into corked sockets, which are then uncorked in a row,
+ * so only one system call separates two racers.  Returns false on failure.
  */
 static bool
 release_racers(struct batch *batch, CURLM *multi)

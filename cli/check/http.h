@@ -16,28 +16,28 @@ struct transport {
 	uint64_t timeout_ms;
 };
 
-/* Where a redirect leads, if not to a result. */
+/* Where a redirect leads, if not to the request's result: to a login page, or to another page. */
 enum detour { DETOUR_NONE, DETOUR_LOGIN, DETOUR_OTHER };
 
 struct reply {
 	unsigned status;   /* 0: no complete response has arrived */
 	const char *error; /* why not, fit to print */
 	bool sent;         /* the server may have got the request */
-	bool hung_up;      /* as was asked for: before the response began */
-	bool raced;        /* it was under way before any request of its batch succeeded */
-	bool marked;       /* as a replay, by a header */
+	bool hung_up;      /* we closed the connection before the response began, as hang_up_ms asked */
+	bool raced;        /* the request was already under way when the first success of its batch arrived */
+	bool marked;       /* a header marks the response as a replay */
 	const char *location;
-	enum detour detour; /* set by the trial, as is the next */
-	bool undone;        /* by the contract, its body says that it is no success */
+	enum detour detour; /* trial.c sets detour and undone */
+	bool undone;        /* by the contract's rules, the body says that the request did not succeed */
 	uint64_t retry_after_ms;
 	uint64_t work_ms;     /* from the end of the request to the response, less the network's round trip */
 	struct fields fields; /* of the body, or of the last JSON event in it; fields.text is that text */
 };
 
 /*
- * Sends up to RACERS requests, whose headers leave together, and later their last bytes.  Closes the
- * connection of a single request hang_up_ms after sending it; with 0, its last bytes and the close reach the
- * server together.
+ * Sends up to RACERS requests at once: their headers leave together, and later so do the last bytes of their
+ * bodies.  For a single request, closes the connection hang_up_ms after sending.  If hang_up_ms is 0, the
+ * request's last bytes and the close reach the server together.
  */
 void http_send(const struct transport *transport, const struct request *requests, size_t count,
                uint64_t hang_up_ms, struct reply *replies);

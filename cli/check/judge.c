@@ -6,7 +6,7 @@
 
 #define FINDING(which, ...) ((struct finding){.verdict = (which), .evidence = pool_printf(__VA_ARGS__)})
 
-/* What one step shows, for its first reply. */
+/* What is known about one step and its first reply. */
 struct facts {
 	const struct reply *reply;
 	const char *got;
@@ -53,7 +53,9 @@ facts_of(const struct trial *trial, const struct step *step)
 	                      compare(baseline, baseline->first, reply)};
 }
 
-/* A count overrules the responses, whose identifiers may mean something else. */
+/*
+ * Trusts the count over the responses, because a new identifier in a response need not mean a new execution.
+ */
 static bool
 was_executed(const struct facts *facts)
 {
@@ -67,7 +69,7 @@ proof(const struct facts *facts)
 	return facts->executions > 0 ? "the count rose" : pool_printf("a new %s", facts->like.where);
 }
 
-/* Where two of the step's responses name different resources, or NULL. */
+/* Returns the name of a field in which two of the step's responses name different resources, or NULL. */
 static const char *
 difference_in(const struct trial *trial, const struct step *step)
 {
@@ -82,7 +84,10 @@ difference_in(const struct trial *trial, const struct step *step)
 	return NULL;
 }
 
-/* Whether the last new key succeeded, so that an earlier 500 was no outage. */
+/*
+ * Whether a request of the race succeeded.  The race runs late and has a new key, so its success shows that
+ * an earlier 500 was not an outage.
+ */
 static bool
 still_works(const struct trial *trial)
 {
@@ -111,7 +116,10 @@ refusal(const struct trial *trial, const char *what, const struct facts *facts, 
 	return wanted != NULL ? breach(evidence, wanted) : FINDING(PASSED, "%s", evidence);
 }
 
-/* The API may know the caller by a credential that the option has left in the request. */
+/*
+ * Makes the finding inconclusive if kept names a credential that the option did not replace, because the API
+ * may identify the caller by that credential.
+ */
 static struct finding
 unless_kept(struct finding finding, const char *kept, const char *option)
 {
@@ -186,11 +194,17 @@ judge_replay(const struct trial *trial)
 	const char *mark = facts.reply->marked ? ", marked as a replay" : "";
 	struct baseline unlearned = trial->baseline;
 
-	/* The retry cannot show by itself that all of its differences are volatile. */
+	/*
+	 * Compare without baseline.replay, which is this same retry and would make all its differences count
+	 * as volatile.
+	 */
 	unlearned.replay = NULL;
 	if (facts.like.kind != LIKE_SAME)
 		facts.like = compare(&unlearned, unlearned.first, facts.reply);
-	/* Some APIs refuse a retry to say that the request is done.  No contract does. */
+	/*
+	 * Some APIs refuse a retry to say that the request is done.  No contract allows that, so a refusal
+	 * fails only under a contract.
+	 */
 	if ((facts.reply->status == 500 && still_works(trial)) ||
 	    (facts.refused && !facts.denied && terms->name != NULL && trial->baseline.first->status != 202))
 		return FINDING(FAILED, "the retry got %s instead of the first result", facts.got);
@@ -238,7 +252,10 @@ statuses_of(const struct step *step)
 	return text;
 }
 
-/* Whether two successes may have different results.  A 202 and a webhook's acknowledgement promise none. */
+/*
+ * Compares the step's successful responses in pairs, and returns the least alike result.  Skips 202s and
+ * acknowledgements of webhooks, which promise no result.
+ */
 static struct likeness
 worst_likeness(const struct trial *trial, const struct step *step)
 {
@@ -299,7 +316,10 @@ judge_race(const struct trial *trial)
 	return FINDING(PASSED, "%s were executed once", what);
 }
 
-/* Whether later retries will get this answer too.  After 409 or 503, a lock may yet expire. */
+/*
+ * Whether later retries will get this answer too.  A 409 or 503 may change, because the API's lock on the key
+ * may still expire.
+ */
 static bool
 is_final(const struct trial *trial, const struct reply *reply)
 {
@@ -328,7 +348,10 @@ judge_hang_up(const struct trial *trial)
 		               executions);
 	if (executions == NOT_COUNTED && difference != NULL)
 		return FINDING(FAILED, "%s; a second retry got a new %s", what, difference);
-	/* The later race shows that the API was neither down nor out of stock. */
+	/*
+	 * An execution in the later race shows that the API could still do the work: it was not down or, say,
+	 * out of stock.
+	 */
 	if (executions == 0 && is_final(trial, retries->replies) && trial_executions(trial, &trial->race) > 0)
 		return breach(what, "neither had an effect, so the operation is lost; finish the work after "
 		                    "a hang-up, or release the key of work that was cancelled");
@@ -358,7 +381,10 @@ judge_other_body(const struct trial *trial)
 		return FINDING(FAILED, "%s got %s and was executed: %s", what, facts.got, proof(&facts));
 	if (facts.like.kind == LIKE_SAME || (facts.accepted && facts.reply->marked))
 		return FINDING(FAILED, "%s got the first response, so the change was lost unnoticed", what);
-	/* A redirect may lead to an error, and an accepted job may be refused later. */
+	/*
+	 * Exclude redirects and 202: a redirect may lead to an error page, and an accepted job may be refused
+	 * later.
+	 */
 	if (facts.like.kind == LIKE_CONSTANT && facts.reply->status < 300 && facts.reply->status != 202)
 		return FINDING(FAILED, "%s got %s instead of a refusal", what, facts.got);
 	if (!facts.refused)
@@ -379,7 +405,10 @@ both_broke(const struct trial *trial, const struct step *step)
 	return step->replies[0].status == 500 && step->replies[1].status == 500 && still_works(trial);
 }
 
-/* Only if the same request succeeds with a good key is the key the reason. */
+/*
+ * A refusal can be blamed on the key only if it is not about credentials, and the same request succeeds with
+ * a valid key.
+ */
 static bool
 refused_for_other_reasons(const struct trial *trial, const struct facts *facts)
 {
@@ -423,7 +452,7 @@ judge_missing_key(const struct trial *trial)
 	               statuses_of(step));
 }
 
-/* No contract says how to refuse it. */
+/* Does not compare a refusal with the contract, because no contract says how to refuse a malformed key. */
 static struct finding
 judge_malformed_key(const struct trial *trial)
 {
@@ -459,7 +488,10 @@ got_first_response(const struct facts *facts)
 	        (facts->like.kind == LIKE_CONSTANT && facts->executions == 0));
 }
 
-/* The count may cover only the first caller's account. */
+/*
+ * A different identifier suffices even if the count did not rise, because the count may cover only the first
+ * caller's account.
+ */
 static bool
 got_own_response(const struct facts *facts)
 {
@@ -505,7 +537,10 @@ judge_other_caller(const struct trial *trial)
 	const struct variant *steps = &trial->other_caller;
 	struct facts facts = facts_of(trial, &steps->reused), fresh = facts_of(trial, &steps->fresh);
 	const char *what = "the other caller with the same key";
-	/* Where each caller has its own numbers, two executions can have equal responses. */
+	/*
+	 * If each caller has its own sequence of ids, two executions can have equal responses. in_step
+	 * detects that case with the new key.
+	 */
 	bool in_step = fresh.executions <= 0 && !facts.reply->marked &&
 	               compare(&trial->baseline, trial->baseline.second, fresh.reply).kind == LIKE_SAME;
 

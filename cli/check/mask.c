@@ -11,7 +11,7 @@
 
 #define SHOWN_MAX 200
 #define SECRET_MIN 3 /* a shorter value would be found everywhere */
-#define PART_LEN 5   /* so many bytes in a row are part of a secret, and no chance */
+#define PART_LEN 5   /* a match of this many bytes counts as part of a secret, not as chance */
 #define TOKEN_MIN 16
 
 static struct secret {
@@ -75,7 +75,10 @@ is_in_word(char byte)
 	return isalnum((unsigned char)byte) || (byte != '\0' && strchr("_-+%~*", byte) != NULL);
 }
 
-/* How many bytes of the lower-case text repeat a secret from this offset on. */
+/*
+ * Returns how many bytes at text + at match part of a secret: at most PART_LEN, or 0 for no match.  The text
+ * must be in lower case.
+ */
 static size_t
 repeated_len(const char *text, size_t at)
 {
@@ -95,7 +98,10 @@ repeated_len(const char *text, size_t at)
 	return longest;
 }
 
-/* Long, and no name such as "idempotency_key_in_use" or "InvalidParameterValue"; or masked by the server. */
+/*
+ * Whether the word looks like a token: either it is long and unlike a name such as "idempotency_key_in_use"
+ * or "InvalidParameterValue", or the server has masked part of it with "*".
+ */
 static bool
 is_token(const char *word, size_t len)
 {

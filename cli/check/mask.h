@@ -2,8 +2,10 @@
 #ifndef IDEM_CLI_CHECK_MASK_H
 #define IDEM_CLI_CHECK_MASK_H
 
-/* Remembers a value that may be a credential, and each of its words, also in the encodings of URLs and
- * Base64. */
+/*
+ * Remembers a possible credential and each of its words, so that masked() hides them.  Also remembers its
+ * URL-decoded, Base64-encoded and Base64-decoded forms.
+ */
 void mask_remember(const char *secret);
 const char *base64_of(const char *text);
 

@@ -88,7 +88,7 @@ static const struct argp_option options_table[] = {
 	{"json", OPTION_JSON, NULL, 0,
          "Print the result as JSON. With a value, \"--json DATA\" instead sends a JSON body, as in curl", 5},
 
-	/* More of what pasted commands have. */
+	/* Further options that pasted curl commands often have. */
 	{"data-ascii", 'd', "", OPTION_HIDDEN, NULL, 0},
 	{"max-time", 'm', "", OPTION_HIDDEN, NULL, 0},
 	{"url", OPTION_URL, "", OPTION_HIDDEN, NULL, 0},
@@ -104,7 +104,8 @@ static const struct argp_option options_table[] = {
 	{"fail", 'f', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"globoff", 'g', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"no-buffer", 'N', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
-	{"con", OPTION_CONTRACT, "NAME", OPTION_HIDDEN, NULL, 0}, /* stays short for --contract */
+	/* keeps --con an abbreviation of --contract, despite --config */
+	{"con", OPTION_CONTRACT, "NAME", OPTION_HIDDEN, NULL, 0},
 	{"compressed", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"fail-with-body", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"http1.1", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
@@ -169,7 +170,10 @@ take_method(const char *text, struct request *request, const struct argp_state *
 	request->method = method;
 }
 
-/* No URL begins as a body does. */
+/*
+ * --json sends a body, as in curl, if the next argument begins with "{", "[" or "@", which no URL does.
+ * Otherwise it selects JSON output.
+ */
 static void
 take_json(struct check_options *options, struct argp_state *state)
 {
@@ -333,7 +337,7 @@ parse(int key, char *argument, struct argp_state *state)
 	return 0;
 }
 
-/* argp frees a text that is not the one it passed. */
+/* argp frees the returned text, unless it is the text that argp passed in. */
 static char *
 add_contract_names(int key, const char *text, void *input)
 {

@@ -18,13 +18,16 @@ struct check_options {
 	bool yes, json;
 	bool has_unique; /* see unique.h */
 
-	/* While the options are read. */
+	/* The remaining members are used only while the options are parsed. */
 	bool has_data, has_json_data;
 	const char *url_credentials;
 	const char *config, *path; /* in the place of a URL */
 };
 
-/* Its input is a zeroed struct check_options.  It hides credentials from mask.h and from the process list. */
+/*
+ * Returns the parser, whose input must be a zeroed struct check_options.  The parser passes credentials to
+ * mask_remember(), and hides them from the process list.
+ */
 const struct argp *check_argp(char *const *argv);
 
 #endif

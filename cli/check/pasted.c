@@ -44,7 +44,7 @@ pasted_text(const char *option, const char *argument, const struct argp_state *s
 	return text;
 }
 
-/* The same for text, without the byte order mark of Windows' editors. */
+/* Like pasted_text(), but refuses binary data, and skips the byte order mark that editors on Windows add. */
 static const char *
 pasted_string(const char *option, const char *argument, const struct argp_state *state)
 {
@@ -176,7 +176,7 @@ pasted_credentials(const char *option, const char *argument, struct headers *hea
 
 /* ---- the URL ---- */
 
-/* NULL: it has none. */
+/* Returns NULL if the URL has no such part. */
 static const char *
 url_part(CURLU *url, CURLUPart which, unsigned flags)
 {
@@ -227,7 +227,10 @@ pasted_url(struct check_options *options, const char *argument, const struct arg
 		exit_without_memory();
 	if (request->url != NULL)
 		argp_error(state, "there is more than one URL; put a header or a body with spaces in quotes");
-	/* A guessed scheme would send credentials in plain text, or to a host that is a misplaced word. */
+	/*
+	 * Require the scheme.  Guessing it could send credentials in plain text, or take a misplaced word for
+	 * the host.
+	 */
 	if (strncasecmp(argument, "http://", 7) != 0 && strncasecmp(argument, "https://", 8) != 0)
 		argp_error(state,
 		           "the URL must begin with https:// or http://; put a header or a body with spaces "

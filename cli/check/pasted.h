@@ -9,7 +9,7 @@
 
 /* The argument, or the file that it names after "@"; "@-" is standard input. */
 struct text pasted_text(const char *option, const char *argument, const struct argp_state *state);
-/* The same, without a file's line breaks. */
+/* Like pasted_text(), but removes a file's line breaks. */
 struct text pasted_line(const char *option, const char *argument, const struct argp_state *state);
 /* The argument of --data-urlencode, encoded. */
 struct text pasted_form_field(const char *argument, const struct argp_state *state);
@@ -19,7 +19,7 @@ const char *pasted_file_name(const char *option, const char *argument, const str
 /* Adds headers.  With basic, the argument is USER:PASSWORD. */
 void pasted_headers(const char *option, const char *argument, bool basic, struct headers *headers,
                     const struct argp_state *state);
-/* The same for either form. */
+/* Like pasted_headers(), but detects whether the argument is a header or USER:PASSWORD. */
 void pasted_credentials(const char *option, const char *argument, struct headers *headers,
                         const struct argp_state *state);
 

@@ -46,7 +46,10 @@ pasted_place(const struct request *request)
 	return (struct place){PLACE_HEADER, "Idempotency-Key"};
 }
 
-/* The last part that the request has of the first alternative that it has.  NULL: it has none. */
+/*
+ * The contract lists alternatives for the key, each of one or more places.  Picks the first alternative that
+ * occurs in the request, and returns the last of its places that occurs.  Returns NULL if none does.
+ */
 static const struct place *
 contract_place(const struct terms *terms, const struct request *request)
 {
@@ -59,8 +62,9 @@ contract_place(const struct terms *terms, const struct request *request)
 }
 
 /*
- * A pasted delivery gets no header that its sender does not send, or the receiver would pass for an id that
- * it never sees.  A bare body is no such delivery.  No name: no header looks like an id.
+ * Chooses the header of a pasted webhook that looks most like an id; the place's name is NULL if none does.
+ * Adds no header, because the receiver could then pass the check with an id that the real sender never sends.
+ * A request with only Content-Type and Accept is no real webhook, and gets the contract's first place.
  */
 static struct place
 delivery_place(const struct terms *terms, const struct request *request)
@@ -94,7 +98,7 @@ choose_place(const struct check_options *options)
 		return options->key_place;
 	if (place != NULL)
 		return *place;
-	/* A key in the body is never added, so plan_key() asks for it. */
+	/* The check never adds a key to the body, so plan_key() will ask the user to add it. */
 	if (terms->events && terms->places[terms->place_count - 1].kind != PLACE_HEADER)
 		return terms->places[terms->place_count - 1];
 	if (terms->events)
@@ -138,8 +142,10 @@ plan_new_key(const struct plan *plan)
 		say("%s", idem_strerror(IDEM_E_RANDOM));
 		exit(EXIT_NO);
 	}
-	/* The beginning stays, because an API may demand a prefix or a version of UUID.  A number must fit a
-	 * double. */
+	/*
+	 * Keep the beginning of a long pasted key, because an API may demand a prefix or a UUID version.  A
+	 * numeric key must fit in a double.
+	 */
 	if (plan->key_is_number) {
 		key = pool_printf("100000000000000");
 		random_len = strlen(key) - 1;
@@ -163,7 +169,7 @@ is_key_place(const struct plan *plan, enum place_kind kind, const char *name)
 	return plan->key_place.kind == kind && strcasecmp(plan->key_place.name, name) == 0;
 }
 
-/* False: the request has none. */
+/* Returns false if the request has no credentials in its headers or query. */
 static bool
 remove_credentials(const struct plan *plan, struct request *request)
 {
@@ -184,7 +190,11 @@ remove_credentials(const struct plan *plan, struct request *request)
 	return request->headers.count < headers->count || request->query.len < query_len;
 }
 
-/* A mistake here would send the first caller's credentials again, and blame the API for accepting them. */
+/*
+ * Returns an error if the request lacks one of the given headers, or if they change nothing; otherwise NULL.
+ * Without this error, the check would resend the first caller's credentials, and blame the API for accepting
+ * them.
+ */
 static const char *
 replace_credentials(const char *option, const struct headers *given, struct request *request)
 {
@@ -203,7 +213,10 @@ replace_credentials(const char *option, const struct headers *given, struct requ
 	return differs ? NULL : pool_printf("%s has the same credentials as the request", option);
 }
 
-/* The credentials are the headers that the anonymous variant lacks. */
+/*
+ * Returns the name of a credential header that is not among the given headers, or NULL.  A header counts as a
+ * credential if plan->anonymous lacks it.
+ */
 static const char *
 kept_credential(const struct plan *plan, const struct headers *given)
 {
@@ -216,7 +229,7 @@ kept_credential(const struct plan *plan, const struct headers *given)
 	return NULL;
 }
 
-/* Without them the body would differ, and a refusal would prove nothing. */
+/* Credentials in the body cannot be removed: the body would then differ, so a refusal would prove nothing. */
 static bool
 has_credentials_in_body(const struct request *request)
 {

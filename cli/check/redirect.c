@@ -19,7 +19,10 @@ path_of(const char *url)
 	return host != NULL ? host + 3 + strcspn(host + 3, "/") : page;
 }
 
-/* "auth" and "session" count only at the end: Django lists its users at /admin/auth/user/. */
+/*
+ * "auth" and "session" count only at the end of the path, because Django, for example, lists its users at
+ * /admin/auth/user/.
+ */
 static bool
 names_login(const char *page)
 {
@@ -35,11 +38,14 @@ login_signs(const char *url, const char *location)
 {
 	const char *query = strchr(location, '?');
 	struct fields arguments = fields_of_form(text_of(query != NULL ? query + 1 : ""));
-	const char *page = pool_copy(location, strcspn(location, "?")); /* with a route such as /#/login */
+	/* keeps the fragment, for routes such as /#/login */
+	const char *page = pool_copy(location, strcspn(location, "?"));
 	unsigned signs = names_login(page) && !names_login(url) ? NAMES_LOGIN : 0;
 
-	/* In any language, a login page is told where to return: by an argument such as next, by OAuth or by
-	 * SAML. */
+	/*
+	 * Whatever its name, a login page is told where to send the user back: by an argument such as "next",
+	 * by OAuth or by SAML.
+	 */
 	for (const struct field *field = arguments.at; field < arguments.at + arguments.count; field++)
 		if (strcmp(path_of(field->value), path_of(url)) == 0 ||
 		    strcmp(field->name, "response_type") == 0 || strcmp(field->name, "SAMLRequest") == 0)
@@ -53,7 +59,10 @@ has_digit(const char *text)
 	return strpbrk(text, "0123456789") != NULL;
 }
 
-/* After /orders/1 and /orders/2, /orders/10 is a result, but neither / nor /orders/new is. */
+/*
+ * Whether path resembles first and second, the paths of two known results.  After /orders/1 and /orders/2,
+ * /orders/10 does, but / and /orders/new do not.
+ */
 static bool
 is_like_results(const char *path, const char *first, const char *second)
 {
@@ -83,7 +92,10 @@ redirect_detour(const struct baseline *baseline, const char *url, const struct r
 	if (reply->status / 100 != 3 || reply->location == NULL)
 		return DETOUR_NONE;
 	signs = login_signs(url, reply->location);
-	/* A sign-up may end at the login page. */
+	/*
+	 * Ignore signs of a login page that the first response had too, because a successful sign-up may
+	 * redirect to the login page.
+	 */
 	if (reply != first && first->location != NULL)
 		signs &= ~login_signs(url, first->location);
 	if (signs != 0)

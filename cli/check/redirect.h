@@ -4,7 +4,10 @@
 
 #include "check/compare.h"
 
-/* A guess from the Location, which a count may overrule.  url: that of the request. */
+/*
+ * Guesses from the Location header, and from url, the request's URL.  The calling code may overrule the guess
+ * with the result of --count.
+ */
 enum detour redirect_detour(const struct baseline *baseline, const char *url, const struct reply *reply);
 
 #endif

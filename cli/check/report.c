@@ -71,7 +71,10 @@ wants_color(void)
 	       strcmp(terminal, "dumb") != 0;
 }
 
-/* Without any guard, all other failures follow.  With a late claim, a retry after a hang-up races too. */
+/*
+ * Whether to print the rule's fix.  If the retry rule failed, there is no guard, which explains all other
+ * failures.  If the race failed, the API claims keys too late, which also explains a failure after a hang-up.
+ */
 static bool
 needs_own_fix(const struct results *results, enum rule rule)
 {
@@ -82,7 +85,9 @@ needs_own_fix(const struct results *results, enum rule rule)
 	       (rule != RULE_HANG_UP || findings[RULE_RACE].verdict != FAILED);
 }
 
-/* Scripts read the line of counts, so this has a line of its own. */
+/*
+ * Prints the rules that were not tried.  They get a separate line, because scripts parse the line of counts.
+ */
 static void
 print_not_tried(const struct plan *plan)
 {
@@ -176,7 +181,10 @@ report_verdicts(const struct trial *trial)
 	return (int)verdicts[results.verdict].code;
 }
 
-/* Any value of the body may be a secret.  Only a server's message could repeat it. */
+/*
+ * Remembers every value of the body for masking, because any may be a secret.  This is needed only before
+ * printing a server's message, which could repeat a value.
+ */
 static void
 remember_body(const struct request *request)
 {

@@ -36,7 +36,10 @@ void headers_set(struct headers *headers, const char *name, const char *value);
 struct fields request_fields(const struct request *request);
 /* What the request has in that place, or NULL. */
 const char *request_get(const struct request *request, struct place place);
-/* Only a header need not be there already.  The value needs no escaping; NULL removes it. */
+/*
+ * Sets the value at that place, without escaping it; NULL removes it.  A missing header is added, but any
+ * other place must already exist.
+ */
 void request_set(struct request *request, struct place place, const char *value);
 
 /* "the header Idempotency-Key", "/id in the body" */

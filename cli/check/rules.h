@@ -19,7 +19,7 @@ enum rule {
 
 #define RACERS 5
 #define MALFORMED_KEY_LEN 300
-/* For all rules together: to repeat a request that was told to come back later. */
+/* Extra requests, shared by all rules, for repeating a request when the API says to try again later. */
 #define SPARE_REQUESTS 6
 
 extern const struct rule_info {

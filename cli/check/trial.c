@@ -32,7 +32,10 @@ with_key(const struct trial *trial, const struct request *variant, const char *k
 	return request;
 }
 
-/* Each request without a key is an operation of its own. */
+/*
+ * Returns the operation's name, which determines the value of {{unique}}. Each request without a key is a
+ * separate operation, and gets a random name.
+ */
 static const char *
 operation_of(const struct trial *trial, const struct step *step)
 {
@@ -123,7 +126,7 @@ static void
 count_step(struct trial *trial, struct step *step, int expected)
 {
 	step->executions = effects_step(&trial->effects, expected, (int)step->count);
-	/* A redirect after an effect is a success, wherever it leads. */
+	/* If the request had an effect, its redirect is a success, wherever it leads. */
 	if (step->count == 1 && step->executions > 0)
 		step->replies[0].detour = DETOUR_NONE;
 }
@@ -162,7 +165,10 @@ try_first(struct trial *trial)
 	trial->baseline.first_key = first->key;
 	trial->effects.late = reply->status == 202;
 	count_step(trial, first, 1);
-	/* After a plain success without an effect, the count is more likely to be wrong than the request. */
+	/*
+	 * With --count, a redirect or a reported error is a success only if the count shows an effect.  A
+	 * plain success is trusted without one, because the count is then more likely to be wrong.
+	 */
 	if (plan->options->count_command != NULL && first->executions == NOT_COUNTED &&
 	    (reply->status / 100 == 3 || reports_error(reply)))
 		return false;
@@ -178,8 +184,8 @@ try_retry(struct trial *trial, struct step *step, const struct request *variant)
 }
 
 /*
- * Sends the first key as another caller.  A new key follows only if the verdict depends on it, because it may
- * be a real effect.
+ * Sends the first key as another caller.  Then sends a new key, but only if the verdict depends on it,
+ * because that request may have a real effect.
  */
 static void
 try_caller(struct trial *trial, struct variant *steps, const struct request *variant)
@@ -195,13 +201,19 @@ try_caller(struct trial *trial, struct variant *steps, const struct request *var
 	accepted = is_accepted(baseline, reply);
 	like = compare(baseline, baseline->first, reply);
 	count_step(trial, &steps->reused, accepted && !reply->marked && like.kind != LIKE_SAME);
-	/* A result may follow from the name alone.  The second name with a new key shows whether it does. */
+	/*
+	 * The responses may be equal only because they had the same {{unique}} value.  To find out, send the
+	 * new key with the {{unique}} value of the second request.
+	 */
 	if (like.kind == LIKE_SAME && steps == &trial->other_caller)
 		steps->fresh.operation = trial->second.key;
 	if (accepted ? steps->reused.executions <= 0 && like.kind != LIKE_DIFFERENT
 	             : steps != &trial->anonymous && is_refused(baseline, reply))
 		try_new_key(trial, &steps->fresh, variant);
-	/* The count may cover only the first caller's account. */
+	/*
+	 * Stop expecting effects that did not show here, because the count may cover only the first caller's
+	 * account.
+	 */
 	if (!trial->effects.late)
 		trial->effects.owed = owed;
 }
@@ -221,7 +233,7 @@ try_other_body(struct trial *trial)
 		(void)send_one(trial, &steps->fresh, variant, false);
 }
 
-/* A refusal needs no second request. */
+/* Sends the request twice, or only once if the API refuses it. */
 static void
 try_twice(struct trial *trial, struct step *step, const char *key)
 {
@@ -259,9 +271,9 @@ hang_up(struct trial *trial, uint64_t after_ms)
 }
 
 /*
- * Hangs up after a third of an execution, and retries after half of it: then the API has had time to release
- * the key, and has not yet stored a response.  With a fast API it hangs up at once, and the count must show
- * that the request was not simply dropped.
+ * Hangs up a third of the way through an execution, and retries halfway through.  By then the API could have
+ * released the key, but has not yet stored a response.  If the API is too fast for that, hangs up at once;
+ * the count must then show that the request was not simply dropped.
  */
 static void
 try_hang_up(struct trial *trial)
@@ -277,13 +289,19 @@ try_hang_up(struct trial *trial)
 	if (work_ms >= SLOW_ENOUGH_MS && hang_up(trial, work_ms / 3)) {
 		clock_sleep(work_ms / 6);
 	} else if (hang_up(trial, 0)) {
-		/* That its effect follows the hang-up does not make the API's effects late. */
+		/*
+		 * Preserve effects.late: an effect that comes after a hang-up does not show that effects come
+		 * after responses.
+		 */
 		bool late = trial->effects.late;
 
 		clock_sleep(2 * SLOW_ENOUGH_MS);
 		count_step(trial, &trial->hang_up, 1);
 		trial->effects.late = late;
-		/* Without an effect, the retry shows whether the key can still be used. */
+		/*
+		 * If the request had no effect, expect one from the retry, which shows whether the key can
+		 * still be used.
+		 */
 		counted = trial->hang_up.executions != 0;
 	} else {
 		return;
@@ -344,7 +362,10 @@ trial_send(struct trial *trial, const struct plan *plan)
 	if (wanted(trial, RULE_RACE))
 		try_race(trial);
 	effects_end(&trial->effects);
-	/* Last, because it may overwrite the first record, and its effect may have another size. */
+	/*
+	 * The other body goes last, because it may overwrite the first record, and may raise the count by a
+	 * different amount.
+	 */
 	if (wanted(trial, RULE_OTHER_BODY))
 		try_other_body(trial);
 	if (trial->effects.trouble != NULL)

@@ -9,14 +9,17 @@
 /* One key, sent once or several times. */
 struct step {
 	const char *key;
-	const char *operation; /* another key whose {{unique}} it has, or NULL */
+	const char *operation; /* another key, whose value of {{unique}} this step uses; or NULL */
 	size_t count;          /* of the replies; 0: the step was not taken */
 	struct reply replies[RACERS];
 	int executions; /* or NOT_COUNTED */
 	bool stale_id;  /* a JSON-RPC response had the id of another call */
 };
 
-/* A variant of the request with the first key, and then with a new one, which shows whether it is valid. */
+/*
+ * The two steps for a variant of the request: with the first key, and then with a new key, which shows
+ * whether the variant itself is valid.
+ */
 struct variant {
 	struct step reused, fresh;
 };
@@ -26,8 +29,8 @@ struct trial {
 	struct effects effects;
 	struct baseline baseline;
 	unsigned sent, spare;
-	const char *date; /* of its start */
-	bool fixed_key;   /* a new key was refused, and the pasted, signed one accepted */
+	const char *date; /* when the trial began, as an HTTP date */
+	bool fixed_key;   /* a new key was refused, so the trial uses the pasted key, which may be signed */
 
 	struct step first, second, retry, renewed, missing, malformed, race;
 	struct variant anonymous, other_caller, other_body;

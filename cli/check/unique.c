@@ -7,7 +7,10 @@
 
 #define FIXED "7305918264"
 
-/* The replacement must not be longer.  False: the text has nothing to replace. */
+/*
+ * Replaces every occurrence of old, which must be at least as long as replacement.  Returns false if old does
+ * not occur.
+ */
 static bool
 replace(struct text *text, const char *old, const char *replacement)
 {
@@ -69,7 +72,10 @@ unique_shown(const char *text)
 	return text;
 }
 
-/* Names of operations are random, so any hash will do.  The value fits a signed 32-bit column. */
+/*
+ * Hashes an operation's name to ten digits that fit a signed 32-bit column.  The names are random, so a
+ * simple hash is enough.
+ */
 static const char *
 value_of(const char *operation)
 {

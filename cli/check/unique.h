@@ -1,7 +1,7 @@
 /*
- * The placeholder {{unique}}: ten digits that are new for each operation.  Outside the exchange itself,
- * requests and responses hold one fixed number in its place.  So JSON is valid even if the placeholder has no
- * quotes, and a response that only echoes the value is not mistaken for a replay.
+ * The placeholder {{unique}}: ten digits that are new for each operation.  The real value appears only on the
+ * wire; in memory, requests and responses hold one fixed number instead.  So JSON is valid even if the
+ * placeholder has no quotes, and a response that only echoes the value is not mistaken for a replay.
  */
 #ifndef IDEM_CLI_CHECK_UNIQUE_H
 #define IDEM_CLI_CHECK_UNIQUE_H
@@ -15,9 +15,9 @@ bool unique_prepare(struct request *request, struct text *other_body);
 /* Puts the placeholder back, for printing. */
 const char *unique_shown(const char *text);
 
-/* Gives a prepared request the value that belongs to this name of an operation. */
+/* Replaces the fixed number from unique_prepare() with the named operation's value. */
 void unique_fill(struct request *request, const char *operation);
-/* Puts the fixed number wherever the reply echoes that value. */
+/* Puts the fixed number back wherever the reply echoes the operation's value. */
 void unique_remove(struct reply *reply, const char *operation);
 
 #endif
