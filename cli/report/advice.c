@@ -1,4 +1,4 @@
-/* Words the recommendation: its effect, what it leaves unguarded, and the warnings. */
+/* Writes the text of the recommendation: its effect, what it leaves unguarded, and the warnings. */
 #include "report/report.h"
 
 static void
@@ -149,7 +149,7 @@ list_gaps(struct report *report)
 		ADD(list, "THIS GUARDS NONE of the logged requests.");
 }
 
-/* Turns the decisions of --accept into warnings. */
+/* Turns each decision that the user has accepted with --accept into a warning. */
 static void
 accept_decisions(struct report *report)
 {
@@ -170,7 +170,10 @@ accept_decisions(struct report *report)
 	}
 }
 
-/* A retry that has overcome an error or a doubt need not be a duplicate. */
+/*
+ * Leaves out RECOVERED, BLOCKED and WOULD_ASK: a retry that overcame an error, or met a doubt, need not be a
+ * duplicate.
+ */
 static uint64_t
 count_duplicates(const uint64_t counts[FACTS])
 {

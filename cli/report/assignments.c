@@ -1,4 +1,4 @@
-/* What the options of idem serve set, and where, however the user has spelled them. */
+/* Reduces options of idem serve to assignments (place, name, value), whichever syntax the user chose. */
 #include "report/assignments.h"
 
 #include "base/bytes.h"
@@ -23,7 +23,7 @@ add(const struct assignment **list, const char *place, const char *name, const c
 	*list = assignment;
 }
 
-/* route is NULL if the text has its own place. */
+/* Adds the assignment of a --set.  Its place is route, or if that is NULL, the path in text. */
 static void
 add_set(const struct assignment **list, const char *route, const char *text)
 {
@@ -123,7 +123,10 @@ assignments_read(const char *option, const char *value)
 	return list;
 }
 
-/* The requests for /users/7/refunds have the place /users/ until they get a route. */
+/*
+ * Whether a route with this pattern would match requests that are counted under prefix.  For example,
+ * requests for /users/7/refunds count under /users/ until they get a route.
+ */
 static bool
 takes_requests_of(const char *pattern, const char *prefix)
 {

@@ -1,4 +1,4 @@
-/* What the options of idem serve set, and where, however the user has spelled them. */
+/* Reduces options of idem serve to assignments (place, name, value), whichever syntax the user chose. */
 #ifndef IDEM_CLI_REPORT_ASSIGNMENTS_H
 #define IDEM_CLI_REPORT_ASSIGNMENTS_H
 
@@ -16,15 +16,21 @@ struct assignment {
 
 /* Returns all that one option sets. */
 const struct assignment *assignments_read(const char *option, const char *value);
-/* Tells whether it is meant for requests of the place.  Another may win there: see effective.h. */
+/*
+ * Tells whether the assignment applies to requests at the place.  Another assignment may still override it
+ * there: see effective.h.
+ */
 bool assignment_reaches(const struct assignment *assignment, const char *place);
 /* Tells whether the route matches the first segments of a longer path. */
 bool route_ends_within(const char *route, const char *path);
 const char *replace_all(const char *text, const char *from, const char *to);
-/* A pattern cannot have the mask of a secret.  These replace each mask by plain text, and put it back. */
+/*
+ * A route's pattern cannot contain WITHHELD, the mask of a secret.  masks_as_text() replaces each mask with
+ * plain text, and restore_masks() reverses that.
+ */
 const char *masks_as_text(const char *text);
 const char *restore_masks(const char *text);
-/* Returns a place as a sentence names it. */
+/* Formats a place for a message: a route as it is, and a prefix with "*" appended. */
 const char *show_place(const char *place);
 
 /* names has spaces between them. */

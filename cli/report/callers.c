@@ -62,7 +62,10 @@ report_judge_credentials(struct report *report, const struct summary *found)
 	return suggest_option(report, decision, "whoami", "/PATH/OF/CURRENT/USER /id");
 }
 
-/* Other scopes have warnings of their own, or come from a check that the log does not show. */
+/*
+ * Whether the scope at this place comes straight from a header or a cookie.  Other scopes have their own
+ * warnings, or come from a check that the log does not show.
+ */
 static bool
 is_sent_by_client(const struct report *report, const char *place)
 {

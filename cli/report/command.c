@@ -1,4 +1,4 @@
-/* Makes the recommended command from the user's, the logged options and the rules. */
+/* Builds the recommended command from the user's command, the logged options and the rules. */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -9,7 +9,10 @@
 #define STATUS_PORT 8081
 #define NEXT_LINE " \\\n    "
 
-/* The options that only the log has are told by this reason. */
+/*
+ * The "reason" member of options that come only from the log.  Such options are recognized by comparing this
+ * pointer.
+ */
 static const char observed[] = "As observed.";
 
 static bool
@@ -71,7 +74,10 @@ have_same_place(const struct directive *one, const struct directive *other)
 	       strncmp(one->path, other->path, one->path_len) == 0;
 }
 
-/* Counts the user's directives that look like this one.  Masked paths can look alike. */
+/*
+ * Counts the user's --set options with the same directive and path as *own.  Different paths can look equal
+ * once their secrets are masked.
+ */
 static size_t
 count_alike(const struct report *report, const struct directive *own)
 {
@@ -96,7 +102,10 @@ has_traffic(const struct report *report, const struct directive *rule)
 	return false;
 }
 
-/* These warnings are about the command, which the user of a file does not need. */
+/*
+ * Adds a warning about the command, unless it is already listed.  If report->file is set, the user does not
+ * need the command, and gets no such warning.
+ */
 static void
 warn_once(struct report *report, const char *warning)
 {
@@ -104,7 +113,10 @@ warn_once(struct report *report, const char *warning)
 		ADD(&report->warnings, "%s", warning);
 }
 
-/* Returns a --set of the user's, without "observe" if its path was seen, or NULL if a rule replaces it. */
+/*
+ * Returns the value to recommend for one of the user's --set options, or NULL if a rule replaces it.  Removes
+ * "observe" if the log has requests for the option's path.
+ */
 static const char *
 keep_set(struct report *report, const char *text)
 {
@@ -178,7 +190,10 @@ keep_options(struct report *report)
 	return kept;
 }
 
-/* Each secret comes from a variable, without which the shell refuses the command. */
+/*
+ * Quotes text for the shell.  Each secret becomes a variable, and the shell refuses the command if that
+ * variable is not set.
+ */
 static const char *
 write_word(struct report *report, const char *text, unsigned *variables)
 {
@@ -265,7 +280,7 @@ void
 report_write_commands(struct report *report)
 {
 	bool is_given = report->given.count > 0;
-	/* The logged options would override what the user has changed in that file. */
+	/* With --config, add no logged options: they would override the user's changes in that file. */
 	bool has_file = options_find(&report->options, "config") != NULL;
 	unsigned variables = 0;
 	char *whole = NULL;

@@ -1,4 +1,7 @@
-/* Knows which settings can cure a finding, so that a change of others does not hide it. */
+/*
+ * Decides whether later settings may have cured a finding.  Changes to unrelated settings must not hide the
+ * finding.
+ */
 #include "report/report.h"
 
 /* These warnings are about the API's answers, so another upstream may cure them too. */
@@ -18,7 +21,10 @@ find_cures(enum topic topic, const struct finding *finding)
 	return topics[topic].cures;
 }
 
-/* For tenants and headers, only a value that names them is a cure.  Returns that name, or NULL. */
+/*
+ * A finding about a tenant or a header is cured only by a value that names it.  Returns the text that the
+ * value must contain, or NULL if any change may be a cure.
+ */
 static const char *
 find_needed(enum topic topic, const struct finding *finding)
 {
@@ -33,7 +39,10 @@ find_needed(enum topic topic, const struct finding *finding)
 	return NULL;
 }
 
-/* Each start finds these anew, and every line has them, so the newest gateway's lines are complete. */
+/*
+ * Whether the finding is a startup warning from an earlier run of the gateway.  Each start finds such
+ * warnings anew and logs them on every line, so the newest lines have all that still apply.
+ */
 static bool
 is_from_earlier_start(const struct report *report, const struct finding *finding)
 {

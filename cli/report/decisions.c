@@ -1,4 +1,4 @@
-/* Lists the open decisions, and those that later settings may have closed. */
+/* Keeps the list of open decisions, and the codes of findings that later settings may have cured. */
 #include "report/report.h"
 
 struct decision *

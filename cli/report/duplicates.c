@@ -10,31 +10,37 @@
 #define WAYS 16
 /* A retry that the gateway did not recognize is found only within this time, even if the ttl is longer. */
 #define KEY_LIFE_S 86400
-/* Two callers may well choose the same key if it is shorter. */
+/* Two callers may well choose the same key if it is shorter than this. */
 #define UNIQUE_KEY_LEN 16
 /* The default window of the contract double-submit. */
 #define SUBMIT_WINDOW_S 5
 #define ID_BITS 0x7ffffU
 #define ERROR_BITS 0x3ffU
 
-/* The texts are hashed.  last is 0 in a new trace. */
+/*
+ * What is remembered of earlier requests, with texts stored as hashes.  The member last is a Unix time, or 0
+ * in a new trace.  Which member of the union is used depends on how the trace is looked up.
+ */
 struct trace {
 	uint32_t last;
 	union {
-		uint32_t file; /* of a line */
-		uint32_t host; /* of an id or a caller: its row in the table of hosts */
-		struct { /* of a sender and a path: what a duplicate has; submitted is 0 if there can be none
-			  */
+		uint32_t file; /* by line: the number of its file */
+		uint32_t host; /* by id or caller: the row in report->hosts */
+		/*
+		 * by sender and path: hashes that a duplicate must match; submitted is 0 if no duplicate is
+		 * possible
+		 */
+		struct {
 			uint32_t submitted, submitter;
 		};
 		struct {
 			uint32_t first, key;
 			bool was_repeated, lost_response;
-		};       /* of a digest */
-		struct { /* of a key */
+		};       /* by digest */
+		struct { /* by key */
 			uint32_t caller, credential, digest, target;
 			unsigned id : 19;    /* 0: none */
-			unsigned error : 10; /* the recorded status, if it is one */
+			unsigned error : 10; /* the recorded status if it is an error, else 0 */
 			unsigned ran : 1, succeeded : 1, reused : 1;
 		};
 	};
@@ -42,12 +48,15 @@ struct trace {
 
 /* A new trace replaces the oldest of its set. */
 static struct set {
-	uint32_t next, forgotten; /* the latest second of a replaced trace */
+	uint32_t next, forgotten; /* forgotten: the latest time of any replaced trace */
 	uint64_t hashes[WAYS];
 	struct trace traces[WAYS];
 } * lines, *keys, *digests;
 
-/* Sets *forgot if a trace from since or later may have been replaced. */
+/*
+ * Finds the trace for hash.  If there is none, sets *forgot if the hash's set has replaced a trace whose time
+ * was >= since.  It then adds a trace if add is true, and otherwise returns NULL.
+ */
 static struct trace *
 recall(struct set **sets, uint64_t hash, bool add, int64_t since, bool *forgot)
 {
@@ -82,7 +91,7 @@ prefetch(const struct set *sets, uint64_t hash)
 		__builtin_prefetch((const char *)&sets[hash % SETS] + at);
 }
 
-/* Each look-up misses the processor's caches.  Started together, they wait for memory only once. */
+/* Each lookup misses the CPU's caches.  Prefetching them together makes the waits for memory overlap. */
 void
 report_prefetch(const struct report *report, const struct entry *entry)
 {
@@ -106,7 +115,10 @@ report_has_line(struct report *report, const struct entry *entry, uint32_t file)
 	return false;
 }
 
-/* To repeat a request that was turned down, or sent to its real URL, is no duplicate. */
+/*
+ * Whether the API may have executed the request.  Repeating a request that was refused, or redirected with
+ * 301, is not a duplicate.
+ */
 static bool
 may_have_run(const struct entry *entry)
 {
@@ -114,13 +126,18 @@ may_have_run(const struct entry *entry)
 		return true;
 	if (is(entry->idempotency, "released") || is(entry->status, "301"))
 		return false;
-	/* The client has left.  If Idem has no result for it, it had not yet passed the request on. */
+	/*
+	 * 499 means that the client hung up.  If Idem logged no result, it had not yet forwarded the request.
+	 */
 	if (is(entry->status, "499"))
 		return is(entry->mode, "") || !is(entry->idempotency, "");
 	return entry->status[0] != '4';
 }
 
-/* Returns the host if it tells two equal keys apart, or else "".  A random key comes only from one client. */
+/*
+ * Returns the host name, to tell different tenants' equal keys apart, or "".  A random key always gives "",
+ * because only one client sends it.
+ */
 static const char *
 name_tenant(const struct entry *entry)
 {
@@ -129,7 +146,10 @@ name_tenant(const struct entry *entry)
 	return name.len > 0 && !entry_has_trait(entry, "random") ? name.data : "";
 }
 
-/* The gateway takes another tenant's request for a retry, or for a reused key. */
+/*
+ * Sets OTHER_HOST if the gateway took the request for a retry, or for a reused key, although the key's first
+ * request was for another host.
+ */
 static void
 compare_host(struct report *report, struct request *request, const struct row *host)
 {
@@ -148,7 +168,10 @@ compare_host(struct report *report, struct request *request, const struct row *h
 	}
 }
 
-/* One scope on two hosts shows the danger before any keys collide.  A namespace may part them. */
+/*
+ * Detects one scope on two hosts: tenants' keys could then collide, even if none has yet.  Skips requests
+ * with a namespace, which may keep the tenants apart.
+ */
 static void
 compare_caller(struct report *report, struct request *request, const struct row *host)
 {
@@ -166,13 +189,16 @@ compare_caller(struct report *report, struct request *request, const struct row 
 		request->earlier_host = report->hosts.rows[first->host]->names[0];
 }
 
-/* Cookies change all the time, and a verified caller is meant to have many credentials. */
+/*
+ * Detects one scope with different credentials.  Skips cookies, which change all the time, and verified
+ * callers, which are meant to have many credentials.
+ */
 static void
 compare_credential(struct request *request)
 {
 	const struct entry *entry = request->entry;
 	uint32_t credential = (uint32_t)hash_text(0, entry->credential);
-	bool forgot = false; /* any later pair of requests shows the same */
+	bool forgot = false; /* ignored, because any later pair of requests gives the same finding */
 	struct trace *first;
 
 	if (is(entry->id, "") || is(entry->caller, "") || is(entry->credential, "") ||
@@ -184,7 +210,10 @@ compare_credential(struct request *request)
 	request->shares_scope = first->credential != credential;
 }
 
-/* An observed retry reaches the API, so its status shows what a replay would have kept from the client. */
+/*
+ * Returns RECOVERED if the retry succeeded where a guard would have replayed an error.  The log shows this
+ * because an observed retry still reaches the API.
+ */
 static unsigned
 compare_status(struct request *request, const struct trace *before, struct trace *now)
 {
@@ -203,7 +232,10 @@ compare_status(struct request *request, const struct trace *before, struct trace
 	               : 0;
 }
 
-/* A namespace, or a tenant in the scope, gives one credential's equal keys different ids on purpose. */
+/*
+ * Whether the settings deliberately give one caller's equal keys different ids, by a namespace or a tenant in
+ * the scope.
+ */
 static bool
 is_parted(const struct entry *entry, const struct trace *before, const struct trace *now)
 {
@@ -284,7 +316,10 @@ is_harmless(const struct request *request)
 	return entry_has_trait(request->entry, "read") || entry_has_trait(request->entry, "upload");
 }
 
-/* After these a client must keep its key, whereas it may take a new one after the API's own error. */
+/*
+ * Whether the client may have missed the API's response.  It must then retry with the same key, whereas after
+ * an error from the API it may use a new one.
+ */
 static bool
 lost_response(const struct entry *entry)
 {
@@ -300,7 +335,10 @@ was_overtaken(const struct entry *entry, const struct trace *other)
 	       entry->second - strtod(entry->seconds, NULL) + 1 <= other->last;
 }
 
-/* A digest has a trace for each window of time, so that the lines may come in any order. */
+/*
+ * Looks for an equal request within the window.  A digest has a separate trace for each window of time, so
+ * the lines may come in any order.
+ */
 static unsigned
 compare_digest(struct report *report, struct request *request)
 {
@@ -349,7 +387,7 @@ compare_digest(struct report *report, struct request *request)
 	return facts | FACT(KEYLESS) | FACT(NEW_KEY);
 }
 
-/* Tells whether a request began within the window of double-submit after that second. */
+/* Tells whether the request began at most SUBMIT_WINDOW_S after the given second. */
 static bool
 is_in_window(const struct entry *entry, uint32_t second)
 {
@@ -357,8 +395,9 @@ is_in_window(const struct entry *entry, uint32_t second)
 }
 
 /*
- * Follows the turns of the contract double-submit.  The trait that nginx/log/submit.c writes says who the
- * sender is.  In an older log, the credential stands for that.
+ * Simulates the contract double-submit, to tell whether it would stop a duplicate.  The trait "submit=" from
+ * nginx/log/submit.c identifies the sender.  In an older log without that trait, the caller or credential
+ * does.
  */
 static unsigned
 compare_submit(struct report *report, const struct request *request)
@@ -394,7 +433,10 @@ compare_submit(struct report *report, const struct request *request)
 	return repeats && is_duplicate ? FACT(UNSTOPPABLE) : 0;
 }
 
-/* A try in doubt has often not reached a handler, so its retry does not count as a double execution. */
+/*
+ * A retry after an attempt in doubt does not count as a double execution, because such an attempt has often
+ * not reached a handler.
+ */
 static unsigned
 classify_retry(const struct request *request)
 {

@@ -1,4 +1,4 @@
-/* Asks the gateway's plan which of the options is in force at a place. */
+/* Finds which option is in force at a place, using the gateway's plan (serve/plan.h). */
 #include "report/effective.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 struct planned {
 	struct serve serve;
 	struct plan plan;
-	bool has_masks; /* in a path, so it is compared with others without their secrets */
+	bool has_masks; /* a path has a masked secret, so other paths are masked too before comparing */
 };
 
 static void
@@ -85,7 +85,7 @@ make_plan(const struct options *options)
 	return planned;
 }
 
-/* The last option keeps the plan, so a list that has grown gets a new one. */
+/* The plan is cached in the last option, so appending an option leads to a new plan. */
 static const struct planned *
 get_plan(const struct options *options)
 {
@@ -94,7 +94,9 @@ get_plan(const struct options *options)
 	return options->last->planned;
 }
 
-/* A route that the options lack gets what its path has. */
+/*
+ * Returns the plan's block for the place.  A route that the options do not define gets the block of its path.
+ */
 static struct block
 find_block(const struct planned *planned, const char *place)
 {
@@ -121,7 +123,7 @@ make_assignment(const char *place, const char *name, const char *value)
 	return made;
 }
 
-/* Returns what the options for all paths say about callers, unless the block has replaced it. */
+/* Returns the global value of scope, token, whoami or caller, unless the block has replaced it. */
 static const char *
 find_inherited(const struct plan *plan, const struct block *block, const char *name)
 {
@@ -190,7 +192,10 @@ options_override(const struct options *options, const struct assignment *assignm
 		serve_parse_directive(pool_printf("%s=%s", assignment->name, assignment->value));
 	const struct assignment *winner;
 
-	/* Nothing wins over a route's own line, and several rules or headers add up. */
+	/*
+	 * Nothing overrides a route's own setting.  Repeatable directives and outcome rules add up instead of
+	 * overriding each other.
+	 */
 	if (is_route(assignment->place) || serve_is_repeatable(&directive) || is(assignment->name, "outcome"))
 		return false;
 	winner = options_find_assignment(options, place, assignment->name);

@@ -5,13 +5,14 @@
 #include "report/options.h"
 
 /*
- * Return what wins at a place once that is guarded, or NULL.  name is "caller", or a directive without
- * "idempotency_".  What a contract sets has the contract's place.
+ * These return the assignment (or just its value) that would be in force at the place if the place were
+ * guarded, or NULL.  The name is "caller", or a directive without "idempotency_".  If the assignment comes
+ * from a contract, its place is where the contract was set.
  */
 const struct assignment *options_find_assignment(const struct options *options, const char *place,
                                                  const char *name);
 const char *options_find_at(const struct options *options, const char *place, const char *name);
-/* Tells whether another setting wins over this one of the options at a place. */
+/* Tells whether, at the place, another assignment of the options overrides this one. */
 bool options_override(const struct options *options, const struct assignment *assignment, const char *place);
 
 #endif

@@ -40,7 +40,10 @@ terminate(const struct idem_json *json, const struct idem_json_value *value)
 	return json->text + value->at;
 }
 
-/* Returns the line within, if this object is a record of Docker, the journal, Loki or CloudWatch. */
+/*
+ * Stores the object's members in entry.  If the object is a record of Docker, the journal, Loki or
+ * CloudWatch, returns the log line inside it.
+ */
 static char *
 take_members(const struct idem_json *json, struct entry *entry)
 {
@@ -77,7 +80,10 @@ skip_labels(char *at)
 	return at;
 }
 
-/* Finds an object, or the string with one that the aws command prints on a line of its own. */
+/*
+ * Returns the start of a JSON object in the line, or NULL.  Also accepts a JSON string that holds the object,
+ * which the aws command prints on a line of its own.
+ */
 static char *
 find_json(char *line)
 {
@@ -88,7 +94,7 @@ find_json(char *line)
 		at += strlen(member) + strspn(at + strlen(member), " ");
 	if (*at == '"')
 		return at;
-	/* After a quote, it is a client's text in the error log. */
+	/* Ignore a "{" that comes after a quote: that is a client's text, quoted in the error log. */
 	at = strpbrk(at, "{\"");
 	if (at != NULL && *at == '{' && at[1 + strspn(at + 1, " ")] != '"')
 		at = strpbrk(skip_labels(at), "{\"");
@@ -108,7 +114,7 @@ read_object(char *line, size_t len, struct entry *entry)
 	begin = find_json(line);
 	if (begin == NULL)
 		return NULL;
-	/* The end of a colour, a comma or a timestamp may follow. */
+	/* Trim what may follow the JSON: a comma, a timestamp, or an escape sequence that ends a colour. */
 	while (strchr(" \t\r\n\033[m,0123456789", end[-1]) != NULL)
 		end--;
 	*end = '\0';
@@ -125,7 +131,7 @@ read_object(char *line, size_t len, struct entry *entry)
 	return inner;
 }
 
-/* Parsing a date is slow, and most lines have that of the line before. */
+/* Caches the last date, because parsing is slow and most lines have the same date as the line before. */
 static bool
 read_time(struct entry *entry)
 {

@@ -1,4 +1,4 @@
-/* Finds the reasons why these logs cannot vouch for the recommendation. */
+/* Finds the reasons why these logs are not enough evidence for the recommendation. */
 #include "admin/values.h"
 #include "report/report.h"
 
@@ -43,7 +43,10 @@ has_observe(const struct options *options)
 	return false;
 }
 
-/* Switching the guard on is no change of the settings, unless a replica was left out. */
+/*
+ * Opens a decision if one gateway still observed while another guarded.  Otherwise, switching the guard on
+ * does not count as a change of settings.
+ */
 static void
 judge_modes(struct report *report)
 {
@@ -121,7 +124,7 @@ is_directory(const struct row *store)
 	return strncmp(store->names[0], "lmdb:", 5) == 0;
 }
 
-/* Only a store that is still in use counts, so that moving to a shared one settles it. */
+/* Judges only stores that are still in use, so that moving to a shared store settles the decision. */
 static void
 judge_stores(struct report *report)
 {
@@ -138,7 +141,10 @@ judge_stores(struct report *report)
 			if (other == one || !is(other->names[2], one->names[2]))
 				continue;
 			replaced = ((const struct store_log *)other->data)->span.last > store->span.last;
-			/* After a failover or in a new container, a directory is another one too. */
+			/*
+			 * Two LMDB stores conflict even if one followed the other: after a failover or in a
+			 * new container, the directory is a different one.
+			 */
 			if (stores_overlap(store, other->data) || (is_directory(one) && is_directory(other)))
 				rival = other;
 		}
@@ -188,7 +194,10 @@ judge_ttls(struct report *report)
 				judge_ttl(report, each);
 }
 
-/* These options decide whom a guard refuses, and what it leaks or repeats. */
+/*
+ * Checks that the gateway ran with the options of the user's command.  Compares only the options that decide
+ * whom a guard refuses, and what it leaks or repeats.
+ */
 static void
 judge_command(struct report *report)
 {

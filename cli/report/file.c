@@ -1,8 +1,8 @@
 /*
  * Reads the gateway's file, and compares it with logged options.
  *
- * Both sides go through the description of the log, so a secret is withheld on both.  Nothing here needs a
- * running gateway, its nginx or its store.
+ * The file's options go through serve_describe(), as the logged ones did, so secrets are withheld on both
+ * sides.  Nothing here needs a running gateway, its nginx or its store.
  */
 #include "report/file.h"
 
@@ -13,7 +13,10 @@
 #include "report/entry.h"
 #include "report/secrets.h"
 
-/* A gateway looks for these beside its file, so their directory depends on where that is. */
+/*
+ * A gateway resolves these paths relative to its configuration file, so their directory depends on where that
+ * file is.
+ */
 #define PATH_OPTIONS                                                                                         \
 	"log-file log-secret-file store-file set-file admin-token-file admin-tls admin-tls-key tls-cert "    \
 	"tls-key upstream-ca jwks-ca module"
@@ -30,7 +33,10 @@ put_value(struct serve *serve, const char *name, const char *value)
 	return words_add(serve_member(serve, setting), "%s", value);
 }
 
-/* Leaves out what the log withholds as a whole, and the upstream, on which no comparison depends. */
+/*
+ * Applies a logged option to serve.  Skips a value that the log withholds entirely, unless it is the store.
+ * Also skips the upstream, on which no comparison depends.
+ */
 static bool
 put_option(struct serve *serve, const struct serve_option *option)
 {
@@ -84,7 +90,7 @@ take_logged_directories(struct options *options, const struct options *logged)
 	}
 }
 
-/* The options before "config" are from flags and variables, and override the file. */
+/* The logged options before "config" come from flags and environment variables, and override the file. */
 static bool
 read_options(const char *path, const struct options *logged, struct options *options)
 {

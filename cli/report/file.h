@@ -8,7 +8,8 @@
 
 struct file {
 	const char *path;
-	struct options options; /* as a gateway would log them, with its flags and variables */
+	/* the file's options as a gateway would log them, including those from its flags and environment */
+	struct options options;
 	struct serve serve;
 	struct plan plan;
 };
@@ -17,7 +18,10 @@ struct file {
 bool file_is_marked_in(const struct options *logged);
 /* Reads the file as the gateway that has logged these options would.  Returns NULL after printing why. */
 const struct file *file_read(const char *path, const struct options *logged);
-/* Compares logged options with the file.  Call comparison_free() in either case.  False, said why. */
+/*
+ * Compares logged options with the file.  Returns false after printing the reason.  Call comparison_free()
+ * even after a failure.
+ */
 bool file_compare(const struct file *file, const struct options *logged, struct comparison *ret_comparison);
 /* Returns the route or prefix at which the file refuses this request without a key, or NULL. */
 const char *file_find_key_demand(const struct file *file, const char *method, const char *path);

@@ -1,4 +1,6 @@
-/* Collects the requests that speak against switching the guard on, with examples of each kind. */
+/*
+ * Collects findings: requests that are a reason not to switch the guard on yet, with examples of each kind.
+ */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -7,9 +9,12 @@
 
 #define EXAMPLES_PER_FINDING 3
 #define SUBJECT_SIZE 200
-/* Beyond so many findings of a topic, one more for each code counts the rest.  So no code is crowded out. */
+/*
+ * The limit of separate findings for each topic.  Further ones are merged into one finding for each code, so
+ * that no code is lost.
+ */
 #define FINDINGS_PER_TOPIC ((TABLE_ROWS - IDEM_WARN_COUNT) / TOPICS - 2)
-/* On a pipe, the gateway cuts a list of warnings that is about this long. */
+/* When it logs to a pipe, the gateway truncates the list of warnings at about this length. */
 #define WARNINGS_CUT_LEN 240
 
 static struct finding *
@@ -27,7 +32,10 @@ add_finding(struct report *report, enum topic topic, const char *code, const cha
 	return *end = finding;
 }
 
-/* A warning is about a whole location. */
+/*
+ * Returns the finding's place: the route, or else a prefix of the path.  For a gateway's warning, the prefix
+ * is the whole nginx location.
+ */
 static struct idem_bytes
 find_place(const struct request *request, enum topic topic)
 {
@@ -141,7 +149,10 @@ report_note_warnings(struct report *report, const struct request *request)
 	}
 }
 
-/* Only a request that the API has accepted shows a real sender. */
+/*
+ * Notes a key in a header that the gateway does not read.  Skips unguarded requests that got a 4xx, which may
+ * not come from a real client.
+ */
 static void
 note_key_header(struct report *report, const struct request *request)
 {

@@ -11,10 +11,13 @@
 
 #define CHUNK 16384
 #define LINE_LEN_MAX 262144
-/* One in so many lines may be damaged. */
+/* At most one line in this many may be damaged. */
 #define DAMAGED_SHARE 1000
 
-/* A log runs forward once its time has done so this much more often than backward, or after so many bytes. */
+/*
+ * A log is taken to run oldest first once its timestamps have made FORWARD_STEPS more steps forward than
+ * backward, or if its order is still undecided after UNDECIDED_MAX bytes.
+ */
 #define FORWARD_STEPS 3
 #define UNDECIDED_MAX (4 << 20)
 /* A log that runs backward must fit in memory. */
@@ -36,7 +39,7 @@ struct input {
 	bool has_entry, is_unread, has_lines;
 	uint64_t lines, damaged;
 	struct held *held, *current;
-	size_t begin, end; /* what is unread of text */
+	size_t begin, end; /* the unread part of text */
 	unsigned char raw[CHUNK];
 	char text[LINE_LEN_MAX + CHUNK + 1];
 };
@@ -102,7 +105,10 @@ drop_nuls(struct input *in, size_t from)
 				in->text[in->end++] = in->text[from];
 }
 
-/* Returns the next line without its end, or NULL.  One that is too long is empty. */
+/*
+ * Returns the next line without its newline, or NULL at the end.  A line that is too long is returned with
+ * length 0.
+ */
 static char *
 take_line(struct report *report, struct input *in, size_t *ret_len)
 {
@@ -128,7 +134,7 @@ take_line(struct report *report, struct input *in, size_t *ret_len)
 	return NULL;
 }
 
-/* After cat, such data can begin at any line. */
+/* Reports a line that begins with compressed data.  If files were joined with cat, that can be any line. */
 static void
 note_compression(struct report *report, struct input *in, const char *line, size_t len)
 {
@@ -233,7 +239,10 @@ advance(struct report *report, struct input *in)
 		in->has_entry = read_line(report, in, line, len, &in->entry);
 }
 
-/* Counts the earliest second of one input.  Returns false when all have ended. */
+/*
+ * Counts the requests of one second, from the input whose next line is earliest.  Returns false when all
+ * inputs have ended.
+ */
 static bool
 count_earliest(struct report *report, struct input *all, size_t count)
 {

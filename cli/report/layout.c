@@ -44,7 +44,7 @@ close_details(void)
 	put_markup("</details>\n", "");
 }
 
-/* A line break in the text counts as a space, so that none ends a comment. */
+/* Treats line breaks in text as spaces, so that they cannot end a "#" comment in a written configuration. */
 void
 put_wrapped(FILE *out, const char *first, const char *later, const char *text)
 {

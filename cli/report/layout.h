@@ -16,20 +16,23 @@ struct grid {
 
 extern bool layout_is_html;
 
-/* Writes one of the two as it is. */
+/* Writes for_page in HTML, and otherwise for_text, without escaping. */
 void put_markup(const char *for_page, const char *for_text);
 void put_text(const char *text);
 void put_heading(const char *text);
-/* A section that a page shows only on request. */
+/* Begins a section that is collapsed in HTML. */
 void open_details(const char *title);
 void close_details(void);
-/* bullet begins the first line of a text. */
+/* In text output, the first line begins with bullet. */
 void put_paragraph(const char *bullet, const char *text);
 /* Each line of a text is indented. */
 void put_code(const char *indent, const char *lines);
 void put_grid(const char *indent, const struct grid *grid);
 
-/* Writes plain text in lines of limited width, which begin with first and then with later. */
+/*
+ * Writes plain text, wrapped into lines.  The arguments first and later are the prefixes of the first line
+ * and of later lines.
+ */
 void put_wrapped(FILE *out, const char *first, const char *later, const char *text);
 
 #endif

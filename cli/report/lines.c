@@ -1,4 +1,4 @@
-/* Says options in the words of idem.conf. */
+/* Formats options as lines of idem.conf. */
 #include "report/lines.h"
 
 #include <stdlib.h>
@@ -78,7 +78,7 @@ option_as_line(const struct serve_option *option)
 	struct serve_option line = option_in_api_words(option);
 	bool is_one_word = names_have("guard policy store", line.name);
 
-	/* A plain setting keeps its own quotes. */
+	/* Do not quote a plain setting, whose value already has any quotes that it needs. */
 	if (!serve_is_plain_setting(line.name) && (strpbrk(line.value, is_one_word ? " #;" : "#;") != NULL ||
 	                                           strchr("\"'=", line.value[0]) != NULL))
 		line.value = in_quotes(line.value);

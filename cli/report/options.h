@@ -24,17 +24,17 @@ struct serve_option *options_add(struct options *options, const char *name, cons
 bool options_read_logged(struct options *options, const char *text);
 void options_read_command(struct options *options, const struct words *command);
 bool options_have(const struct options *options, const struct serve_option *option);
-/* Returns the value of an option, or of Idem's directive of that name for all routes, or NULL. */
+/* Returns the global value of the option or Idem directive with this name, or NULL. */
 const char *options_find(const struct options *options, const char *name);
 /* names has spaces between them. */
 bool options_set_anywhere(const struct options *options, const char *names);
 
-/* Tells whether it changes how requests are answered, unlike a port or the number of workers. */
+/* Tells whether the option changes how requests are answered, unlike a port or the number of workers. */
 bool option_affects_requests(const struct serve_option *option);
 bool option_is_withheld(const struct serve_option *option);
 /* Returns "--NAME VALUE" for a shell. */
 const char *option_as_flag(const struct serve_option *option);
-/* Returns the same for nginx.conf. */
+/* Returns the option as a directive for nginx.conf. */
 const char *option_as_directive(const struct serve_option *option);
 const char *shell_word(const char *text);
 /* Returns nginx's variable for a request header. */

@@ -1,4 +1,4 @@
-/* Tells what was unavailable, and which settings can cure that. */
+/* Reports outages of the store, of whoami and of signing keys, and lists the settings that can cure each. */
 #include "report/report.h"
 
 static const struct {

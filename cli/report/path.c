@@ -6,7 +6,10 @@
 #include "formats/percent.h"
 #include "report/report.h"
 
-/* Further names in one folder are probably those of users or files, and are folded to "*". */
+/*
+ * The limit of different names under one parent path.  Further ones probably name users or files, and are
+ * replaced by "*".
+ */
 #define NAMES_MAX 200
 
 /* Decodes the path, merges its slashes and resolves its dots, as nginx does.  The result is static. */
@@ -34,7 +37,10 @@ resolve(const char *uri)
 	return path;
 }
 
-/* What stays unencoded means nothing to a shell, to --set or to nginx.  A path that is cut ends in "%". */
+/*
+ * Percent-encodes every byte that could be special to a shell, to --set or to nginx.  A truncated path ends
+ * in "%".
+ */
 static size_t
 encode(const char *text, char out[PATH_SIZE])
 {
@@ -52,7 +58,10 @@ encode(const char *text, char out[PATH_SIZE])
 	return len;
 }
 
-/* Returns the length of the path before its first folded name.  A folder's row counts the names in it. */
+/*
+ * Fills path->folded, with "{id}" for ids and "*" for names that are not kept.  Returns the length of the
+ * path before the first such segment.  In report->folders, each parent's row counts the names under it.
+ */
 static size_t
 fold(struct report *report, struct path *path, bool may_add)
 {
@@ -95,7 +104,7 @@ report_read_path(struct report *report, const struct entry *entry, struct path *
 		report->rerouted += location_len > 0 && path->route == NULL && !is(entry->mode, "");
 		location_len = 1;
 	}
-	/* A scanner's guesses must not use up the names. */
+	/* A 404 without a key adds no names, so that a scanner's guesses cannot use up NAMES_MAX. */
 	len = fold(report, path, !is(entry->status, "404") || !is(entry->key, ""));
 	len = len > location_len ? len : location_len;
 	plain_len = strcspn(path->normal, "%");

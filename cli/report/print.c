@@ -26,7 +26,7 @@ show_second(uint32_t second)
 	return pool_printf("%.10s %.8s", date, date + 11);
 }
 
-/* The default label repeats the request after the key. */
+/* Returns the label without the request, which the default label repeats after the key. */
 static const char *
 show_label(const struct example *example)
 {
@@ -65,7 +65,7 @@ print_examples(const char *indent, const struct examples *examples, bool with_co
 		put_grid(indent, &grid);
 }
 
-/* Earlier lines of the log may be from the dry run. */
+/* Looks only at the newest settings, because earlier lines of the log may be from the dry run. */
 static bool
 is_guarding(const struct report *report)
 {
@@ -398,7 +398,10 @@ print_lines(const char *instruction, const struct words *lines)
 	put_markup("", "\n");
 }
 
-/* For keys-missing the lines are the cure.  For other decisions, they leave the problem as it is. */
+/*
+ * The suggested lines settle only the decision keys-missing.  They leave the problems of other decisions
+ * unsolved.
+ */
 static const char *
 introduce_changes(const struct report *report)
 {
@@ -464,7 +467,10 @@ print_recommendation(const struct report *report)
 		                      ? "If you accept all of that as it is, run:"
 		                      : "Run this, or save it with \"idem report --write-config FILE\":",
 		              report->whole_command);
-		/* Scripts for 0.4 append the last paragraph to their own options. */
+		/*
+		 * End with only the new options, because scripts written for version 0.4 append the last
+		 * paragraph to their own options.
+		 */
 		if (report->level < IDEM_LEVEL_0_5 && report->given.count == 0 && !layout_is_html) {
 			put_text("\n");
 			print_command("Or give your own command these options in place of \"--observe\":",

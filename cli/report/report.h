@@ -26,9 +26,9 @@
 #define TENANT_CURES "scope fallback_scope namespace"
 #define KEY_CURES "key_syntax key_format key_length"
 
-/* A request, with what finds it in the API's log.  The texts are printable ASCII. */
+/* An example request, with the details needed to find it in the API's log.  The texts are printable ASCII. */
 struct example {
-	uint32_t second, earlier; /* earlier: that of the request that it repeats, or 0 */
+	uint32_t second, earlier; /* earlier: the time of the request that this one repeats, or 0 */
 	const char *request, *status, *code, *address, *agent, *trace, *label;
 };
 
@@ -37,14 +37,21 @@ struct examples {
 	size_t count;
 };
 
-/* The requests of a route or a client under the same settings, so that later ones can cure a problem. */
+/*
+ * The requests of a route or a client under one version of the settings.  They are counted separately,
+ * because later settings may cure a problem.
+ */
 struct stint {
 	struct stint *next; /* an earlier one */
 	const struct settings *settings;
 	const char *place; /* a route or a path, as in struct assignment */
 	uint64_t counts[FACTS];
-	uint64_t failures, keyless; /* of a route.  keyless: they passed, and the API accepted them */
-	uint64_t errors;            /* the failures that are a 5xx or a refusal */
+	/*
+	 * Both are counted only for a route.  The member keyless counts requests without a key that Idem let
+	 * through and the API accepted.
+	 */
+	uint64_t failures, keyless;
+	uint64_t errors; /* the failures that are a 5xx or a refusal */
 };
 
 struct status_count {
@@ -53,13 +60,16 @@ struct status_count {
 	uint64_t count;
 };
 
-/* The data of a row in the tables of routes and of evidence.  That of a client is its newest stint. */
+/*
+ * The data of a row in report->routes or report->evidence.  In report->clients, a row's data is its newest
+ * stint instead.
+ */
 struct route_log {
 	const char *method, *path; /* of its first request */
 	const char *mode;          /* of its last one: "guarded", "observed" or "off" */
 	struct status_count *statuses;
 	struct stint *stints;
-	uint64_t failures, since_failure; /* the second counts the requests after the last failure */
+	uint64_t failures, since_failure; /* since_failure: the requests after the last failure */
 	uint32_t last, last_keyless;
 	struct examples keyless;
 };
@@ -73,13 +83,15 @@ struct unknown {
 	const char *code, *text;
 };
 
-/* What a finding is about, the most severe first.  A comment names its subject. */
+/*
+ * What a finding is about, the most severe first.  The comment on a topic says what finding->subject holds.
+ */
 enum topic {
 	TENANTS, /* a host */
 	JWT_RENEWED,
 	CREDENTIAL_RENEWED,
-	GATEWAY_WARNING,    /* that of the warning */
-	CREDENTIAL_IGNORED, /* its kind */
+	GATEWAY_WARNING,    /* the warning's subject */
+	CREDENTIAL_IGNORED, /* the kind of credential */
 	ERROR_RETRIED,      /* a status */
 	RETRY_BLOCKED,      /* Idem's code */
 	DUPLICATE_MISSED,
@@ -90,24 +102,28 @@ enum topic {
 	MALFORMED,
 	NO_RESPONSE,
 	OTHER_KEY,      /* a header */
-	OTHER_CONTRACT, /* its name */
+	OTHER_CONTRACT, /* the contract's name */
 	DOUBLE_SUBMIT,
 	TOPICS
 };
 
 /* The requests with one topic and subject, on one path, under the same settings. */
 struct finding {
-	struct finding *next; /* of its topic */
+	struct finding *next; /* with the same topic */
 	const char *code, *subject;
-	const char *path;                /* a place, as in struct assignment */
-	const char *route;               /* see name_route() */
-	enum idem_warning warning;       /* IDEM_WARN_COUNT: it is none, or one of a later version */
-	const struct settings *settings; /* NULL: it holds under any */
+	const char *path;  /* a place, as in struct assignment */
+	const char *route; /* see name_route() */
+	/* IDEM_WARN_COUNT if the finding is not a warning, or is a warning from a later version */
+	enum idem_warning warning;
+	const struct settings *settings; /* NULL: the finding holds under any settings */
 	uint64_t count, largest;         /* largest: in bytes or seconds, for a limit */
 	struct examples examples;
 };
 
-/* The subject of a blocked retry whose first response ended only with its connection. */
+/*
+ * The finding's subject when a retry is blocked because the first response had no length, and ended only when
+ * its connection closed.
+ */
 #define NOT_KEPT_UNFRAMED "response-not-kept (no length)"
 
 /* What the user must decide before switching the guard on. */
@@ -115,10 +131,14 @@ struct decision {
 	struct decision *next;
 	const char *code, *title, *text;
 	struct options options; /* those that would settle it */
-	const char *tenant; /* what the scope lacks: "host", a header, CLAIM_PREFIX and a pointer, or NULL */
-	const char *place;  /* whose callers it is about, or "" */
-	const char *sample; /* lines of code that would, or NULL */
-	const char *risk;   /* NULL, or why the options are less safe than accepting it */
+	/*
+	 * the tenant that the scope lacks: "host", a header's name, or CLAIM_PREFIX followed by a JSON
+	 * Pointer; or NULL
+	 */
+	const char *tenant;
+	const char *place;  /* the place whose callers the decision is about, or "" */
+	const char *sample; /* sample code that would settle the decision, or NULL */
+	const char *risk;   /* why applying the options is riskier than using --accept, or NULL */
 	struct examples examples;
 };
 
@@ -133,12 +153,15 @@ struct report;
 
 /* All that the report knows about a topic.  topics.c has the table. */
 struct topic_row {
-	/* Words the topic's findings.  Returns the decision that gets their examples, or NULL. */
+	/*
+	 * Describes the topic's findings to the user.  Returns the decision to which their examples are
+	 * added, or NULL.
+	 */
 	struct decision *(*judge)(struct report *report, const struct summary *found);
 	const char *code;       /* of that decision */
 	const char *cures;      /* the settings that may cure it; see settings_changed() */
 	const char *failure;    /* its name in the log's member "failure", or NULL */
-	bool is_cured_by_route; /* so each route needs its own finding */
+	bool is_cured_by_route; /* the cure is set per route, so each route needs its own finding */
 	bool is_refusal;        /* the gateway refuses these requests, with or without a guard */
 };
 
@@ -154,9 +177,10 @@ struct report {
 	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
 		counts[FACTS];
 	struct table routes;   /* by method and path, with {id} */
-	struct table evidence; /* by the gateway's route, and outside of those like routes */
+	struct table evidence; /* by the gateway's route; for requests without one, by method and path */
 	struct table clients, callers, refusals, outside, doubts, secrets;
-	struct table folders, places, hosts, found; /* of path.c, rules.c, duplicates.c and findings.c */
+	/* used by path.c, rules.c, duplicates.c and findings.c, in that order */
+	struct table folders, places, hosts, found;
 	struct history history;
 	struct finding *findings[TOPICS];
 	struct examples doubled, probably_doubled;
@@ -169,35 +193,45 @@ struct report {
 	uint64_t periods[PERIODS][FACTS];
 
 	const struct file *written;   /* NULL unless the gateway's file was read */
-	struct comparison difference; /* from the newest settings to that file */
+	struct comparison difference; /* between the newest logged settings and the file */
 	bool is_outdated;             /* the gateway has loaded other settings since the newest request */
-	const char *file_note;        /* how it differs, or why it was not compared; or NULL */
-	uint64_t keyless_refused;     /* by that file, which the user has accepted */
+	const char *file_note;        /* how the file differs, or why it was not compared; or NULL */
+	/* requests without a key that the file refuses, if the user has accepted keys-missing */
+	uint64_t keyless_refused;
 	struct unknown *unknowns;
 	const char *check; /* the "idem check" that would show more, or NULL */
 
-	/* The recommendation.  It is ready if there is no decision. */
+	/* The recommendation.  The verdict is "Ready" if no decision is open. */
 	struct decision *decisions;
-	struct decision *offer; /* a choice that "Ready" does not wait for, or NULL */
-	struct options options; /* those that were given or logged, and in the end the recommended ones */
-	bool has_api_words;     /* the user has named callers or routes, or has a file with such lines */
-	const char *file;       /* that file, or NULL */
+	/* an optional suggestion, which does not prevent the verdict "Ready"; or NULL */
+	struct decision *offer;
+	struct options options; /* at first the given or logged options, and finally the recommended ones */
+	/*
+	 * The user has the option "caller" or "route", or a configuration file with lines of serve/grammar.h.
+	 */
+	bool has_api_words;
+	const char *file;                        /* that configuration file, or NULL */
 	struct words removed_lines, added_lines; /* for that file */
-	struct options route_rules;              /* what sets has for prefixes */
+	/* the recommended rules for routes; those for prefixes are in sets */
+	struct options route_rules;
 	enum idem_level level;
-	const char *level_note; /* NULL unless the user has selected no level */
-	struct words retold;    /* warnings that a decision has told already; only the JSON has them */
+	const char *level_note; /* a note for a user who has selected no level, or NULL */
+	struct words retold;    /* warnings that a decision already covers; they appear only in the JSON */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
-	uint64_t preventable_in_doubt; /* a guard holds these back, although they may be no duplicates */
-	uint64_t submits_guarded, submits_held_back; /* by the contract double-submit */
+	/* retries that a guard holds back because of a doubt, although they may not be duplicates */
+	uint64_t preventable_in_doubt;
+	/* requests that the contract double-submit guards, and those that it refuses */
+	uint64_t submits_guarded, submits_held_back;
 	struct words outdated; /* the codes of findings that later settings may have cured */
-	struct words unseen;   /* the kinds of requests that only earlier settings have served */
+	struct words unseen;   /* kinds of requests that have not come since the settings changed */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
-		failures;                              /* the refusals that remain */
-	uint64_t outages_of[OUTAGES], guarded_outages; /* parts of outages */
-	struct examples refused;                       /* of turned_away and strays */
-	const char *command;       /* as it was given, or else only the new options; NULL if there is none */
+		failures;                              /* remaining refusals, by cause */
+	uint64_t outages_of[OUTAGES], guarded_outages; /* outages by kind, and those under a guard */
+	/* examples of turned_away, strays and malformed requests */
+	struct examples refused;
+	/* The given command with the new options, or else only those options.  NULL: no recommendation. */
+	const char *command;
 	const char *whole_command; /* NULL if the options are unknown */
 	const char *effect;
 };
@@ -206,25 +240,26 @@ struct path {
 	char normal[PATH_SIZE];     /* as nginx matches it, but unusual bytes are percent-encoded */
 	char folded[3 * PATH_SIZE]; /* with {id} */
 	const char *route;          /* the gateway's route that served it, or NULL */
-	size_t prefix_len;          /* of normal: what a rule for this route can name */
-	size_t location_len;        /* of normal: the location that served it */
+	size_t prefix_len;          /* the length of the prefix of normal that a rule can name */
+	size_t location_len;        /* the length of the prefix of normal that is its nginx location */
 };
 
-/* A line, while it is counted. */
+/* A log line's request, while it is being counted. */
 struct request {
 	const struct entry *entry;
 	const struct settings *settings;
 	const struct row *client;
 	struct path path;
 	unsigned facts;
-	bool shares_scope; /* with a request that had another credential */
+	bool shares_scope; /* an earlier request had the same scope, but another credential */
 
-	/* Of the earlier request with its key or digest. */
+	/* The time of the earlier request with the same key or digest, or 0. */
 	uint32_t earlier;
-	bool is_parted; /* from it by the settings, so that it is no duplicate */
+	bool is_parted; /* by the settings, the earlier request has another id, so this is no duplicate */
 	bool earlier_succeeded;
-	unsigned earlier_error;   /* for RECOVERED */
-	const char *earlier_host; /* for OTHER_HOST, or if only the caller is the same */
+	unsigned earlier_error; /* for RECOVERED: the earlier error's status */
+	/* another host that had the same id (OTHER_HOST) or just the same caller; or NULL */
+	const char *earlier_host;
 };
 
 /* Adds a line to one of the report's lists. */
@@ -234,7 +269,10 @@ struct request {
 bool report_read(struct report *report, const struct words *files);
 /* tally.c */
 void report_count(struct report *report, const struct entry *entry, uint32_t file);
-/* duplicates.c: whether this line was read before, and the facts that earlier requests add to it. */
+/*
+ * duplicates.c: report_has_line() tells whether the line was read before.  report_compare() adds the facts
+ * that follow from earlier requests.
+ */
 void report_prefetch(const struct report *report, const struct entry *entry);
 bool report_has_line(struct report *report, const struct entry *entry, uint32_t file);
 void report_compare(struct report *report, struct request *request);
@@ -254,14 +292,17 @@ void report_note_findings(struct report *report, const struct request *request);
 /* examples.c */
 void examples_add(struct examples *examples, const struct request *request, size_t limit);
 void examples_join(struct examples *examples, const struct examples *more, size_t limit);
-/* rules.c: notes what a request needs in order to pass, and in the end makes sets and directives of it. */
+/*
+ * rules.c: report_note_need() notes what a request needs in order to pass a guard.  After the last request,
+ * report_make_rules() turns those needs into report->sets and report->directives.
+ */
 void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
-/* outages.c: the first returns OUTAGES if the code is not that of an outage. */
+/* outages.c: outage_find() returns OUTAGES if the code does not name an outage. */
 enum outage outage_find(const char *code);
 bool outage_is_outdated(enum outage outage, const struct settings *settings, const char *place);
 void report_judge_outages(struct report *report);
-/* cures.c: whether later settings may have cured it. */
+/* cures.c: whether later settings may have cured the finding. */
 bool finding_is_outdated(const struct report *report, enum topic topic, const struct finding *finding);
 /* decisions.c */
 struct decision *report_add_decision(struct report *report, const char *code, const char *title,
@@ -276,46 +317,67 @@ struct decision *report_judge_shared_scopes(struct report *report, const struct 
 struct decision *report_judge_tenants(struct report *report, const struct summary *found);
 struct decision *report_judge_jwts(struct report *report, const struct summary *found);
 struct decision *report_judge_credentials(struct report *report, const struct summary *found);
-/* suggest.c: a setting is a directive without "idempotency_", for the place of a finding. */
+/*
+ * suggest.c: suggest_setting() takes a directive without "idempotency_", and suggests it for the finding's
+ * place.
+ */
 struct decision *suggest_option(const struct report *report, struct decision *decision, const char *name,
                                 const char *value);
 void suggest_setting(const struct report *report, struct decision *decision, const struct finding *finding,
                      const char *name, const char *value);
 void suggest_tenants(const struct report *report);
-/* Returns the header in which all clients send a credential that may be fixed, or NULL. */
+/*
+ * Returns the one header in which clients send their credentials, or NULL.  Cookies and JWTs also give NULL,
+ * because their values change.
+ */
 const char *report_find_credential(const struct report *report);
 bool report_may_name_caller(const struct report *report);
-/* Returns the host in whose words the tables of warnings and causes advise. */
+/*
+ * Returns the idem_host (file or module) whose wording of advice to take from the tables of warnings and
+ * causes.
+ */
 enum idem_host report_choose_words(const struct report *report);
 /* Returns how a sentence names an option of idem serve: as a line of the file, or as a flag. */
 const char *report_name_option(const struct report *report, const char *name);
 const char *report_name_guard(const struct report *report);
-/* The senders of webhooks do not inherit the API's caller.  Returns their contract for a place, or NULL. */
+/*
+ * Returns the webhook contract that is set for the place, or NULL.  Such a place does not inherit the API's
+ * caller setting.
+ */
 const struct assignment *report_find_webhooks(const struct report *report, const char *place);
 /* Adds the route to changes, with this plain setting, or without it if value is NULL. */
 void report_change_route(const struct report *report, struct options *changes, const char *route,
                          const char *name, const char *value);
-/* warnings.c: words the gateway's own warnings. */
+/* warnings.c: describes the warnings that the gateway has logged. */
 struct decision *report_judge_warnings(struct report *report, const struct summary *found);
 void report_judge_level(struct report *report);
-/* evidence.c: makes decisions of what the logs cannot show. */
+/* evidence.c: opens decisions where the logs are not enough evidence. */
 void report_judge_evidence(struct report *report);
-/* traffic.c: makes decisions of what the requests lack as a whole.  Call it after all other judges. */
+/*
+ * traffic.c: opens decisions about the traffic as a whole.  Call it after all other report_judge_*()
+ * functions.
+ */
 void report_judge_traffic(struct report *report);
-/* written.c: the first sets file and written, the second needs the options, and the third the rules. */
+/*
+ * written.c: report_read_file() sets report->file and report->written.  Call report_judge_file() after
+ * report_gather_options(), and report_judge_keyless() after report_make_rules().
+ */
 void report_read_file(struct report *report);
 void report_judge_file(struct report *report);
 void report_judge_keyless(struct report *report);
 /* unknowns.c */
 void report_list_unknowns(struct report *report);
-/* command.c: the first sets options and level, and the second needs the rules. */
+/*
+ * command.c: report_gather_options() sets report->options and report->level.  Call report_write_commands()
+ * after report_make_rules().
+ */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);
 /* Returns the options of the gateway's file if that was read, or else the newest logged ones. */
 const struct options *report_get_settings(const struct report *report);
 /* changes.c: for a report with a file.  It needs the commands. */
 void report_list_changes(struct report *report);
-/* advice.c calls all of those. */
+/* advice.c: judges the counted requests and makes the recommendation, using the functions above. */
 void report_advise(struct report *report);
 /* config.c: returns false after printing why. */
 bool report_write_config(const struct report *report, const char *path);

@@ -18,7 +18,10 @@ stint_count(struct stint **stints, const struct request *request)
 		*stint = (struct stint){.next = *stints, .settings = request->settings};
 		*stints = stint;
 	}
-	/* A client has several places.  The first one where it changed a key matters. */
+	/*
+	 * A client may use several places.  Keep the first place at which it retried with a new key, or else
+	 * the first that it used.
+	 */
 	if (stint->place == NULL || ((request->facts & FACT(NEW_KEY)) && stint->counts[NEW_KEY] == 0))
 		stint->place = copy_printable(path->route != NULL ? path->route : path->normal);
 	count_facts(stint->counts, request->facts);
@@ -48,8 +51,9 @@ was_refused(const struct request *request)
 }
 
 /*
- * A request fails if the API is broken or lacks the path, or if a guard refuses what is no retry.  Other
- * client errors, such as a declined card, are the API's answers.  A scanner has neither a key nor a route.
+ * A request fails if the API is broken or lacks the path, or if a guard refuses a request that is not a
+ * retry.  Other client errors, such as a declined card, are normal answers.  A request with neither a key nor
+ * a route is ignored, because it may be a scanner's.
  */
 static bool
 has_failed(const struct request *request, unsigned status)

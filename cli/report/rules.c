@@ -1,19 +1,26 @@
 /*
- * Finds the rules under which a guard refuses no logged operation that the API accepted.  From level 0.5
- * on, it does refuse a few strays, rather than leave their path unguarded for everybody.
+ * Finds the rules that keep a guard from refusing any logged operation that the API accepted.  From level 0.5
+ * on, the guard may refuse a few such requests, called strays, rather than leave their path unguarded for
+ * everybody.
  *
- * A rule makes keys optional, or goes on observing a path.  None changes the scope or the namespace: the log
- * does not show whether callers would then share their keys, what a contract has set, or which refusal would
- * come next.
+ * A rule either makes keys optional or keeps a path observed.  No rule changes the scope or the namespace,
+ * because the log does not show whether callers would then share their keys, what a contract has set, or
+ * which refusal would come next.
  */
 #include <stdlib.h>
 
 #include "report/report.h"
 
-/* With more blocked paths than this, a location stays observed, and its good paths get the rules. */
+/*
+ * If more than this many of a location's paths have blocking requests, the location stays observed, and its
+ * other paths get rules that guard them.
+ */
 #define BLOCKED_PATHS_MAX 20
 
-/* Strays are one in so many requests of a path, or a single one among at least FEW. */
+/*
+ * A path's refusals are strays if they are at most one in STRAY_SHARE of its requests, or a single one among
+ * at least FEW.
+ */
 #define STRAY_SHARE 100
 #define FEW 10
 
@@ -32,40 +39,46 @@ enum obstacle {
 	BLOCKING
 };
 
-/* The requests of a place that met one obstacle under the same settings. */
+/* The requests of a place that met the same obstacle under the same settings. */
 struct need {
 	struct need *next;
 	enum obstacle obstacle;
 	const struct settings *settings; /* NULL: any */
-	const struct row *client;        /* of the first one */
+	const struct row *client;        /* of the first request */
 	size_t reason;
 	enum outage outage;
 	uint64_t count, guarded;
-	bool lacks_key;    /* they were refused for their token, before anybody looked for a key */
-	bool was_accepted; /* one of them, by the API */
+	/* the requests had no key, but were refused for their token before the key was checked */
+	bool lacks_key;
+	bool was_accepted; /* the API accepted at least one of the requests */
 	struct examples examples;
 };
 
-/* A route, or a prefix of paths.  The row of a prefix counts the requests that have no longer one. */
+/*
+ * A route, or a prefix of paths.  A prefix's row does not count the requests that belong to a longer prefix.
+ */
 struct place {
 	size_t len, location_len, blocked_paths;
 	bool has_longer_paths;
 	const char *blocked_route; /* one that matches all blocking requests, or NULL */
-	uint64_t blocked_hash;     /* of their method and folded path */
+	uint64_t blocked_hash;     /* of the blocking requests' method and folded path */
 	struct place *location;
 	struct need *needs;
 	uint64_t lacking, blocking;              /* the requests that need each kind of rule */
-	uint64_t held_back, turned_away, strays; /* refusals that get no rule */
+	uint64_t held_back, turned_away, strays; /* refusals for which no rule is made */
 	uint64_t keyless_turned_away;            /* these pass if keys become optional */
 	bool blocked_next[128];                  /* the bytes that follow the prefix in blocking requests */
-	const struct need *blame;                /* of the first blocking request */
-	struct examples refused;                 /* of turned_away and strays */
+	const struct need *blame;                /* the need of the first blocking request */
+	struct examples refused;                 /* examples of turned_away and strays */
 
-	/* Decided in the end.  observer and guard are the places whose rule applies, if any. */
+	/*
+	 * report_make_rules() decides these.  The members observer and guard point to the place whose rule
+	 * keeps this place observed, or guards it; each may be NULL.
+	 */
 	struct row *parent;
 	struct place *observer, *guard;
 	bool optional, listed, has_route;
-	uint64_t keys_lost; /* with the requests that double-submit covers */
+	uint64_t keys_lost; /* requests left unguarded that have a key, or that double-submit covers */
 	bool loses_submits;
 };
 
@@ -74,7 +87,7 @@ struct place {
 static const struct {
 	const char *code, *fault, *cure;
 	const char *settings;  /* those that may cure it; see settings_changed() */
-	const char *file_cure; /* if the cure differs for IDEM_HOST_FILE */
+	const char *file_cure; /* replaces cure in the wording of idem.conf, or NULL */
 } reasons[] = {
 	{"scope-missing", "names no caller", .settings = CALLER_CURES " anonymous"},
 	{"key-reused", "reuses keys", "It needs a new key for each operation.",
@@ -87,7 +100,7 @@ static const struct {
 	{NULL, "would be refused", "The table of refusals has the code.", .settings = ""},
 };
 
-/* A full table has only shorter prefixes to offer. */
+/* Finds or adds the row of the path's place.  If the table is full, falls back to a shorter prefix. */
 static struct row *
 get_place(struct report *report, const struct path *path, size_t len)
 {
@@ -105,7 +118,10 @@ get_place(struct report *report, const struct path *path, size_t len)
 	return row;
 }
 
-/* An expired session or a scanner must not switch the guard off for everybody. */
+/*
+ * These statuses never keep a path observed: an expired session or a scanner must not switch the guard off
+ * for everybody.
+ */
 static bool
 was_turned_away(const struct entry *entry)
 {
@@ -155,7 +171,10 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 	enum outage outage = obstacle == OUTAGE ? outage_find(request->entry->code) : OUTAGES;
 	size_t reason = find_reason(code);
 
-	/* This bounds the list, however often the settings have changed. */
+	/*
+	 * After NEEDS_MAX entries, stop telling settings apart.  This bounds the list, however often the
+	 * settings have changed.
+	 */
 	for (size_t passed = 0;
 	     (need = *link) != NULL &&
 	     (need->obstacle != obstacle || need->settings != settings || need->lacks_key != lacks_key ||
@@ -199,7 +218,10 @@ report_note_need(struct report *report, const struct request *request)
 	const struct path *path = &request->path;
 	struct row *row = get_place(report, path, path->prefix_len);
 	struct place *place = row->data, *location = get_place(report, path, path->location_len)->data;
-	/* With a reused key, an equal request may be a new operation, which a replay would lose. */
+	/*
+	 * A reused key counts as a refusal even if the gateway did not refuse it: an equal request may be a
+	 * new operation, which a replay would lose.
+	 */
 	const char *code = (request->facts & FACT(REFUSED))  ? request->entry->code
 	                   : (request->facts & FACT(REUSED)) ? "key-reused"
 	                                                     : "";
@@ -222,7 +244,10 @@ report_note_need(struct report *report, const struct request *request)
 	add_need(obstacle == NO_KEY ? location : place, request, obstacle, code);
 }
 
-/* Whoami is a request to the API, so a wrong upstream names no caller. */
+/*
+ * Whether a scope-missing refusal may be due to an upstream that has since changed.  The whoami request goes
+ * to the API, so with a wrong upstream it finds no caller.
+ */
 static bool
 asked_other_api(const struct need *need, const char *path)
 {
@@ -263,13 +288,16 @@ are_strays(const struct report *report, uint64_t count, uint64_t requests)
 	       (count * STRAY_SHARE <= requests || (count == 1 && requests >= FEW));
 }
 
-/* A new way to identify callers may refuse those that have not called since. */
+/*
+ * Notes a kind of credential that no request has used since the settings for callers or keys changed, because
+ * the new settings may refuse it.
+ */
 static void
 note_unseen(struct report *report, const struct row *row, const struct need *earlier)
 {
 	const char *auth = earlier->client->names[1], *kind;
 
-	/* Its path may no longer be guarded. */
+	/* Skip requests that the API never accepted, and paths that may no longer be guarded. */
 	if (!earlier->was_accepted || settings_changed(earlier->settings, row->names[0], "idempotency route"))
 		return;
 	for (const struct need *need = ((struct place *)row->data)->needs; need != NULL; need = need->next)
@@ -299,7 +327,7 @@ has_optional_keys(const struct report *report, const char *path)
 	return report->file != NULL && required != NULL && is(required, "off");
 }
 
-/* Adds up the needs that still hold. */
+/* Adds up the place's needs, except those that later settings may have cured. */
 static void
 weigh_needs(struct report *report, const struct row *row)
 {
@@ -389,7 +417,7 @@ add_up(struct report *report, const struct row *row)
 	}
 }
 
-/* A route inherits no rule from another one. */
+/* Decides the rules for one route.  A route inherits no rule from another route. */
 static void
 decide_route(struct report *report, const struct row *row, const char *route)
 {
@@ -417,7 +445,7 @@ find_route(const struct report *report, const struct row *row)
 
 	if (is_route(row->names[0]))
 		return row->names[0];
-	/* A location that has served only longer paths has no location of its own. */
+	/* place->location is NULL for a location that has served only longer paths. */
 	if (!report->has_api_words || place->location == NULL || place->location == place ||
 	    place->location->blame != NULL)
 		return NULL;
@@ -455,10 +483,15 @@ decide(struct report *report, const struct row *row, const struct place *above)
 		place->observer = above->observer;
 	}
 	place->optional = above->optional || place->lacking > 0;
-	/* Each location gets its own rule, because its contract would override an inherited one. */
+	/*
+	 * Each location gets its own rule, because the location's contract would override an inherited rule.
+	 */
 	if (place->lacking > 0)
 		make_keys_optional(report, path);
-	/* --guard /orders/ guards /orders only while that has no rule. */
+	/*
+	 * --guard /orders/ also guards /orders, but only while /orders has no rule.  Once /orders gets a
+	 * rule, it needs its own guard.
+	 */
 	if (place->observer == NULL)
 		place->guard = above->observer != NULL || (report->sets.count > before && place->listed &&
 		                                           !place->has_longer_paths)
@@ -595,7 +628,10 @@ report_make_rules(struct report *report)
 		if (place->parent != NULL)
 			above = place->parent->data;
 		decide(report, rows[i], above);
-		/* Beside a new location /orders/, nginx would redirect /orders. */
+		/*
+		 * With a new location /orders/, nginx would redirect /orders to it.  So give /orders an exact
+		 * location.
+		 */
 		if (place->listed && place->len > place->location_len && path[place->len - 1] == '/')
 			add_location(report, pool_printf("= %.*s", (int)place->len - 1, path), above);
 		if (place->listed)
@@ -603,7 +639,7 @@ report_make_rules(struct report *report)
 	}
 	for (size_t i = 0; i < report->places.count; i++)
 		explain(report, show_place(rows[i]->names[0]), rows[i]->data);
-	/* After the strays, which matter more. */
+	/* Add the examples of turned_away last, because those of strays matter more. */
 	for (size_t i = 0; i < report->places.count; i++) {
 		const struct place *place = rows[i]->data;
 

@@ -4,12 +4,12 @@
 
 struct report;
 
-/* Finds them in the options and the routes, and masks them on standard output from now on. */
+/* Finds the secrets in the options and the routes, and masks them on standard output from now on. */
 void report_hide_secrets(const struct report *report);
 
 /* Returns the text as standard output will show it. */
 const char *without_secrets(const char *text);
-/* Returns the value for a comparison with a logged one: masked, if that is. */
+/* Masks the secrets in value if the text logged has a masked secret, so that the two can be compared. */
 const char *value_like(const char *logged, const char *value);
 
 #endif

@@ -9,9 +9,15 @@
 #include "report/effective.h"
 
 #define PIECES_MAX 1024
-/* Beyond so many runs of the same settings, the newest one covers the rest. */
+/*
+ * The most runs kept for one struct settings.  At this limit, the newest run is extended instead of adding
+ * another.
+ */
 #define RUNS_MAX 1024
-/* Nobody goes back and forth so often, so these are lines of two gateways that have one name. */
+/*
+ * If the log returns to each of two settings more often than this, its lines are taken to come from two
+ * gateways with the same name.
+ */
 #define RETURNS_MAX 10
 
 static void
@@ -101,7 +107,10 @@ note_use(struct store_log *store, const struct settings *settings)
 	store->uses = use;
 }
 
-/* A directory belongs to a machine, and memory to one gateway there. */
+/*
+ * Stores with equal addresses can differ: an LMDB directory belongs to one machine, and a memory store to one
+ * gateway on that machine.
+ */
 static void
 note_store(struct history *history, const struct settings *settings, const struct entry *entry)
 {
@@ -122,7 +131,10 @@ note_store(struct history *history, const struct settings *settings, const struc
 	note_use(store, settings);
 }
 
-/* The handler of a form ends with a redirect.  A client that has left hides the API's status. */
+/*
+ * 302 and 303 count because a form's handler ends with a redirect. 499 counts because the client hung up,
+ * which hides the API's status.
+ */
 static bool
 may_be_success(const char *status)
 {
@@ -150,7 +162,7 @@ history_note(struct history *history, const struct entry *entry, uint32_t file)
 		history->newest = settings;
 	settings->lacks_level |= is(entry->defaults, "off");
 	if (!is(entry->defaults, "") && !idem_level_parse(entry->defaults, &settings->level))
-		settings->level = IDEM_LEVEL_0_5; /* a later one */
+		settings->level = IDEM_LEVEL_0_5; /* an unknown level is from a later version */
 	if (settings->options.first == NULL && !is(entry->options, ""))
 		take_piece(settings, entry->options);
 	if (!is(entry->store, ""))
@@ -181,7 +193,10 @@ is_assigned(const struct options *options, const struct assignment *wanted)
 	return false;
 }
 
-/* Most of what a changed route sets is still the same. */
+/*
+ * Returns the assignments that are in *changed but not in *others.  Comparing whole options is too coarse,
+ * because a changed route keeps most of its assignments.
+ */
 static const struct assignment *
 subtract_assignments(const struct options *changed, const struct options *others)
 {
@@ -224,7 +239,11 @@ has_own_variable(const char *value)
 	return false;
 }
 
-/* The changes are among the options.  needed is "" if any value will do. */
+/*
+ * Whether some assignment in changes has a name listed in cures, and is in force at path under options, from
+ * which the changes come.  Its value must also contain the text needed ("" for any value), or a variable that
+ * the user may have defined.
+ */
 static bool
 may_cure(const struct options *options, const struct assignment *changes, const char *path, const char *cures,
          const char *needed)
@@ -285,7 +304,10 @@ are_of_two_gateways(const struct settings *one, const struct settings *other)
 	return listen != NULL && other_listen != NULL ? !is(listen, other_listen) : listen != other_listen;
 }
 
-/* After a rollback, the span of the restored settings encloses the other one, but their runs take turns. */
+/*
+ * Also compares the runs: after a rollback, the span of the restored settings encloses the other span,
+ * although the two were never in use at once.
+ */
 bool
 settings_overlap(const struct settings *one, const struct settings *other)
 {

@@ -20,26 +20,31 @@ struct run {
 	struct span span;
 };
 
-/* One value of the member "settings".  All lines that lack it share one. */
+/*
+ * One version of the gateway's settings, identified by the log's member "settings".  All lines without that
+ * member share one struct.
+ */
 struct settings {
 	const char *id;
 	struct span span;
 	struct run *runs;
 	size_t run_count;
-	size_t returns; /* the seconds in which a gateway changed to these settings after they had been in use
-	                 */
+	size_t returns;       /* the number of seconds in which a gateway switched back to these settings */
 	uint32_t last_return; /* the last of those */
 	enum idem_level level;
-	bool lacks_level;            /* a request was served without one */
+	bool lacks_level;            /* a request was served without a level */
 	bool guards;                 /* it has guarded a request */
 	uint64_t watched, succeeded; /* of the requests that it has observed or guarded */
 	struct options options;      /* empty while they are unknown */
 	const char **pieces;         /* of the member "options" */
 	size_t piece_count, pieces_seen;
 
-	/* Its options that the newest settings lack, and the reverse.  Empty if either are unknown. */
+	/*
+	 * The member removed lists the options that the newest settings no longer have, and added lists those
+	 * that only the newest have.  Both are empty if the options of either side are unknown.
+	 */
 	struct options removed, added;
-	const struct assignment *lost, *gained; /* the same, for what those options set */
+	const struct assignment *lost, *gained; /* like removed and added, but for single assignments */
 	const struct options *newest_options;
 };
 
@@ -57,7 +62,7 @@ struct store_log {
 struct history {
 	struct table settings; /* of struct settings, by id */
 	struct table stores;   /* of struct store_log, by address, owner and route */
-	struct table gateways; /* of the newest struct run, by machine and file */
+	struct table gateways; /* each row holds the newest struct run, by machine and file */
 	const struct settings *newest;
 	bool has_server; /* one of the stores is on a server, so there may be replicas */
 };
@@ -68,16 +73,19 @@ const struct settings *history_note(struct history *history, const struct entry 
 void history_compare(struct history *history);
 
 /*
- * Tells whether a later change may have cured what was found on this path under these settings, which may be
- * NULL.  cures has the names of the assignments that could, with spaces between them.
+ * Tells whether a later change may have cured a problem that was found on path under these settings.  The
+ * list cures names the assignments that could cure it, separated by spaces.  Returns false if settings is
+ * NULL.
  */
 bool settings_changed(const struct settings *settings, const char *path, const char *cures);
 
-/* The same, but only a new value counts that has this text, or a variable that the user may have made of it.
+/*
+ * Like settings_changed(), but counts only a new value that contains text, or a variable that the user may
+ * have derived from text.
  */
 bool settings_added(const struct settings *settings, const char *path, const char *cures, const char *text);
 
-/* These tell whether both were in use at once, for longer than one takes to replace the other. */
+/* These tell whether two settings, or two stores, were in use at once for longer than a changeover takes. */
 bool settings_overlap(const struct settings *one, const struct settings *other);
 bool stores_overlap(const struct store_log *one, const struct store_log *other);
 

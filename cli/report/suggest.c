@@ -1,4 +1,6 @@
-/* Gives decisions their options, as routes, callers and plain settings if the gateway was set up with those.
+/*
+ * Adds suggested options to decisions.  They use routes, callers and plain settings if the gateway was
+ * configured that way.
  */
 #include "report/report.h"
 #include "report/secrets.h"
@@ -12,7 +14,7 @@ add(struct options *options, const char *name, const char *value, const struct s
 		options_add(options, name, value)->replaces = replaces;
 }
 
-/* Returns the option that sets this for exactly this place, or NULL. */
+/* Returns the option that sets name for exactly this place, or NULL. */
 static struct serve_option *
 find_source(const struct options *options, const char *place, const char *name)
 {
@@ -72,7 +74,7 @@ report_change_route(const struct report *report, struct options *changes, const 
 	if (changed == NULL) {
 		const struct serve_option *old = find_source(&report->options, route, "route");
 
-		/* The first route would end the guard of all other paths. */
+		/* Add "guard /", because the first route would otherwise leave all other paths unguarded. */
 		if (!options_set_anywhere(&report->options, "guard"))
 			add(changes, "guard", "/", NULL);
 		changed = options_add(changes, "route", old != NULL ? old->value : route);
@@ -175,7 +177,10 @@ has_own_callers(const struct report *report, const char *place)
 	                           report_find_webhooks(report, place) != NULL);
 }
 
-/* Returns what precedes the name in a --set, if a general option would not reach this place, or else NULL. */
+/*
+ * If a global option would not reach this place, returns the prefix for a --set that would.  Otherwise
+ * returns NULL.
+ */
 static const char *
 find_own_prefix(const struct report *report, const char *place, const char *name)
 {
@@ -189,7 +194,10 @@ find_own_prefix(const struct report *report, const char *place, const char *name
 	return own != NULL && own->place[0] == '/' ? own->place : NULL;
 }
 
-/* A gateway asks only one route and one issuer, so it cannot keep another of the same kind. */
+/*
+ * Whether the old caller setting can stay as former-caller beside the new one.  A gateway asks only one
+ * whoami route and one issuer, so it cannot have two different ones.
+ */
 static bool
 may_be_former(const char *old, const char *caller)
 {
@@ -227,7 +235,7 @@ translate_caller(const char *name, const char *value, bool has_caller)
 		return "oidc ISSUER audience=AUDIENCE";
 	if (is(name, "whoami"))
 		return pool_printf("whoami %s", value);
-	/* The caller has the host as a tenant already, and keeps it. */
+	/* Drop "$host:", because the existing caller already has the host as a tenant, and keeps it. */
 	if (is(name, "scope") && strncmp(value, "$host:", 6) == 0 && has_caller)
 		value += 6;
 	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0 && strchr(value + 1, '$') == NULL)
@@ -272,8 +280,8 @@ suggest_option(const struct report *report, struct decision *decision, const cha
 /* ---- tenants ---- */
 
 /*
- * A scope with a tenant is never empty, so anonymous callers would share it, unless a token or whoami keeps
- * them out.  Otherwise a namespace parts the tenants' keys just as well.
+ * Suggests a scope with a tenant only if a token or whoami keeps anonymous callers out.  Such a scope is
+ * never empty, so they would all share it.  Otherwise a namespace separates the tenants' keys just as well.
  */
 static void
 suggest_scope(const struct report *report, struct decision *decision, const char *variables)
@@ -332,7 +340,7 @@ name_parameter(const char *tenant)
 	return name;
 }
 
-/* All decisions about tenants suggest the same, because a gateway has only one scope. */
+/* Each decision about tenants suggests all the tenants together, because a gateway has only one scope. */
 void
 suggest_tenants(const struct report *report)
 {

@@ -1,4 +1,4 @@
-/* Sums up the findings of each topic, for that topic's judge. */
+/* Summarizes the findings of each topic, and passes the summary to the topic's judge function. */
 #include "report/report.h"
 
 /* Also drops the findings that no longer hold. */

@@ -1,4 +1,4 @@
-/* Counts by name, in bounded memory. */
+/* Tables that count requests by name, in bounded memory. */
 #include "report/table.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* Counts by name, in bounded memory. */
+/* Tables that count requests by name, in bounded memory. */
 #ifndef IDEM_CLI_REPORT_TABLE_H
 #define IDEM_CLI_REPORT_TABLE_H
 
@@ -16,12 +16,12 @@ enum fact {
 	KEYLESS,   /* a probable duplicate, without that key */
 	REUSED,    /* its key belongs to another request */
 	RENEWED,   /* a retry with another credential */
-	REFUSED,   /* or a guard would have refused it */
+	REFUSED,   /* a guard refused it, or would have */
 	PREVENTED, /* a duplicate that a guard kept from the backend */
 	DOUBTS,
 	NEW_KEY,    /* KEYLESS, but it has a key */
 	RECOGNISED, /* KEYED, and the gateway knew it */
-	LATE,       /* RECOGNISED, long after a success */
+	LATE,       /* RECOGNISED, and more than --window after a success */
 	NEW_CALLER, /* RENEWED, and the gateway took it for another caller */
 	OUTSIDE,    /* WITH_KEY, on an unguarded path or method */
 	OBSERVED,
@@ -31,15 +31,15 @@ enum fact {
 	OTHER_HOST, /* no duplicate: it has the scope and the key of another host's request */
 	HARMLESS,   /* no duplicate: a repeated read, or a repeated part of an upload */
 	BLOCKED,    /* RECOGNISED, and a guard refuses it, because no earlier try is known to have run */
-	WOULD_ASK,  /* like BLOCKED, but a guard would ask the API, which an observer does not */
+	WOULD_ASK,  /* like BLOCKED, but a guard would ask the API; while observing, Idem does not ask */
 	RESUMED,    /* KEYED, and the settings let it run after a try in doubt */
 	AVERTED,    /* PREVENTED, and not BLOCKED */
 	SECOND_KEY, /* NEW_KEY, and the first repeat of its request */
 	AFTER_LOSS, /* NEW_KEY, and the client did not get the response to the earlier try */
 	SUBMIT,     /* it has no key, but the contract double-submit covers it */
 	RESUBMIT,   /* SUBMIT, and the gateway took it for a duplicate */
-	RESUBMIT_STOPPED, /* RESUBMIT under a guard, whereas an observed one is KEYLESS */
-	STOPPABLE,        /* KEYLESS, and that contract would have stopped it */
+	RESUBMIT_STOPPED, /* RESUBMIT under a guard; an observed RESUBMIT is KEYLESS instead */
+	STOPPABLE,        /* KEYLESS, and the contract double-submit would have stopped it */
 	UNSTOPPABLE, /* KEYLESS, and within the window, but that contract does not recognize its sender */
 	FACTS
 };
@@ -58,7 +58,11 @@ struct row {
 
 struct table {
 	struct row *rows[TABLE_ROWS + 1], *slots[4 * TABLE_ROWS];
-	uint8_t tags[4 * TABLE_ROWS]; /* a byte of each slot's hash, or 0: searches stay in the cache */
+	/*
+	 * One byte of each slot's hash, or 0 for an empty slot.  This small array keeps searches in the CPU's
+	 * cache.
+	 */
+	uint8_t tags[4 * TABLE_ROWS];
 	size_t count;
 };
 

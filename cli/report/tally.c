@@ -3,7 +3,10 @@
 
 #define EXAMPLES_PER_ROUTE 2
 
-/* These have an id without a key.  Their doubts end by themselves, so they are not counted. */
+/*
+ * Returns the facts of a request that the contract double-submit covers, which has an id but no key.  Its
+ * doubts are not counted, because they end by themselves.
+ */
 static unsigned
 read_submit(const struct entry *entry, bool is_duplicate)
 {
@@ -16,7 +19,10 @@ read_submit(const struct entry *entry, bool is_duplicate)
 	return facts;
 }
 
-/* What the line says by itself.  Only a request that Idem let execute has an attempt. */
+/*
+ * Returns the facts that follow from this line alone.  The line has an attempt only if Idem let the request
+ * execute.
+ */
 static unsigned
 read_facts(const struct entry *entry)
 {
@@ -141,7 +147,7 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	report->reads += is_read && !entry->lacks_path;
 	report->skipped += entry->lacks_path;
 	if (is_read)
-		report_note_warnings(report, &request); /* those of the whole gateway */
+		report_note_warnings(report, &request); /* for warnings about the whole gateway */
 	if (is_read && is(entry->failure, ""))
 		return;
 	report_prefetch(report, entry);

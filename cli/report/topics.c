@@ -1,13 +1,16 @@
-/* The table of topics, with the judges that word their findings as decisions. */
+/* The table of topics, with the functions that turn each topic's findings into decisions. */
 #include <idem/judge.h>
 
 #include "admin/causes.h"
 #include "report/report.h"
 
-/* Anybody can announce a body of any size. */
+/* The largest body limit to suggest.  A cap is needed, because any client can announce a body of any size. */
 #define BODY_MB_MAX 1024
 
-/* Returns the statuses that release a key now, and those that retries have overcome on this path. */
+/*
+ * Returns the statuses that currently release a key, plus the error statuses after which a retry succeeded on
+ * this path.
+ */
 static const char *
 list_retryable(const struct report *report, const struct finding *findings, const char *path)
 {
@@ -251,7 +254,10 @@ has_other_contract(const struct report *report, const struct finding *finding)
 	return options_find_at(&report->options, finding->path, "contract") != NULL;
 }
 
-/* Only the user knows whether equal requests are intended, so the recommendation never has this. */
+/*
+ * Lists the contract double-submit as optional (report->offer) instead of recommending it, because only the
+ * user knows whether equal requests are intended.
+ */
 static struct decision *
 offer_double_submit(struct report *report, const struct summary *found)
 {

@@ -1,17 +1,26 @@
 /* Finds the reasons why a guard would do little for this traffic as a whole. */
 #include "report/report.h"
 
-/* With more than one outage in so many requests with a key, too little was observed. */
+/* If more than one in this many requests with a key met an outage, too little was observed. */
 #define OUTAGE_SHARE 100
-/* Equal requests may be intended.  A client is suspect once it has repeated so many different ones. */
+/*
+ * Equal requests may be intended.  A client that never keeps its key is suspect once it has repeated this
+ * many different requests with a new key.
+ */
 #define REPEATED_REQUESTS_MIN 5
-/* A route fails if one in so many of its requests does, unless those are only a few. */
+/*
+ * A route counts as failing if at least one in FAILURE_SHARE of its requests fails, and at least FAILURES_MIN
+ * do.
+ */
 #define FAILURE_SHARE 3
 #define FAILURES_MIN 4
-/* At that share, so many requests in a row almost never pass by chance. */
+/*
+ * A route counts as cured after this many requests in a row without a failure.  On a failing route, that
+ * almost never happens by chance.
+ */
 #define CURED_AFTER 20
 #define FAILURE_CURES API_CURES " upstream-timeout trusted-proxy route"
-/* These may cure refusals and the harm of a 5xx, but not a path that the API lacks. */
+/* These settings may cure refusals and the harm of a 5xx, but not failures on a path that the API lacks. */
 #define ERROR_CURES "store required key contract in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
@@ -31,7 +40,9 @@ ask_for_keys(struct report *report, const char *code, const char *title, const c
 	report_add_decision(report, code, title, text)->sample = client_sample;
 }
 
-/* Adds up the requests that no later change of these settings may have cured. */
+/*
+ * Adds up the stints.  Skips a stint if one of the settings listed in cures has changed for its place since.
+ */
 static struct stint
 sum_stints(const struct stint *stints, const char *cures)
 {
@@ -53,7 +64,10 @@ sum_stints(const struct stint *stints, const char *cures)
 	return sum;
 }
 
-/* A user who submits a form again gets a new key even from a correct client, so the kept keys count too. */
+/*
+ * Whether the client seems to take a new key for a retry.  Even a correct client does so when a user submits
+ * a form again, so retries that kept their key count in the client's favor.
+ */
 static bool
 changes_keys(const uint64_t counts[FACTS])
 {
@@ -145,7 +159,10 @@ judge_failures(struct report *report)
 	words_free(&routes);
 }
 
-/* The log has a path only up to its first unusual byte, and the options only up to a secret. */
+/*
+ * Compares only up to the prefix's first unusual byte, because the paths in report->places end at such a
+ * byte, and because secrets are masked in the logged options.
+ */
 static bool
 was_requested(const struct report *report, const char *prefix)
 {
@@ -231,7 +248,10 @@ judge_guards(struct report *report)
 	words_free(&unused);
 }
 
-/* A gateway that has only just been restarted has no requests of its own to judge by. */
+/*
+ * If the newest settings have no requests yet, as just after a restart, looks at the earlier settings
+ * instead.
+ */
 static bool
 has_success(const struct history *history)
 {
@@ -262,7 +282,10 @@ report_judge_traffic(struct report *report)
 		                     : "No request had a key, so a guard would prevent nothing.");
 	else if (report->outages * OUTAGE_SHARE > counts[WITH_KEY] + counts[SUBMIT])
 		report_judge_outages(report);
-	/* Any earlier decision would explain these two better. */
+	/*
+	 * Open the next two decisions only if no other is open, because any other would explain the problem
+	 * better.
+	 */
 	if (report->decisions == NULL && report->keys_guarded + report->submits_guarded == 0)
 		(void)report_add_decision(
 			report, "guards-nothing", "Guard the requests that have keys",

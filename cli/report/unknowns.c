@@ -1,4 +1,4 @@
-/* Says what the log could not show, and which "idem check" would. */
+/* Lists what the log could not show, and builds an "idem check" command that would show more. */
 #include <ctype.h>
 
 #include "formats/route.h"
@@ -189,7 +189,10 @@ name_key(const struct report *report, const char *place)
 	return pool_printf(" --key-in %s", shell_word(key));
 }
 
-/* Returns a segment of a pattern with capitals for its parameter, such as ID.json for {id}.json. */
+/*
+ * Returns a segment of a pattern with its parameter as an upper-case placeholder, such as ID.json for
+ * {id}.json.
+ */
 static const char *
 write_blank(const char *text, size_t len, const struct idem_route_segment *segment)
 {
@@ -243,7 +246,10 @@ is_current(const struct route_log *log)
 	return false;
 }
 
-/* A route that still exists and works is the best to check, especially if it has seen no retry. */
+/*
+ * Rates a route as the target of "idem check": 0 if it may no longer exist or always failed, 2 if the log has
+ * keys but no retry on it, and otherwise 1.
+ */
 static int
 rate_route(const struct report *report, const struct row *route)
 {

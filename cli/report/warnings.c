@@ -1,4 +1,4 @@
-/* Words the gateway's own warnings, from their rows in the table of warnings. */
+/* Describes the warnings that the gateway has logged, using their rows in idem_warnings. */
 #include "base/bytes.h"
 #include "report/report.h"
 
@@ -80,7 +80,7 @@ suggest_options(const struct report *report, struct decision *decision, const st
 	}
 }
 
-/* The warning of a later version may be of any harm, so it opens a decision. */
+/* An unknown warning, from a later version, opens a decision, because its harm is unknown. */
 static void
 judge_by_row(struct report *report, const struct finding *first)
 {
@@ -125,7 +125,10 @@ ask_about_tenants(struct report *report, const struct finding *finding, const ch
 	decision->place = finding->path;
 }
 
-/* About a few warnings, the whole log tells more than their rows do. */
+/*
+ * A few warnings get special handling, because the whole log tells more about them than their rows in
+ * idem_warnings do.
+ */
 static void
 judge_warning(struct report *report, const struct finding *first)
 {
@@ -144,7 +147,10 @@ judge_warning(struct report *report, const struct finding *first)
 			judge_by_row(report, first);
 		break;
 	case IDEM_WARN_SETTINGS_CHANGED:
-		/* Observing again is meant to change the settings. */
+		/*
+		 * Ignore this warning in a dry run, where the settings are meant to change between
+		 * observations.
+		 */
 		if (report->counts[GUARDED] > 0)
 			judge_by_row(report, first);
 		break;

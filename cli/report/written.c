@@ -1,4 +1,6 @@
-/* Judges the gateway's file as it is written: whether it is loaded, and what it does to the logged requests.
+/*
+ * Judges the gateway's configuration file as it is now: whether the gateway has loaded it, and what it would
+ * do to the logged requests.
  */
 #include <limits.h>
 #include <stdlib.h>
@@ -67,7 +69,10 @@ count_difference(void *count, const char *text, const char *cure)
 	++*(size_t *)count;
 }
 
-/* The log shows a reload only with the next request. */
+/*
+ * Asks whether a gateway on this machine has loaded the file, because the log shows a reload only with the
+ * next request.
+ */
 static bool
 is_loaded_here(const char *path)
 {
@@ -194,7 +199,10 @@ has_same_value(const struct report *report, const struct stint *stint, const cha
 	return then != NULL && now != NULL ? is(then, now) : then == now;
 }
 
-/* Tells whether keyless requests passed because of other settings, and not for a reason that still holds. */
+/*
+ * Tells whether the stint's requests without a key passed only because of the settings at that time, and not
+ * for a reason that still holds.
+ */
 static bool
 was_lenient(const struct report *report, const struct stint *stint)
 {
@@ -206,7 +214,11 @@ was_lenient(const struct report *report, const struct stint *stint)
 	return required != NULL && is(required, "off");
 }
 
-/* A request may have had a key where the file looks now.  After a day without any, the clients are cured. */
+/*
+ * Counts the requests without a key that the file would refuse.  Skips requests served under another key
+ * setting or contract, because the file's settings might have found a key in them.  Returns 0 if this route
+ * has had no request without a key in the log's last day, assuming that the clients have been fixed.
+ */
 static uint64_t
 count_keyless(const struct report *report, const struct route_log *log, const char *place)
 {
@@ -234,7 +246,10 @@ keep_keys_optional(struct report *report, struct decision *decision, const char 
 	}
 }
 
-/* The rows count the requests of each route of the file, and under REFUSED those that it would refuse. */
+/*
+ * demands has a row for each route on which the file requires a key.  REQUESTS counts the route's requests,
+ * and REFUSED those that the file would refuse.
+ */
 static const char *
 list_refused(const struct table *demands)
 {
