@@ -3,6 +3,7 @@
 // * Idem guards the route. Without a guard, each retry runs again.
 // * The route answers with data, such as JSON, and without a redirect.
 //
+// A form calls savedRequest(), which also keeps the request across a reload. Other code calls send().
 // This file needs no other, so you can copy it. Idem's docs/guides/clients.md has a whole form that uses it.
 // SPDX-License-Identifier: MIT
 
@@ -11,6 +12,10 @@ const LONGEST_PAUSE_MS = 30_000;
 const LONGEST_SLEEP_MS = 600_000;
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 const REMEMBERED_KEYS = 1000;
+const TIMEOUT_MS = 30_000;
+const RETRY_FOR_MS = 23 * 60 * 60 * 1000;
+const DOUBLE_CLICK_MS = 500;
+const FORM_OPTIONS = ["user", "name", "url", "method", "headers", "credentials", "timeout", "retryFor"];
 
 // These statuses refuse the request's content. Others, such as 403 and 404, can come from a login or a proxy after a
 // lost success. That includes our first attempt, because a browser silently resends it if its connection breaks.
@@ -51,7 +56,7 @@ export function newKey() {
 /** @type {typeof import("./client.d.mts").send} */
 export async function send(url, options) {
   checkArguments(url, options);
-  const { key, signal, timeout = 30_000, fetch = globalThis.fetch, method = "POST", ...rest } = options;
+  const { key, signal, timeout = TIMEOUT_MS, fetch = globalThis.fetch, method = "POST", ...rest } = options;
   const request = new Request(url, { ...rest, method });
   const headers = new Headers(request.headers);
   headers.set("Idempotency-Key", key);
@@ -201,4 +206,269 @@ function startTimer(ms, signal, callback) {
   signal?.addEventListener("abort", fire);
   if (signal?.aborted) fire();
   return cancel;
+}
+
+/**
+ * @typedef {import("./client.d.mts").SavedRequestOptions} FormOptions
+ * @typedef {{ key: string, url: string, method: string, body: string, savedAt: number }} Saved
+ * @typedef {{ request?: Saved, confirmedAt?: number }} Entry what a slot holds: a request, or the last one's receipt
+ * @typedef {{ state: "done" | "rejected" | "pending", response?: Response, value?: any, error?: unknown }} Answer
+ */
+
+/** @type {any} The window, if this runs in a page. */
+const page = globalThis;
+
+/** @type {Map<string, Slot>} */
+const slots = new Map();
+
+/**
+ * A message on this channel drops the page's other copies from the Back button's cache. Firefox would restore them
+ * with an outdated sessionStorage.
+ * @type {BroadcastChannel | undefined}
+ */
+let copies;
+
+/** @type {typeof import("./client.d.mts").savedRequest} */
+export function savedRequest(options) {
+  checkFormOptions(options);
+  if (!page.document) return makeServerForm();
+  const { user, name, url, method = "POST", retryFor = RETRY_FOR_MS } = options;
+  const slot = findSlot(`idem ${JSON.stringify([String(user), String(name)])}`);
+  const isExpired = (/** @type {Saved} */ request) => Date.now() - request.savedAt > retryFor;
+
+  /**
+   * Sends a request, and tells the listeners its answer.
+   * @param {Saved} request
+   * @param {boolean} isNew
+   */
+  async function run(request, isNew) {
+    const isSaved = () => slot.load().request?.key === request.key;
+    // A form that the user has left does not retry, because another user may sign in.
+    const maySend = (/** @type {boolean} */ isRetry) =>
+      isSaved() && !isExpired(request) && (!isRetry || slot.listeners.size > 0);
+    slot.save({ request });
+    slot.isSending = true;
+    slot.notify();
+    const [answer] = await Promise.all([
+      sendSaved(request, options, maySend).catch(
+        // This press has sent nothing, but an earlier one may have.
+        (error) => /** @type {Answer} */ ({ state: isNew ? "rejected" : "pending", error }),
+      ),
+      // The second half of a double click must find the form locked, even after a quick answer.
+      new Promise((resolve) => setTimeout(resolve, DOUBLE_CLICK_MS)),
+    ]);
+    slot.isSending = false;
+    // If nobody sees the answer, the request stays pending, and "Try again" gets the answer's replay.
+    if (slot.listeners.size === 0 || !isSaved()) return slot.notify();
+    // Leave a receipt, because a reload may have begun, and the next page must then confirm the request.
+    if (answer.state === "done") slot.save({ confirmedAt: Date.now() });
+    if (answer.state === "rejected") slot.save({});
+    slot.notify(answer);
+  }
+
+  return {
+    subscribe(listener) {
+      let showsRequest = false;
+      return slot.listen((answer) => {
+        const { request, confirmedAt } = slot.load();
+        const locked = slot.isSending || Boolean(request);
+        const reset = showsRequest && !request && answer?.state !== "rejected";
+        showsRequest = Boolean(request);
+        /** @type {any} */
+        const view = { state: "ready", locked, reset, expired: false, confirmedAt };
+        if (request)
+          Object.assign(view, { state: "pending", data: readJson(request.body), expired: isExpired(request) });
+        if (slot.isSending) view.state = "sending";
+        listener({ ...view, ...answer });
+      });
+    },
+    send(data) {
+      if (slot.listeners.size === 0) throw new TypeError("call subscribe() first, so that the page shows the answer");
+      if (slot.isSending || slot.load().request) return slot.notify();
+      if (!data || typeof data !== "object") throw new TypeError("savedRequest() needs an object to send, such as {}");
+      const body = JSON.stringify(data, refuseLostContent);
+      void run({ key: newKey(), url: new Request(url).url, method, body, savedAt: Date.now() }, true);
+    },
+    retry() {
+      const { request } = slot.load();
+      if (slot.isSending || !request || isExpired(request)) slot.notify();
+      else void run(request, false);
+    },
+    discard() {
+      if (!slot.isSending && slot.load().request) slot.save({});
+      slot.notify();
+    },
+  };
+}
+
+/** @param {FormOptions} options */
+function checkFormOptions(options) {
+  const { user, name, url, headers, timeout, retryFor } = options ?? {};
+  const need = (/** @type {string} */ what) => new TypeError(`savedRequest() needs ${what}`);
+  const isId = (/** @type {unknown} */ id) => Number.isFinite(id) || (typeof id === "string" && id !== "");
+  if (!isId(user)) throw need('the option user: the id of the signed-in user, or "guest"');
+  if (!isId(name)) throw need("the option name, which tells this form from the user's other forms");
+  if (typeof url !== "string" && !(url instanceof URL)) throw need("a string or a URL as url");
+  if (headers !== undefined && typeof headers !== "function") throw need("a function as headers, for a fresh token");
+  if (timeout !== undefined && !(timeout > 0)) throw need("a timeout above 0, in milliseconds");
+  if (retryFor !== undefined && !(retryFor > 0)) throw need("a retryFor above 0, in milliseconds");
+  const unknown = Object.keys(options).find((option) => !FORM_OPTIONS.includes(option));
+  if (unknown) throw new TypeError(`savedRequest() has no option ${unknown}`);
+}
+
+/**
+ * Returns a form that stays locked. It has no slot, because a server must keep nothing of its users.
+ * @returns {import("./client.d.mts").SavedRequest<any, any>}
+ */
+function makeServerForm() {
+  function refuse() {
+    throw new TypeError("savedRequest() sends only from a page in a browser; elsewhere, use send()");
+  }
+  return {
+    subscribe(listener) {
+      listener({ state: "ready", locked: true, reset: false, expired: false });
+      return () => {};
+    },
+    send: refuse,
+    retry: refuse,
+    discard: refuse,
+  };
+}
+
+/**
+ * A replacer for JSON.stringify(), which would silently turn a file or a Map into {}.
+ * @param {string} _name
+ * @param {unknown} value
+ */
+function refuseLostContent(_name, value) {
+  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (value && typeof value === "object" && kind !== "Object" && kind !== "Array")
+    throw new TypeError(`savedRequest() sends JSON, which cannot hold this ${kind}`);
+  return value;
+}
+
+/**
+ * Sends a saved request with fresh headers. Throws only before it has sent anything.
+ * @param {Saved} request
+ * @param {FormOptions} options
+ * @param {(isRetry: boolean) => boolean} maySend is asked before each attempt
+ * @returns {Promise<Answer>}
+ */
+async function sendSaved({ key, url, method, body }, options, maySend) {
+  const { credentials, timeout = TIMEOUT_MS } = options;
+  const headers = new Headers(await callHeaders(options.headers, timeout));
+  if (!headers.has("Content-Type")) headers.set("Content-Type", "application/json");
+  const controller = new AbortController();
+  const { signal } = controller;
+  let count = 0;
+  /** @type {(url: string, init: RequestInit) => Promise<Response>} */
+  function fetch(url, init) {
+    if (maySend(count++ > 0)) return globalThis.fetch(url, init);
+    controller.abort();
+    throw signal.reason;
+  }
+  const result = await send(url, { key, method, body, headers, credentials, timeout, signal, fetch });
+  const reading = result.response?.clone().json();
+  return { ...result, value: (await reading?.catch(() => null)) ?? null };
+}
+
+/**
+ * Calls the option `headers` with a time limit, because the form stays locked meanwhile.
+ * @param {FormOptions["headers"]} headers
+ * @param {number} timeout
+ * @returns {Promise<HeadersInit | undefined>}
+ */
+function callHeaders(headers, timeout) {
+  return new Promise((resolve, reject) => {
+    const cancel = startTimer(timeout, undefined, () =>
+      reject(new DOMException(`no headers within ${timeout} ms`, "TimeoutError")),
+    );
+    Promise.resolve()
+      .then(() => headers?.())
+      .then(resolve, reject)
+      .finally(cancel);
+  });
+}
+
+/** @param {string} name */
+function findSlot(name) {
+  if (!copies) {
+    try {
+      copies = new page.BroadcastChannel("idem");
+      /** @type {any} */ (copies).unref?.(); // Otherwise a test with jsdom would never end.
+    } catch {
+      // The browser has no such channel, or blocks it together with the storage.
+    }
+  }
+  const slot = slots.get(name) ?? new Slot(name);
+  slots.set(name, slot);
+  return slot;
+}
+
+/** One form's entry in sessionStorage. All visits to that form within a page share its slot. */
+class Slot {
+  /** @param {string} name */
+  constructor(name) {
+    this.name = name;
+    this.isSending = false;
+    /** @type {Set<(answer?: Answer) => void>} */
+    this.listeners = new Set();
+    /** @type {Entry | undefined} The entry, if the storage is blocked or full. It then lasts as long as the page. */
+    this.unsaved = undefined;
+  }
+
+  /** @returns {Entry} */
+  load() {
+    try {
+      return this.unsaved ?? JSON.parse(page.sessionStorage.getItem(this.name)) ?? {};
+    } catch {
+      return {};
+    }
+  }
+
+  /** @param {Entry} entry */
+  save(entry) {
+    try {
+      page.sessionStorage.removeItem(this.name); // If the new entry does not fit, a reload must not show the old one.
+      page.sessionStorage.setItem(this.name, JSON.stringify(entry));
+      this.unsaved = undefined;
+    } catch {
+      this.unsaved = entry;
+    }
+    copies?.postMessage("changed");
+  }
+
+  /**
+   * Calls back now, at each notify(), and when Back restores the page. Returns a function that ends this.
+   * @param {(answer?: Answer) => void} callback
+   */
+  listen(callback) {
+    /** @param {Answer} [answer] */
+    function listener(answer) {
+      try {
+        callback(answer);
+      } catch (error) {
+        // Report the error later, so that it stops neither the request nor the other listeners.
+        setTimeout(() => {
+          throw error;
+        });
+      }
+    }
+    /** @param {{ persisted: boolean }} event */
+    function restore({ persisted }) {
+      if (persisted) listener();
+    }
+    this.listeners.add(listener);
+    page.addEventListener("pageshow", restore);
+    listener();
+    return () => {
+      this.listeners.delete(listener);
+      page.removeEventListener("pageshow", restore);
+    };
+  }
+
+  /** @param {Answer} [answer] */
+  notify(answer) {
+    for (const listener of [...this.listeners]) if (this.listeners.has(listener)) listener(answer);
+  }
 }
