@@ -7,9 +7,21 @@ from network import HURRY
 
 BAGS = "[name=bags]"
 PATIENCE = 90
+DONE, EMPTY, PENDING = ("done", ""), ("", ""), ("pending", "2")
+IS_IDLE = "(document.querySelector('#fields:enabled') || document.querySelector('#pending')?.checkVisibility())"
+# The first pause of send() lasts until the test calls endPause(). Unlike the form's lock of 500 ms, it has a random length.
+HOLD_PAUSE = """{
+    const hurried = setTimeout;
+    window.setTimeout = (callback, ms, ...rest) => {
+        if (!(ms >= 375 && ms <= 625) || Number.isInteger(ms)) return hurried(callback, ms, ...rest);
+        Object.assign(window, { setTimeout: hurried, endPause: callback });
+    };
+}; 0"""
 
 
 class Buyer:
+    retry_button = "#retry"
+
     def __init__(self, browser, network, shop):
         self.browser, self.network, self.shop = browser, network, shop
         self.name = uuid.uuid4().hex
@@ -27,23 +39,25 @@ class Buyer:
 
     def open(self, path="/"):
         self.browser.open(self.network.url + path)
-        self.wait_for_button()
+        self.wait_until_idle()
         self.browser.value(HURRY)
 
     def reload(self):
         self.browser.value("window.isOld = true; void setTimeout(() => location.reload())")
-        self.browser.wait("!window.isOld", PATIENCE)
-        self.wait_for_button()
+        self.wait_for_reload()
+
+    def wait_for_reload(self):
+        self.browser.wait(f"!window.isOld && {IS_IDLE}", PATIENCE)
         self.browser.value(HURRY)
 
     def go_back(self):
         """Returns whether the page comes from the browser's cache, and so still has what HURRY has added."""
         self.browser.value("void setTimeout(() => history.back())")
-        self.browser.wait(f"location.href === '{self.network.url}/' && document.querySelector('#send:enabled')", PATIENCE)
+        self.browser.wait(f"location.href === '{self.network.url}/' && {IS_IDLE}", PATIENCE)
         return self.browser.value("Boolean(window.realTimeout)")
 
-    def wait_for_button(self):
-        self.browser.wait("document.querySelector('#send:enabled')", PATIENCE)
+    def wait_until_idle(self):
+        self.browser.wait(IS_IDLE, PATIENCE)
 
     def has(self, selector):
         return self.browser.value(f"Boolean(document.querySelector('{selector}')?.checkVisibility())")
@@ -51,29 +65,57 @@ class Buyer:
     def enter(self, bags):
         self.browser.fill(BAGS, str(bags))
 
-    def press(self):
+    def read_bags(self):
+        return self.browser.value(f"document.querySelector('{BAGS}').value")
+
+    def press(self, button="#send"):
         before = len(self.network.keys)
-        self.browser.click("#send")
+        self.browser.click(button)
         wait_until(lambda: len(self.network.keys) > before, PATIENCE, "the request")
 
     def order(self, bags):
         self.enter(bags)
         self.press()
 
+    def order_until_a_pause(self, bags, fault="outage"):
+        """The first attempt meets the fault, and the second one waits for end_pause()."""
+        self.network.play(fault, "pass")
+        self.browser.value(HOLD_PAUSE)
+        self.order(bags)
+        self.browser.wait("window.endPause", PATIENCE)
+
+    def end_pause(self):
+        self.browser.value("void endPause()")
+
     def see(self):
         """Waits for the answer. Returns the form's state, and the value of its field."""
-        self.wait_for_button()
-        note, bags = self.browser.text("#note"), self.browser.value(f"document.querySelector('{BAGS}').value")
+        self.wait_until_idle()
+        note, bags = self.browser.text("#note"), self.read_bags()
         is_pending = self.has("#pending")
-        assert self.has(BAGS + ":disabled") == is_pending == (self.browser.text("#send") == "Try again")
-        if note.startswith("Thank you"):
+        assert self.has(BAGS + ":disabled") == is_pending == self.can_try_again()
+        if note.startswith(("Thank you", "Last order confirmed")):
             return "done", bags
         return "pending" if is_pending else note, bags
 
+    def can_try_again(self):
+        return self.has(self.retry_button + ":enabled") and self.browser.text(self.retry_button) == "Try again"
+
     def try_again(self):
         self.network.play("pass")
-        self.press()
+        self.press(self.retry_button)
         return self.see()
+
+    def find_look(self):
+        """Some forms fold the link to the orders away, together with "Start over"."""
+        if not self.has("#look"):
+            self.browser.click("summary")
+
+    def start_over(self):
+        assert not self.has("#discard")
+        self.find_look()
+        self.browser.click("#look")
+        wait_until(lambda: self.has("#discard"), PATIENCE)
+        self.browser.click("#discard")
 
     def list_orders(self):
         return [int(bags) for bags in self.shop.database.sql(f"SELECT bags FROM shop_orders WHERE user_id = '{self.user}' ORDER BY id").split()]

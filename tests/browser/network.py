@@ -1,6 +1,7 @@
 """A proxy between the browser and a server. It serves files of its own, and plays a fault for each POST."""
 import contextlib
 import http.client
+import http.cookies
 import http.server
 import pathlib
 import threading
@@ -11,7 +12,7 @@ from harness.ports import free_port
 CLIENT = pathlib.Path(ROOT, "node/client.mjs").read_text()
 HTML = ("Content-Type", "text/html")
 EMPTY_PAGE = '<!doctype html><link rel="icon" href="data:,">'
-# Shortens the pauses of send(), but not its timeout.
+# Shortens the pauses of send() and a form's lock against a double click, but not the timeout.
 HURRY = """window.realTimeout ??= setTimeout;
     window.setTimeout = (callback, ms, ...rest) => realTimeout(callback, ms <= 20000 ? ms / 100 : ms, ...rest); 0"""
 # These faults answer in the server's place.
@@ -54,9 +55,18 @@ class Relay(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def check_token(self):
+        """If the network has a token, the API's paths need it, and then need no CSRF token from the page."""
+        if not self.server.token or self.path not in ("/me", "/orders"):
+            return True
+        self.headers["X-CSRFToken"] = http.cookies.SimpleCookie(self.headers["Cookie"])["csrftoken"].value
+        return self.headers["Authorization"] == f"Bearer {self.server.token}"
+
     def do_GET(self):
         file = self.server.files.get(self.path.partition("?")[0])
-        if file is None:
+        if not self.check_token():
+            self.answer(*ANSWERS["401"])
+        elif file is None:
             self.answer(*self.forward())
         elif callable(file):
             self.answer(*file())
@@ -69,6 +79,8 @@ class Relay(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body, faults = self.rfile.read(int(self.headers["Content-Length"])), self.server.faults
         fault = faults.pop(0) if len(faults) > 1 else faults[0]
+        if not self.check_token():
+            fault = "401"
         self.server.keys.append(self.headers["Idempotency-Key"])
         response = ANSWERS.get(fault) or self.forward(body)
         if fault == "hold":
@@ -88,6 +100,7 @@ class Network(http.server.ThreadingHTTPServer):
         self.upstream, self.url = upstream, f"http://127.0.0.1:{self.server_port}"
         self.files = {"/empty": EMPTY_PAGE, "/favicon.ico": "", "/static/idem-client.js": CLIENT, **dict(files)}
         self.faults, self.keys, self.released = ["pass"], [], threading.Event()
+        self.token = None
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def play(self, *faults):

@@ -1,26 +1,21 @@
 """The files of each example of a form, by their paths. The form itself is at "/"."""
 import functools
+import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
 
-from backends import HERE
+from backends import HERE, replace
 from harness.gateway import BUILD, ROOT
 from harness.manual import find_recipe
-from network import EMPTY_PAGE
+from network import CLIENT, EMPTY_PAGE
 
-APP = """"use client";
-import { QueryClient, QueryClientProvider } from "@tanstack/react-query";
-import { OrderForm } from "../OrderForm";
-const client = new QueryClient();
-export default function Page() {
-  return <QueryClientProvider client={client}><OrderForm userId="7" /></QueryClientProvider>;
-}
-"""
+APPS = HERE / "apps"
 PROJECT = {
-    "app/page.tsx": APP,
+    "app/page.tsx": (APPS / "react.tsx").read_text(),
     "app/layout.jsx": "export default function Layout({ children }) { return <html><body>{children}</body></html>; }",
     "index.html": EMPTY_PAGE + '<div id="root"></div><script type="module" src="main.jsx"></script>',
     "main.jsx": """import { createRoot } from "react-dom/client"; import Page from "./app/page";
@@ -29,22 +24,38 @@ PROJECT = {
     "vite.config.mjs": 'export default { esbuild: { jsx: "automatic" } };',
     "tsconfig.json": '{"compilerOptions": {"strict": true, "jsx": "react-jsx", "module": "esnext", "moduleResolution": "bundler"}}',
 }
+# StrictMode acts only in React's build for development.
+NODE_ENV = {"vite": "development", "next": "production"}
+
+
+@functools.cache
+def make_project():
+    """Returns a temporary directory with the React form and all libraries. It lasts until the tests end."""
+    directory = tempfile.TemporaryDirectory()
+    home = pathlib.Path(directory.name)
+    (home / "app").mkdir()
+    for name, text in PROJECT.items():
+        (home / name).write_text(text)
+    for file in (*HERE.glob("package*.json"), f"{ROOT}/examples/form/OrderForm.tsx"):
+        shutil.copy(file, home)
+    subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=home, check=True)
+    shutil.copytree(f"{BUILD}/node/package", home / "node_modules/idem-middleware")
+    return directory
+
+
+def read_library(path):
+    return pathlib.Path(make_project().name, "node_modules", path).read_text()
 
 
 def build_react(bundler):
-    """Next.js also checks the types."""
-    with tempfile.TemporaryDirectory() as directory:
-        home = pathlib.Path(directory)
-        (home / "app").mkdir()
-        for name, text in PROJECT.items():
-            (home / name).write_text(text)
-        for file in (*HERE.glob("package*.json"), f"{ROOT}/examples/form/OrderForm.tsx"):
-            shutil.copy(file, home)
-        subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=home, check=True)
-        shutil.copytree(f"{BUILD}/node/package", home / "node_modules/idem-middleware")
-        subprocess.run([f"node_modules/.bin/{bundler}", "build"], cwd=home, env={**os.environ, "NEXT_TELEMETRY_DISABLED": "1"}, check=True)
-        scripts = {f"/{path.relative_to(home / 'dist')}": path.read_text() for path in home.glob("dist/**/*.js")}
-        return {"/": (home / "dist/index.html").read_text(), **scripts}
+    """Next.js also checks the types, and renders the form on its server."""
+    home = pathlib.Path(make_project().name)
+    environment = {**os.environ, "NEXT_TELEMETRY_DISABLED": "1", "NODE_ENV": NODE_ENV[bundler]}
+    subprocess.run([f"node_modules/.bin/{bundler}", "build"], cwd=home, env=environment, check=True)
+    scripts = {f"/{path.relative_to(home / 'dist')}": path.read_text() for path in home.glob("dist/**/*.js")}
+    files = {"/": (home / "dist/index.html").read_text(), **scripts}
+    shutil.rmtree(home / "dist")
+    return files
 
 
 def copy_client():
@@ -56,6 +67,16 @@ def copy_client():
         return (static / "idem-client.js").read_text()
 
 
+def add_axios(files):
+    """Gives the manual's form the request of its example for axios."""
+    imports = {"imports": {"axios": "/axios.js", "idem-middleware/client.mjs": "/static/idem-client.js"}}
+    (request,) = re.findall(r"savedRequest\(\{.*?^\}\)", files["/static/order.js"], re.M | re.S)
+    return {**files, "/": replace(files["/"], "<script", f'<script type="importmap">{json.dumps(imports)}</script><script'),
+            "/static/order.js": 'import { savedOrder } from "./axios.js";' + replace(files["/static/order.js"], request, "savedOrder(7)"),
+            "/static/axios.js": find_recipe("js", "examples/form/axios.js"), "/static/api.js": (APPS / "api.mjs").read_text(),
+            "/axios.js": read_library("axios/dist/esm/axios.js")}
+
+
 @functools.cache
 def find_files(page):
     if page == "shop":
@@ -63,4 +84,10 @@ def find_files(page):
     if page == "manual":
         return {"/": EMPTY_PAGE + find_recipe("html", "examples/form/order.html"),
                 "/static/order.js": find_recipe("js", "examples/form/order.js"), "/static/idem-client.js": copy_client()}
+    if page == "0.11.0":
+        return {"/": EMPTY_PAGE + (APPS / "form-0.11.0.html").read_text(), "/idem-client.js": CLIENT}
+    if page == "axios":
+        return add_axios(find_files("manual"))
+    if page == "vue":
+        return {"/": EMPTY_PAGE + (APPS / "vue.html").read_text(), "/vue.js": read_library("vue/dist/vue.esm-browser.prod.js")}
     return build_react(page)

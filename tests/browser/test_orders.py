@@ -2,15 +2,13 @@
 import pytest
 
 from backends import Shop, replace
-from buyer import BAGS, PATIENCE
+from buyer import BAGS, DONE, EMPTY, PATIENCE, PENDING
 from harness.wait import wait_until
 from network import ANSWERS
 from pages import find_files
 
-DONE, EMPTY, PENDING = ("done", ""), ("", ""), ("pending", "2")
 
-
-@pytest.fixture(params=["shop", "manual", *(pytest.param(bundler, marks=pytest.mark.release) for bundler in ("vite", "next"))])
+@pytest.fixture(params=["shop", "manual", *(pytest.param(page, marks=pytest.mark.release) for page in ("vite", "next", "vue"))])
 def buyer(request, visit, shop):
     return visit(shop, find_files(request.param))
 
@@ -54,18 +52,34 @@ def test_a_reload_keeps_the_confirmation_until_the_next_order(buyer):
     buyer.order(1)
     assert buyer.see() == DONE
     buyer.reload()
-    assert buyer.see()[0].startswith("Last order confirmed")
+    assert buyer.see() == DONE and buyer.browser.text("#note").startswith("Last order confirmed")
     buyer.order(99)
     buyer.see()
     buyer.reload()
     assert buyer.see() == EMPTY
 
 
+@pytest.mark.parametrize("is_locked", [True, False], ids=["within the lock", "after the lock"])
+def test_a_reload_150_ms_after_the_answer_invites_no_second_order(buyer, is_locked):
+    if is_locked:
+        buyer.browser.value("window.setTimeout = realTimeout; 0")
+    buyer.browser.value("""{
+        const realFetch = fetch;
+        window.isOld = true;
+        window.fetch = (...words) => realFetch(...words).finally(() => realTimeout(() => location.reload(), 150));
+    }; 0""")
+    buyer.order(2)
+    buyer.wait_for_reload()
+    # On a busy machine, the reload can fall on the other side of the lock's end.
+    assert buyer.see() == DONE or (buyer.see() == PENDING and buyer.try_again() == DONE)
+    assert buyer.list_orders() == [2]
+
+
 def test_an_order_is_not_sent_again_after_idem_has_forgotten_its_key(buyer):
     lose_a_success(buyer)
     buyer.network.keys.clear()
     buyer.browser.value("{ const later = Date.now() + 30 * 86400000; Date.now = () => later }; 0")
-    buyer.browser.click("#send")
+    buyer.browser.click(buyer.retry_button)
     assert buyer.see() == PENDING and "too late" in buyer.browser.text("#note") and buyer.network.keys == []
 
 
@@ -130,6 +144,16 @@ def test_back_shows_the_order_that_a_later_page_has_left_pending(buyer):
     assert buyer.try_again() == DONE and buyer.list_orders() == [1, 2]
 
 
+def test_a_cached_page_sends_nothing_after_a_later_page_has_started_over(buyer):
+    buyer.order_until_a_pause(2)
+    buyer.open("/?later")
+    buyer.start_over()
+    buyer.browser.value("void setTimeout(() => history.back())")
+    buyer.browser.wait("location.search === '' && document.readyState === 'complete'", PATIENCE)
+    buyer.browser.value("void window.endPause?.()")  # Only a page from the cache still has its pause.
+    assert buyer.see() == EMPTY and len(buyer.network.keys) == 1 and buyer.list_orders() == []
+
+
 def test_another_tab_leaves_a_pending_order_alone(buyer):
     lose_a_success(buyer)
     buyer.network.play("pass")
@@ -142,10 +166,7 @@ def test_another_tab_leaves_a_pending_order_alone(buyer):
 
 def test_a_buyer_starts_over_after_a_look_at_the_orders(buyer):
     lose_a_success(buyer)
-    assert not buyer.has("#discard")
-    buyer.browser.click("#look")
-    wait_until(lambda: buyer.has("#discard"), PATIENCE)
-    buyer.browser.click("#discard")
+    buyer.start_over()
     assert buyer.see() == EMPTY
     buyer.network.play("pass")
     buyer.order(3)
@@ -156,18 +177,24 @@ def test_a_buyer_starts_over_after_a_look_at_the_orders(buyer):
 def test_a_look_in_the_same_tab_also_allows_starting_over(buyer):
     lose_a_success(buyer)
     buyer.browser.value("Object.assign(document.getElementById('look'), { target: '', href: '/empty' }); 0")
+    buyer.find_look()
     buyer.browser.click("#look")
     buyer.browser.wait("location.pathname === '/empty' && document.readyState === 'complete'", PATIENCE)
     buyer.go_back()
     buyer.reload()
-    assert buyer.has("#discard")
+    buyer.find_look()
+    buyer.browser.click("#discard")
+    assert buyer.see() == EMPTY
 
 
-def test_an_order_that_cannot_be_saved_is_not_sent(buyer):
-    buyer.browser.value("Storage.prototype.setItem = () => { throw new Error('full') }; 0")
-    buyer.enter(2)
-    buyer.browser.click("#send")
-    assert buyer.see() == ("Error: full", "2") and buyer.network.keys == []
+def test_full_or_blocked_storage_does_not_stop_an_order(buyer):
+    fill = """for (let size = 2 ** 23; size >= 1; size /= 2)
+        try { sessionStorage.filler = (sessionStorage.filler ?? "") + "x".repeat(size) } catch {}"""
+    block = "Object.defineProperty(window, 'sessionStorage', { get() { throw new DOMException('blocked', 'SecurityError') } })"
+    for count, fault in enumerate((fill, block), 1):
+        buyer.browser.value(fault + "; 0")
+        lose_a_success(buyer)
+        assert buyer.try_again() == DONE and buyer.list_orders() == [2] * count
 
 
 def test_the_next_user_does_not_get_a_pending_order(visit, shop):
@@ -198,7 +225,7 @@ def test_a_kill_within_an_order_and_a_lost_response_leave_one(visit, shop):
     shop.start()
     assert seen == PENDING
     buyer.network.play("cut", "pass")
-    buyer.press()
+    buyer.press("#retry")
     # The shortened pauses can end before the dead process's locks.
     wait_until(lambda: buyer.see() == DONE or buyer.try_again() == DONE, PATIENCE)
     assert buyer.list_orders() == [2]
@@ -211,8 +238,20 @@ def test_a_page_without_idem_fails(visit, unguarded_shop, story):
         story(visit(unguarded_shop))
 
 
+@pytest.mark.parametrize("story", [
+    test_a_reload_finds_the_locked_order, test_a_refused_form_can_be_corrected_even_after_a_lost_response,
+    *(pytest.param(story, marks=pytest.mark.release) for story in (
+        test_a_double_click_orders_once_and_two_intended_orders_are_two, test_a_lost_response_is_retried, test_an_outage_confirms_nothing,
+        test_a_reload_keeps_the_confirmation_until_the_next_order, test_no_answer_of_a_login_or_proxy_settles_a_lost_success,
+        test_back_restores_a_pending_order_from_the_cache, test_a_buyer_starts_over_after_a_look_at_the_orders))])
+def test_the_form_that_0_11_0_printed_keeps_working(visit, shop, story):
+    buyer = visit(shop, find_files("0.11.0"))
+    buyer.retry_button = "#send"
+    story(buyer)
+
+
 def test_a_page_that_makes_its_key_at_the_click_fails(visit, shop):
     files = dict(find_files("manual"))
-    files["/static/order.js"] = replace(files["/static/order.js"], "load() ?? ", "")
+    files["/static/order.js"] = replace(files["/static/order.js"], "order.retry", "() => { order.discard(); order.send({ bags: 2 }) }")
     with pytest.raises(AssertionError, match="ordered again"):
         test_a_reload_finds_the_locked_order(visit(shop, files))

@@ -1,7 +1,7 @@
 // Lists the orders, each with a button to pay. A payment is saved in its
 // order's row, so the page keeps nothing, and each press has a new key.
-import { fetchAccount, post } from "./api.js";
-import { newKey } from "./idem-client.js";
+import { fetchAccount, findProblem, makeHeaders } from "./api.js";
+import { newKey, send } from "./idem-client.js";
 
 const table = document.getElementById("orders");
 let latest;
@@ -44,7 +44,10 @@ async function pay(order) {
   // A provider's form gives a new token at each press.
   const card = `${document.getElementById("card").value}-${newKey()}`;
   const body = JSON.stringify({ order, card });
-  const { state, problem } = await post("/payments", { key: newKey(), body });
+  const request = { key: newKey(), body, headers: makeHeaders() };
+  const { state, response } = await send("/payments", request);
+  const value = await response?.json().catch(() => null);
+  const problem = findProblem({ state, response, value });
   await showOrders();
   if (state === "done") note.textContent = `Order ${order} is paid.`;
   else note.textContent = problem || "No answer yet. It is safe to try again.";

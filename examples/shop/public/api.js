@@ -1,5 +1,4 @@
 // Talks to the shop's server.
-import { send } from "./idem-client.js";
 
 /** Returns the buyer's id and orders. */
 export async function fetchAccount() {
@@ -9,19 +8,18 @@ export async function fetchAccount() {
   return response.json();
 }
 
-/**
- * Returns the state of send(), and the problem to show, if there is one.
- * @param {string} path
- * @param {{ key: string, body: string }} request
- */
-export async function post(path, request) {
-  // Read the CSRF token at each press, because a login changes it.
+/** Call this at each press, because a login changes the CSRF token. */
+export function makeHeaders() {
   const token = document.cookie.match(/(?:^|; )csrftoken=([^;]*)/)?.[1] ?? "";
-  const headers = { "Content-Type": "application/json", "X-CSRFToken": token };
-  const { state, response } = await send(path, { ...request, headers });
-  if (response?.status === 401)
-    return { state, problem: "Please sign in again." };
-  if (state !== "rejected") return { state, problem: "" };
-  const body = await response.json().catch(() => null);
-  return { state, problem: body?.message ?? `Refused (${response.status}).` };
+  return { "Content-Type": "application/json", "X-CSRFToken": token };
+}
+
+/**
+ * Returns the problem to show for an answer, or "" if it names none.
+ * @param {{ state: string, response?: Response, value?: any }} answer
+ */
+export function findProblem({ state, response, value }) {
+  if (response?.status === 401) return "Please sign in again.";
+  if (state !== "rejected" || !response) return "";
+  return value?.message ?? `Refused (${response.status}).`;
 }

@@ -1,92 +1,55 @@
-// The form for a new order. It keeps the key and the body, and stays locked,
-// until the answer is sure.
+// The form for a new order. It stays locked until the answer is sure.
 import { showOrders } from "./account.js";
-import { post } from "./api.js";
-import { newKey } from "./idem-client.js";
-
-// Keep this below the route's ttl, after which a retry would order again.
-const RETRY_FOR_MS = 29 * 24 * 60 * 60 * 1000;
+import { findProblem, makeHeaders } from "./api.js";
+import { savedRequest } from "./idem-client.js";
 
 const account = await showOrders();
 if (!account) throw new Error("the buyer is unknown, so the form stays locked");
 
 const find = (id) => document.getElementById(id);
 const form = find("order");
-const slot = `order of ${account.user}`;
-const receipt = `last ${slot}`;
-const load = () => JSON.parse(sessionStorage.getItem(slot));
-const copies = new BroadcastChannel(slot);
-let isSending = false;
+const order = savedRequest({
+  user: account.user,
+  name: "order",
+  url: "/orders",
+  headers: makeHeaders,
+  // Keep this below the route's ttl, after which a retry would order again.
+  retryFor: 29 * 24 * 60 * 60 * 1000,
+});
 
-// While an order is saved, the form shows it and is locked.
-function show(note = sessionStorage.getItem(receipt)) {
-  const saved = load();
-  const isPending = Boolean(saved) && !isSending;
-  if (saved) form.elements.bags.value = JSON.parse(saved.body).bags;
-  find("fields").disabled = Boolean(saved);
-  find("send").disabled = isSending;
-  find("send").textContent = isPending ? "Try again" : "Order";
-  find("pending").hidden = !isPending;
-  find("discard").hidden = true;
-  find("note").textContent = note;
-  // This drops older copies of the page from the Back button's cache.
-  // Firefox would restore them with an outdated sessionStorage.
-  copies.postMessage("shown");
-}
-
-async function placeOrder() {
-  const saved = load() ?? {
-    key: newKey(),
-    body: JSON.stringify({ bags: form.elements.bags.valueAsNumber }),
-    expires: Date.now() + RETRY_FOR_MS,
-  };
-  const { key, body, expires } = saved;
-  if (Date.now() > expires) return "It is too late to try again.";
-  sessionStorage.setItem(slot, JSON.stringify(saved));
-  sessionStorage.removeItem(receipt);
-  show("Sending...");
-  const { state, problem } = await post("/orders", { key, body });
-
-  if (state !== "rejected") form.reset();
-  if (state !== "pending" && load()?.key === key) {
-    sessionStorage.removeItem(slot);
-    // A reload may have begun, so the next page must confirm the order too.
-    const placed = `Last order confirmed: ${new Date().toLocaleString()}`;
-    if (state === "done") sessionStorage.setItem(receipt, placed);
-  }
+/** @param {import("idem-middleware/client.mjs").SavedRequestView} view */
+function explain(view) {
+  const { state, confirmedAt, expired, response, error } = view;
+  if (state === "sending") return "Sending...";
   if (state === "done") return "Thank you for your order.";
-  return problem || "No answer yet.";
+  if (confirmedAt)
+    return `Last order confirmed: ${new Date(confirmedAt).toLocaleString()}`;
+  if (expired) return "It is too late to try again.";
+  return response || error ? findProblem(view) || "No answer yet." : "";
 }
 
-form.addEventListener("submit", async (event) => {
+order.subscribe((view) => {
+  if (view.reset) form.reset();
+  if (view.data) form.elements.bags.value = view.data.bags;
+  find("fields").disabled = view.locked;
+  find("pending").hidden = view.state !== "pending";
+  find("discard").hidden = true;
+  find("note").textContent = explain(view);
+  if (view.response || view.error) showOrders();
+});
+
+form.addEventListener("submit", (event) => {
   event.preventDefault();
-  isSending = true;
-  const note = await placeOrder().catch(String);
-  isSending = false;
-  show(note);
-  showOrders();
+  order.send({ bags: form.elements.bags.valueAsNumber });
 });
-
-// The second half of a double click can come after a quick answer.
-find("send").addEventListener("click", (event) => {
-  if (event.detail > 1) event.preventDefault();
-});
-
+find("retry").addEventListener("click", order.retry);
 find("look").addEventListener("click", async () => {
   find("discard").hidden = !(await showOrders());
   find("orders").scrollIntoView({ block: "nearest" });
 });
-find("discard").addEventListener("click", () => {
-  sessionStorage.removeItem(slot);
-  form.reset();
-  show("");
-});
+find("discard").addEventListener("click", order.discard);
 
-// Other browsers may restore this copy after a later one has sent an order.
+// The Back button can restore this page with an old list.
 addEventListener("pageshow", (event) => {
-  if (!event.persisted || isSending) return;
-  if (find("fields").disabled) form.reset();
-  show();
-  showOrders();
+  if (event.persisted) showOrders();
 });
-show();
