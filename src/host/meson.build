@@ -15,6 +15,7 @@ host_sources = files(
   'contract.c',
   'expression.c',
   'flow.c',
+  'ignored.c',
   'job.c',
   'record.c',
   'reply.c',

@@ -66,6 +66,8 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 	for (struct idem_bytes rest = settings->hide_headers; rest.len > 0;)
 		route->hidden[route->rules.hidden_count++] = idem_bytes_split(&rest, ' ');
 	route->body_rules = (struct idem_body_rules){.mode = (enum idem_body_mode)settings->body_mode,
+	                                             .ignore = route->ignored.all,
+	                                             .ignore_count = route->ignored.count,
 	                                             .json_max = IDEM_ROUTE_JSON_MAX};
 	route->usual_outcomes = &route->rules.outcomes;
 	configure_detector(route);

@@ -13,6 +13,7 @@ idem_service_free_routes(struct route *route)
 	while (route != NULL) {
 		struct route *next = route->next;
 
+		idem_ignored_clear(&route->base.ignored);
 		idem_terms_free(route->base.terms);
 		free(route);
 		route = next;
@@ -77,6 +78,8 @@ add_route(struct idem_service *service, struct route *route, struct idem_option_
 	if (!idem_service_read_line(route, fault))
 		return IDEM_E_INVALID;
 	rc = idem_terms_read(&route->given, fault, &route->base.terms);
+	if (rc == IDEM_OK)
+		rc = idem_ignored_read(&route->base.ignored, route->base.terms, &route->given, fault);
 	if (rc != IDEM_OK)
 		return rc;
 	idem_service_configure_route(service, route);

@@ -273,6 +273,7 @@ TEST_F(a_form_without_its_ignored_field_keeps_its_id_and_fingerprint)
 	world.settings.event_id = bytes_of("form=id");
 	world.settings.ignored_members = bytes_of("/sign");
 	assert_ok(idem_terms_read(&world.settings, &fault, &world.route.terms));
+	assert_ok(idem_ignored_read(&world.route.ignored, world.route.terms, &world.settings, &fault));
 	idem_route_configure(&world.route, &world.settings);
 	idem_terms_apply(&world.route);
 	deliver("application/x-www-form-urlencoded", "to[1]=a+b&sign=1&id=7&to[0]=c");
@@ -285,6 +286,7 @@ TEST_F(a_form_without_its_ignored_field_keeps_its_id_and_fingerprint)
 	assert_cell((struct vector){
 		.id = ALICE "95be1ed608b90669749a336274c5e1f4",
 		.fingerprint = "2f1c0805700b659f0050c56b9c1a872c64b80614943816ce18da5ea47f41c76e"});
+	idem_ignored_clear(&world.route.ignored);
 	idem_terms_free(world.route.terms);
 }
 

@@ -35,7 +35,11 @@ read_settings(struct channel_route *route, struct idem_bytes in, struct idem_opt
 		if (!set_option(&route->given, options.all[i], fault))
 			rc = IDEM_E_INVALID;
 	free(array);
-	return rc == IDEM_OK ? idem_terms_read(&route->given, fault, &route->base.terms) : rc;
+	if (rc == IDEM_OK)
+		rc = idem_terms_read(&route->given, fault, &route->base.terms);
+	if (rc == IDEM_OK)
+		rc = idem_ignored_read(&route->base.ignored, route->base.terms, &route->given, fault);
+	return rc;
 }
 
 int
@@ -49,13 +53,13 @@ idem_channel_create_route(struct idem_driver *driver, struct idem_bytes bytes,
 		return IDEM_E_NOMEM;
 	if (bytes.len > 0)
 		memcpy(route->bytes, bytes.data, bytes.len);
+	route->users = 1;
 	rc = read_settings(route, (struct idem_bytes){route->bytes, bytes.len}, fault);
 	if (rc != IDEM_OK) {
-		free(route);
+		idem_channel_drop_route(route);
 		return rc;
 	}
 	route->len = bytes.len;
-	route->users = 1;
 	route->base.driver = driver;
 	idem_route_configure(&route->base, &route->given);
 	if (route->base.terms != NULL)
@@ -69,6 +73,7 @@ idem_channel_drop_route(struct channel_route *route)
 {
 	if (route == NULL || --route->users > 0)
 		return;
+	idem_ignored_clear(&route->base.ignored);
 	idem_terms_free(route->base.terms);
 	free(route);
 }
