@@ -28,7 +28,8 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 	if (!route->guarded)
 		return set_text(text, "not guarded");
 	if (plan_stops_double_submits(route))
-		return set_text(text, "%s double submits, which need no key",
+		return set_text(text,
+		                "%s double submits, but only if they have a key, a credential or a session",
 		                observed ? "only observing" : "stopping");
 	good = plan_get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
 	       plan_get_value(route, "idempotency_required", plan_find_default(route, "required"),

@@ -1,4 +1,6 @@
 """The start-up message says what the gateway will do."""
+import uuid
+
 import pytest
 
 from harness.client import request
@@ -19,6 +21,17 @@ def test_each_route_does_what_its_line_says(serve):
                  + expect("with a key, also PUT DELETE; ", without="") + "--set required=off lets it pass",
         "/api/search*": "not guarded",
         "/new*": "only observing POST; a request without Idempotency-Key would get key-missing (400) under the guard"}
+
+
+def test_the_line_for_double_submits_names_their_condition(serve, tally):
+    served = serve("--contract", "double-submit", "--set", "window=1h", scope=None).ready()
+    clients = {"/key": [("Idempotency-Key", str(uuid.uuid4()))], "/credential": [("Authorization", "Bearer alice")],
+               "/session": [("Cookie", f"sessionid={uuid.uuid4().hex}")], "/none": []}
+    for path, headers in [*clients.items()] * 2:
+        request(served, path, headers=headers)
+    served.end()
+    assert {path: tally.count(path) for path in clients} == {"/key": 1, "/credential": 1, "/session": 1, "/none": 2}
+    assert "stopping double submits, but only if they have a key, a credential or a session" in served.said()
 
 
 @pytest.mark.parametrize("words", [(), ("--whoami", "/me /id"), ("--scope", "$http_x_key required")])
