@@ -278,6 +278,7 @@ var functionSettings = map[string]string{
 // docs/packages/options.md lists them. For example:
 //
 //	idem.Set("fingerprint-body", "json")   // A retry may order and space its JSON differently.
+//	idem.Set("ignore", "/sent_at")         // A retry may change this member of its body.
 //	idem.Set("store-error", "pass")        // Requests run unguarded while the store is down.
 //	idem.Set("hide-headers", "X-A X-B")    // Only the first client gets these headers.
 func Set(name, value string) Option {

@@ -54,6 +54,7 @@ class HttpOptions(CommonOptions, total=False):
     methods: Sequence[str]
     required: bool
     fingerprint_body: Literal["raw", "json", "off"]
+    ignore: Sequence[str]
     late: Time
     linger: Time
     stream: Literal["auto", "on"]
@@ -91,7 +92,6 @@ class GuardOptions(HttpOptions, total=False):
     repeatable: bool
     contract: str
     event_id: str
-    ignore: Sequence[str]
     window: Time
     edits: bool
     former_user: Callable[..., object]

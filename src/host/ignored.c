@@ -39,8 +39,12 @@ idem_ignored_read(struct idem_ignored *ignored, const struct idem_terms *terms,
 	struct idem_bytes rest = settings->ignored_members;
 	int rc = IDEM_OK;
 
-	if (rest.len > 0 && (terms == NULL || settings->body_mode != IDEM_BODY_JSON))
-		return refuse(fault, "needs a contract, and bodies that are compared as JSON");
+	if (rest.len > 0) {
+		if (settings->body_mode != IDEM_UNSET && settings->body_mode != IDEM_BODY_JSON)
+			return refuse(fault, "compares bodies as JSON, so it cannot stand beside "
+			                     "fingerprint-body \"raw\" or \"off\"; set only one of them");
+		settings->body_mode = IDEM_BODY_JSON;
+	}
 	for (size_t i = 0; rc == IDEM_OK && terms != NULL && i < terms->ignored_count; i++)
 		rc = add_member(ignored, terms->ignored[i]);
 	while (rc == IDEM_OK && rest.len > 0)

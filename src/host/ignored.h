@@ -17,8 +17,8 @@ struct idem_ignored {
 };
 
 /*
- * Fills an empty list from a contract's terms, which may be NULL, and from the setting "ignore".  The
- * caller clears the list in any case.
+ * Fills an empty list from a contract's terms, which may be NULL, and from the setting "ignore".  That
+ * setting also chooses the comparison as JSON.  The caller clears the list in any case.
  *
  * IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a fault.
  */

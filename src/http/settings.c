@@ -66,9 +66,9 @@ is_docs_url(struct idem_bytes url)
 	       url.len <= IDEM_PROBLEM_URL_MAX;
 }
 
-/* host/terms.c checks these texts, because they depend on each other. */
+/* host/terms.c and host/ignored.c check these texts, because they depend on each other. */
 static bool
-is_for_contract(struct idem_bytes text)
+is_checked_later(struct idem_bytes text)
 {
 	return text.data != NULL;
 }

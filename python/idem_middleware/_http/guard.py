@@ -82,9 +82,7 @@ class Guard:
             )
             if given
         ]
-        # The option ignore needs JSON, which the store's options may still choose.
-        store_layer = [(b"fingerprint_body", b"json")] if "ignore" in options else []
-        route = Route(FOR_REQUESTS, "", [RECOMMENDED, store_layer, self._layer])
+        route = Route(FOR_REQUESTS, "", [RECOMMENDED, self._layer])
         needs_scope, is_for_forms = (
             route.values[name] == "on" for name in ("needs_scope", "double_submit")
         )

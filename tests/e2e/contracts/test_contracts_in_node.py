@@ -154,7 +154,7 @@ def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
     ({**OTHER_SENDER, "key": "X-Id"}, "no option key"),
     *(({**OTHER_SENDER, "eventId": text}, "eventId must be like") for text in ("", "/id", "body=id", "$cookie_a", "$host", "or form=a", "form=a or", "body=/~*")),
     *(({**OTHER_SENDER, "ignore": texts}, "ignore must be a list") for texts in (["a"], ["/a/*/b"], ["/a~*"], ["/~*a"], ["/a"] * 65)),
-    ({"ignore": ["/a"]}, "ignore needs a contract"),
+    ({"ignore": ["/a"], "fingerprintBody": "raw"}, "ignore compares bodies as JSON"),
 ])
 def test_what_node_cannot_honour_is_refused_by_name(node, options, error):
     with pytest.raises(ValueError, match=error):

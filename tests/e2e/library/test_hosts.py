@@ -54,7 +54,7 @@ PACKAGE_PROFILES = {
     "ask": {"ask": True},
     "ask strictly": {"ask": True, "ask_proof": "strict"},
     "repeatable": {"repeatable": True},
-    "ignore": {"contract": "draft", "fingerprint_body": "json", "ignore": ["/sign"]},
+    "ignore": {"ignore": ["/sign"]},
     "late": {"timeout": "100ms"},
 }
 # idem/web.h follows the adapter's rows. It has no ask.
@@ -62,7 +62,7 @@ WEB = "web"
 WEB_PROFILES = {
     "strict": {"hide_headers": "X-Secret", "max_response": "1k"},
     "lax": {"required": "off", "in_doubt": "retry", "anonymous": "refuse", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
-    "ignore": {"routes": ["POST /a contract=draft fingerprint-body=json ignore=/sign"]},
+    "ignore": {"routes": ["POST /a ignore=/sign"]},
     **{name: PROFILES[name][1] for name in ("own lists", "no level", "level 0.4", "level 0.5", "repeatable", "webhooks")},
 }
 FIRST_FORMS, OTHER_FORMS = list_forms(STORE)
@@ -224,6 +224,9 @@ SCENARIOS = [
     Scenario("an event without an id passes", "status=200", [delivers("200", b"{}")] * 2, 2, "webhooks"),
     *(Scenario(f"an event runs again after a {status}", f"status={status}", [delivers(f"{status}")] * 2, 2, "webhooks") for status in (400, 500, 504)),
 
+    Scenario("a retry may change an ignored member", "status=201",
+             [posts(answer, body, "application/json") for answer, body in (
+                 ("201", b'{"id":7,"sign":1}'), ("201 replayed", b'{"sign":2, "id":7}'), (REUSED, b'{"id":8,"sign":1}'))], 1, "ignore"),
     Scenario("a form's field can be ignored", "status=201",
              [posts("201", b"id=7&to=a+b&sign=1"), posts("201 replayed", b"%73ign=2&to=a%20b&id=7"), posts(REUSED, b"id=8&to=a+b&sign=1")], 1, "ignore"),
     Scenario("so can that of an upload, but not its file", "status=201",
@@ -412,6 +415,17 @@ def test_a_form_that_was_recorded_whole_is_replayed(hosts, guarded, form, mode):
     for host, steps in itertools.product(("module", "adapter"), (
             [posts("201", b"id=7&sign=1"), posts("201 replayed", b"id=7&sign=1"), posts(REUSED, b"id=8&sign=1")],
             [uploads("201", "a", 1, "x"), uploads("201 replayed", "bb", 1, "x"), uploads(REUSED, "a", 1, "y")])):
+        seen, wanted = play(Scenario("", "status=201", steps, 1), both, ("earlier", host))
+        assert seen == wanted, host
+
+
+@SHARED
+@pytest.mark.parametrize("earlier, exact_retry", [("raw", "201 replayed"), ("json", REUSED), ("json ignore=/sign ignore=/id", REUSED)])
+def test_a_new_list_of_ignored_members_runs_no_earlier_key_again(hosts, guarded, earlier, exact_retry):
+    both = start_profile(hosts, "ignore", WEB)
+    both.earlier = guarded(f"idempotency_fingerprint_body {earlier};", http=f"idempotency_store keys {uri(both.module)};")
+    steps = [posts(answer, b'{"id":7,"sign":%d}' % sign, "application/json") for answer, sign in (("201", 1), (exact_retry, 1), (REUSED, 2))]
+    for host in "module", "adapter":
         seen, wanted = play(Scenario("", "status=201", steps, 1), both, ("earlier", host))
         assert seen == wanted, host
 

@@ -97,6 +97,13 @@ def test_a_route_has_its_own_ttl_and_limit(serve):
                 for path, size in (("/lasting", 11), ("/brief", 2048), ("/brief", 2049))] == [413, 201, 413]
 
 
+@pytest.mark.parametrize("settings", [{}, {"ignore": "/sum"}])
+def test_a_route_ignores_only_its_own_members(serve, settings):
+    service = serve("POST /a ignore=/at", **settings)
+    answers = [request(service, "/a", "k", body=b'{"sum":%d,"at":%d}' % each) for each in ((5, 1), (5, 2), (6, 1))]
+    assert [describe(answer) for answer in answers] == [*GUARDED, "422 key-reused"]
+
+
 @pytest.mark.parametrize("contract", ["draft", "off"])
 def test_a_route_inherits_the_programs_settings_even_if_they_come_later(serve, contract):
     service = serve(f"POST /a contract={contract}", account=1, hide="X-Secret", ignore="/try", unknown=500, anonymous="refuse")
@@ -172,6 +179,8 @@ REFUSED = {
     "POST /a retryable=500": "idem_mhd_set_rules()",
     "POST /a local-store=refuse": "idem_mhd_set()",
     "POST /a repeatable=on in-doubt=reject": "set only one",
+    "POST /a ignore=/at fingerprint-body=off": "ignore compares bodies as JSON",
+    "POST /a ignore='/at sent'": "ignore must be a list",
     "POST /a event-id=body=/id": "event-id needs a contract for webhooks",
     "POST /a contract=stripe": '"stripe-webhooks"',
     "POST /a contract=double-submit": 'needs the gateway "idem serve"',
