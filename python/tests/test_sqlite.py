@@ -239,7 +239,7 @@ def test_with_the_defaults_a_burst_on_a_slow_disk_runs_each_job_once(tmp_path, s
 
 def test_a_slow_disk_is_not_blamed_on_another_process(make_job, slow_down):
     slow_down(0.6)
-    assert make_job("timeout=500ms")("a", 1) == REFUSED
+    assert make_job("timeout=500ms", lease="2s")("a", 1) == REFUSED
     wait_until(lambda: has_alerted("the disk is too slow"))
     assert not has_alerted("another process")
 
