@@ -1,0 +1,61 @@
+// Stored fingerprints depend on how a job's input is encoded. Version 0.11.0 has made each of these vectors, so never change one.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, test } = require("node:test");
+const { createIdem } = require("..");
+
+const idem = createIdem({ store: "memory:" });
+after(() => idem.close());
+// Idem would refuse the keys "undefined" and "null".
+const deliver = (key, input, result) => idem.once({ scope: "orders", key: key.toUpperCase(), input }, () => result).catch((error) => error.code);
+
+class Order {
+  id = 1;
+  #secret = 2;
+  get total() {
+    return this.#secret;
+  }
+}
+
+function makeForm(...fields) {
+  const form = new FormData();
+  for (const field of fields) form.append(...field);
+  return form;
+}
+
+const VECTORS = {
+  undefined: [undefined, ""],
+  null: [null, "null"],
+  boolean: [true, "true"],
+  numbers: [[7, -0, 1.5, 1e21, 1e-7, 2 ** 53, NaN, Infinity], "[7,0,1.5,1e+21,1e-7,9007199254740992,null,null]"],
+  string: ['ü "<\n\u2028😀\ud800', '"ü \\"<\\n\u2028😀\\ud800"'],
+  array: [[1, undefined, () => {}, []], "[1,null,null,[]]"],
+  object: [{ b: 1, a: { c: null }, 2: {}, gone: undefined, [Symbol("gone")]: 1 }, '{"2":{},"b":1,"a":{"c":null}}'],
+  "object without a prototype": [Object.assign(Object.create(null), { a: 1 }), '{"a":1}'],
+  instance: [new Order(), '{"id":1}'],
+  toJSON: [{ price: { toJSON: () => "1.50" } }, '{"price":"1.50"}'],
+  Date: [new Date(Date.UTC(2027, 0, 2, 3, 4, 5)), '"2027-01-02T03:04:05.000Z"'],
+  "nested Dates": [{ due: new Date(6), never: new Date(NaN) }, '{"due":"1970-01-01T00:00:00.006Z","never":null}'],
+  URL: [new URL("https://shop.example/ü?a"), '"https://shop.example/%C3%BC?a"'],
+  "Error with a code": [Object.assign(new Error("failed"), { code: 7 }), '{"code":7}'],
+  Uint8Array: [new Uint8Array([0, 97, 98, 0]).subarray(1, 3), "ab"],
+  "nested Buffer": [[Buffer.from("a")], '[{"type":"Buffer","data":[97]}]'],
+  "nested Uint8Array": [[new Uint8Array([97])], '[{"0":97}]'],
+  "another typed array": [new Int16Array([-1]), '{"0":-1}'],
+  FormData: [
+    makeForm(["b", "1"], ["$ACTION_ID_7", ""], ["a", "ü"], ["b", "2"], ["file", new Blob(["a"]), "a.txt"]),
+    '[["b","1"],["a","ü"],["b","2"],["file","a.txt","ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb"]]',
+  ],
+};
+
+// A record whose input was a Buffer is found by exactly those bytes.
+for (const [name, [input, vector]] of Object.entries(VECTORS)) {
+  test(`${name} keeps its encoding`, async () => {
+    assert.deepEqual([await deliver(name, Buffer.from(vector), "first"), await deliver(name, input, "again")], ["first", "first"]);
+  });
+}
+
+test("bytes are compared as they are, even if they are JSON", async () => {
+  await deliver("bytes", Buffer.from('{"a":1}'), "first");
+  assert.equal(await deliver("bytes", Buffer.from('{ "a": 1 }'), "again"), "key-reused");
+});
