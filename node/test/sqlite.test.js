@@ -26,6 +26,8 @@ function run(store, program, env) {
 }
 
 if (!isBuiltin("node:sqlite")) {
+  test("the store sqlite: is not tested", { skip: `it needs Node 22.13 or later, and this is ${process.version}` });
+
   test("an older Node names the version that the store needs", async (t) => {
     await assert.rejects(create(t).idem.ready(), /needs Node 22\.13 or later/);
   });
