@@ -106,12 +106,16 @@ func TestOnlyASuccessCommits(t *testing.T) {
 	const executed, postgres, failed = "Idempotency-Outcome: executed", "pgx sql", "500 500 0"
 	cases := []struct{ drivers, steps, status, sets, wanted, logs string }{
 		{steps: "write", status: "201", wanted: "201 201 replayed 1"},
+		{steps: "write", status: "204", wanted: "204 204 replayed 1"},
+		{steps: "write", status: "400", wanted: "400 400 replayed 0"},
 		{steps: "write", status: "402", wanted: "402 402 replayed 0"},
 		{steps: "write", status: "429", wanted: "429 429 0"},
 		{steps: "write", status: "503", wanted: "503 503 0"},
 		{steps: "write", status: "429", sets: executed, wanted: "429 429 replayed 1"},
 		{steps: "write", status: "200", sets: "Idempotency-Outcome: not-executed", wanted: "200 200 0"},
 		{steps: "write", status: "200 500", wanted: failed, logs: "within its response"},
+		{steps: "write", status: "201 400", wanted: failed},
+		{steps: "write", status: "303 504", wanted: failed},
 		{steps: "write", status: "200", sets: "Content-Length: 9", wanted: failed},
 		{steps: "write", status: "200", sets: "Content-Type: application/grpc", wanted: failed, logs: "cannot commit a stream"},
 		{steps: "write, panic", wanted: "cut off cut off 0"},
@@ -202,12 +206,16 @@ func TestAContextHasItsTransactionUntilTheCommit(t *testing.T) {
 	expect(t, keepsFromPool, true)
 }
 
-func TestAGetHasNoTransactionButAPostWithoutAKeyHas(t *testing.T) {
+func TestAReadHasNoTransactionButAWriteWithoutAKeyHas(t *testing.T) {
 	s, _ := openBank(t, "postgres", "pgx").serve(t, func(w http.ResponseWriter, r *http.Request) {
 		_, ok := idem.TxFrom(r.Context())
-		fmt.Fprint(w, ok)
+		w.Header().Set("X-Has-Transaction", fmt.Sprint(ok))
 	}, idem.Required(false))
-	expect(t, list(s.send(must(http.NewRequest(http.MethodGet, s.URL, nil))).body, s.post("Idempotency-Key", "").body), list(false, true))
+	for method, wanted := range map[string]bool{"GET": false, "HEAD": false, "OPTIONS": false, "POST": true, "PUT": true, "PATCH": true, "DELETE": true} {
+		request := s.request("", "Idempotency-Key", "")
+		request.Method = method
+		expect(t, list(method, s.send(request).Header.Get("X-Has-Transaction")), list(method, wanted))
+	}
 }
 
 func TestAnAnswerPastTheTransactionCommitsNothing(t *testing.T) {

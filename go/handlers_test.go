@@ -284,11 +284,27 @@ func TestTheWriterKeepsTheRulesOfNetHTTP(t *testing.T) {
 }
 
 func TestABodyThatIsShorterThanAnnouncedLeavesADoubt(t *testing.T) {
-	s := start(t, setup{}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Length", "10")
-		io.WriteString(w, "paid")
-	})
-	expect(t, list(s.post(), s.post()), list("502 outcome-unknown", doubt))
+	for _, status := range []int{200, 201, 202, 402, 500} {
+		s := start(t, setup{}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "10")
+			w.WriteHeader(status)
+			io.WriteString(w, "paid")
+		})
+		expect(t, list(status, s.post(), s.post()), list(status, "502 outcome-unknown", doubt))
+	}
+}
+
+func TestAStatusWithoutABodyIsWholeWhateverLengthItAnnounces(t *testing.T) {
+	for _, status := range []int{204, 304} {
+		s := start(t, setup{}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "10")
+			w.WriteHeader(status)
+			if _, err := io.WriteString(w, "paid"); err != http.ErrBodyNotAllowed {
+				t.Error(status, err)
+			}
+		})
+		expect(t, list(s.post(), s.post()), list(status, fmt.Sprint(status, " replayed")))
+	}
 }
 
 func TestAWriteAfterTheHandlerFailsAndIsLogged(t *testing.T) {

@@ -5,6 +5,7 @@ package idem_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -297,4 +298,25 @@ func sendEvent(w http.ResponseWriter, number int) error {
 	_, err := fmt.Fprintf(w, "data: %d\n\n", number)
 	w.(http.Flusher).Flush()
 	return err
+}
+
+func readUnpacked(a answer) string {
+	if a.Header.Get("Content-Encoding") != "gzip" {
+		return "plain " + a.body
+	}
+	return "packed " + string(must(io.ReadAll(must(gzip.NewReader(strings.NewReader(a.body))))))
+}
+
+// checkCompression puts the middleware outside the guard, and then inside it.
+func checkCompression(t *testing.T, compress middleware) {
+	for name, how := range map[string]setup{"outside": {outer: compress}, "inside": {inner: compress}} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t, how, func(_ *service, w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "text/plain")
+				io.WriteString(w, "paid")
+			})
+			expect(t, list(readUnpacked(s.post("Accept-Encoding", "gzip")), readUnpacked(s.post("Accept-Encoding", "gzip")), readUnpacked(s.post()), s.executions.Load()),
+				list("packed paid", "packed paid", "plain paid", 1))
+		})
+	}
 }
