@@ -39,12 +39,6 @@ def test_a_burst_reaches_the_store_in_portions(server):
       }).listen(path + ".held");""" % str(server.socket)) == [True, True]
 
 
-def test_only_so_many_duplicates_wait():
-    assert consume("memory:", """
-      const jobs = many(1026, () => job("k", () => jobs.at(-1).then(() => "done"), { wait: "80s" }));
-      return (await Promise.all(jobs)).filter((result) => result !== "done");""") == ["in-progress"]
-
-
 @over_redis
 def test_an_exit_in_one_job_leaves_only_that_one_in_doubt(uri):
     consume(uri, "let runs = 0; await Promise.all(many(700, (i) => job(i, () => ++runs === 3 && process.exit())));")

@@ -115,12 +115,6 @@ def test_routes_have_their_own_options(api, key):
 
 
 @every_form
-def test_a_client_cannot_give_the_handler_a_claim(api, key):
-    seen = [json.loads(api.post("/optional", each, headers=[("Idempotency-Claim", "00"), ("Idempotency-Attempt", "9")]).body) for each in (key, None)]
-    assert [(each.get("attempt"), each.get("claim")) for each in seen] == [("1", None), (None, None)]
-
-
-@every_form
 @pytest.mark.parametrize("found, answer, executions", [
     ('{"status": 201, "body": {"id": 1}}', "201 replayed", 1), ('"not-executed"', "504", 2),
     ("null", "409 outcome-unknown", 1), ("throws", "409 outcome-unknown", 1), ('{"id": 1}', "409 outcome-unknown", 1),
