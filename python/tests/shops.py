@@ -90,7 +90,7 @@ class Shop:
 
 
 class FlaskShop(Shop):
-    make_response = flask.Response
+    make_response = make_stream = flask.Response
 
     def add_route(self, options):
         self.app = flask.Flask(__name__)
@@ -105,7 +105,7 @@ class FlaskShop(Shop):
 
 
 class DjangoMiddleware:
-    """Logs in the user whose number is in X-User, and answers a RateLimitError."""
+    """Logs in the user whose number is in X-User, replaces the response with the status in X-Refuse, and answers a RateLimitError."""
 
     def __init__(self, get_response):
         self.get_response = get_response
@@ -113,7 +113,8 @@ class DjangoMiddleware:
     def __call__(self, request):
         number = int(request.headers.get("X-User", 0))
         request.user = types.SimpleNamespace(pk=number, is_authenticated=number > 0)
-        return self.get_response(request)
+        response = self.get_response(request)
+        return django.http.HttpResponse(status=int(request.headers["X-Refuse"])) if "X-Refuse" in request.headers else response
 
     def process_exception(self, request, error):
         return django.http.HttpResponse(status=429) if isinstance(error, RateLimitError) else None
@@ -122,6 +123,9 @@ class DjangoMiddleware:
 class DjangoShop(Shop):
     def make_response(self, body, status, headers):
         return django.http.HttpResponse(body, status=status, headers=headers)
+
+    def make_stream(self, chunks, status, headers):
+        return django.http.StreamingHttpResponse(chunks, status=status, headers=headers)
 
     def open_store(self, store, inherited):
         self.cleanup.enter_context(django.test.override_settings(IDEM={"store": store, **inherited}))
@@ -135,11 +139,12 @@ class DjangoShop(Shop):
     def send(self, method, target, headers, body):
         response = django.test.Client(raise_request_exception=False).generic(method, target, body, headers=headers)
         cookies = [("Set-Cookie", cookie.OutputString()) for cookie in response.cookies.values()]
-        return Answer(response.status_code, [*response.items(), *cookies], response.content)
+        return Answer(response.status_code, [*response.items(), *cookies], response.getvalue())
 
 
 class StarletteShop(Shop):
     make_response = fastapi.Response
+    make_stream = fastapi.responses.StreamingResponse
 
     def make_app(self, options):
         endpoint = idem_middleware.starlette.idempotent(**pass_request(options))(self.handle)

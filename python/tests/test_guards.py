@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import datetime
 import io
 import itertools
@@ -12,9 +13,10 @@ import uuid
 import django.db
 import flask
 import pytest
+from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.responses import StreamingResponse
 
-from idem_middleware import Idem, _admin
+from idem_middleware import Idem, IdemError, _admin
 from shops import RateLimitError
 from tools import list_codes, refuses, wait_until
 
@@ -81,9 +83,13 @@ def test_a_computed_key_replaces_the_header(open_shop, required, without_key):
 
 
 def test_a_clients_claim_never_reaches_the_handler(open_shop):
-    shop = open_shop()
-    shop.post(headers={"Idempotency-Claim": "forged", "Idempotency-Attempt": "7"})
-    assert (shop.runs[0].get("idempotency-claim"), shop.runs[0]["idempotency-attempt"]) == (None, "1")
+    shop = open_shop(required=False)
+    forged = {"idempotency-attempt": "7", "idempotency-claim": "forged", "idempotency-rollback": "200"}
+    for method in ("POST", "PUT", "PATCH", "DELETE"):
+        shop.runs.clear()
+        for key in (f"order-{method}", None):
+            shop.post(method=method, key=key, headers=forged)
+        assert [[run.get(name) for name in forged] for run in shop.runs] == [["1", None, None], [None] * 3], method
 
 
 @only("flask")
@@ -104,10 +110,11 @@ def test_an_exception_is_replayed_as_a_500(open_shop):
 
 
 @only("django", "flask")
-def test_an_interrupted_handler_leaves_a_doubt(open_shop):
+@pytest.mark.parametrize("error", [SystemExit, KeyboardInterrupt, BaseException])  # gunicorn's timeout, Ctrl-C, and gevent's timeout
+def test_an_interrupted_handler_leaves_a_doubt(open_shop, error):
     shop = open_shop(wait="20s")
-    shop.work = raising(SystemExit)  # as at gunicorn's timeout
-    with pytest.raises(SystemExit):
+    shop.work = raising(error)
+    with pytest.raises(error):
         shop.post()
     shop.work = shop.respond
     assert shop.post() == DOUBT
@@ -121,13 +128,18 @@ def test_an_interrupted_handler_leaves_a_doubt(open_shop):
         pytest.param({"response": types.SimpleNamespace(status_code=429)}, "429 replayed", id="requests"),
         pytest.param({"response": {"ResponseMetadata": {"HTTPStatusCode": 429}}}, "429 replayed", id="boto"),
         pytest.param({"request_info": None, "status": 429}, "429 replayed", id="aiohttp"),
+        pytest.param({"url": "", "status": 429}, "429 replayed", id="urllib"),
+        pytest.param({"uri": "", "status": 429}, "429 replayed", id="twilio"),
     ],
 )
-@pytest.mark.parametrize("link", ["__cause__", "__context__"])
+@pytest.mark.parametrize("link", ["__cause__", "__context__", "group"])
 def test_only_the_handlers_own_429_releases_its_key(open_shop, cause, retry, link):
     def work():
-        error = RateLimitError()
-        setattr(error, link, type("ApiError", (Exception,), cause)())
+        error, behind = RateLimitError(), type("ApiError", (Exception,), cause)()
+        if link == "group":
+            error.exceptions = (ValueError(), behind)  # as in an ExceptionGroup
+        else:
+            setattr(error, link, behind)
         raise error
 
     shop = open_shop()
@@ -135,38 +147,83 @@ def test_only_the_handlers_own_429_releases_its_key(open_shop, cause, retry, lin
     assert [shop.post(), shop.post()] == ["429", retry]
 
 
-@only("flask", "fastapi", "fastapi-dependency")
-def test_the_429_of_middleware_releases_nothing_after_a_success(open_shop, framework):
-    async def limit(request, call_next):
-        await call_next(request)
-        return shop.respond(429)
+def add_refusal(shop, framework):
+    """After the handler, middleware replaces the response with the status in the request's X-Refuse."""
 
-    shop = open_shop()
+    def refuse(headers, response):
+        return shop.respond(int(headers["X-Refuse"])) if "X-Refuse" in headers else response
+
+    async def refuse_async(request, call_next):
+        return refuse(request.headers, await call_next(request))
+
     if framework == "flask":
-        shop.app.after_request(lambda response: shop.respond(429))
-    else:
-        shop.app.middleware("http")(limit)
-    assert [shop.post(), shop.post(), len(shop.runs)] == ["429", "429 replayed", 1]
+        shop.app.after_request(lambda response: refuse(flask.request.headers, response))
+    elif framework != "django":  # DjangoMiddleware does it.
+        shop.app.add_middleware(BaseHTTPMiddleware, dispatch=refuse_async)
 
 
-@only("flask")
-def test_middleware_can_deny_a_replay(open_shop):
+def test_the_4xx_of_middleware_releases_nothing_after_a_success(open_shop, framework):
     shop = open_shop()
-    shop.app.after_request(lambda response: shop.respond(403) if "X-Banned" in flask.request.headers else response)
-    assert [shop.post(), shop.post(headers={"X-Banned": "1"}), shop.post()] == ["201", "403", "201 replayed"]
+    add_refusal(shop, framework)
+    for success, refusal in itertools.product((200, 201, 204, 303), ("401", "403", "429")):
+        shop.work = lambda status=success: shop.respond(status, body="")
+        key = f"order-{success}-{refusal}"
+        assert [shop.post(key=key, headers={"X-Refuse": refusal}), shop.post(key=key)] == [refusal, f"{refusal} replayed"], success
+
+
+def test_middleware_can_deny_a_replay(open_shop, framework):
+    shop = open_shop()
+    add_refusal(shop, framework)
+    for success, refusal in itertools.product((200, 201, 303), ("400", "401", "403", "429")):
+        shop.work = lambda status=success: shop.respond(status)
+        answers = [shop.post(key=f"order-{success}-{refusal}", headers=headers) for headers in ({}, {"X-Refuse": refusal}, {})]
+        assert answers == [f"{success}", refusal, f"{success} replayed"]
 
 
 @only("django")
 def test_a_transaction_is_rolled_back_after_an_error_and_runs_again(open_shop):
     def work():
         cursor.execute("INSERT INTO orders VALUES (%s)", [len(shop.runs)])
-        return shop.respond(500 if len(shop.runs) == 1 else 201)
+        return shop.respond([500, 502, 503, 504, 201][len(shop.runs) - 1])
 
     shop, cursor = open_shop(transaction=True), django.db.connection.cursor()
     shop.work = work
     cursor.execute("CREATE TABLE orders (run int)")
-    assert [shop.post() for _ in range(3)] == ["500", "201", "201 replayed"]
-    assert cursor.execute("SELECT run FROM orders").fetchall() == [(2,)]
+    assert [shop.post() for _ in range(6)] == ["500", "502", "503", "504", "201", "201 replayed"]
+    assert cursor.execute("SELECT run FROM orders").fetchall() == [(5,)]
+
+
+# ---- whole responses ----
+
+
+@pytest.mark.parametrize("status", [204, 304])
+def test_a_status_without_a_body_is_whole_whatever_length_it_announces(open_shop, status):
+    shop = open_shop()
+    shop.work = lambda: shop.respond(status, {"Content-Length": "10"}, "")
+    assert [shop.post(), shop.post()] == [f"{status}", f"{status} replayed"]
+
+
+@pytest.mark.parametrize(("size", "retry"), [(1024, "201 replayed"), (1025, "409 response-not-kept")])
+def test_a_response_is_kept_up_to_exactly_the_limit(open_shop, size, retry):
+    shop = open_shop(max_response="1k")
+    shop.work = lambda: shop.respond(body="x" * size)
+    assert (shop.request().body, shop.post()) == (b"x" * size, retry)
+
+
+@pytest.mark.parametrize("kind", ["text/csv", "text/event-stream"])
+def test_half_a_body_is_never_replayed(open_shop, framework, kind):
+    def generate():
+        yield "data: half\n\n"
+        raise ValueError
+
+    shop = open_shop(wait="20s")
+    # Starlette's error page takes the place of a body that was held back.
+    retry = "500 replayed" if kind == "text/csv" and framework not in ("django", "flask") else DOUBT
+    for status in (200, 201, 202, 303):
+        shop.work = lambda status=status: shop.make_stream(generate(), status, {"Content-Type": kind})
+        with contextlib.suppress(ValueError, IdemError):  # The test clients raise what would make a server cut the response off.
+            shop.post(key=f"order-{status}")
+        assert shop.post(key=f"order-{status}") == retry, status
 
 
 # ---- doubts ----
