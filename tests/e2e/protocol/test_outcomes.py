@@ -1,4 +1,5 @@
 """What is kept, released, or in doubt: the table of outcomes, over both protocols and both ways of buffering."""
+import itertools
 import json
 import ssl
 import subprocess
@@ -62,6 +63,15 @@ def test_an_execution_without_a_whole_answer_leaves_the_key_in_doubt(guarded, ta
     retry = request(gateway, "/a?" + script, key, version)
     assert retry.status == 409 and code(retry) == "outcome-unknown" and retry.get("Retry-After") is None
     assert tally.count("/a") == 1
+
+
+def test_half_a_success_leaves_a_doubt_whatever_its_status_and_method(guarded, tally):
+    gateway = guarded("idempotency_methods POST PUT PATCH DELETE;")
+    cases = list(itertools.product(("POST", "PUT", "PATCH", "DELETE"), (200, 201, 202, 303), ("cut=5", "chunkcut=1")))
+    for number, (method, status, end) in enumerate(cases):
+        _, retry = (request(gateway, f"/a?status={status}&len=1000&{end}", f"order-{number}", method=method) for _ in range(2))
+        assert (retry.status, retry.replayed) == (409, False) and code(retry) == "outcome-unknown", (method, status, end)
+    assert tally.count("/a") == len(cases)
 
 
 def test_a_timeout_after_the_request_was_sent_leaves_the_key_in_doubt(guarded, tally, key):

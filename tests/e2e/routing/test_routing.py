@@ -201,13 +201,14 @@ WAYS = pytest.mark.parametrize("way", ["location / { idempotency keys; proxy_pas
 
 @WAYS
 @pytest.mark.parametrize("upstream", ["app", "two"])
-@pytest.mark.parametrize("method", ["PUT", "DELETE"])
-def test_no_guarded_method_is_sent_again(site, tally, key, way, upstream, method):
+def test_no_guarded_method_is_sent_again(site, tally, key, way, upstream):
     gateway = site("proxy_next_upstream error http_500;" + way.replace("NAME", upstream), "")
-    request(gateway, "/idle?keep=1", key + "-idle")
-    assert problem(request(gateway, "/a?drop=1", key, method=method)) == "outcome-unknown"
-    assert replayed(gateway, "/b?status=500", key + "-b", method=method).status == 500
-    assert [each.method for each in tally.requests] == ["POST", method, method]
+    for method in ("POST", "PUT", "DELETE"):
+        before = len(tally.requests)
+        request(gateway, "/idle?keep=1", f"{key}-idle-{method}")
+        assert problem(request(gateway, "/a?drop=1", f"{key}-a-{method}", method=method)) == "outcome-unknown"
+        assert replayed(gateway, "/b?status=500", f"{key}-b-{method}", method=method).status == 500
+        assert [each.method for each in tally.requests[before:]] == ["POST", method, method]
 
 
 def test_idem_serve_sends_no_guarded_put_again(tally, tmp_path, key):

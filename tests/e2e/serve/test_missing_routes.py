@@ -47,6 +47,22 @@ def test_nothing_is_said_of_requests_that_need_no_route(serve):
     assert end_for_named(served) == ["POST /lost"]
 
 
+def test_each_method_that_writes_and_each_header_for_keys_counts(serve):
+    served = serve(*ROUTE).ready()
+    for method in ("GET", "OPTIONS", "POST", "PUT", "PATCH", "DELETE"):
+        send(served, f"/{method.lower()}", method=method)
+    request(served, "/older", None, headers=[("X-Idempotency-Key", "order-1")])
+    request(served, "/empty", None, headers=[("Idempotency-Key", "")])
+    assert sorted(end_for_named(served)) == ["DELETE /delete", "PATCH /patch", "POST /older", "POST /post", "PUT /put"]
+
+
+def test_only_a_4xx_shows_that_a_path_needs_no_route(serve):
+    served = serve(*ROUTE).ready()
+    statuses = {"created": 201, "moved": 303, "invalid": 400, "limited": 429, "failed": 500, "down": 503}
+    send(served, *(f"/{name}?status={status}" for name, status in statuses.items()))
+    assert sorted(end_for_named(served)) == ["POST /created", "POST /down", "POST /failed", "POST /moved"]
+
+
 def test_the_note_can_be_silenced(serve):
     served = serve(*ROUTE, "--set", "silence=route-missing").ready()
     send(served, "/v2/charges")
