@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -173,7 +174,7 @@ func (a *admin) audit(r *http.Request, path string, status int) {
 	default:
 		return
 	}
-	a.route.logger.slog().WarnContext(r.Context(), "idem: a key "+deed+" through the admin API",
+	a.route.logger.writeNow(r.Context(), slog.LevelWarn, "a key "+deed+" through the admin API",
 		"id", strings.TrimPrefix(path, "keys/"), "peer", r.RemoteAddr,
 		"who", readRemark(r, "Who"), "why", readRemark(r, "Why"))
 }

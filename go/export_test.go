@@ -14,6 +14,9 @@ func (i *Idem) JobSettings() (map[string]string, error) {
 	return r.Values, nil
 }
 
+// Warn logs a line as the engine does, which itself gives too few in a minute to fill the queue.
+func (i *Idem) Warn(message string) { i.requests.logger.Log("store", message, "") }
+
 // ListKeys returns the first page of the admin API's listing, which the package does not offer.
 func (i *Idem) ListKeys(ctx context.Context) []byte {
 	channel := i.store.enter(ctx)

@@ -3,6 +3,7 @@ package idem
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"net/http"
 	"os"
@@ -308,7 +309,7 @@ func (g *guard) refuseMistake(w http.ResponseWriter, r *http.Request, err error)
 }
 
 func (g *guard) logMistake(r *http.Request, err error) {
-	g.logger.slog().ErrorContext(r.Context(), "idem: "+err.Error(),
+	g.logger.writeNow(r.Context(), slog.LevelError, err.Error(),
 		"method", r.Method, "pattern", r.Pattern)
 }
 

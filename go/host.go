@@ -57,9 +57,9 @@ func (w *work) isEarlier(header http.Header, name, value string) bool {
 }
 
 func logFailure(r *http.Request, message string) {
-	destination := slog.Default()
+	destination := &logger{} // slog's default
 	if w := findWork(r.Context()); w != nil && w.route != nil {
-		destination = w.route.logger.slog()
+		destination = w.route.logger
 	}
-	destination.ErrorContext(r.Context(), "idem: "+message, "pattern", r.Pattern)
+	destination.writeNow(r.Context(), slog.LevelError, message, "pattern", r.Pattern)
 }

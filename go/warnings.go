@@ -3,11 +3,13 @@ package idem
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	"idem.invalid/middleware/idem/internal/driver"
+	"idem.invalid/middleware/idem/internal/safelog"
 )
 
 const (
@@ -23,17 +25,25 @@ const (
 // A log that blocks thus stalls no request, and lets no lease expire.
 type warnings struct {
 	mu          sync.Mutex
-	unwritten   []func()
+	unwritten   []line
+	dropped     int             // lines that found no room, since the last report of that count
 	written     chan struct{}   // is closed when unwritten becomes empty
 	recent      map[string]bool // messages
 	recentSince time.Time
+}
+
+// A line is a warning that waits for the log.
+type line struct {
+	logger     *logger
+	message    string
+	attributes []any
 }
 
 func newWarnings() *warnings {
 	return &warnings{recent: map[string]bool{}}
 }
 
-func (w *warnings) add(write func()) {
+func (w *warnings) add(next line) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.unwritten) == 0 {
@@ -41,7 +51,9 @@ func (w *warnings) add(write func()) {
 		go w.writeAll()
 	}
 	if len(w.unwritten) < unwrittenMax {
-		w.unwritten = append(w.unwritten, write)
+		w.unwritten = append(w.unwritten, next)
+	} else {
+		w.dropped++
 	}
 }
 
@@ -49,9 +61,13 @@ func (w *warnings) writeAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for ; len(w.unwritten) > 0; w.unwritten = w.unwritten[1:] {
-		write := w.unwritten[0]
+		next := w.unwritten[0]
+		if w.dropped > 0 {
+			next.message += fmt.Sprintf(" (lines dropped because the log was too slow: %d)", w.dropped)
+			w.dropped = 0
+		}
 		w.mu.Unlock()
-		write()
+		next.logger.writeNow(context.Background(), slog.LevelWarn, next.message, next.attributes...)
 		w.mu.Lock()
 	}
 	close(w.written)
@@ -90,12 +106,13 @@ type logger struct {
 	silenced    map[string]bool
 }
 
-func (l *logger) slog() *slog.Logger { return cmp.Or(l.destination, slog.Default()) }
+// writeNow runs the program's handler on the caller's goroutine, so the engine must not call it.
+func (l *logger) writeNow(ctx context.Context, level slog.Level, message string, attributes ...any) {
+	safelog.Write(ctx, cmp.Or(l.destination, slog.Default()), level, "idem: "+message, attributes...)
+}
 
-func (l *logger) write(message string, attributes ...slog.Attr) {
-	l.warnings.add(func() {
-		l.slog().LogAttrs(context.Background(), slog.LevelWarn, "idem: "+message, attributes...)
-	})
+func (l *logger) write(message string, attributes ...any) {
+	l.warnings.add(line{l, message, attributes})
 }
 
 // Log implements [driver.Logger].

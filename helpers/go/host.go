@@ -2,12 +2,22 @@
 package idem
 
 import (
+	"fmt"
 	"log"
 	"net/http"
+	"os"
 )
 
 // The middleware for Go contains the other files, and has its own version of this one.
 
 func findHost(r *http.Request) (host, error) { return describeGateway(r), nil }
 
-func logFailure(_ *http.Request, message string) { log.Print("idem: " + message) }
+// logFailure recovers from a panic in the program's log, which on a timer's goroutine would end the process.
+func logFailure(_ *http.Request, message string) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			fmt.Fprintf(os.Stderr, "idem: %s (the log has panicked with a %T)\n", message, reason)
+		}
+	}()
+	log.Print("idem: " + message)
+}

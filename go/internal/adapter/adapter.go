@@ -5,7 +5,9 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"sync"
+	"sync/atomic"
+
+	"idem.invalid/middleware/idem/internal/safelog"
 )
 
 type key[Call any] struct{}
@@ -30,16 +32,17 @@ func Find[Call any](r *http.Request) *Call {
 // Reader makes the function of an option. For a request that has not passed the Wrap of the named
 // package, it returns "" and warns once. It does not fail, because that route may serve guests.
 func Reader[Call any](name string, read func(*Call, *http.Request) string) func(*http.Request) string {
-	var warning sync.Once
+	var hasWarned atomic.Bool // With sync.Once, other requests would wait for a log that blocks.
 	return func(r *http.Request) string {
 		if call := Find[Call](r); call != nil {
 			return read(call, r)
 		}
-		warning.Do(func() {
-			slog.WarnContext(r.Context(), "idem: an option from "+name+" finds nothing, because "+
-				"the request has not passed "+name+".Wrap. Use Wrap for this route, "+
-				"or give it other options through With.", "code", "caller-not-found")
-		})
+		if !hasWarned.Swap(true) {
+			message := "idem: an option from " + name + " finds nothing, because " +
+				"the request has not passed " + name + ".Wrap. Use Wrap for this route, " +
+				"or give it other options through With."
+			safelog.Write(r.Context(), slog.Default(), slog.LevelWarn, message, "code", "caller-not-found")
+		}
 		return ""
 	}
 }
