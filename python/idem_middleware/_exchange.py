@@ -91,7 +91,9 @@ class Exchange:
         """Returns the next reply, or the last one again."""
         self._channel.wake()
         last, replies = self._inbox.last, self._inbox.replies
-        return self._take(last if last and replies.empty() else replies.get())
+        reply = last if last and replies.empty() else replies.get()
+        self._channel.log.wait_briefly()
+        return self._take(reply)
 
     def discard_reply(self, timeout_s: float) -> None:
         """Waits so long for the reply to an admin's request. close() will not wait for it again."""
@@ -111,12 +113,12 @@ class Exchange:
         loop.call_soon(self._channel.wake)  # The commands of one turn of the loop share a step.
         while True:
             inbox.future = future = loop.create_future()
-            last = inbox.last
-            if not inbox.replies.empty():
-                return self._take(inbox.replies.get())
-            if last:
-                return self._take(last)
+            if inbox.last or not inbox.replies.empty():
+                break
             await future
+        await self._channel.log.wait_briefly_async()  # A cancellation here leaves the reply queued.
+        last = inbox.last
+        return self._take(last if last and inbox.replies.empty() else inbox.replies.get())
 
     def abandon(self) -> None:
         """Ends it without a response. Its key is released, unless the handler has started."""

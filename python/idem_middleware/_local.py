@@ -10,6 +10,7 @@ import weakref
 from collections.abc import Callable
 
 from ._channel import Channel
+from ._log_thread import LogThread
 from ._monitoring import Counters
 from ._recent_work import RecentWork
 
@@ -22,12 +23,20 @@ class LocalState:
         # By the id of the process. A child leaves its parent's as they are, because their sockets
         # are shared.
         self.channels: dict[int, Channel] = {}
+        self.logs: dict[int, LogThread] = {}  # Each outlasts a channel that has failed.
         self._locks: dict[int, threading.RLock] = {}
         self.exit_hook: Callable[[], None] = lambda: None  # of the copy that has connected
 
     def find_lock(self) -> "threading.RLock":
         """It is reentrant, because a signal's handler may close the store."""
         return self._locks.setdefault(os.getpid(), threading.RLock())
+
+    def find_log(self) -> LogThread:
+        """Call it with the lock. A child can get the id of a dead ancestor, but not its thread."""
+        log = self.logs.get(os.getpid())
+        if not log or not log.is_alive():
+            log = self.logs[os.getpid()] = LogThread()
+        return log
 
     def __deepcopy__(self, memo: object) -> "LocalState":
         return make_local_state()

@@ -146,21 +146,28 @@ class Store(Plan):
             return channel
         with self.local.find_lock():
             channel = self.local.channels.get(process)
+            is_new = False
             if not channel or channel.has_ended:
+                is_new = True
                 channel = self.local.channels[process] = Channel(
                     self._uri,
                     self.route,
                     self.counters,
+                    self.local.find_log(),
                     has_census=self._has_census,
                     reword=self.reword,
                 )
                 atexit.unregister(self.local.exit_hook)
                 self.local.exit_hook = atexit.register(self.close_at_exit)
             channel.users.add(self)
-            return channel
+        if is_new and self.is_memory:  # outside the lock, because a handler may block or call a job
+            warn_by_row(self.route, "MEMORY_STORE")
+        return channel
 
     def close(self, timeout_s: float, *, for_all_copies: bool = False) -> None:
         """Leaves the channel open while another copy uses it, whose jobs would end in doubt."""
+        if log := self.local.logs.get(os.getpid()):
+            log.flush()  # A handler may still need the store for a job.
         with self.local.find_lock():
             channel = self.local.channels.get(os.getpid())
             if not channel:
@@ -169,6 +176,7 @@ class Store(Plan):
             if channel.users and not for_all_copies:
                 return
             self.local.channels.pop(os.getpid(), None)
+            self.local.logs.pop(os.getpid(), None)
             atexit.unregister(self.local.exit_hook)
         channel.close(timeout_s)
 

@@ -44,6 +44,23 @@ def attempt(job, *args, **kwargs):
         return type(error).__name__
 
 
+def leave_doubt(idem, order):
+    attempt(idem.once(f"doubt-{NAME}", key=by_order)(lambda order: 1 / 0), order)
+
+
+@contextlib.contextmanager
+def handle_alerts(emit, code="in-doubt"):
+    """Gives the records with that code to emit(), as a handler of Idem's logger."""
+    handler = logging.Handler()
+    handler.emit = emit
+    handler.addFilter(lambda record: record.idem_code == code)
+    logging.getLogger("idem").addHandler(handler)
+    try:
+        yield
+    finally:
+        logging.getLogger("idem").removeHandler(handler)
+
+
 def expect(actual, expected):
     assert actual == expected, f"{actual!r} is not {expected!r}"
 

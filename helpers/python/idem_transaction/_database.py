@@ -1,8 +1,10 @@
 """Calls finish() through a DB-API connection, or a Session or Connection of SQLAlchemy."""
+import contextlib
 import inspect
 import json
 import logging
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -42,8 +44,17 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
         "body": body.encode() if isinstance(body, str) else body,
     })
     if not claim:
-        log.warning("idem: the request has no claim, so a retry would repeat its work")
+        warn("idem: the request has no claim, so a retry would repeat its work")
     return bool(claim)
+
+
+def warn(message: str) -> None:
+    """A filter or a handler of logging that raises must not roll the request back."""
+    try:
+        log.warning(message)
+    except Exception as failure:
+        with contextlib.suppress(Exception):  # No other place is left for the line.
+            print(f"{message} (logging has raised {type(failure).__name__})", file=sys.__stderr__)
 
 
 def require(name: str, value: object, types: Any, wanted: str) -> None:

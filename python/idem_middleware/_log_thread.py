@@ -1,0 +1,168 @@
+"""Runs the application's filters and handlers of logging away from the engine's thread.
+
+They can raise, hang or call Idem, while the engine must renew leases. So the engine never waits
+for them. Its callers do, but briefly, so that a quick handler has its line when a call returns.
+Users' tests rely on that, and so do processes that end without atexit.
+"""
+
+import asyncio
+import collections
+import contextlib
+import functools
+import os
+import queue
+import threading
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._warnings import Line, give_to_logger, print_instead
+
+UNWRITTEN_MAX = 1000
+# Callers wait until the oldest unwritten line has this age. Lambda freezes an instance after its
+# request, and with it any unwritten line.
+PATIENCE_SECONDS, LAMBDA_PATIENCE_SECONDS = 1, 5
+# flush() gives up when a single line has taken this long.
+HUNG_SECONDS = 10
+
+
+class _Entry(NamedTuple):
+    line: Line
+    is_from_handler: bool
+    added_at: float
+
+
+class LogThread:
+    """Writes the lines of one store's engine in their order.
+
+    One thread writes them all, because Django gives each thread a connection to the database.
+    """
+
+    def __init__(self) -> None:
+        self._unwritten: collections.deque[_Entry] = collections.deque()  # with the current line
+        self._tasks: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
+        self._last_written_at = 0.0
+        self._drops = self._reported_drops = 0  # Only one thread changes each count.
+        self._is_closed = False
+        is_lambda = "AWS_LAMBDA_FUNCTION_NAME" in os.environ
+        self._patience = LAMBDA_PATIENCE_SECONDS if is_lambda else PATIENCE_SECONDS
+        self._process = os.getpid()
+        self._thread = threading.Thread(target=self._run, name="idem-log", daemon=True)
+        self._thread.start()
+
+    def add(self, line: Line, *, is_from_handler: bool = False) -> None:
+        """Only the engine's thread calls this.
+
+        is_from_handler says that the line is about a job that a handler of logging has called.
+        """
+        if len(self._unwritten) < UNWRITTEN_MAX:
+            self._unwritten.append(_Entry(line, is_from_handler, time.monotonic()))
+            self._tasks.put(self._write_oldest)
+        else:
+            self._drops += 1
+
+    def is_alive(self) -> bool:
+        return self._thread.is_alive()
+
+    def is_current(self) -> bool:
+        """Tells whether the caller runs on this thread, and so in a filter or a handler."""
+        return threading.get_ident() == self._thread.ident
+
+    # ---- waiting for the lines so far ----
+
+    def wait_briefly(self) -> None:
+        if seconds := self._measure_patience():
+            with contextlib.suppress(queue.Empty):
+                self._watch_lines().get(timeout=seconds)
+
+    async def wait_briefly_async(self) -> None:
+        if seconds := self._measure_patience():
+            loop = asyncio.get_running_loop()
+            written = loop.create_future()
+            self._tasks.put(functools.partial(_wake, written))
+            if self._unwritten:  # Otherwise the thread may have ended.
+                await asyncio.wait([written], timeout=seconds)
+
+    def flush(self) -> None:
+        """Waits as long as the handlers make progress."""
+        written = self._watch_lines()
+        while oldest := self._find_awaitable_entry():
+            seconds = max(oldest.added_at, self._last_written_at) + HUNG_SECONDS - time.monotonic()
+            if seconds <= 0:
+                return
+            with contextlib.suppress(queue.Empty):
+                return written.get(timeout=seconds)
+
+    def close(self) -> None:
+        """Call it after the engine has ended. If a handler hangs, it prints the unwritten lines."""
+        self.flush()
+        self._is_closed = True
+        self._tasks.put(lambda: None)  # wakes the thread
+        if self.is_current():
+            return
+        if not self._unwritten:
+            self._thread.join()
+        for index, entry in enumerate(self._unwritten.copy()):
+            drops = self._count_new_drops() if index == 0 else 0
+            print_instead(_add_drops(entry.line, drops), "logging hangs")
+
+    def _find_awaitable_entry(self) -> _Entry | None:
+        """Returns the oldest unwritten entry, unless the caller would wait for it in vain."""
+        if self._unwritten and not self.is_current() and os.getpid() == self._process:
+            with contextlib.suppress(IndexError):  # It has just been written.
+                return self._unwritten[0]
+        return None
+
+    def _measure_patience(self) -> float:
+        oldest = self._find_awaitable_entry()
+        return max(0, oldest.added_at + self._patience - time.monotonic()) if oldest else 0
+
+    def _watch_lines(self) -> "queue.SimpleQueue[None]":
+        """Returns a queue that gets an item once the lines so far are written.
+
+        Unlike an Event, it has no lock that a signal's exception could leave held.
+        """
+        written: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._tasks.put(lambda: written.put(None))
+        if not self._unwritten:  # The thread may have ended.
+            written.put(None)
+        return written
+
+    # ---- on the log's thread ----
+
+    def _run(self) -> None:
+        while not (self._is_closed and self._tasks.empty()):
+            task = self._tasks.get()
+            if os.getpid() != self._process:
+                # Under gevent the thread is a greenlet, which lives on in a forked child. Python
+                # has forgotten it there, and would report its end as an error.
+                threading.Event().wait()
+            task()
+
+    def _write_oldest(self) -> None:
+        entry, drops = self._unwritten[0], self._count_new_drops()
+        line, is_shown = _add_drops(entry.line, drops), True
+        if entry.is_from_handler:  # The handler would call another job for this line, without end.
+            print_instead(line, "a handler of logging has called this job")
+        else:
+            # No signal reaches this thread, so even SystemExit is the handler's own failure.
+            is_shown = give_to_logger(line, BaseException)
+        if is_shown:
+            self._reported_drops += drops
+        self._last_written_at = time.monotonic()
+        self._unwritten.popleft()
+
+    def _count_new_drops(self) -> int:
+        return self._drops - self._reported_drops
+
+
+def _add_drops(line: Line, drops: int) -> Line:
+    if not drops:
+        return line
+    note = f"(lines dropped because the log was too slow: {drops})"
+    return line._replace(message=f"{line.message} {note}")
+
+
+def _wake(future: "asyncio.Future[None]") -> None:
+    with contextlib.suppress(RuntimeError):  # The loop is closed.
+        future.get_loop().call_soon_threadsafe(future.set_result, None)
