@@ -64,7 +64,7 @@ struct idem_options {
 	/*
 	 * Receives one sentence when trouble with the store begins or ends, at most once a minute for each
 	 * kind.  It runs on the handle's thread, or inside idem_open(), and must not call functions of this
-	 * header.  May be NULL.
+	 * header.  It must be quick, because no lease is renewed meanwhile.  May be NULL.
 	 */
 	void (*report)(void *report_data, const char *sentence);
 	void *report_data;
