@@ -1,0 +1,32 @@
+"""The official MCP client for Python. Its arguments start the server.
+
+Each line of input has the seconds to wait, and the arguments of simultaneous calls. A line of output has what the model sees of each.
+"""
+import asyncio
+import json
+import os
+import sys
+
+from mcp import Client, MCPError, StdioServerParameters, stdio_client
+from mcp.types import REQUEST_TIMEOUT
+
+
+async def pay(client, arguments, seconds):
+    try:
+        result = await client.call_tool("pay", arguments, read_timeout_seconds=seconds)
+    except MCPError as error:
+        return "timeout" if error.code == REQUEST_TIMEOUT else f"protocol error: {error}"
+    return "error: " * result.is_error + "".join(part.text for part in result.content)
+
+
+async def main():
+    server = StdioServerParameters(command=sys.argv[1], args=sys.argv[2:], env=dict(os.environ))
+    async with Client(stdio_client(server)) as client:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            seconds, calls = json.loads(line)
+            seen = await asyncio.gather(*(pay(client, arguments, seconds) for arguments in calls))
+            await client.list_tools()  # After this answer, the server has read the cancellations.
+            print(json.dumps(seen), flush=True)
+
+
+asyncio.run(main())
