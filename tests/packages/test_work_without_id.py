@@ -1,0 +1,34 @@
+"""The manual's keys for work without an id skip a second delivery, but no later run with the same arguments."""
+
+import subprocess
+
+import pytest
+from job_libraries import PROGRAMS, copy_for_node, find_python, make_environment
+
+from harness.manual import find_recipe
+from harness.redis import redis
+
+pytestmark = [pytest.mark.release, pytest.mark.parametrize("store", ["redis"])]
+
+
+def run(uri, *command, code=0):
+    done = subprocess.run(command, env=make_environment(uri), capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == code, done.stderr
+    return done.stdout.split()
+
+
+def test_each_call_of_an_agents_tool_runs_once(uri, tmp_path):
+    agent = [uri, find_python(), PROGRAMS / "agent.py", find_recipe("python", "agent-tool"), tmp_path / "checkpoints"]
+    assert run(*agent, "first", "crash", code=3) == ["alice"]
+    assert run(*agent, "first", "resume") == []
+    assert run(*agent, "first", "ask-twice") == ["alice", "alice"]
+    assert run(*agent, "second", "ask") == ["alice"]
+
+
+def test_each_delayed_task_of_celery_runs_once(uri):
+    assert run(uri, find_python(), PROGRAMS / "delayed_tasks.py", f"redis://127.0.0.1:{redis().port}/7") == ["1", "1", "2"]
+
+
+def test_each_delayed_or_scheduled_task_of_bullmq_runs_once(uri, key, tmp_path_factory):
+    program = copy_for_node(tmp_path_factory.getbasetemp()) / "delayed-tasks.mjs"
+    assert run(uri, "node", program, str(redis().port), key) == ["1", "2", "3", "4"]
