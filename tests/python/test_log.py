@@ -70,7 +70,8 @@ def check_results(folder):
     def read(name):
         return (folder / name).read_text().splitlines() if (folder / name).exists() else []
 
-    assert wait_until(lambda: read("payment"), 120) == ["in-progress"]
+    wait_until(lambda: read("payment"), 120)
+    assert (read("duplicate"), read("payment")) == (["in-progress"], ["paid"])
     wait_until(lambda: len(read("mails")) == 3)
     assert read("mails") == read("doubts")
 

@@ -41,15 +41,16 @@ once = idem.once("pay", key=by_order, repeatable=True, lease=f"{LEASE_SECONDS}s"
 
 @once
 def pay(order):
-    """Returns what a duplicate gets in another process, after the mail has hung for longer than the lease."""
+    """Notes what a duplicate gets in another process, after the mail has hung for longer than the lease."""
     failures = threading.Thread(target=lambda: [leave_doubt(idem, each) for each in range(3)])
     failures.start()
     assert hanging.wait(30)
     time.sleep(LEASE_SECONDS + 1)
     duplicate = subprocess.check_output([os.environ["PYTHON"], "-m", "hung_mail", "duplicate"], env={**os.environ, "BROKER": ""}, text=True)
+    note("duplicate", duplicate.strip())
     recovered.set()
     failures.join()
-    return duplicate.strip()
+    return "paid"
 
 
 def serve():
