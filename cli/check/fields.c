@@ -170,7 +170,12 @@ fields_value(const struct fields *fields, const char *name)
 bool
 field_is_truthy(const struct field *field)
 {
-	return field->is_string ? field->value[0] != '\0' : strchr("nf0", field->value[0]) == NULL;
+	char first = field->value[strspn(field->value, "-0.")];
+
+	if (field->is_string)
+		return field->value[0] != '\0';
+	/* Only true, and a number with another digit than 0 before any exponent, as in the gateway. */
+	return first == 't' || (first >= '1' && first <= '9');
 }
 
 bool

@@ -43,7 +43,8 @@ def test_a_redirect_to_a_login_is_no_success(form, status, login):
     assert f"got {status} to a login page. Give valid credentials" in said and "zqx" not in said and len(api.requests) == 1
 
 
-@pytest.mark.parametrize("answer", [(302, b"", ("Location", "/")), (200, {"errors": [{"message": "log in"}]})])
+@pytest.mark.parametrize("answer", [(302, b"", ("Location", "/")), (200, {"errors": [{"message": "log in"}]}),
+                                    (200, {"error": 0.5})])
 def test_the_count_reveals_any_other_refusal_that_looks_like_a_success(shop, answer):
     api = shop(intercept=lambda _: answer)
     said = run(api.url, *CHARGE, "--count", api.count, "--settle", "0", "--yes", code=3)
