@@ -1,22 +1,31 @@
 """The manual's plain HTML form with a key, after the Back button."""
+import contextlib
+import html.parser
+import os
+import urllib.parse
+import urllib.request
 import uuid
 
 import pytest
 
 from backends import Program
 from buyer import PATIENCE
-from harness.manual import find_recipe
+from harness.manual import find_recipe, find_text
 from harness.node import find_modules
+from harness.python_package import find_package, find_python
 from network import EMPTY_PAGE, HTML, Network
 
 SHOWN = """<script type="module">
     addEventListener("pageshow", () => setTimeout(() => window.isShown = true));
     addEventListener("pagehide", () => window.isShown = false);
 </script>"""
+SENT_IN_DJANGO = "{{ request.POST.idempotency_key|escape }}"
+REFUSED = "This form may have been sent. Check your orders."
+FRAMEWORKS = ["django", pytest.param("flask", marks=pytest.mark.release)]
 
 
-def make_field(item=""):
-    field = find_recipe("html", "form-key-field").replace("KEY", str(uuid.uuid4()))
+def make_field(item="", key=None, sent=""):
+    field = find_recipe("html", "form-key-field").replace("KEY", key or str(uuid.uuid4())).replace(SENT_IN_DJANGO, sent)
     return field.replace('"key"', f'"key{item}"').replace("formKey", f"formKey{item}")
 
 
@@ -56,4 +65,92 @@ def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching,
         assert [pay("10"), pay("10"), pay("20")] == ["1", "2", "3"]
         assert browser.value("document.getElementById('amount').value") == ""
         network.play("replace", "pass")
-        assert [pay("30"), pay("40"), pay("30")] == ["Bad Gateway", "This form may have been sent. Check your orders.", "4"]
+        assert [pay("30"), pay("40"), pay("30")] == ["Bad Gateway", REFUSED, "4"]
+
+
+@contextlib.contextmanager
+def serve_form(framework, caching):
+    """The form stands between two others, which also see the key that was posted."""
+    sent = SENT_IN_DJANGO if framework == "django" else find_text(r"In Flask, write `(\{\{ request\.form.*?)`")
+    before, own, after = (make_field(item, item + "{{ key }}", sent) for item in ("17", "", "18"))
+    template = f"""{EMPTY_PAGE}<form>{before}</form>
+        <form method="post">{own}<input id="amount" name="amount"><button>Pay</button></form><form>{after}</form>
+        <p id="errors">{{% if errors %}}invalid{{% endif %}}</p>{SHOWN}"""
+    environment = {**os.environ, "PYTHONPATH": find_package(), "TEMPLATE": template, "CACHING": caching,
+                   "ANSWERS": find_recipe("json", "form-answers")}
+    with (Program([find_python("newest"), f"form_in_{framework}.py"], environment) as api,
+          Network(api.port, {"/thanks": EMPTY_PAGE + find_recipe("html", "form-key-done")}) as network):
+        yield network
+
+
+class Payer:
+    def __init__(self, browser, network):
+        self.browser, self.url = browser, network.url
+
+    def open_form(self):
+        self.browser.open(self.url + "/empty")
+        self.browser.open(self.url + "/bills")
+        self.browser.wait("window.isShown", PATIENCE)
+
+    def leave(self, act):
+        self.browser.value("window.isShown = false; window.isLeft = true; addEventListener('pageshow', () => window.isLeft = false)")
+        act()
+        self.browser.wait("!window.isLeft && document.readyState === 'complete' && (window.isShown || !document.forms.length)", PATIENCE)
+
+    def pay(self, amount):
+        """Returns the number of the confirmed run, the form's errors, or else the page's text."""
+        self.browser.fill("#amount", amount)
+        self.leave(lambda: self.browser.click("button"))
+        return self.browser.value("new URLSearchParams(location.search).get('run') ?? (window.errors ?? document.body).innerText")
+
+    def go_back(self, pages=1):
+        self.leave(lambda: self.browser.value(f"void setTimeout(() => history.go(-{pages}))"))
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+@pytest.mark.parametrize("caching", ["private", pytest.param("no-store", marks=pytest.mark.release)])
+def test_a_form_with_errors_is_corrected_and_paid_once(browser, framework, caching):
+    with serve_form(framework, caching) as network:
+        payer = Payer(browser, network)
+
+        # After Back, also past two pages with errors.
+        payer.open_form()
+        assert [payer.pay("ten"), payer.pay("eleven")] == ["invalid", "invalid"]
+        payer.go_back(2)
+        assert payer.pay("twelve") == "invalid"
+        payer.go_back()
+        assert payer.pay("10") == "1"
+        payer.go_back()
+        assert payer.pay("10") == "2"
+
+        # On the page with the errors, whose answer is lost.
+        payer.open_form()
+        assert payer.pay("ten") == "invalid"
+        network.play("replace", "pass")
+        assert payer.pay("30") == "Bad Gateway"
+        payer.go_back(2)
+        assert payer.pay("40") == REFUSED
+        payer.go_back()
+        assert payer.pay("30") == "3"
+
+        # The page with the errors is lost, so the form must first be sent unchanged.
+        payer.open_form()
+        network.play("replace", "pass")
+        assert payer.pay("ten") == "Bad Gateway"
+        payer.go_back()
+        assert payer.pay("10") == REFUSED
+        payer.go_back()
+        assert [payer.pay("ten"), payer.pay("10")] == ["invalid", "4"]
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_the_posted_key_stays_text(framework):
+    """Idem checks only the key in the URL if there is one, so the field can hold anything."""
+    key, found = "a-key-with-\"'><script>&amp;", []
+    parser = html.parser.HTMLParser()
+    parser.handle_starttag = lambda tag, attributes: found.extend(value for name, value in attributes if name == "data-sent")
+    with serve_form(framework, "private") as network:
+        form = urllib.parse.urlencode({"idempotency_key": key, "amount": "ten"})
+        with urllib.request.urlopen(f"{network.url}/bills?idempotency_key={uuid.uuid4()}", form.encode()) as response:
+            parser.feed(response.read().decode())
+    assert found == [key] * 3
