@@ -88,6 +88,9 @@ IDEM_API int idem_web_set(struct idem_web *web, const char *name, const char *va
  * A route takes the settings above, except hide-headers and local-store.  It also takes repeatable,
  * caller=shared, contract, event-id and ignore.  A contract must be one for webhooks, or "draft".
  *
+ * ignore='/sent_at /trace/id' lets a retry change those JSON members or form fields, in a body of up to 1 MB.
+ * The route then compares bodies as JSON.
+ *
  * Under Kubernetes it refuses a memory store, unless local-store is "allow".
  */
 IDEM_API int idem_web_route(struct idem_web *web, const char *line, char *why, size_t cap) IDEM_MUST_CHECK;
