@@ -18,8 +18,8 @@ PROJECT = {
     "app/page.tsx": (APPS / "react.tsx").read_text(),
     "app/layout.jsx": "export default function Layout({ children }) { return <html><body>{children}</body></html>; }",
     "index.html": EMPTY_PAGE + '<div id="root"></div><script type="module" src="main.jsx"></script>',
-    "main.jsx": """import { createRoot } from "react-dom/client"; import Page from "./app/page";
-        createRoot(document.getElementById("root")).render(<Page />);""",
+    "main.jsx": """import { StrictMode } from "react"; import { createRoot } from "react-dom/client"; import Page from "./app/page";
+        createRoot(document.getElementById("root")).render(<StrictMode><Page /></StrictMode>);""",
     "next.config.mjs": 'export default { output: "export", distDir: "dist" };',
     "vite.config.mjs": 'export default { esbuild: { jsx: "automatic" } };',
     "tsconfig.json": '{"compilerOptions": {"strict": true, "jsx": "react-jsx", "module": "esnext", "moduleResolution": "bundler"}}',

@@ -1,9 +1,9 @@
 // The React form on two routes, with a third route that has no form.
 "use client";
-import { StrictMode, useEffect, useState } from "react";
+import { useEffect, useState } from "react";
 import { OrderForm } from "../OrderForm";
 
-function Routes() {
+export default function Page() {
   const [route, setRoute] = useState("coffee");
   useEffect(() => {
     document.title += "+"; // StrictMode runs this twice.
@@ -15,8 +15,4 @@ function Routes() {
       {route !== "away" && <OrderForm user="7" product={route} />}
     </>
   );
-}
-
-export default function Page() {
-  return <StrictMode><Routes /></StrictMode>;
 }
