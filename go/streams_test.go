@@ -30,6 +30,16 @@ func (s *service) beginStream() (rest *bufio.Reader, hangUp func()) {
 	return rest, hangUp
 }
 
+// retry returns the first answer that is not "in progress".
+func (s *service) retry() (last answer) {
+	s.t.Helper()
+	await(s.t, "the execution to end", func() bool {
+		last = s.post()
+		return !strings.Contains(last.String(), "in-progress")
+	})
+	return last
+}
+
 func TestAStreamArrivesBeforeItsEndAndIsReplayed(t *testing.T) {
 	forBothProtocols(t, func(t *testing.T, isHTTP2 bool) {
 		s := start(t, setup{isHTTP2: isHTTP2}, sendTwoEvents)

@@ -283,16 +283,6 @@ func hold(t *testing.T, i *idem.Idem, job idem.Job) (release func(), ended <-cha
 	return func() { close(released) }, result
 }
 
-// retry returns the first answer that is not "in progress".
-func (s *service) retry() (last answer) {
-	s.t.Helper()
-	await(s.t, "the execution to end", func() bool {
-		last = s.post()
-		return !strings.Contains(last.String(), "in-progress")
-	})
-	return last
-}
-
 func sendEvent(w http.ResponseWriter, number int) error {
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, err := fmt.Fprintf(w, "data: %d\n\n", number)
