@@ -25,6 +25,7 @@ class Exchange:
         "has_started",
         "on_end",
     )
+    _is_job = False
 
     def __init__(self, channel: Channel, route: Route) -> None:
         self.has_started = False
@@ -92,7 +93,7 @@ class Exchange:
         self._channel.wake()
         last, replies = self._inbox.last, self._inbox.replies
         reply = last if last and replies.empty() else replies.get()
-        self._channel.log.wait_briefly()
+        self._channel.log.wait_briefly(has_job_alert=self._is_job and self._inbox.has_alert)
         return self._take(reply)
 
     def discard_reply(self, timeout_s: float) -> None:
@@ -116,7 +117,8 @@ class Exchange:
             if inbox.last or not inbox.replies.empty():
                 break
             await future
-        await self._channel.log.wait_briefly_async()  # A cancellation here leaves the reply queued.
+        # A cancellation here leaves the reply queued.
+        await self._channel.log.wait_briefly_async(has_job_alert=self._is_job and inbox.has_alert)
         last = inbox.last
         return self._take(last if last and inbox.replies.empty() else inbox.replies.get())
 

@@ -67,6 +67,7 @@ class JobExchange(Exchange):
     """
 
     __slots__ = ("is_done", "value")
+    _is_job = True
 
     def __init__(self, channel: Channel, route: Route) -> None:
         super().__init__(channel, route)

@@ -11,6 +11,7 @@ import contextlib
 import functools
 import os
 import queue
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -19,11 +20,13 @@ from typing import NamedTuple
 from ._warnings import Line, give_to_logger, print_instead
 
 UNWRITTEN_MAX = 1000
-# Callers wait until the oldest unwritten line has this age. Lambda freezes an instance after its
-# request, and with it any unwritten line.
-PATIENCE_SECONDS, LAMBDA_PATIENCE_SECONDS = 1, 5
+# Callers wait until the oldest unwritten line has this age. They wait longer where a line would be
+# lost: Lambda freezes an instance after its request, and a child may skip atexit after its job.
+PATIENCE_SECONDS, LONG_PATIENCE_SECONDS = 1, 5
 # flush() gives up when a single line has taken this long.
 HUNG_SECONDS = 10
+
+_importing_process = os.getpid()
 
 
 class _Entry(NamedTuple):
@@ -44,8 +47,7 @@ class LogThread:
         self._last_written_at = 0.0
         self._drops = self._reported_drops = 0  # Only one thread changes each count.
         self._is_closed = False
-        is_lambda = "AWS_LAMBDA_FUNCTION_NAME" in os.environ
-        self._patience = LAMBDA_PATIENCE_SECONDS if is_lambda else PATIENCE_SECONDS
+        self._is_lambda = "AWS_LAMBDA_FUNCTION_NAME" in os.environ
         self._process = os.getpid()
         self._thread = threading.Thread(target=self._run, name="idem-log", daemon=True)
         self._thread.start()
@@ -70,13 +72,14 @@ class LogThread:
 
     # ---- waiting for the lines so far ----
 
-    def wait_briefly(self) -> None:
-        if seconds := self._measure_patience():
+    def wait_briefly(self, *, has_job_alert: bool) -> None:
+        """has_job_alert says that the caller is a job, and that a line is about its key."""
+        if seconds := self._measure_patience(has_job_alert):
             with contextlib.suppress(queue.Empty):
                 self._watch_lines().get(timeout=seconds)
 
-    async def wait_briefly_async(self) -> None:
-        if seconds := self._measure_patience():
+    async def wait_briefly_async(self, *, has_job_alert: bool) -> None:
+        if seconds := self._measure_patience(has_job_alert):
             loop = asyncio.get_running_loop()
             written = loop.create_future()
             self._tasks.put(functools.partial(_wake, written))
@@ -113,9 +116,13 @@ class LogThread:
                 return self._unwritten[0]
         return None
 
-    def _measure_patience(self) -> float:
+    def _measure_patience(self, has_job_alert: bool) -> float:
         oldest = self._find_awaitable_entry()
-        return max(0, oldest.added_at + self._patience - time.monotonic()) if oldest else 0
+        if not oldest:
+            return 0
+        may_be_lost = self._is_lambda or (has_job_alert and _is_child())
+        seconds = LONG_PATIENCE_SECONDS if may_be_lost else PATIENCE_SECONDS
+        return max(0, oldest.added_at + seconds - time.monotonic())
 
     def _watch_lines(self) -> "queue.SimpleQueue[None]":
         """Returns a queue that gets an item once the lines so far are written.
@@ -154,6 +161,13 @@ class LogThread:
 
     def _count_new_drops(self) -> int:
         return self._drops - self._reported_drops
+
+
+def _is_child() -> bool:
+    """Tells whether this process is a worker of multiprocessing, or a fork since Idem's import."""
+    multiprocessing = sys.modules.get("multiprocessing")
+    is_worker = bool(multiprocessing and multiprocessing.parent_process())
+    return is_worker or os.getpid() != _importing_process
 
 
 def _add_drops(line: Line, drops: int) -> Line:

@@ -10,12 +10,13 @@ import sys
 import threading
 import time
 
-from idem_middleware import Idem
+from idem_middleware import Idem, _log_thread
 from tools import STORE, attempt, by_order, handle_alerts, leave_doubt
 
 LEASE_SECONDS = 2
 RESULTS = pathlib.Path(os.environ["RESULTS"])
 hanging, recovered = threading.Event(), threading.Event()
+_log_thread.LONG_PATIENCE_SECONDS = 1  # so that a worker too has unwritten alerts at its exit
 
 
 def note(name, line):
