@@ -64,6 +64,14 @@ def test_without_a_claim_the_same_answer_comes_with_a_warning(shop):
     shop.wait_for_log("the request has no claim")
 
 
+@services("go")
+def test_a_log_that_panics_at_that_warning_rolls_nothing_back(shop):
+    shop.key = None
+    assert shop.post("/broken-log", status=201).status == 201
+    assert len(shop.database.charges()) == 1
+    shop.wait_for_log("would repeat its work (the log has panicked with a string)")
+
+
 # Failures
 
 

@@ -67,8 +67,17 @@ func main() {
 		}
 		must(0, tx.Commit())
 	})
+	http.HandleFunc("/broken-log", func(w http.ResponseWriter, r *http.Request) {
+		log.SetOutput(brokenLog{})
+		defer log.SetOutput(os.Stderr)
+		idem.ExactlyOnce(db, echo).ServeHTTP(w, r)
+	})
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
 }
+
+type brokenLog struct{}
+
+func (brokenLog) Write([]byte) (int, error) { panic("https://chat.example/secret") }
 
 func echo(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 	body := must(io.ReadAll(r.Body))
