@@ -11,7 +11,10 @@ static ngx_uint_t ngx_http_idempotency_accept_match(u_char *p, u_char *last,
 static ngx_uint_t ngx_http_idempotency_accept_q(u_char *p, u_char *last);
 
 
-/* From 0 to 1000: that of the most specific range that has the type in it. */
+/*
+ * Returns the quality, from 0 to 1000, of the most specific range in Accept
+ * that matches the media type.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_quality(ngx_http_request_t *r, ngx_str_t *media_type)
@@ -23,7 +26,7 @@ ngx_http_idempotency_quality(ngx_http_request_t *r, ngx_str_t *media_type)
     quality = 0;
     best = 0;
 
-    /* nginx keeps it in a place of its own only if it was built so */
+    /* r->headers_in.accept exists only in some builds of nginx */
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
@@ -98,7 +101,7 @@ ngx_http_idempotency_accept_match(u_char *p, u_char *last,
 }
 
 
-/* "q=0.5" is 500; what is left out or no number is 1000 */
+/* Returns 500 for "q=0.5", and 1000 if q is missing or not a number. */
 
 static ngx_uint_t
 ngx_http_idempotency_accept_q(u_char *p, u_char *last)

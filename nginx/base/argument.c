@@ -1,6 +1,7 @@
 
 /*
- * Reading a directive's argument: an expression, a JSON Pointer, or a refusal.
+ * Helpers that parse a directive's arguments, such as expressions and JSON
+ * Pointers, and report invalid ones.
  */
 
 #include "base.h"
@@ -49,7 +50,7 @@ ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
         return NULL;
     }
 
-    /* before the expression is compiled, which may change its text */
+    /* find the headers first, because compiling may change the text */
 
     if (ngx_http_idempotency_find_headers(cf, key, text) != NGX_OK) {
         return NULL;
@@ -92,7 +93,7 @@ ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
 }
 
 
-/* Is the expression the key, or one of its parts? */
+/* Tells whether the expression is the whole key or one of the key's parts. */
 
 ngx_uint_t
 ngx_http_idempotency_is_of_key(ngx_http_idempotency_key_t *key,
@@ -112,7 +113,10 @@ ngx_http_idempotency_is_of_key(ngx_http_idempotency_key_t *key,
 }
 
 
-/* Replaces *text by a longer one.  Words are separated by a space. */
+/*
+ * Sets *text to the old text, a space and the word, or to the word alone if
+ * *text was empty.
+ */
 
 ngx_int_t
 ngx_http_idempotency_append_word(ngx_conf_t *cf, ngx_str_t *text,
@@ -155,7 +159,11 @@ ngx_http_idempotency_is_defined(ngx_conf_t *cf, ngx_str_t *name)
 }
 
 
-/* The fields that "$http_..." and "${http_...}" name: their lines are counted. */
+/*
+ * Lists in key->headers the header fields that the text reads with "$http_..."
+ * or "${http_...}".  The list is used to count how often a request has sent
+ * each field.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_find_headers(ngx_conf_t *cf,
@@ -209,7 +217,7 @@ ngx_http_idempotency_find_headers(ngx_conf_t *cf,
 
         ngx_strlow(name->data, begin, name->len);
 
-        /* nothing but one field: known before the body is */
+        /* a key that is only one header is known before the body arrives */
 
         key->early = (begin == text->data + sizeof("$http_") - 1 && p == last);
 
@@ -275,7 +283,10 @@ ngx_http_idempotency_pointer_cleanup(void *data)
 }
 
 
-/* An argument that may be a store's address, as a message may quote it. */
+/*
+ * Removes any secret from an argument that may be a store's address, so that a
+ * message can quote it.  The next call overwrites the result.
+ */
 
 ngx_str_t *
 ngx_http_idempotency_public(ngx_str_t *value)
@@ -291,7 +302,10 @@ ngx_http_idempotency_public(ngx_str_t *value)
 }
 
 
-/* Refuses an argument of the current directive; fmt says what is right. */
+/*
+ * Logs that an argument of the current directive is invalid, and returns
+ * NGX_CONF_ERROR.  The format "fmt" describes the valid values.
+ */
 
 char *
 ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value, const char *fmt,
@@ -338,7 +352,10 @@ ngx_http_idempotency_after(ngx_str_t *word, char *prefix, ngx_str_t *rest)
 }
 
 
-/* Milliseconds, or NGX_ERROR.  For those, nginx's own parser takes no years. */
+/*
+ * Returns the time in milliseconds, or NGX_ERROR.  This avoids
+ * ngx_parse_time(), which cannot convert years to milliseconds.
+ */
 
 ngx_int_t
 ngx_http_idempotency_parse_time(ngx_str_t *text)

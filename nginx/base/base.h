@@ -1,9 +1,9 @@
 
 /*
- * What all rooms of the module use.
+ * Declarations that all folders of the module use.
  *
- * Each folder is a room with one header, and uses only the rooms below it.
- * CONTRIBUTING.md has the map.
+ * Each folder has one main header, and uses only the folders that come after it
+ * in the list in CONTRIBUTING.md.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_BASE_H_INCLUDED_
@@ -35,17 +35,25 @@
     { a, sizeof(a) / sizeof(a[0]), sizeof(a[0]), 0, NULL }
 
 
-/* Why a step lets a request go no further.  The flow acts on it. */
+/*
+ * Why a step, such as one in request/, has returned NGX_DECLINED.  The code in
+ * flow/ then refuses the request, or passes it on unguarded.
+ */
 
 typedef struct {
-    enum idem_result                 result;   /* BYPASS: it is not refused */
+    /* IDEM_RESULT_BYPASS: the request passes unguarded, and is not refused */
+    enum idem_result                 result;
     enum idem_problem_code           code;
-    const char                      *detail;   /* NULL: that of the code */
+    /* the error's text; NULL selects the default text for "code" */
+    const char                      *detail;
     char                             text[IDEM_HTTP_DETAIL_MAX];
 } ngx_http_idempotency_finding_t;
 
 
-/* Commits are first: a retry that came with the response need not wait. */
+/*
+ * The stages of one turn of the event loop.  Commits run first, so that a retry
+ * which arrives in the same turn as the response need not wait.
+ */
 
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_TURN_COMMIT = 0,
@@ -56,7 +64,10 @@ typedef enum {
 } ngx_http_idempotency_stage_e;
 
 
-/* Text that grows.  It starts with a pool alone; check "failed" at the end. */
+/*
+ * A growing text buffer.  Initialize only "pool", and check "failed" after the
+ * last write.
+ */
 typedef struct {
     ngx_pool_t   *pool;
     ngx_chain_t  *first;
@@ -102,7 +113,10 @@ ngx_http_idempotency_field(const char *name, const void *value, size_t len)
 }
 
 
-/* Is a line due that is logged at most once a minute? */
+/*
+ * Limits a log line to once a minute.  Returns true, and updates *logged, if
+ * the line is due again.
+ */
 
 static ngx_inline ngx_uint_t
 ngx_http_idempotency_log_due(time_t *logged)

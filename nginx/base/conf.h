@@ -25,7 +25,7 @@
 #define NGX_HTTP_IDEMPOTENCY_ACCESS  3
 
 /*
- * A body longer than this is not looked at as JSON (see idem/fingerprint.h).
+ * The size of the largest body that is parsed as JSON (see idem/fingerprint.h).
  */
 #define NGX_HTTP_IDEMPOTENCY_JSON_MAX  (1024 * 1024)
 
@@ -44,7 +44,10 @@ typedef struct ngx_http_idempotency_answer_s  ngx_http_idempotency_answer_t;
 typedef struct ngx_http_idempotency_header_s  ngx_http_idempotency_header_t;
 
 
-/* One "idempotency_policy": where it is, and of which requests. */
+/*
+ * One "idempotency_policy" page.  It describes the requests to "server" whose
+ * path begins with "prefix".
+ */
 typedef struct {
     ngx_http_core_srv_conf_t        *server;
     ngx_str_t                        prefix;
@@ -55,7 +58,7 @@ typedef struct {
 /* Where a subrequest goes. */
 typedef struct {
     ngx_str_t                        uri;
-    ngx_str_t                        path;     /* its parts */
+    ngx_str_t                        path;     /* uri without the query */
     ngx_str_t                        args;
 } ngx_http_idempotency_target_t;
 
@@ -63,7 +66,7 @@ typedef struct {
 /* One "idempotency_probe". */
 typedef struct {
     ngx_http_idempotency_target_t    target;
-    ngx_str_t                        request;  /* all that is sent */
+    ngx_str_t                        request;  /* the whole HTTP request */
 } ngx_http_idempotency_probe_t;
 
 typedef struct ngx_http_idempotency_prober_s  ngx_http_idempotency_prober_t;
@@ -72,29 +75,35 @@ typedef struct ngx_http_idempotency_prober_s  ngx_http_idempotency_prober_t;
 /* One "idempotency_whoami". */
 typedef struct {
     ngx_http_idempotency_target_t    target;
-    ngx_str_t                        name;     /* of the member or the header */
-    struct idem_pointer             *pointer;  /* NULL: it is a header */
+    /* the JSON member or the header that holds the user's id */
+    ngx_str_t                        name;
+    /* NULL if the id is in a header */
+    struct idem_pointer             *pointer;
     ngx_msec_t                       cache_time;
 
-    /* a worker's own */
-    ngx_uint_t                       works;    /* it has named somebody */
+    /* each worker has its own copy of the fields below */
+    /* the whoami route has returned a user id at least once */
+    ngx_uint_t                       works;
     time_t                           failure_logged;
     time_t                           nobody_logged;
 
-    /* and what it has answered to a request without a login */
+    /* the result of asking the whoami route without a login */
     time_t                           guest_asked;
     ngx_uint_t                       guest_known;
-    ngx_str_t                        guest;    /* empty: it has named nobody */
+    /* the id that the route gives to guests; empty if it has given none */
+    ngx_str_t                        guest;
 } ngx_http_idempotency_whoami_t;
 
 
-/* What is counted together. */
+/* A row of counters, either for a whole store or for one server name on it. */
 typedef struct {
     ngx_str_t                        store;
-    ngx_str_t                        zone;    /* empty: the store's own row */
-    ngx_http_idempotency_table_t    *table;   /* NULL: it found no room */
+    /* the server's name; empty in the row for the whole store */
+    ngx_str_t                        zone;
+    /* NULL if the row did not fit into shared memory */
+    ngx_http_idempotency_table_t    *table;
     ngx_uint_t                       index;
-    ngx_http_idempotency_shared_t   *shared;  /* of a store's own row */
+    ngx_http_idempotency_shared_t   *shared;  /* only in a store's row */
 } ngx_http_idempotency_row_t;
 
 
@@ -109,42 +118,57 @@ typedef struct {
     ngx_str_t                       *words;
     ngx_uint_t                       nwords;
 
-    /* with nginx's defaults, and with paths that begin at the prefix */
+    /*
+     * the parsed URI, with nginx's defaults filled in and relative paths
+     * resolved against nginx's prefix
+     */
     struct store_uri                 parsed;
     const struct store_kind         *kind;
     ngx_msec_t                       timeout;
 
-    /* parsed.address is one of these, and the other is empty */
+    /* either path or uri holds parsed.address, and the other is empty */
     ngx_str_t                        path;
     ngx_str_t                        uri;     /* may hold a password */
 
-    /* a region that belongs to the cycle, if the kind needs one */
+    /* the store's memory region, if its kind needs one; the cycle owns it */
     ngx_fd_t                         fd;
     u_char                          *region;
 
     /* what the master has read from "key_file", or NULL */
     struct idem_keyring             *keyring;
 
-    /* backends can finish its claims, and some location may send them */
+    /*
+     * true if backends can finish this store's claims in their transactions,
+     * and the configuration uses $idempotency_claim
+     */
     ngx_uint_t                       shares_claims;
 
     ngx_http_idempotency_row_t      *row;
     ngx_http_idempotency_warnings_t *warnings;
 
-    /* a worker's own */
+    /* each worker has its own copy of the fields below */
     struct idem_guard_env            env;
     struct idem_guard_meter          meter;
-    ngx_http_idempotency_keys_t     *keys;    /* seen by the status page */
-    ngx_uint_t                       disconnected;  /* since its last probe */
-    ngx_event_t                      capacity; /* the next check of it */
-    int64_t                          unchecked;  /* bytes that may be written
-                                                    before it */
-    uint64_t                         needed;   /* bytes, while too small */
+    /* the keys that the status page has found in the store */
+    ngx_http_idempotency_keys_t     *keys;
+    /* a connection has closed since status/keys.c last probed the store */
+    ngx_uint_t                       disconnected;
+    /* triggers the next check of how full the store is */
+    ngx_event_t                      capacity;
+    /*
+     * how many more bytes may be written before the capacity is checked ahead
+     * of its timer
+     */
+    int64_t                          unchecked;
+    /* the size in bytes that the store needs, while it is too small */
+    uint64_t                         needed;
     ngx_uint_t                       was_unsafe;  /* at the last check */
-    ngx_uint_t                       expiring; /* a round is under way */
-    int                              failure;  /* of the last opening */
+    /* the removal of expired records has begun, and is not finished */
+    ngx_uint_t                       expiring;
+    /* the status of the last attempt to open the store */
+    int                              failure;
     ngx_msec_t                       failed;
-    int                              trouble;  /* that was logged last */
+    int                              trouble;  /* the last error logged */
     time_t                           trouble_logged;
     ngx_str_t                        logged;   /* its name in the access log */
 } ngx_http_idempotency_store_t;
@@ -152,23 +176,34 @@ typedef struct {
 
 typedef struct ngx_http_idempotency_part_s  ngx_http_idempotency_part_t;
 
-/* An expression for the key, or for whose it is; or the parts of a key. */
+/* Either an expression for a key or a scope, or a list of a key's parts. */
 typedef struct {
     ngx_http_complex_value_t        *value;
     ngx_array_t                      headers;  /* ngx_str_t: "x_y" for each
                                                   $http_x_y in value */
-    ngx_uint_t                       early;    /* value is one $http_... */
-    ngx_int_t                        index;    /* of that variable */
-    ngx_uint_t                       fields;   /* it has no other variables */
+    /*
+     * "value" is a single $http_ variable, so it is known before the body
+     * arrives
+     */
+    ngx_uint_t                       early;
+    /* if "early" is set, the index of the $http_ variable in "value" */
+    ngx_int_t                        index;
+    /* all variables in "value" are $http_ variables */
+    ngx_uint_t                       fields;
 
-    /* instead of all the above */
-    ngx_http_idempotency_part_t     *parts;    /* of all its alternatives */
+    /*
+     * A key that consists of parts uses the fields below instead of those
+     * above.  If the key has alternatives, "parts" holds the parts of all of
+     * them.
+     */
+    ngx_http_idempotency_part_t     *parts;
     ngx_uint_t                       nparts;
-    ngx_uint_t                       json;     /* one of them has a pointer */
+    /* some part is a member of a JSON body */
+    ngx_uint_t                       json;
 
     ngx_str_t                        text;     /* as written, for messages */
 
-    /* of a scope that a directive has set */
+    /* flags of a scope, as given in its directive */
     ngx_uint_t                       required;
     ngx_uint_t                       verified;
     ngx_uint_t                       unverified;
@@ -180,8 +215,11 @@ struct ngx_http_idempotency_part_s {
     ngx_http_idempotency_key_t      *expression;
     struct idem_pointer             *pointer;
     ngx_str_t                        name;     /* of the member or the field */
-    ngx_uint_t                       count;    /* in an alternative's first
-                                                  part: how many it has */
+    /*
+     * set in the first part of each of a key's alternatives: how many parts
+     * that alternative has
+     */
+    ngx_uint_t                       count;
 };
 
 
@@ -192,8 +230,10 @@ typedef struct {
     ngx_http_idempotency_route_t    *routes;
     ngx_http_idempotency_prober_t   *probers;
     ngx_flag_t                       guards_any_upstream;  /* see reuse.c */
-    ngx_str_t                        status_policy;  /* of the status page */
-    ngx_int_t                        passage;  /* index of a variable */
+    /* the Content-Security-Policy of the status page */
+    ngx_str_t                        status_policy;
+    /* the index of $idempotency_passage: see request/passage.c */
+    ngx_int_t                        passage;
     ngx_int_t                        slice_range;  /* or NGX_ERROR */
     ngx_array_t                      policies;
                                          /* ngx_http_idempotency_policy_t * */
@@ -222,8 +262,10 @@ typedef struct {
     ngx_http_idempotency_loc_conf_t *defaults;
     ngx_http_idempotency_key_t      *key;
     ngx_http_idempotency_key_t      *scope;
-    ngx_http_idempotency_key_t      *caller;   /* the scope, with a token */
-    ngx_http_idempotency_key_t      *user;     /* and with whoami, or NULL */
+    /* the default scope of a location that verifies tokens */
+    ngx_http_idempotency_key_t      *caller;
+    /* the default scope of a location with "idempotency_whoami", or NULL */
+    ngx_http_idempotency_key_t      *user;
     ngx_int_t                        user_index;  /* of $idempotency_user */
     ngx_http_complex_value_t        *fingerprint;
 } ngx_http_idempotency_main_conf_t;
@@ -232,33 +274,51 @@ typedef struct {
 typedef struct {
     ngx_str_t                        name;
     ngx_str_t                        prefix;    /* of the URI; may be empty */
-    ngx_uint_t                       optional;  /* it never needs a key */
-    ngx_uint_t                       lenient;   /* and may reuse one */
+    /* this method is exempt from the setting that requires a key */
+    ngx_uint_t                       optional;
+    /*
+     * at the level "off", a client may use one key for several requests with
+     * this method: see request/lenient.c
+     */
+    ngx_uint_t                       lenient;
 } ngx_http_idempotency_method_t;
 
 
 typedef struct {
-    ngx_http_complex_value_t        *date;      /* NULL: the key has the time */
+    /* NULL if the time comes from the key, a UUID of version 7 */
+    ngx_http_complex_value_t        *date;
     ngx_msec_t                       skew;      /* may be unset */
     ngx_uint_t                       required;
 } ngx_http_idempotency_first_sent_t;
 
 
-/* One of nginx's "set" directives, or a named capture, whose code is its "if". */
+/*
+ * One of nginx's "set" directives, or a named capture in an "if".  For a
+ * capture, the field "code" points to the instruction of the "if".
+ */
 typedef struct {
     ngx_uint_t                       index;     /* of its variable */
     ngx_http_complex_value_t        *value;     /* NULL: it is not known */
-    ngx_array_t                      inputs;    /* indices of the variables in
-                                                   its value and its condition */
+    /* the indices of the variables that the value and the condition read */
+    ngx_array_t                      inputs;
     ngx_uint_t                       reads_itself;
-    ngx_uint_t                       is_else;   /* it follows an "if" that may
-                                                   leave the block */
-    ngx_uint_t                       follows_break;     /* or "last" */
-    ngx_uint_t                       follows_if_break;  /* one in an "if" */
+    /* the "set" follows an "if" that may leave the block */
+    ngx_uint_t                       is_else;
+    /* the "set" follows a "break", or a "rewrite" with "break" or "last" */
+    ngx_uint_t                       follows_break;
+    /*
+     * the "set" follows an "if" that contains a "break", or a "rewrite" with
+     * "break" or "last"
+     */
+    ngx_uint_t                       follows_if_break;
     ngx_array_t                     *harmless;  /* NULL, or of
                                            ngx_http_idempotency_harmless_t */
 
-    /* instructions: its own; and of an "if" around it, the first and the last */
+    /*
+     * Pointers into nginx's compiled script.  "code" is the instruction of the
+     * "set".  "condition" and "branch" are the first and the last instruction
+     * of the test of an enclosing "if".
+     */
     u_char                          *code;
     u_char                          *condition;
     u_char                          *branch;
@@ -268,16 +328,19 @@ typedef struct {
 struct ngx_http_idempotency_loc_conf_s {
     ngx_http_idempotency_loc_conf_t *parent;
     ngx_flag_t                       enable;
-    ngx_flag_t                       own;      /* a location has a directive */
+    /* this location or an enclosing one has a directive of this module */
+    ngx_flag_t                       own;
     ngx_flag_t                       has_if;
     ngx_str_t                        store_name;
     u_char                          *file;     /* where "idempotency" stands */
     ngx_uint_t                       line;
     ngx_http_idempotency_store_t    *store;    /* NULL: "off" */
     ngx_uint_t                       observe;
-    ngx_http_idempotency_row_t      *row;      /* where it is counted */
+    /* counts this location's requests */
+    ngx_http_idempotency_row_t      *row;
     ngx_uint_t                       status;   /* "idempotency_status" */
-    ngx_http_idempotency_admin_t    *admin;    /* it sets status, too */
+    /* the admin API's settings; enabling that API also sets "status" */
+    ngx_http_idempotency_admin_t    *admin;
     ngx_http_idempotency_policy_t   *policy;   /* "idempotency_policy" */
 
     struct idem_settings             settings;
@@ -298,13 +361,19 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_http_idempotency_key_t      *former_scope;    /* or NULL */
     ngx_uint_t                       scope_origin;    /* see scope/scope.h */
     ngx_uint_t                       former_origin;
-    ngx_http_idempotency_loc_conf_t *scope_owner;  /* the location, or NULL */
+    /* the location that has set the scope, or NULL */
+    ngx_http_idempotency_loc_conf_t *scope_owner;
     ngx_http_idempotency_verifier_t *verifier; /* NULL: no tokens */
-    ngx_flag_t                       token_off;    /* "off" is written here */
-    ngx_flag_t                       lacks_token;  /* the scope needs one */
+    /* this location itself says "idempotency_token off" */
+    ngx_flag_t                       token_off;
+    /* the scope uses a token's variable, but no token is verified here */
+    ngx_flag_t                       lacks_token;
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
 
-    /* of a server: its routes that need the visitor's cookie, or NULL */
+    /*
+     * only in a "server" block: its routes that need the visitor cookie, or
+     * NULL
+     */
     ngx_array_t                     *form_routes;  /* their loc_conf */
 
     ngx_http_idempotency_watch_t    *watch;
@@ -314,13 +383,21 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_http_complex_value_t        *label;    /* NULL: none */
     ngx_http_complex_value_t        *sent_request_id;   /* NULL: the client's */
     ngx_http_complex_value_t        *sent_traceparent;  /* likewise */
-    struct idem_body_rules          *body_rules;  /* as configured */
+    struct idem_body_rules          *body_rules;  /* the rules as configured */
     struct idem_body_rules           body;
-    struct idem_body_rules           whole_body;  /* the same without "only" */
-    ngx_uint_t                       has_general_body;  /* not set for forms */
-    ngx_uint_t                       unpacks;  /* for the fingerprint */
-    ngx_uint_t                       reads_fields;  /* of a form, likewise */
-    ngx_uint_t                       compares_rounds;  /* it has requestState */
+    /* a copy of "body" that ignores "only=" */
+    struct idem_body_rules           whole_body;
+    /*
+     * the body rules come from a general setting, not from one for double
+     * submits
+     */
+    ngx_uint_t                       has_general_body;
+    /* a compressed body is unpacked for the fingerprint */
+    ngx_uint_t                       unpacks;
+    /* a form is parsed into its fields for the fingerprint */
+    ngx_uint_t                       reads_fields;
+    /* the fingerprint includes MCP's /params/requestState */
+    ngx_uint_t                       compares_rounds;
 
     ngx_http_idempotency_first_sent_t  *first_sent;  /* or NULL */
 
@@ -332,9 +409,10 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_array_t                      outcome_rules;
                                                /* struct idem_content_rule */
     ngx_uint_t                       in_doubt;
-    ngx_http_idempotency_target_t    ask;      /* of "ask=" */
+    ngx_http_idempotency_target_t    ask;      /* the target of "ask=" */
     ngx_http_idempotency_probe_t    *probe;    /* or NULL */
-    ngx_http_idempotency_prober_t   *prober;   /* NULL: nothing is held */
+    /* NULL if requests are never held for a probe */
+    ngx_http_idempotency_prober_t   *prober;
 
     ngx_array_t                     *hide_headers;      /* ngx_str_t */
     ngx_str_t                        trace_header;      /* empty: none */
@@ -344,32 +422,45 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_idempotency_loc_conf_t *defaults;
     enum idem_level                  level;    /* set only in defaults */
-    ngx_http_idempotency_loc_conf_t *given;    /* while merging: which words
-                                                  are no defaults */
+    /* only while merging: a copy of the settings without the defaults */
+    ngx_http_idempotency_loc_conf_t *given;
 
     const struct contract           *contract; /* NULL: none */
-    ngx_http_idempotency_loc_conf_t *plain;    /* this level without it */
+    /* this block's settings as they would be without the contract */
+    ngx_http_idempotency_loc_conf_t *plain;
     ngx_http_complex_value_t        *key_space;  /* NULL: no namespace */
     ngx_uint_t                       key_space_body;
     ngx_http_idempotency_header_t   *response_headers;
 
-    /* by code, then "default"; NULL: not set */
+    /*
+     * the configured error responses, by problem code, with "default" last; an
+     * element is NULL if it is not set
+     */
     ngx_http_idempotency_answer_t   *answers[IDEM_PROBLEM_COUNT + 1];
 
-    /* from other modules, also where nothing is guarded: setup/foreign.c */
+    /*
+     * settings of other modules, which setup/foreign.c copies even for
+     * unguarded locations
+     */
     ngx_http_complex_value_t        *proxy_method;
     ngx_uint_t                       dav_methods;
     ngx_http_core_loc_conf_t        *core;
     ngx_array_t                      assignments;  /* of this very block */
-    ngx_array_t                     *auth_vars;  /* indices of what
-                                                    "auth_request" sets;
-                                                    NULL: there is none */
+    /*
+     * the indices of the variables that "auth_request_set" fills, except those
+     * that only copy the client's request; NULL if the location has no
+     * "auth_request"
+     */
+    ngx_array_t                     *auth_vars;
     ngx_uint_t                       password;   /* "auth_basic" must pass */
     uintptr_t                        access[NGX_HTTP_IDEMPOTENCY_ACCESS];
 };
 
 
-/* An id that includes the body is as secret as the body, so it needs none. */
+/*
+ * Anonymous requests are not refused if the key's namespace includes the body,
+ * because the key's id is then as secret as the body.
+ */
 
 #define ngx_http_idempotency_refuses_anonymous(conf)                          \
     ((conf)->settings.refuses_anonymous && !(conf)->key_space_body)

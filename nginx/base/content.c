@@ -52,7 +52,7 @@ ngx_http_idempotency_consume(ngx_chain_t *in)
 }
 
 
-/* The type may have parameters. */
+/* "type" is a Content-Type, and may have parameters such as charset. */
 
 void
 ngx_http_idempotency_set_content(ngx_http_request_t *r, ngx_uint_t status,

@@ -72,9 +72,9 @@ ngx_http_idempotency_get_ctx(ngx_http_request_t *r)
 
 
 /*
- * Runs when the pool is destroyed: after the request was logged, and after the
- * last frame of it was sent that waited in the queue of HTTP/2.  Until then
- * ngx_http_idempotency_get_ctx() finds the context by it.
+ * Runs when the request's pool is destroyed, after the request is logged and
+ * its last HTTP/2 frame is sent.  This handler's address also lets
+ * ngx_http_idempotency_get_ctx() find the context among the pool's cleanups.
  */
 
 static void
@@ -108,7 +108,7 @@ ngx_http_idempotency_create_exec(ngx_http_request_t *r,
 }
 
 
-/* Of a request that is known to have one. */
+/* Returns the execution of r.  The caller must know that r has one. */
 
 ngx_http_idempotency_exec_t *
 ngx_http_idempotency_get_exec(ngx_http_request_t *r)
@@ -121,7 +121,11 @@ ngx_http_idempotency_get_exec(ngx_http_request_t *r)
 }
 
 
-/* Has a later location a scope that the guard's does not inherit or replace? */
+/*
+ * Tells whether the location "later", which the request reaches after the
+ * guarding location, has its own scope.  A scope does not count if the guarding
+ * location inherits or overrides that same setting.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_has_own_scope(ngx_http_idempotency_ctx_t *ctx,
@@ -140,8 +144,9 @@ ngx_http_idempotency_has_own_scope(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Evaluates an expression with the client's method.  One of ctx->first also
- * gets the URI and arguments from there, which a redirect may have replaced.
+ * Evaluates an expression with the method that the client has sent.  If the
+ * expression belongs to the location ctx->first, it also gets the URI and
+ * arguments from that location, because a redirect may have replaced them.
  */
 
 ngx_int_t
@@ -186,7 +191,10 @@ ngx_http_idempotency_expand(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* A variable alone is not copied, as it would be for an expression. */
+/*
+ * Like ngx_http_idempotency_expand(), but avoids copying the value if the
+ * expression is a single $http_ variable.
+ */
 
 ngx_int_t
 ngx_http_idempotency_evaluate(ngx_http_idempotency_ctx_t *ctx,
@@ -222,7 +230,7 @@ ngx_http_idempotency_unpause(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* For a step to return. */
+/* Notes that the request passes unguarded, and returns NGX_DECLINED. */
 
 ngx_int_t
 ngx_http_idempotency_bypass(ngx_http_idempotency_finding_t *found)
@@ -245,7 +253,10 @@ ngx_http_idempotency_decline(ngx_http_idempotency_finding_t *found,
 }
 
 
-/* Calls a handler as nginx would for an event of the request's own. */
+/*
+ * Calls the handler as nginx calls an event handler: sets up the log first, and
+ * runs posted requests afterwards.
+ */
 
 void
 ngx_http_idempotency_run(ngx_http_idempotency_ctx_t *ctx,

@@ -1,6 +1,7 @@
 
 /*
- * An execution: its tries, the evidence of them, and its response.
+ * The state of an execution: its tries to reach a backend, the evidence of
+ * their outcome, and the response.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_EXECUTION_H_INCLUDED_
@@ -19,10 +20,13 @@ typedef struct ngx_http_idempotency_frames_s  ngx_http_idempotency_frames_t;
 
 /* How the response gets to the client. */
 typedef enum {
-    NGX_HTTP_IDEMPOTENCY_HOLD = 0,     /* whole, when the store has it */
-    NGX_HTTP_IDEMPOTENCY_STREAM,       /* at once; only its end waits */
+    /* all at once, after the response is stored */
+    NGX_HTTP_IDEMPOTENCY_HOLD = 0,
+    /* as it arrives; only its end is held back until the response is stored */
+    NGX_HTTP_IDEMPOTENCY_STREAM,
     NGX_HTTP_IDEMPOTENCY_FORWARD,      /* untouched; nothing waits */
-    NGX_HTTP_IDEMPOTENCY_DISCARD       /* never: it answers "ask=" */
+    /* never, because the response answers Idem's own question to the backend */
+    NGX_HTTP_IDEMPOTENCY_DISCARD
 } ngx_http_idempotency_delivery_e;
 
 
@@ -43,19 +47,26 @@ typedef enum {
 
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_CONNECTED = 0,
-    NGX_HTTP_IDEMPOTENCY_HALF_CLOSED,  /* it has left, or still reads */
+    /* the client has closed its side, and may or may not still read */
+    NGX_HTTP_IDEMPOTENCY_HALF_CLOSED,
     NGX_HTTP_IDEMPOTENCY_GONE          /* nothing can be sent */
 } ngx_http_idempotency_client_e;
 
 
-/* An internal redirect after the claim.  Records hold these very bytes. */
+/* An internal redirect after the claim.  Records store these exact bytes. */
 typedef struct {
-    u_char                           needed;     /* replays must take it */
-    u_char                           steps;      /* content phases reached */
+    /* replays must repeat this redirect */
+    u_char                           needed;
+    /* how often the request has reached a content phase in this redirect */
+    u_char                           steps;
     u_char                           get;        /* the method became GET */
     u_char                           error_page; /* r->error_page */
     u_char                           denied;     /* by access control */
-    struct idem_fingerprint          location;   /* digests, at the end */
+    /*
+     * digests of the name and the scope of the location where the redirect
+     * ended
+     */
+    struct idem_fingerprint          location;
     struct idem_fingerprint          scope;
     u_char                           target[];   /* "@name" or URI, NUL, args */
 } ngx_http_idempotency_hop_t;
@@ -64,7 +75,7 @@ typedef struct {
 typedef struct {
     ngx_http_request_t              *request;
     ngx_http_idempotency_ctx_t      *ctx;
-    ngx_http_idempotency_loc_conf_t *conf;        /* that guards */
+    ngx_http_idempotency_loc_conf_t *conf;        /* of the guarding location */
     ngx_http_idempotency_loc_conf_t *claimed_in;  /* may be a later location */
 
     ngx_http_idempotency_exec_state_e  state;
@@ -73,18 +84,29 @@ typedef struct {
     /* the tries: request/try.c, response/evidence.c */
 
     ngx_http_idempotency_tries_t     tries;
-    ngx_http_upstream_t             *upstream; /* the last to get the request */
-    ngx_uint_t                       noted;    /* of r->upstream_states */
-    ngx_int_t                        failure;  /* its status, if it failed */
-    ngx_http_idempotency_frames_t   *frames;   /* if it speaks HTTP/2 */
-    ngx_uint_t                       refused_try;  /* its number, from 1 */
-    ngx_uint_t                       last_try;     /* that of the evidence */
-    ngx_uint_t                       suspect_try;  /* earlier; may have run */
-    unsigned                         schema;   /* of the store, if has_claim */
+    /* the last upstream that was given the request */
+    ngx_http_upstream_t             *upstream;
+    /* how many elements of r->upstream_states have been examined */
+    ngx_uint_t                       noted;
+    /* the error status with which "upstream" has failed, or 0 */
+    ngx_int_t                        failure;
+    ngx_http_idempotency_frames_t   *frames;   /* for an HTTP/2 backend */
+    /* the try that an HTTP/2 backend has refused; tries are numbered from 1 */
+    ngx_uint_t                       refused_try;
+    /* the try that "evidence" describes */
+    ngx_uint_t                       last_try;
+    /* the latest try before last_try that may have been executed, or 0 */
+    ngx_uint_t                       suspect_try;
+    /* the store's PostgreSQL schema version; valid if has_claim is set */
+    unsigned                         schema;
     struct idem_evidence             evidence;
     enum idem_judgement              outcome;
     char                             cause[IDEM_CAUSE_SIZE];  /* of a doubt */
-    ngx_array_t                     *route;    /* ngx_str_t, each a hop */
+    /*
+     * the internal redirects; each is an ngx_str_t that holds an
+     * ngx_http_idempotency_hop_t
+     */
+    ngx_array_t                     *route;
 
     /* what the module has replaced in the request and its upstream */
 
@@ -112,17 +134,20 @@ typedef struct {
     off_t                            length;   /* announced, or -1 */
     off_t                            received;
     ngx_table_elt_t                 *coding;
-    ngx_chain_t                     *copy;     /* each from "start" to "last" */
+    /* a copy of the body; each buffer's data runs from "start" to "last" */
+    ngx_chain_t                     *copy;
     ngx_chain_t                     *tail;     /* of the copy */
     ngx_http_idempotency_body_e      body;
     ngx_http_idempotency_end_e       end;
 
-    /* what its body says: response/content.c */
+    /* what the response's body says about the outcome: response/content.c */
 
-    struct idem_content             *content;  /* NULL: it is not read */
-    ngx_event_t                     *withheld; /* a timer, while events wait */
+    /* NULL if the body is not parsed */
+    struct idem_content             *content;
+    /* a timer that runs while events of a stream are held back */
+    ngx_event_t                     *withheld;
 
-    /* its way to the client: response/send.c, response/stream.c */
+    /* sending the response: response/send.c, response/stream.c */
 
     ngx_http_idempotency_delivery_e  delivery;
     ngx_chain_t                     *unsent;
@@ -138,42 +163,71 @@ typedef struct {
     ngx_event_handler_pt             read_handler;   /* NULL: not replaced */
     ngx_event_handler_pt             write_handler;
     ngx_event_t                     *timer;
-    ngx_msec_t                       linger_end;     /* 0: it does not linger */
+    /*
+     * when to cut off a stream whose client has left, or which a record has
+     * superseded; otherwise 0
+     */
+    ngx_msec_t                       linger_end;
 
     /* after the backend's timeout: response/late.c */
 
-    ngx_msec_t                       late_end;       /* 0: it is not late */
-    ngx_uint_t                       early_status;   /* that the client got */
-    ngx_http_event_handler_pt        flush_answer;   /* until that is written */
+    /* when the wait for a late response ends; 0 before the timeout */
+    ngx_msec_t                       late_end;
+    /* the status of the answer that the client got at the timeout */
+    ngx_uint_t                       early_status;
+    /* writes the rest of the answer sent at the timeout, or NULL */
+    ngx_http_event_handler_pt        flush_answer;
 
-    /* of the tries */
-    unsigned    is_trial:1;      /* of a probe that fails */
+    /* flags about the tries */
+    /* the request is sent as a trial, although the probe is failing */
+    unsigned    is_trial:1;
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
-    unsigned    timed_out:1;     /* the last one */
-    unsigned    refusal_counts:1;  /* refused_try was not executed */
-    unsigned    paused:1;        /* r->aio is ours */
-    unsigned    redirected:1;    /* the last hop has not reached a handler */
-    unsigned    scripted:1;      /* it has passed an "if" */
-    unsigned    error_page:1;    /* for 502, 504, or a denied caller */
+    unsigned    timed_out:1;     /* the last try has timed out */
+    /*
+     * the backend's refusal proves that the try in refused_try was not executed
+     */
+    unsigned    refusal_counts:1;
+    unsigned    paused:1;        /* we have set r->aio to pause the upstream */
+    /* the last redirect has not reached a content handler yet */
+    unsigned    redirected:1;
+    /* the last redirect has passed a block with an "if" */
+    unsigned    scripted:1;
+    /* an "error_page" applies to 502, to 504, or to a denied caller */
+    unsigned    error_page:1;
 
     /* of the response */
-    unsigned    upstreamed:1;    /* r->upstream brings it */
-    unsigned    events:1;        /* its header precedes the backend's work */
-    unsigned    peeked:1;        /* the store was asked before streaming it */
-    unsigned    superseded:1;    /* and had a record already */
-    unsigned    sending:1;       /* the filters below are running */
-    unsigned    answering:1;     /* they are, for the answer at the timeout */
-    unsigned    flush:1;         /* is due */
-    unsigned    said_unproven:1; /* by an inner Idem */
+    unsigned    upstreamed:1;    /* the response comes from r->upstream */
+    /*
+     * the response is a stream, so its header arrives before the backend has
+     * done the work
+     */
+    unsigned    events:1;
+    /* the store was checked for a record before streaming began */
+    unsigned    peeked:1;
+    unsigned    superseded:1;    /* the check before streaming found a record */
+    unsigned    sending:1;       /* the next body filters are running */
+    /* the filters are sending Idem's answer at the backend's timeout */
+    unsigned    answering:1;
+    unsigned    flush:1;         /* a flush is due */
+    /* another Idem behind this one has said that the body may be cut off */
+    unsigned    said_unproven:1;
     unsigned    reset:1;         /* the backend reset its connection */
     unsigned    content_noted:1;
-    unsigned    content_read:1;  /* the rules have seen all of the body */
-    unsigned    content_due:1;   /* "unknown" stands in for their outcome */
+    /* the outcome rules have seen the whole body */
+    unsigned    content_read:1;
+    /* the outcome counts as unknown until the rules have seen the body */
+    unsigned    content_due:1;
     unsigned    malformed:1;
-    unsigned    no_result:1;     /* it lacks the result of a JSON-RPC call */
-    unsigned    is_round:1;      /* it is kept, and asks for another round */
-    unsigned    lost:1;          /* the key was taken over; not if observed */
-    unsigned    cut_by_observing:1;  /* a guard would have let it go on */
+    unsigned    no_result:1;     /* the response lacks a JSON-RPC result */
+    /* the response is stored, and asks for another round of the MCP call */
+    unsigned    is_round:1;
+    /* another request has taken the key over; never set in observe mode */
+    unsigned    lost:1;
+    /*
+     * observe mode has let a timeout or the client's leaving cut the execution
+     * off; a real guard would have let it go on
+     */
+    unsigned    cut_by_observing:1;
 } ngx_http_idempotency_exec_t;
 
 

@@ -71,7 +71,7 @@ ngx_http_idempotency_is_field(ngx_table_elt_t *h, ngx_str_t *name)
 }
 
 
-/* Whatever the case of their letters. */
+/* Compares two names, ignoring case. */
 
 ngx_uint_t
 ngx_http_idempotency_same_name(ngx_str_t *a, ngx_str_t *b)
@@ -132,7 +132,10 @@ ngx_http_idempotency_push(ngx_http_request_t *r, ngx_list_t *list,
 }
 
 
-/* To the response; both texts are the caller's and live as long as it. */
+/*
+ * Adds a field to the response.  The name and the value are not copied, so they
+ * must live as long as the response.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
@@ -147,7 +150,10 @@ ngx_http_idempotency_add_field(ngx_http_request_t *r, char *name,
 }
 
 
-/* 0: it is no usual field for credentials.  A cookie has the lowest rank. */
+/*
+ * Ranks a field as a credential.  Returns 0 if the field is empty or does not
+ * usually hold one.  Cookie has the lowest rank, 1.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_credential_rank(ngx_table_elt_t *h)
@@ -195,7 +201,7 @@ ngx_http_idempotency_find_credential(ngx_http_request_t *r)
 }
 
 
-/* Without memory there are none, and "all" is NULL. */
+/* If memory runs out, the result has no fields, and its "all" is NULL. */
 
 struct idem_fields
 ngx_http_idempotency_list_fields(ngx_pool_t *pool, ngx_list_t *list)

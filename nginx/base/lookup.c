@@ -20,8 +20,9 @@ static ngx_http_idempotency_location_t *ngx_http_idempotency_find_regex(
 
 
 /*
- * The configurations of that location, or else of the server.  Regular
- * expressions count only if regex is set.
+ * Returns the loc_conf array of the location that matches the URI, or the
+ * server's if none matches.  Locations with regular expressions are tried only
+ * if "regex" is set.
  */
 
 void **
@@ -39,7 +40,10 @@ ngx_http_idempotency_lookup(ngx_http_core_srv_conf_t *server, ngx_str_t *uri,
 }
 
 
-/* Within a location as within a server; true: nothing outside overrides it. */
+/*
+ * Searches the locations inside "parent", which is a server or a location.
+ * Returns true if the match is final, so that no outer location overrides it.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_find_nested(ngx_http_core_loc_conf_t *parent,
@@ -80,7 +84,10 @@ ngx_http_idempotency_find_nested(ngx_http_core_loc_conf_t *parent,
 }
 
 
-/* The longest prefix.  A node's name is what its parents' names lack. */
+/*
+ * Finds the exact match, or else the longest matching prefix.  Each node of the
+ * tree holds only the part of the name that follows its parent's prefix.
+ */
 
 static ngx_http_idempotency_location_t *
 ngx_http_idempotency_find_static(ngx_http_core_loc_conf_t *parent,
@@ -124,7 +131,10 @@ ngx_http_idempotency_find_static(ngx_http_core_loc_conf_t *parent,
 
         } else if (len > (size_t) node->len) {
 
-            /* what is longer may stand beside a name that is exact alone */
+            /*
+             * a node with only an exact match has no subtree, so names that
+             * extend its name are to its right
+             */
 
             node = node->right;
             continue;

@@ -42,7 +42,10 @@ static void ngx_http_idempotency_cleanup_orphan(void *data);
 static void ngx_http_idempotency_cleanup_orphans(void *data);
 
 
-/* Found by name, so that the module also loads into an nginx without them. */
+/*
+ * The HTTP/2 and HTTP/3 modules are looked up by name, so that this module also
+ * loads into an nginx that lacks them.
+ */
 static ngx_module_t  *ngx_http_idempotency_http2;
 static ngx_module_t  *ngx_http_idempotency_http3;
 
@@ -105,7 +108,11 @@ ngx_http_idempotency_add_orphan(ngx_http_request_t *r)
 }
 
 
-/* Also a handler of the first phase: any request may take the last stream. */
+/*
+ * Schedules the shutdown of a connection that has an orphan (a cancelled
+ * request that still runs) and no free stream.  This also runs in nginx's first
+ * phase, because any new request may take the last stream.
+ */
 
 ngx_int_t
 ngx_http_idempotency_check_orphans(ngx_http_request_t *r)
@@ -119,7 +126,10 @@ ngx_http_idempotency_check_orphans(ngx_http_request_t *r)
     if (orphans && orphans->count && orphans->shutdown == NULL
         && ngx_http_idempotency_is_full(r, orphans))
     {
-        /* nginx is in the middle of the connection's frames */
+        /*
+         * shut down later, because nginx is still processing this connection's
+         * frames
+         */
         ngx_post_event(&orphans->event, &ngx_posted_events);
     }
 
@@ -156,7 +166,10 @@ ngx_http_idempotency_find_orphans(ngx_connection_t *c)
 }
 
 
-/* If it is, sets orphans->shutdown.  The limit is the default server's. */
+/*
+ * Tells whether the connection has reached its limit on streams, and if so,
+ * sets orphans->shutdown.  The limit comes from the default server.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_full(ngx_http_request_t *r,
@@ -240,7 +253,7 @@ ngx_http_idempotency_shutdown_http3(ngx_connection_t *c)
     h3c = ngx_http_v3_get_session(c);
     h3scf = ngx_http_v3_get_module_srv_conf(c, (*ngx_http_idempotency_http3));
 
-    /* without that stream, the connection is closing already */
+    /* without a control stream, the connection is closing already */
 
     if (h3c->known_streams[NGX_HTTP_V3_STREAM_SERVER_CONTROL]) {
         h3scf->quic.shutdown(c);

@@ -1,7 +1,8 @@
 
 /*
- * Lets the module evaluate an expression without a trace in the request: a
- * "map" would cache its value, and replace the $1 that a location still needs.
+ * Lets the module evaluate an expression without side effects on the request.
+ * Otherwise a "map" would cache its value, and overwrite the $1 that a location
+ * still needs.
  */
 
 

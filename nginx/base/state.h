@@ -18,13 +18,16 @@
  * One without a key returns to ROUTING in a location that reads another key.
  */
 typedef enum {
-    NGX_HTTP_IDEMPOTENCY_ROUTING = 0,  /* no backend's location is reached */
-    NGX_HTTP_IDEMPOTENCY_READING,      /* the request body */
+    /* the request has not reached a location with a backend yet */
+    NGX_HTTP_IDEMPOTENCY_ROUTING = 0,
+    NGX_HTTP_IDEMPOTENCY_READING,      /* the request body is being read */
     NGX_HTTP_IDEMPOTENCY_CLAIMING,     /* the store decides */
-    NGX_HTTP_IDEMPOTENCY_RETRACING,    /* a replay passes other locations */
-    NGX_HTTP_IDEMPOTENCY_ASKING,       /* the backend, about caller or key */
-    NGX_HTTP_IDEMPOTENCY_EXECUTING,    /* ctx->exec has the rest */
-    NGX_HTTP_IDEMPOTENCY_ANSWERED,     /* by a replay or an own answer */
+    /* a replay repeats the internal redirects of the original request */
+    NGX_HTTP_IDEMPOTENCY_RETRACING,
+    /* Idem asks the backend about the caller or the key */
+    NGX_HTTP_IDEMPOTENCY_ASKING,
+    NGX_HTTP_IDEMPOTENCY_EXECUTING,    /* ctx->exec->state has the details */
+    NGX_HTTP_IDEMPOTENCY_ANSWERED,     /* by a replay, or by Idem itself */
     NGX_HTTP_IDEMPOTENCY_PASSING       /* unguarded */
 } ngx_http_idempotency_state_e;
 
@@ -33,13 +36,16 @@ typedef enum {
     ((state) != NGX_HTTP_IDEMPOTENCY_ROUTING                                  \
      && (state) != NGX_HTTP_IDEMPOTENCY_PASSING)
 
-/* How many of this worker's requests are in such a state, and not ended. */
+/*
+ * The number of this worker's unfinished requests for which
+ * ngx_http_idempotency_is_guarded() is true.
+ */
 extern ngx_uint_t  ngx_http_idempotency_guarded;
 
 
 /*
- * An execution takes these in order.  It skips RECEIVING if its request ends
- * without a response, and the answer to "ask=" stops at JUDGED.
+ * An execution passes through these states in order.  It skips RECEIVING if its
+ * request ends without a response.  The subrequest of "ask=" stops at JUDGED.
  */
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_TRYING = 0,   /* backends get the request */

@@ -13,8 +13,9 @@ static bool ngx_http_idempotency_tries_allow(
 
 
 /*
- * Notes that the request has reached a location.  A backend that has executed
- * it, or that names a file or a failing page, has not delegated it.
+ * Notes that the request has reached a location.  A GET there does not count as
+ * delegated by the last backend if that backend said that it has executed the
+ * request, if the location serves a file, or if an error page has led here.
  */
 
 void
@@ -31,8 +32,9 @@ ngx_http_idempotency_tries_reach(ngx_http_idempotency_tries_t *tries,
 
 
 /*
- * Notes that a handler runs.  It counts as a backend until it turns out to
- * have an upstream: then pass the result to skip() or start().
+ * Notes that a content handler runs.  The handler counts as a backend itself,
+ * unless it turns out to have an upstream.  In that case, pass the return value
+ * as was_handled to ngx_http_idempotency_tries_skip() or _start().
  */
 
 bool
@@ -49,7 +51,7 @@ ngx_http_idempotency_tries_run_handler(ngx_http_idempotency_tries_t *tries)
 
 /*
  * Notes that the handler has failed before its upstream could start.  Returns
- * true if that upstream counts as the first try, which sent nothing.
+ * true if this failure counts as the first try, which has sent nothing.
  */
 
 bool
@@ -69,7 +71,10 @@ ngx_http_idempotency_tries_skip(ngx_http_idempotency_tries_t *tries,
 }
 
 
-/* Decides about the handler's upstream.  After SEND, call end() for it. */
+/*
+ * Decides whether the handler's upstream may run.  If the result is SEND, call
+ * ngx_http_idempotency_tries_end() when that upstream ends.
+ */
 
 ngx_http_idempotency_try_e
 ngx_http_idempotency_tries_start(ngx_http_idempotency_tries_t *tries,
@@ -82,7 +87,11 @@ ngx_http_idempotency_tries_start(ngx_http_idempotency_tries_t *tries,
 
     } else if (next->sends_get && (!tries->by_get || next->own_method)) {
 
-        /* after an execution by GET, only "proxy_method" marks a page */
+        /*
+         * This GET only fetches a page.  If the request itself was also sent as
+         * a GET, the location must have its own "proxy_method" to count as a
+         * page.
+         */
 
         tries->page = true;
         tries->delegated = false;
@@ -103,9 +112,9 @@ ngx_http_idempotency_tries_start(ngx_http_idempotency_tries_t *tries,
 
 
 /*
- * Decides about a subrequest that may be the request itself.  After an
- * upstream, the script of an error page may pass it on in that way.  Any other
- * subrequest is part of a handler's own work, and counts as a page.
+ * Decides whether a subrequest may run.  After an upstream has ended, an error
+ * page's script can use a subrequest to send the request again.  Any other
+ * subrequest is part of a handler's own work, and the result is FETCH_PAGE.
  */
 
 ngx_http_idempotency_try_e
@@ -158,7 +167,11 @@ ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
 
     outcome = idem_judge(end->rules, &last);
 
-    /* an intercepted 404 or 302 routes a request; a 500 may follow its work */
+    /*
+     * Allow a resend after an intercepted 404 or 302, which only routes the
+     * request.  Do not allow it after a 500, because the backend may have done
+     * its work.
+     */
 
     tries->may_resend = (outcome == IDEM_JUDGED_EXECUTED)
                         ? !end->delegated
@@ -171,8 +184,9 @@ ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
 
 /*
  * Tells whether a response with this status comes from a handler that has
- * executed the request itself, as with Lua or DAV.  After an upstream, an error
- * is only a page, unless the request was passed to that handler.
+ * executed the request itself, as Lua or DAV does.  If an upstream had the
+ * request before, an error status counts as a mere error page, unless the
+ * request was delegated or forwarded.
  */
 
 bool

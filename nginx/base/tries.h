@@ -19,12 +19,15 @@
 typedef struct {
     bool  tried;        /* an upstream has had the request */
     bool  by_get;       /* the request itself is sent as a GET */
-    bool  may_resend;   /* the last upstream allows another one */
-    bool  delegated;    /* by "X-Accel-Redirect", and not to a page */
-    bool  after_error;  /* r->error_page at that time */
-    bool  handled;      /* by a handler without an upstream */
-    bool  forwarded;    /* by that handler, in a subrequest */
-    bool  page;         /* an upstream was asked for a page */
+    bool  may_resend;   /* the last upstream's outcome allows a resend */
+    /* "X-Accel-Redirect" has passed the request on, and not just to a page */
+    bool  delegated;
+    bool  after_error;  /* r->error_page when the last upstream ended */
+    bool  handled;      /* a handler without an upstream has run */
+    /* a handler without an upstream has sent the request on in a subrequest */
+    bool  forwarded;
+    /* an upstream only fetches a page, such as an error page */
+    bool  page;
 } ngx_http_idempotency_tries_t;
 
 
@@ -33,7 +36,8 @@ typedef struct {
     bool  is_get;         /* r->method */
     bool  after_error;    /* r->error_page */
     bool  serves_file;    /* it has no handler, and the URI is no directory */
-    bool  said_executed;  /* the last backend did, by its word */
+    /* the last backend said that it has executed the request */
+    bool  said_executed;
 } ngx_http_idempotency_stop_t;
 
 
@@ -41,13 +45,13 @@ typedef struct {
 typedef struct {
     bool  sends_get;
     bool  own_method;     /* its location has its own "proxy_method" */
-    bool  wants_resends;  /* by "in_doubt retry" or "non_idempotent" */
+    bool  wants_resends;  /* "in_doubt retry" or "non_idempotent" is set */
     bool  responding;     /* the client's response has begun */
     bool  observing;
 } ngx_http_idempotency_try_t;
 
 
-/* How the upstream with the request has ended. */
+/* Describes the end of the upstream that was given the request. */
 typedef struct {
     const struct idem_judge_rules  *rules;
     const struct idem_evidence     *evidence;
@@ -59,8 +63,9 @@ typedef struct {
 
 
 typedef enum {
-    NGX_HTTP_IDEMPOTENCY_SEND = 0,    /* it gets the request */
-    NGX_HTTP_IDEMPOTENCY_FETCH_PAGE,  /* it runs, and executes nothing */
+    NGX_HTTP_IDEMPOTENCY_SEND = 0,    /* the request is sent to the backend */
+    /* the upstream or subrequest runs, but only to fetch a page */
+    NGX_HTTP_IDEMPOTENCY_FETCH_PAGE,
     NGX_HTTP_IDEMPOTENCY_REFUSE       /* it must not run */
 } ngx_http_idempotency_try_e;
 
