@@ -16,7 +16,10 @@ ngx_int_t
 ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
     enum idem_result result)
 {
-    /* a client that has left already stays ignored until the response */
+    /*
+     * watch the client's connection again, unless the client has left already:
+     * then keep ignoring it until the response
+     */
 
     if (ctx->observed && !ctx->request->connection->read->pending_eof
         && ctx->observed->client == NGX_HTTP_IDEMPOTENCY_CONNECTED)
@@ -55,7 +58,10 @@ ngx_http_idempotency_refuse(ngx_http_request_t *r,
 }
 
 
-/* Clients log in again after a 401, so they get that of whoami's upstream. */
+/*
+ * Passes a 401 of the whoami route on to the client, with its WWW-Authenticate
+ * fields, because clients log in again after a 401.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
@@ -117,7 +123,10 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 
     if (ctx->conf->observe) {
 
-        /* a guard would ask the backend, and nobody knows what that says */
+        /*
+         * outside observe mode, "ask=" would ask the backend first, so we
+         * cannot know which error the client would have got
+         */
 
         if (result != IDEM_RESULT_IN_DOUBT
             || ctx->conf->in_doubt != IDEM_HTTP_DOUBT_ASK)
@@ -141,7 +150,10 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 
     if (r->headers_in.expect && !r->expect_tested && r->request_body == NULL) {
 
-        /* no "100 Continue"; so what follows may be a body or a request */
+        /*
+         * Send no "100 Continue".  The client's next bytes may then be the body
+         * or a new request, so the connection cannot be kept.
+         */
 
         r->expect_tested = 1;
         r->keepalive = 0;
@@ -209,7 +221,10 @@ ngx_http_idempotency_replay(ngx_http_request_t *r,
 
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
 
-    /* the record has the fields that a router sent with "X-Accel-Redirect" */
+    /*
+     * drop the header fields that came with "X-Accel-Redirect", because the
+     * record has them too
+     */
 
     if (r->upstream) {
         ngx_http_clean_header(r);

@@ -25,7 +25,10 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
 
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
 
-        /* it is too late to record an observed duplicate's response */
+        /*
+         * release the key: in observe mode this duplicate has gone to the
+         * backend already, and it is too late to record its response
+         */
 
         if (idem_guard_release(ctx->guard) != IDEM_E_INVALID) {
             ctx->result = IDEM_RESULT_EXECUTED;
@@ -68,7 +71,10 @@ ngx_http_idempotency_unhold(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_set_log_request(c->log, r);
     c->log->action = NULL;
 
-    /* the store has been down as well, and a retry may have the key by now */
+    /*
+     * refuse the request if its lease has expired, as when the store was down
+     * too, because a retry may have taken the key over
+     */
 
     if (idem_guard_lease_is_over(ctx->guard)) {
         step = IDEM_PROBE_REFUSE;
@@ -111,7 +117,10 @@ ngx_http_idempotency_begin_execution(ngx_http_request_t *r,
                                               : NGX_HTTP_IDEMPOTENCY_CELL_FIRST,
                              1);
 
-    /* a failure from here on finds nothing sent, and releases the key */
+    /*
+     * nothing has been sent yet, so a failure from here on releases a first
+     * attempt's key
+     */
 
     return (ngx_http_idempotency_prepare_execution(r, ctx->exec) == NGX_OK)
            ? NGX_DECLINED : NGX_ERROR;
@@ -119,9 +128,10 @@ ngx_http_idempotency_begin_execution(ngx_http_request_t *r,
 
 
 /*
- * The execution ends with nothing sent, which releases a first attempt's key.
- * A later attempt returns to doubt, and so must not get 503: with Retry-After,
- * that tells an outer gateway that nothing was ever executed.
+ * Refuses a held request without sending it.  A first attempt gets 503, and its
+ * key is released.  A later attempt gets 502, and its key is in doubt again.  A
+ * 503 with Retry-After would wrongly tell an outer gateway that no attempt was
+ * ever executed.
  */
 
 static ngx_int_t

@@ -1,7 +1,8 @@
 
 /*
- * The flow of a request: it takes the steps, answers, counts and goes on.  Read
- * handler.c, claim.c, verdict.c, execute.c and answer.c in this order.
+ * Drives a request: runs the steps in request/, answers the request or passes
+ * it on, and counts it.  Read handler.c, claim.c, verdict.c, execute.c and
+ * answer.c in this order.
  *
  * A function that returns ngx_int_t says how the request goes on:
  *

@@ -1,7 +1,7 @@
 
 /*
- * Where nginx's phases hand a request to the flow, and where it ends.  Each
- * handler runs again for each location on the request's way.
+ * The module's handlers for nginx's phases, and the cleanup at a request's end.
+ * Each handler runs again in each location that the request reaches.
  */
 
 
@@ -14,7 +14,10 @@ static void ngx_http_idempotency_cleanup_request(void *data);
 static void ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx);
 
 
-/* The first that runs after an internal redirect, in both rewrite phases. */
+/*
+ * Runs in both rewrite phases, before nginx's own handler, and notes an
+ * internal redirect of an executing request.
+ */
 
 ngx_int_t
 ngx_http_idempotency_after_redirect(ngx_http_request_t *r)
@@ -37,7 +40,10 @@ ngx_http_idempotency_after_redirect(ngx_http_request_t *r)
     }
 
     if (ctx && r->post_action) {
-        /* the client may have left while it waited for the store */
+        /*
+         * stop waiting for the store: "post_action" also runs if the client has
+         * left during that wait
+         */
         ngx_http_idempotency_detach(ctx);
     }
 
@@ -120,7 +126,7 @@ ngx_http_idempotency_after_access(ngx_http_request_t *r)
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_RETRACING && ctx->hop->steps == 1
         && ngx_http_idempotency_ends_hop(r, ctx->hop))
     {
-        /* a replay does not need the file that "try_files" would look for */
+        /* skip "try_files", because a replay does not need the file */
 
         return ngx_http_idempotency_before_content(r);
     }
@@ -146,7 +152,7 @@ ngx_http_idempotency_after_access(ngx_http_request_t *r)
 }
 
 
-/* Runs after "try_files", and once more when the request may go on. */
+/* Runs after "try_files", and again when a waiting request is resumed. */
 
 ngx_int_t
 ngx_http_idempotency_before_content(ngx_http_request_t *r)
@@ -207,7 +213,10 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
 
     default:
 
-        /* an error while it was answered must not lead to an execution */
+        /*
+         * the request was being refused or replayed, and an error page must not
+         * lead it to a backend now
+         */
 
         return (ngx_http_idempotency_has_backend(r)
                 && ngx_http_idempotency_guards_method(r, ctx))
@@ -216,7 +225,10 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
 }
 
 
-/* The claim belongs to the location that executes. */
+/*
+ * Starts to guard the request in this location.  If the location may redirect
+ * the request, the claim is left to the location that executes it.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_guard_here(ngx_http_request_t *r,
@@ -253,15 +265,16 @@ ngx_http_idempotency_guard_here(ngx_http_request_t *r,
     if (r->stream) {
 
         /*
-         * What HTTP/2 brings of a body before it is read is copied once more,
-         * and counts as no body after an error of the client's.
+         * Start to read an HTTP/2 body at once.  Otherwise nginx makes an extra
+         * copy of the data that arrives meanwhile, and treats the body as empty
+         * after a client error.
          */
 
         ngx_http_idempotency_read_request(r, ctx);
         return NGX_DONE;
     }
 
-    /* a client that is ready to read must not set the phases going */
+    /* a write event must not restart nginx's phases while we wait */
 
     r->write_event_handler = ngx_http_request_empty_handler;
 
@@ -322,7 +335,10 @@ ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
     }
 
     if (ctx->waiting && ctx->conf->observe) {
-        /* it has overtaken the first request, whose response it would await */
+        /*
+         * in observe mode, this duplicate has ended before the original
+         * request; count it as the replay that it would have waited for
+         */
         ctx->result = IDEM_RESULT_REPLAYED;
     }
 
@@ -345,12 +361,15 @@ ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
                   : ctx->state == NGX_HTTP_IDEMPOTENCY_ANSWERED && ctx->guard
                     && idem_guard_verdict(ctx->guard) == IDEM_REPLAY)
     {
-        /* the response is made of its record, and may still be looked at */
+        /*
+         * do not free the guard: the response points into the guard's record,
+         * and may still be read
+         */
 
         return;
     }
 
-    /* what has been started is finished without us */
+    /* store operations that have begun finish even after the guard is freed */
 
     idem_guard_free(ctx->guard);
     ctx->guard = NULL;

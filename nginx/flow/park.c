@@ -8,8 +8,8 @@
 
 
 /*
- * Nothing has been executed yet: a client that leaves now takes its request
- * with it.
+ * Suspends the request until a callback resumes it.  Nothing has been executed
+ * yet, so the request simply ends if its client leaves.
  */
 
 ngx_int_t
