@@ -135,7 +135,10 @@ ngx_http_idempotency_log_body_filter(ngx_http_request_t *r, ngx_chain_t *in)
 }
 
 
-/* Finds or creates it.  Unlike a context, a cleanup outlives redirects. */
+/*
+ * Finds or creates the state for hashing the request's body.  It is kept in a
+ * pool cleanup, which survives internal redirects, unlike a module's context.
+ */
 
 static ngx_http_idempotency_passing_body_t *
 ngx_http_idempotency_passing_body(ngx_http_request_t *r)
@@ -161,7 +164,7 @@ ngx_http_idempotency_passing_body(ngx_http_request_t *r)
 
     cln->handler = ngx_http_idempotency_cleanup_passing_body;
 
-    /* with the type, a new multipart boundary makes no difference */
+    /* pass the Content-Type, so that the digest ignores a multipart boundary */
 
     type = r->headers_in.content_type;
 

@@ -54,7 +54,10 @@ ngx_http_idempotency_client_failure(ngx_http_request_t *r)
         return "http2";
     }
 
-    /* nginx has turned its 494 into 400; only then is the buffer left full */
+    /*
+     * nginx reports an oversized header (494) as a plain 400, so recognize that
+     * case by the full header buffer
+     */
 
     if (r->err_status == NGX_HTTP_REQUEST_URI_TOO_LARGE
         || (r->err_status == NGX_HTTP_BAD_REQUEST && r->header_in
@@ -88,7 +91,10 @@ ngx_http_idempotency_backend_failure(ngx_http_request_t *r)
         return "http2";
     }
 
-    /* a late response has the backend's status, but its client got 504 */
+    /*
+     * after a late response, headers_out has the backend's status, and
+     * err_status the 504 that the client got
+     */
 
     if (ngx_max(r->headers_out.status, r->err_status)
         == NGX_HTTP_GATEWAY_TIME_OUT

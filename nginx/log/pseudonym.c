@@ -1,7 +1,7 @@
 
 /*
- * Keyed digests for the log.  Without the secret, its reader cannot test a
- * guess of a password or a body.
+ * Keyed digests for the access log.  Without the secret, a reader of the log
+ * cannot check a guessed password or body against them.
  */
 
 
@@ -104,8 +104,9 @@ ngx_http_idempotency_init_log_secret(ngx_conf_t *cf)
 
 
 /*
- * SHA-256 of the secret, the purpose and the parts with their lengths.  Only a
- * quarter of it is shown, so it cannot be extended, and needs no HMAC.
+ * Makes a pseudonym: the SHA-256 of the secret, the purpose, and the parts with
+ * their lengths.  Only a quarter of the digest is shown, which prevents length
+ * extension, so no HMAC is needed.
  */
 
 ngx_int_t

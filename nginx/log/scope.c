@@ -1,7 +1,5 @@
 
-/*
- * The scope that the log's pseudonyms are made of.
- */
+/* Finds the scope from which the access log's pseudonyms are computed. */
 
 
 #include "log.h"

@@ -1,8 +1,8 @@
 
 /*
- * The log's variables for the location that guards a request: its level, its
- * store and its warnings.  Every line has them, so any part of a log is enough
- * for "idem report".
+ * The log variables that describe the guarding location: its level, its store
+ * and its warnings.  Every log line has them, so "idem report" can work from
+ * any part of a log.
  */
 
 
@@ -13,7 +13,7 @@
 
 #define NGX_HTTP_IDEMPOTENCY_WARNINGS_LEN  2048
 
-/* On a pipe, "idem serve" cuts a longer list. */
+/* "idem serve" truncates a longer list of warnings when it logs to a pipe. */
 #define NGX_HTTP_IDEMPOTENCY_WARNINGS_CUT  256
 
 
@@ -153,7 +153,11 @@ ngx_http_idempotency_list_warnings(ngx_http_idempotency_warnings_t *set,
 }
 
 
-/* With a pin, the detector is silent until a retry has been refused. */
+/*
+ * Tells whether, in observe mode, the scope holds a JWT that expires before the
+ * record does.  The usual detector is too late for a pinned key: it warns only
+ * after a retry has been refused.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_token_expires(ngx_http_idempotency_ctx_t *ctx)

@@ -1,14 +1,15 @@
 
 /*
- * What the contract double-submit makes of a request without a key, or would
- * make of it.  So "idem report" needs no rules about cookies of its own.
+ * Logs how the double-submit contract identifies a request without a key, even
+ * if that contract is not enabled.  This spares "idem report" its own rules for
+ * cookies.
  */
 
 
 #include "log.h"
 
 
-/* Of each pseudonym, so many digits are shown. */
+/* The number of hex digits that are shown of each pseudonym. */
 #define NGX_HTTP_IDEMPOTENCY_SUBMIT_DIGITS  (size_t) 12
 
 
@@ -17,9 +18,10 @@ static ngx_int_t ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
 
 
 /*
- * Makes the trait "submit=none" if the request would pass, or else
- * "submit=PLACE.SENDER".  Requests with one PLACE are edits of each other,
- * and a duplicate also has the same SENDER.
+ * Returns in *value "submit=none" if the contract would let the request pass
+ * unguarded, and otherwise "submit=PLACE.SENDER" with two pseudonyms.  A
+ * duplicate has the same PLACE and SENDER as its original.  An edit needs only
+ * the same PLACE.
  */
 
 ngx_int_t

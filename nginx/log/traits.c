@@ -16,7 +16,9 @@ ngx_http_idempotency_logged_host(ngx_http_request_t *r,
 }
 
 
-/* Of a request without a key, the header in which one may be. */
+/*
+ * For a request without a key, logs the name of a header that may hold a key.
+ */
 
 ngx_int_t
 ngx_http_idempotency_logged_key_header(ngx_http_request_t *r,
@@ -49,7 +51,7 @@ ngx_http_idempotency_logged_key_header(ngx_http_request_t *r,
 
 
 /*
- * Makes the words by which "idem report" sorts a request:
+ * Lists the words by which "idem report" classifies a request:
  *
  *     read       it only reads, as a GraphQL query does
  *     upload     it is a part of an upload

@@ -161,7 +161,7 @@ ngx_http_idempotency_logged_route(ngx_http_request_t *r,
 
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
 
-    /* an error page is not the route */
+    /* log the guarding location, not that of an error page */
 
     *value = ctx ? ctx->conf->watch->location : clcf->name;
 
@@ -223,7 +223,10 @@ ngx_http_idempotency_logged_credential(ngx_http_request_t *r,
 }
 
 
-/* Also of a key that is invalid, or that no guard has looked for. */
+/*
+ * Logs the key's pseudonym and length, even if the key is invalid or no guard
+ * has looked for it.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_logged_key(ngx_http_request_t *r,
@@ -263,9 +266,11 @@ ngx_http_idempotency_logged_key(ngx_http_request_t *r,
 
 
 /*
- * A reader of the log could test a guess of a body by sending it.  So the digest
- * includes what a stranger cannot send: a verified scope, else the credential,
- * else the address.  Of cookies, only a session's count, if there are any.
+ * Logs a digest of the request.  The digest includes something that a stranger
+ * cannot send: a verified scope, or else the credential, or else the client's
+ * address.  Otherwise a reader of the log could test a guessed body by sending
+ * it and comparing the digests.  If the request has session cookies, its other
+ * cookies are ignored.
  */
 
 static ngx_int_t
