@@ -1,7 +1,8 @@
 
 /*
- * Tells all workers for how long the oldest held request has been waiting.
- * After an outage the probe passes again, but requests still wait their turn.
+ * Shares among the workers how long the oldest held request has been waiting.
+ * After an outage, requests can still be queued although the probe passes
+ * again.
  */
 
 

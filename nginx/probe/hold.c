@@ -86,7 +86,10 @@ ngx_http_idempotency_add_prober(ngx_conf_t *cf,
 }
 
 
-/* After IDEM_PROBE_HOLD, unhold() is called, unless the request leaves. */
+/*
+ * Decides whether the request may go to the backend now.  If the result is
+ * IDEM_PROBE_HOLD, unhold() is called later, unless the request ends first.
+ */
 
 enum idem_probe_step
 ngx_http_idempotency_hold(ngx_http_idempotency_ctx_t *ctx,
@@ -189,7 +192,7 @@ ngx_http_idempotency_wake_held(ngx_event_t *ev)
 
     if (ngx_exiting) {
 
-        /* the turn of a refused request would delay the exit */
+        /* a timer left over from a refused request would delay the exit */
 
         if (ev->timer_set) {
             ngx_del_timer(ev);
@@ -206,7 +209,10 @@ ngx_http_idempotency_wake_held(ngx_event_t *ev)
 }
 
 
-/* Decides about the first request, and starts the probe or timer it needs. */
+/*
+ * Decides about the request at the head of the queue, and starts a probe or a
+ * timer if one is needed.
+ */
 
 static enum idem_probe_step
 ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
@@ -234,9 +240,10 @@ ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
 
 
 /*
- * A request can claim its key after the holds have ended, as a slow upload
- * does.  It may wait for the probe of a healthy backend, but neither for the
- * end of an outage nor for its turn in a backlog.
+ * Tells whether a request may still be held while the worker is stopping.  This
+ * concerns a request that arrives here after ngx_http_idempotency_end_holds(),
+ * such as a slow upload.  It may wait for the probe of a healthy backend, but
+ * not for the end of an outage or a backlog.
  */
 
 static ngx_uint_t
@@ -256,7 +263,7 @@ static void
 ngx_http_idempotency_wake_at(ngx_http_idempotency_prober_t *prober,
     uint64_t when)
 {
-    /* nginx would leave a timer as it is that is less than 300 ms off */
+    /* ngx_add_timer() would not move a running timer by less than 300 ms */
 
     if (prober->wake.timer_set) {
         ngx_del_timer(&prober->wake);

@@ -12,7 +12,7 @@
 #include "../../src/http/probe.h"
 
 
-/* Gets a held request back, with any step but IDEM_PROBE_HOLD. */
+/* Resumes a held request.  "step" is never IDEM_PROBE_HOLD. */
 typedef void (*ngx_http_idempotency_unhold_pt)(ngx_http_idempotency_ctx_t *ctx,
     enum idem_probe_step step);
 
@@ -22,7 +22,11 @@ typedef void (*ngx_http_idempotency_unhold_pt)(ngx_http_idempotency_ctx_t *ctx,
 struct ngx_http_idempotency_prober_s {
     ngx_http_idempotency_prober_t    *next;
     ngx_http_idempotency_probe_t     *probe;
-    ngx_http_idempotency_watch_t     *watch;     /* of its first location */
+    /*
+     * the watch of the first location with this probe; it gets the probe's
+     * warnings
+     */
+    ngx_http_idempotency_watch_t     *watch;
     struct idem_probe                 state;
 
     /* hold.c */
@@ -39,12 +43,14 @@ struct ngx_http_idempotency_prober_s {
     ngx_listening_t                   listening;
     ngx_http_port_t                   port;
     ngx_http_in_addr_t                address;
-    ngx_int_t                         scheme;    /* index of that variable */
+    ngx_int_t                         scheme;    /* index of $scheme */
 
     /* send.c: the probe that is under way */
     ngx_uint_t                        is_under_way;
-    ngx_socket_t                      socket;    /* -1 after its header */
-    ngx_atomic_uint_t                 number;    /* of its connection */
+    /* our end of the socket pair; -1 once the response's header has arrived */
+    ngx_socket_t                      socket;
+    /* the number of the probe's connection */
+    ngx_atomic_uint_t                 number;
     ngx_msec_t                        sent;
     ngx_uint_t                        status;
     ngx_event_t                       end;

@@ -1,17 +1,20 @@
 
 /*
- * Sends a probe.  The worker writes the request into a pair of sockets, and
- * takes the other end as a client's connection.  So the probe reaches the
- * backend as any request does, with the upstream's TLS, balancing and kept
- * connections.  Unlike a subrequest, it has nothing of a client's, and blocks
- * no client when it hangs.
+ * Sends a probe.  The worker writes the request into one end of a socket pair,
+ * and accepts the other end as a client's connection.  So the probe reaches the
+ * backend like any request, with the upstream's TLS, balancing and keepalive
+ * connections.  Unlike a subrequest, it carries no client's data, and blocks no
+ * client if it hangs.
  */
 
 
 #include "probe.h"
 
 
-/* The modules limit_req and limit_conn keep their names for it private. */
+/*
+ * The status PASSED of limit_req and limit_conn.  Those modules do not export
+ * their constants.
+ */
 #define NGX_HTTP_IDEMPOTENCY_LIMIT_PASSED  1
 
 
@@ -36,7 +39,10 @@ static void ngx_http_idempotency_end_drain(void *data);
 static void ngx_http_idempotency_end_probe(ngx_event_t *ev);
 
 
-/* Only an nginx with "stub_status" has it.  Closing a connection counts down. */
+/*
+ * nginx's count of active connections, which exists only with "stub_status".
+ * Closing a connection decrements it, so a probe must increment it.
+ */
 extern ngx_atomic_t  *ngx_stat_active __attribute__((weak));
 
 /* Both ends of a probe's connection claim to have this address. */
@@ -187,8 +193,9 @@ ngx_http_idempotency_is_probe(ngx_http_request_t *r)
 
 
 /*
- * A handler of the first phase.  A probe may use an "internal" location, and
- * no limit counts it.  It claims HTTPS, so that nobody redirects it there.
+ * A handler of the first phase.  It lets a probe use "internal" locations, and
+ * exempts it from limit_req and limit_conn.  It also sets $scheme to "https",
+ * so that the probe is not redirected to HTTPS.
  */
 
 ngx_int_t
@@ -247,8 +254,9 @@ ngx_http_idempotency_probe_answered(ngx_http_request_t *r)
 
 
 /*
- * Lets nginx read the body, while the held requests go on.  Otherwise it would
- * close the connection, and the backend would log a broken pipe.
+ * Lets nginx read the body of the probe's response while the held requests go
+ * on.  Otherwise nginx would close the connection to the backend, which would
+ * log a broken pipe.
  */
 
 static ngx_int_t
@@ -306,7 +314,10 @@ ngx_http_idempotency_end_drain(void *data)
 }
 
 
-/* If the probe still waits for the backend, nginx sees its client leave. */
+/*
+ * Ends the probe, and notes its result.  If the probe still waits for the
+ * backend, closing the socket looks to nginx like a client that has left.
+ */
 
 static void
 ngx_http_idempotency_end_probe(ngx_event_t *ev)
