@@ -1,6 +1,7 @@
 
 /*
- * "idempotency_first_sent": when a request says that it was first sent.
+ * "idempotency_first_sent": reads and checks the time at which the client says
+ * that it first sent the request.
  */
 
 

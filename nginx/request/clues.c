@@ -1,6 +1,7 @@
 
 /*
- * Collects the clues of a request, which operators see if it ends in doubt.
+ * Collects a request's key, caller, request id and trace id.  Operators see
+ * these clues if the request ends in doubt.
  */
 
 
@@ -133,9 +134,10 @@ ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
 
 
 /*
- * $request_id must keep the value of the trial.  But $msec or $proxy_host has
- * another one when the request is sent, and so has a map of them.  Then this
- * keeps nothing, and declines.
+ * Copies the variables of a trial evaluation into the request, so that the
+ * backend gets the same $request_id as the trial.  Returns NGX_DECLINED instead
+ * if the trial has read a variable that may change before the request is sent,
+ * such as $msec or $proxy_host, even through a "map".
  */
 
 static ngx_int_t

@@ -7,7 +7,10 @@
 #include "request.h"
 
 
-/* "X-Forwarded-Host" counts only if "Host" names a replica. */
+/*
+ * Uses "X-Forwarded-Host" only if "Host" cannot name a tenant, as when it is
+ * the IP address of a replica.
+ */
 
 ngx_int_t
 ngx_http_idempotency_client_host(ngx_http_request_t *r, ngx_str_t *host)

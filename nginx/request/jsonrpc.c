@@ -1,7 +1,8 @@
 
 /*
- * "idempotency_jsonrpc": which messages are guarded, and under which id each
- * expects its answer.  See response/jsonrpc.c for the replay.
+ * "idempotency_jsonrpc": decides which JSON-RPC messages are guarded, and keeps
+ * the JSON-RPC id that the answer must carry.  See response/jsonrpc.c for the
+ * replay.
  */
 
 
@@ -17,9 +18,10 @@ static ngx_str_t ngx_http_idempotency_choose_coding(ngx_http_request_t *r);
 
 
 /*
- * NGX_OK: the request needs a key.  So does one that cannot be read, since the
- * backend may read it; found->detail then says so.  NGX_DECLINED, and *found
- * says why; or NGX_ERROR.
+ * Returns NGX_OK if the message needs a key, NGX_DECLINED with the reason in
+ * *found, or NGX_ERROR.  A body that Idem cannot parse needs a key too, because
+ * the backend might parse it.  In that case found->detail says what is wrong
+ * with the body.
  */
 
 ngx_int_t
@@ -65,7 +67,10 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
 
     case IDEM_JSONRPC_OTHER:
 
-        /* a later location with other methods or keys may still guard it */
+        /*
+         * a later location with other methods or keys may still guard the
+         * message
+         */
 
         ctx->keyless = 1;
 
@@ -79,7 +84,10 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
     default:
         ctx->round = call.round;
 
-        /* in the log, a further round must not look like a duplicate */
+        /*
+         * mix in the round's state, so that the next round of an MCP call does
+         * not look like a duplicate in the log
+         */
 
         for (i = 0; i < IDEM_FINGERPRINT_LEN; i++) {
             ctx->call.b[i] ^= call.round.state[i];
@@ -96,7 +104,11 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
 }
 
 
-/* The body is freed before the answer is made, which must be UTF-8. */
+/*
+ * Copies bytes out of the body, which is freed before the answer is made.
+ * Invalid UTF-8 is repaired in the copy, because the answer must be valid
+ * UTF-8.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_keep_text(ngx_http_request_t *r, struct idem_bytes bytes,
@@ -158,7 +170,10 @@ ngx_http_idempotency_choose_coding(ngx_http_request_t *r)
     ngx_table_elt_t    *h;
     struct idem_bytes   list = { NULL, 0 };
 
-    /* several lines are one list, so one can refuse what another's "*" allows */
+    /*
+     * join all Accept-Encoding lines, because one line can refuse a coding that
+     * the "*" of another allows
+     */
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 

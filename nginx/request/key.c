@@ -24,8 +24,9 @@ static void ngx_http_idempotency_warn_unreadable(ngx_http_request_t *r,
 
 
 /*
- * NGX_OK; NGX_DECLINED, and *found says why; NGX_ERROR; or NGX_DONE: it has
- * none, and "idempotency_double_submit" applies.
+ * Returns NGX_OK if the key was found, NGX_DECLINED with the reason in *found,
+ * or NGX_ERROR.  Returns NGX_DONE if the request has no key and
+ * "idempotency_double_submit" applies.
  */
 
 ngx_int_t
@@ -104,7 +105,10 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 }
 
 
-/* NGX_DECLINED: there is none, or it would not have been a key. */
+/*
+ * Returns NGX_DECLINED if no former key is configured, or if the request has no
+ * valid one.
+ */
 
 ngx_int_t
 ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
@@ -127,7 +131,10 @@ ngx_http_idempotency_find_former_key(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* No key, and none is required: known at once, if fields are to carry it. */
+/*
+ * Tells whether the headers alone show that the request has no key and needs
+ * none.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_keyless(ngx_http_request_t *r,
@@ -148,7 +155,11 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
                && !ngx_http_idempotency_count_fields(r, conf->key->headers.elts);
     }
 
-    /* of several parts, only an event's id is looked for before the token */
+    /*
+     * This runs before the token is verified.  A key that consists of parts is
+     * checked so early only if it is an event's id, which is recognized by a
+     * namespace that includes the body.
+     */
 
     if (!conf->key_space_body || conf->jsonrpc) {
         return 0;
@@ -184,7 +195,10 @@ ngx_http_idempotency_needs_key(ngx_http_request_t *r,
 
     ctx = ngx_http_idempotency_get_ctx(r);
 
-    /* a client that sends the date believes that it is guarded */
+    /*
+     * a client that says when it first sent the request expects that request to
+     * be guarded
+     */
 
     if (conf->first_sent && conf->first_sent->required && conf->first_sent->date
         && (ngx_http_complex_value(r, conf->first_sent->date, &date) != NGX_OK
@@ -213,7 +227,10 @@ ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* One alternative.  NGX_DONE: the request has none of its parts. */
+/*
+ * Makes the key from the parts of one of its configured alternatives.  Returns
+ * NGX_DONE if the request has none of those parts.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_try_parts(ngx_http_request_t *r,
@@ -245,7 +262,10 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
 
     if (absent) {
 
-        /* a later alternative might find a text that requests share */
+        /*
+         * do not try a later alternative: it might yield a key that different
+         * requests share
+         */
 
         if (found->detail == NULL) {
             ngx_snprintf((u_char *) found->text, sizeof(found->text),
@@ -267,7 +287,10 @@ ngx_http_idempotency_try_parts(ngx_http_request_t *r,
         return rc;
     }
 
-    /* the backend knows a key by the client's bytes, if it is asked */
+    /*
+     * keep a non-ASCII key as the client sent it, because "ask=" must name it
+     * to the backend in that form
+     */
 
     for (i = 0; i < value->len; i++) {
         if (value->data[i] > 0x7f) {
@@ -306,8 +329,9 @@ ngx_http_idempotency_join_parts(ngx_http_idempotency_loc_conf_t *conf,
 
 
 /*
- * found->detail is set if the client may believe that it has sent a key.
- * A later location does not refuse what an earlier one has passed.
+ * Refuses a request without a key, or lets it pass unguarded.  A request that
+ * an earlier location has let pass is not refused.  On entry, found->detail is
+ * set if the client may believe that it has sent a key.
  */
 
 static ngx_int_t

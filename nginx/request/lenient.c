@@ -3,10 +3,11 @@
  * "lenient" methods: their clients may use one key for several requests, such
  * as all changes to a cart.
  *
- * The key's first request has the key's usual id, where every version finds it.
- * Any other gets a second id, made of the key, its method and its path, so that
- * it never removes the record of a POST.  That id keeps only the latest request:
- * to set an earlier value again is no retry.
+ * The first request with a key is stored under the key's usual id, where every
+ * version of Idem finds it.  A different request with that key gets a second
+ * id, made of the key, the method and the path.  So it never removes the record
+ * of a POST.  Only the latest request is kept under the second id, because a
+ * PUT that restores an earlier value is not a retry.
  *
  * A POST takes over a key that a lenient PUT has used first, so a retry of the
  * PUT is executed again.  But if the PUT still runs or was ever in doubt, the
@@ -83,8 +84,10 @@ ngx_http_idempotency_make_second_id(ngx_http_idempotency_ctx_t *ctx)
 
 
 /*
- * Reads the cell of the second id or, if there is none, that of the usual one.
- * Returns as ngx_http_idempotency_nested().
+ * Reads the cell under ctx->lenient->id or, if there is none, the cell under
+ * the key's usual id.  Returns IDEM_OK when finished, or an error.  After
+ * IDEM_PENDING, the callback done() runs later, and must call this function
+ * again.
  */
 
 int
@@ -112,7 +115,10 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
         return ngx_http_idempotency_peek(ctx, &ctx->id, done);
     }
 
-    /* a request that replaces it and is not executed must put it back */
+    /*
+     * read the payload too, so that the cell can be restored if this request
+     * replaces it and is then not executed
+     */
 
     if (of_second
         && ngx_memcmp(&ctx->peek->io.write.fingerprint,
@@ -136,7 +142,10 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Settles ctx->id.  Returns the cell to replace there, or NULL. */
+/*
+ * Chooses the final ctx->id.  Returns the cell that the request replaces under
+ * that id, or NULL.
+ */
 
 struct idem_cell *
 ngx_http_idempotency_place_lenient(ngx_http_idempotency_ctx_t *ctx,

@@ -8,8 +8,10 @@
 
 
 /*
- * The last location that has "idempotency" decides, also if it says "off".  But
- * one that has deferred the claim keeps its own settings, except for the scope.
+ * Chooses the location whose settings guard the request: the last one with an
+ * "idempotency" directive, even "idempotency off".  But if a location has left
+ * the claim to a later location, the earlier settings still apply, and only the
+ * scope comes from the later location.
  */
 
 ngx_int_t
@@ -68,7 +70,10 @@ ngx_http_idempotency_choose_conf(ngx_http_request_t *r,
 }
 
 
-/* For a location that the request reaches after an earlier one has decided. */
+/*
+ * Warns if this location should guard the request, but an earlier location has
+ * already decided only to observe it.
+ */
 
 void
 ngx_http_idempotency_check_enforced(ngx_http_request_t *r,
@@ -103,14 +108,20 @@ ngx_http_idempotency_has_backend(ngx_http_request_t *r)
 
     conf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    /* the lowest bits of that mask are no methods */
+    /*
+     * exclude GET and below: the lowest bits of dav_methods are flags, not
+     * methods
+     */
 
     return r->content_handler
            || (r->method > NGX_HTTP_GET && (r->method & conf->dav_methods));
 }
 
 
-/* It serves files, so "index" or "error_page" may lead on to a backend. */
+/*
+ * Tells whether the location only serves files, and "index" or "error_page" may
+ * redirect the request to a backend.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_may_redirect(ngx_http_request_t *r)
@@ -166,7 +177,10 @@ ngx_http_idempotency_proxy_method(ngx_http_request_t *r)
 }
 
 
-/* The client's path is read as for "location", but before any rewrite. */
+/*
+ * Matches the prefix against the client's original path, before any rewrite.
+ * The path is normalized as for "location".
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_has_prefix(ngx_http_request_t *r, ngx_str_t *prefix)
@@ -210,7 +224,12 @@ ngx_http_idempotency_find_method(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-/* Also notes the request for expand().  A redirect's GET stays guarded. */
+/*
+ * Tells whether the request's method is guarded.  If so, saves the method, URI
+ * and arguments for ngx_http_idempotency_expand().  A GET from an internal
+ * redirect counts as the client's method if an earlier location has left the
+ * claim to this one, or if "proxy_method" restores that method.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_guards_method(ngx_http_request_t *r,
@@ -248,7 +267,10 @@ ngx_http_idempotency_guards_method(ngx_http_request_t *r,
 }
 
 
-/* Each further slice would send the request again, and bypass the record. */
+/*
+ * Turns "slice" off for this request.  Each further slice would send the
+ * request again, and bypass the record.
+ */
 
 void
 ngx_http_idempotency_disable_slices(ngx_http_request_t *r)

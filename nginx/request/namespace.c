@@ -1,6 +1,7 @@
 
 /*
- * "idempotency_namespace": equal keys of one caller that are not the same key.
+ * "idempotency_namespace": adds a namespace to the key, so that one caller's
+ * equal keys in different namespaces are unrelated.
  */
 
 
@@ -9,10 +10,11 @@
 
 
 /*
- * Changes the key.  NGX_AGAIN: that needs the body, which is not read yet.
+ * Adds the namespace to *key.  Returns NGX_AGAIN if the namespace needs the
+ * body, which has not been read yet.
  *
- * If the key now depends on only some fields of a form, *whole is set to the
- * key that depends on all of the form.  Otherwise it is left as it was.
+ * If the namespace covers only some fields of a form, *whole gets a second key,
+ * whose namespace covers the whole form.  Otherwise *whole is unchanged.
  */
 
 ngx_int_t

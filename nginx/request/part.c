@@ -99,7 +99,10 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    /* a "map" or "set" may hide the field; a comma of our own is none of it */
+    /*
+     * A "map" or "set" may hide a repeated header, so check the value too.
+     * Skip that if the expression itself contains a comma.
+     */
 
     if (!expression->fields
         && ngx_strlchr(expression->value->value.data,
@@ -110,7 +113,10 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
         ctx->repeated |= ngx_http_idempotency_is_joined(expression, value);
     }
 
-    /* what is constant around fields that were not sent is no key */
+    /*
+     * if none of the expression's headers was sent, its constant text alone is
+     * not a key
+     */
 
     return (fields == 0 && (value->len == 0 || expression->fields)) ? NGX_DONE
                                                                     : NGX_OK;
@@ -118,8 +124,9 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
 
 
 /*
- * Has a proxy joined two lines of a field?  Unless the field is known to be the
- * key itself, a short text such as "7,7" is rather a pair of numbers.
+ * Tells whether a proxy has joined two equal header lines into "K,K".  A short
+ * text such as "7,7" is more likely a pair of numbers, so it counts as joined
+ * only if the expression is a single header.
  */
 
 static ngx_uint_t
@@ -195,7 +202,9 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
     {
     case IDEM_FORM_FOUND:
 
-        /* the script that fills the field has not run */
+        /*
+         * an empty field means that the page's script has not filled in the key
+         */
 
         if (value->len == 0 && ctx->conf->settings.stops_double_submits) {
             ngx_free(text);

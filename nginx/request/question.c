@@ -19,7 +19,10 @@ static ngx_int_t ngx_http_idempotency_ask_done(ngx_http_request_t *r,
     void *data, ngx_int_t rc);
 
 
-/* Of a request with a body, or of an exchange that is not this one. */
+/*
+ * The header fields that a question to the backend leaves out.  They describe
+ * the body of the client's request, or apply only to that request.
+ */
 
 static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
     ngx_string("Content-Length"),
@@ -65,7 +68,7 @@ ngx_http_idempotency_send_question(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    /* it has been posted, and does not run before we return */
+    /* the subrequest is only posted, and does not run before we return */
 
     ctx->ask = ngx_http_idempotency_create_exec(sr, ctx);
     if (ctx->ask == NULL) {
@@ -77,9 +80,9 @@ ngx_http_idempotency_send_question(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_disable_slices(r);
 
     /*
-     * $request_uri stands in many a proxy_pass, and is where FastCGI programs
-     * look; nginx would have the client's here, and a GET of that is another
-     * question.
+     * Give the subrequest its own $request_uri, which FastCGI programs and many
+     * "proxy_pass" directives use.  nginx would keep the client's URI, so the
+     * backend would get a GET for the wrong resource.
      */
 
     sr->unparsed_uri = target->uri;
@@ -93,7 +96,10 @@ static ngx_int_t
 ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_http_request_t *sr)
 {
-    /* an empty body, so that nobody reads it or sends that of the request */
+    /*
+     * give the subrequest an empty body, so that nginx neither reads nor sends
+     * the client's
+     */
 
     sr->request_body = ngx_pcalloc(r->pool, sizeof(ngx_http_request_body_t));
     if (sr->request_body == NULL) {
@@ -116,7 +122,10 @@ ngx_http_idempotency_ask_prepare(ngx_http_request_t *r,
 
     sr->main_filter_need_in_memory = 1;
 
-    /* $request_method, which FastCGI and its like pass on, is the main one's */
+    /*
+     * FastCGI and similar modules send $request_method, which comes from the
+     * main request, so change that request's method for now
+     */
 
     ctx->ask->original.method = r->method;
     ctx->ask->original.method_name = r->method_name;
@@ -139,7 +148,10 @@ ngx_http_idempotency_ask_restore(ngx_http_idempotency_exec_t *ask)
 }
 
 
-/* The list of the request stays as it is. */
+/*
+ * Gives the subrequest its own list of header fields, and leaves the main
+ * request's list unchanged.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_copy_fields(ngx_http_idempotency_ctx_t *ctx,
@@ -198,9 +210,9 @@ ngx_http_idempotency_ask_field(ngx_http_request_t *sr, char *name,
 
 
 /*
- * Subrequests share the values of variables with their request.  This one has
- * others for its URI, the length of its body and the like, and must not leave
- * them to the execution that may follow.
+ * Gives the subrequest its own copy of the variables, which nginx would share
+ * with the main request.  The subrequest has different values for the URI, the
+ * body's length and the like, and they must not leak into a later execution.
  */
 
 static ngx_int_t
@@ -237,7 +249,10 @@ ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    /* first, because the request may have changed a named capture since */
+    /*
+     * match the server name before copying the variables, because the main
+     * request may have changed a named capture since it matched that name
+     */
 
     if (ngx_http_idempotency_match_server_name(sr) != NGX_OK) {
         return NGX_ERROR;
@@ -304,7 +319,10 @@ ngx_http_idempotency_match_server_name(ngx_http_request_t *sr)
 }
 
 
-/* An error is an answer too: nobody but us sees it. */
+/*
+ * Runs when the question's subrequest ends.  An error status is judged like any
+ * other answer, and is not sent to the client.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_ask_done(ngx_http_request_t *r, void *data, ngx_int_t rc)

@@ -1,7 +1,7 @@
 
 /*
- * The steps that a request takes.  Each returns what it found: none answers,
- * counts, or calls the next one.
+ * The steps of handling a request.  Each step only returns what it has found.
+ * Answering, counting and calling the next step are left to flow/.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_REQUEST_H_INCLUDED_

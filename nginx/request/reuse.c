@@ -1,20 +1,24 @@
 
 /*
- * Closes a connection to a backend if it could fail the next request.
+ * Closes a keepalive connection to a backend if reusing it could make the next
+ * request fail.
  *
  * nginx reads no body after HEAD, a 204 or a 304, and keeps the connection.
- * Some servers send one all the same, as Django does on waitress and gunicorn.
- * The next request would be executed, and take those bytes for its response.
+ * Some servers send a body anyway, as Django does on waitress and gunicorn.
+ * The next request would be executed, but nginx would mistake that body for the
+ * new response.
  *
- * uWSGI closes each connection without saying so.  A request follows Idem's
- * probe or question at once, before nginx has seen that, and would be in doubt.
+ * uWSGI closes each connection without announcing it.  The request that follows
+ * Idem's probe or question is sent before nginx has noticed the close, and
+ * would end in doubt.
  *
- * uvicorn does the same after the 500 that FastAPI sends for an exception.  It
- * first logs the exception, and meanwhile another client's request may follow.
+ * uvicorn also closes unannounced, after the 500 that FastAPI sends for an
+ * exception.  It first logs the exception, and meanwhile another client's
+ * request may follow.
  *
  * Unguarded requests and subrequests share their connections with guarded
- * ones, and "error_page" hides a response from the filters.  So this wraps the
- * function with which each "upstream" block takes a connection back.
+ * ones, and "error_page" hides a response from the filters.  So this file wraps
+ * peer.free(), which gives a connection back to its "upstream" block.
  */
 
 
@@ -134,7 +138,10 @@ ngx_http_idempotency_init_peer(ngx_http_request_t *r,
         original->free = u->peer.free;
     }
 
-    /* "keepalive" always sets the same function, but a balancer need not */
+    /*
+     * Wrap u->peer.free only if it is the one function that we have saved.
+     * "keepalive" always sets the same function, but a balancer may not.
+     */
 
     if (u->peer.free == original->free) {
         u->peer.free = ngx_http_idempotency_free_peer;
@@ -207,8 +214,9 @@ ngx_http_idempotency_body_may_follow(ngx_http_request_t *r,
         || u->headers_in.status_n == NGX_HTTP_NOT_MODIFIED)
     {
         /*
-         * gunicorn may send a body that has a type, but no length;
-         * uvicorn closes the connection instead, without saying so
+         * after these statuses, gunicorn may send a body with a Content-Type
+         * but no length; uvicorn instead closes the connection without
+         * announcing it
          */
 
         return u->headers_in.content_length_n > 0 || u->headers_in.chunked
@@ -224,10 +232,11 @@ ngx_http_idempotency_body_may_follow(ngx_http_request_t *r,
 
 
 /*
- * Tells whether a probe or a question was the first request on its connection.
- * A second response shows that the backend keeps the connection.  Closing that
- * too would use up the local ports of a busy gateway.  So would an upstream
- * that gets only questions, each of which would be a first request.
+ * Tells whether the backend may be about to close the connection, because a
+ * probe or a question was the first request on it.  A second response shows
+ * that the backend keeps the connection.  Needless closing would use up the
+ * local ports of a busy gateway, so this also returns false for an upstream
+ * that gets only questions.
  */
 
 static ngx_uint_t

@@ -14,9 +14,9 @@ static struct idem_bytes ngx_http_idempotency_find_proof(
 
 
 /*
- * Sets ctx->scope, and *key if the request has none.  Returns as
- * ngx_http_idempotency_identify().  A request without a key is never refused
- * for its credentials: that is left to the backend.
+ * Sets ctx->scope, and makes *key if the request has no key.  The return values
+ * are those of ngx_http_idempotency_identify().  A request without a key is
+ * never refused for its credentials: that is left to the backend.
  */
 
 ngx_int_t
@@ -120,7 +120,11 @@ ngx_http_idempotency_whom_scope_names(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* nginx does not know which field the backend or an "auth_request" has read. */
+/*
+ * Returns the token that has verified the scope, or "" if a client certificate
+ * has.  Otherwise returns bytes with NULL data, because nginx does not know
+ * which header the backend or an "auth_request" has read.
+ */
 
 static struct idem_bytes
 ngx_http_idempotency_find_proof(ngx_http_idempotency_ctx_t *ctx)
@@ -145,7 +149,9 @@ ngx_http_idempotency_find_proof(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* Sets the facts that an unguarded request has too. */
+/*
+ * Fills in the members of *submit that are known even for an unguarded request.
+ */
 
 ngx_int_t
 ngx_http_idempotency_describe_submit(ngx_http_request_t *r,
@@ -170,7 +176,10 @@ ngx_http_idempotency_describe_submit(ngx_http_request_t *r,
     submit->host = ngx_http_idempotency_bytes(&host);
     submit->peer = ngx_http_idempotency_bytes(&r->connection->addr_text);
 
-    /* "idem serve" spells the default out */
+    /*
+     * also compare the text, because "idem serve" writes the default scope into
+     * its nginx configuration
+     */
 
     submit->has_default_scope =
         conf->scope == mcf->scope

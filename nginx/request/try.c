@@ -73,7 +73,10 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
     if (r != r->main) {
 
-        /* a clone, for another slice or to update a cache */
+        /*
+         * the subrequest is a clone of the request, which fetches another slice
+         * or updates a cache
+         */
 
         if (ex->tries.page || ex->conf->observe) {
             return ex->original.content_handler(r);
@@ -95,7 +98,9 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
     rc = ex->original.content_handler(r);
 
-    /* a response or a redirect of the handler has ended the pause already */
+    /*
+     * if the handler has responded or redirected, the pause has ended already
+     */
 
     paused = ex->paused;
     ngx_http_idempotency_unpause(ex);
@@ -210,7 +215,10 @@ ngx_http_idempotency_sends_get(ngx_http_request_t *r, ngx_http_upstream_t *u)
 
     } else if (r->internal && !u->conf->preserve_output) {
 
-        /* parameters show only in a request; this one is not sent */
+        /*
+         * FastCGI's and similar parameters are visible only in a serialized
+         * request, so create such a request, search it, and discard it
+         */
 
         if (u->create_request(r) != NGX_OK) {
             return 0;
@@ -285,7 +293,10 @@ ngx_http_idempotency_wants_resends(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-/* The client gets what it would get without the "error_page". */
+/*
+ * Refuses to resend the request.  The client gets the response that it would
+ * have got without the "error_page".
+ */
 
 static ngx_int_t
 ngx_http_idempotency_refuse_resend(ngx_http_request_t *r,
@@ -325,7 +336,10 @@ ngx_http_idempotency_log_resend(ngx_http_request_t *r)
 }
 
 
-/* "nginx -t" warns of this, too, if it can follow the route. */
+/*
+ * Warns if a request that counts as executed goes to a second backend after an
+ * error.  "nginx -t" also warns of this, if it can work out the redirects.
+ */
 
 static void
 ngx_http_idempotency_log_second_backend(ngx_http_request_t *r,
@@ -366,7 +380,10 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
     ex = ngx_http_idempotency_get_exec(r);
     u = r->upstream;
 
-    /* newer versions of nginx find idle connections by this address */
+    /*
+     * restore u->conf, because newer versions of nginx find idle connections by
+     * this pointer
+     */
 
     u->conf = ex->original.conf;
 
@@ -385,7 +402,10 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
 
     ngx_http_idempotency_watch_timeouts(u, ex);
 
-    /* once it is sent, ngx_http_upstream_next() spares only these methods */
+    /*
+     * mark the method as LOCK, because ngx_http_upstream_next() may repeat a
+     * request that was already sent, unless it is a POST, PATCH or LOCK
+     */
 
     if (!(r->method & (NGX_HTTP_POST|NGX_HTTP_PATCH)) && !ex->conf->observe
         && !ngx_http_idempotency_wants_resends(ex->conf, u->conf))
@@ -398,8 +418,9 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
 
 
 /*
- * Many servers refuse an upload at once, and close.  If their answer is in the
- * socket, the write only seems to block, and the read event takes over.
+ * Writes the request to the backend.  Many servers refuse an upload at once and
+ * close the connection, so the write fails.  If their response is already in
+ * the socket, this returns NGX_AGAIN, so that the read event handles it.
  */
 
 static ngx_int_t
@@ -422,7 +443,10 @@ ngx_http_idempotency_write_request(void *data, ngx_chain_t *in)
             return rc;
         }
 
-        /* the write has taken the error, so the read will see a clean end */
+        /*
+         * note the reset: the write has consumed the socket's error, so the
+         * read will see a normal end of file
+         */
 
         ngx_http_idempotency_get_exec(c->data)->reset = 1;
     }

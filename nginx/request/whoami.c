@@ -1,10 +1,10 @@
 
 /*
- * "idempotency_whoami": the backend's route for the current user names the
- * caller.
+ * "idempotency_whoami": identifies the caller by asking the backend's route for
+ * the current user.
  *
  * Each worker first asks once without a login.  A caller who later gets the
- * same id is a guest, and shares that id with all other guests.
+ * same user id is a guest, and shares that id with all other guests.
  */
 
 
@@ -49,7 +49,10 @@ static ngx_http_idempotency_cached_user_t *ngx_http_idempotency_cache_slot(
     ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *credentials);
 
 
-/* With the last five, a client could choose another method or route. */
+/*
+ * The client's header fields that are not sent to the whoami route.  The last
+ * five would let a client choose another method or route.
+ */
 
 static ngx_str_t  ngx_http_idempotency_whoami_omitted[] = {
     ngx_string("accept"),
@@ -110,7 +113,7 @@ ngx_http_idempotency_find_user(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Returns as ngx_http_idempotency_send_question(). */
+/* The return values are those of ngx_http_idempotency_send_question(). */
 
 ngx_int_t
 ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
@@ -129,7 +132,10 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
         .judge = ngx_http_idempotency_guest_judge
     };
 
-    /* without the last, frameworks note it as the page to go back to */
+    /*
+     * without X-Requested-With, web frameworks would remember the whoami route
+     * as the user's previous page
+     */
 
     static ngx_keyval_t  fields[] = {
         { ngx_string("Accept"), ngx_string("application/json, */*;q=0.1") },
@@ -184,8 +190,10 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
 
 
 /*
- * Tells whether to ask without a login now, which is once a minute until the
- * backend has answered.  A client certificate cannot be left out.
+ * Tells whether to ask the whoami route now, without a login.  This is tried
+ * once a minute until the backend has answered.  It is skipped for a request
+ * with a client certificate, because the question could not leave the
+ * certificate out.
  */
 
 static ngx_uint_t
@@ -198,7 +206,10 @@ ngx_http_idempotency_guest_question_due(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* It is also true if nginx cannot tell. */
+/*
+ * Tells whether the client has sent a certificate.  Returns true if nginx
+ * cannot find out.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_has_certificate(ngx_http_request_t *r)
@@ -213,7 +224,10 @@ ngx_http_idempotency_has_certificate(ngx_http_request_t *r)
 }
 
 
-/* A "map" or "set" of the client's URI would lead the question there. */
+/*
+ * Clears the subrequest's variables, except those from a login.  Otherwise a
+ * "map" or "set" of the client's URI could send the subrequest to that URI.
+ */
 
 static void
 ngx_http_idempotency_forget_variables(ngx_http_request_t *sr)
@@ -233,7 +247,10 @@ ngx_http_idempotency_forget_variables(ngx_http_request_t *sr)
 }
 
 
-/* Variables and nginx's shortcuts to fields would still have the login. */
+/*
+ * Clears the subrequest's variables and the pointers in headers_in, which would
+ * still hold the client's credentials.
+ */
 
 static void
 ngx_http_idempotency_forget_login(ngx_http_request_t *sr)
@@ -255,7 +272,11 @@ ngx_http_idempotency_forget_login(ngx_http_request_t *sr)
 }
 
 
-/* Any field can be a login, except those that lead to the right site. */
+/*
+ * The question that is sent without a login keeps only User-Agent and the
+ * headers that select the site, because any other header could hold a
+ * credential.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_guest_omits(ngx_http_idempotency_ctx_t *ctx,
@@ -271,7 +292,10 @@ ngx_http_idempotency_guest_omits(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Remembers the id of guests.  The request's own question comes next. */
+/*
+ * Remembers the user id that the whoami route gives to guests.  The question
+ * about the real caller is sent next.
+ */
 
 static void
 ngx_http_idempotency_guest_judge(ngx_http_idempotency_exec_t *ask)
@@ -305,7 +329,11 @@ ngx_http_idempotency_guest_judge(ngx_http_idempotency_exec_t *ask)
 }
 
 
-/* For the subrequest, before its content: "proxy_method" may make it a POST. */
+/*
+ * Runs before the content phase of the whoami subrequest.  Refuses the
+ * subrequest unless it is sent as a GET, because "proxy_method" may make it a
+ * POST.
+ */
 
 ngx_int_t
 ngx_http_idempotency_check_whoami_method(ngx_http_request_t *sr)
@@ -331,7 +359,10 @@ ngx_http_idempotency_whoami_omits(ngx_http_idempotency_ctx_t *ctx,
         }
     }
 
-    /* a backend might repeat the client's own claim to a name */
+    /*
+     * omit the header that holds the user id, because the backend might echo a
+     * value that the client has chosen
+     */
 
     return ngx_http_idempotency_same_name(&h->key, &ctx->conf->whoami->name);
 }
@@ -377,7 +408,10 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
         return;
     }
 
-    /* once the route has named somebody, these are its ways to say "nobody" */
+    /*
+     * once the route has ever returned a user id, these answers only mean that
+     * nobody is logged in, so do not log them as errors
+     */
 
     usual = (status / 100 == 3 || status == NGX_HTTP_FORBIDDEN
              || status == NGX_HTTP_NO_CONTENT || rc == NGX_DONE);
@@ -441,7 +475,10 @@ ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
 }
 
 
-/* NGX_OK: the answer names a user.  Else it returns as user_in_body(). */
+/*
+ * Returns NGX_OK if the answer names a user, NGX_DONE if it is JSON without the
+ * user's member, NGX_DECLINED if it is unusable, or NGX_ERROR.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_read_user(ngx_http_idempotency_exec_t *ask,
@@ -470,7 +507,10 @@ ngx_http_idempotency_read_user(ngx_http_idempotency_exec_t *ask,
 }
 
 
-/* The upstream's list also has what "proxy_hide_header" hides. */
+/*
+ * Reads u->headers_in, which also has the fields that "proxy_hide_header"
+ * hides.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_user_in_header(ngx_http_idempotency_exec_t *ask,
@@ -495,7 +535,10 @@ ngx_http_idempotency_user_in_header(ngx_http_idempotency_exec_t *ask,
 }
 
 
-/* NGX_DONE: it is JSON without the member.  NGX_DECLINED: it is unusable. */
+/*
+ * Returns NGX_DONE if the body is JSON without the user's member, and
+ * NGX_DECLINED if the body or the member is unusable.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_user_in_body(ngx_http_idempotency_exec_t *ask,
@@ -596,8 +639,9 @@ ngx_http_idempotency_accept_user(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Sets *credentials to their digest, and returns their place in this worker's
- * cache, where others may be.  NULL: they are not cached.
+ * Sets *credentials to a digest of the request's credentials, and returns the
+ * slot for that digest in this worker's cache.  The slot may hold another
+ * caller.  Returns NULL if the cache is not used for this request.
  */
 
 static ngx_http_idempotency_cached_user_t *
@@ -628,7 +672,11 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
         return NULL;
     }
 
-    /* the location may tell the backend of the certificate or the address */
+    /*
+     * The location may pass the client's address or certificate to the backend.
+     * The digest covers the address but not the certificate, so do not cache a
+     * request that has a certificate.
+     */
 
     if (ngx_http_idempotency_has_certificate(r)) {
         return NULL;
@@ -637,8 +685,9 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
     ngx_memzero(credentials, sizeof(struct idem_fingerprint));
 
     /*
-     * Any field may tell the backend who calls, so all count but those that
-     * differ for each request.  Each digest covers the one before.
+     * Any header may identify the caller to the backend, so hash all except
+     * those that differ for each request.  Each digest includes the previous
+     * one.
      */
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
