@@ -1,20 +1,20 @@
 
 /*
- * What nginx's access control has found out about one request.  The
- * configuration cannot tell: "satisfy any" may skip "auth_request", and "set"
- * may give its variables other values.
+ * Records which logins of nginx's access control a request has passed.  The
+ * configuration alone does not show that: "satisfy any" may skip
+ * "auth_request", and "set" may overwrite the variables of "auth_request_set".
  */
 
 
 #include "scope.h"
 
 
-/* For each location in which the request passed a check of its caller. */
+/* One of these exists for each location that has authenticated the request. */
 typedef struct {
     ngx_uint_t   password;
     ngx_uint_t   nvars;
     ngx_uint_t  *index;       /* the variables of "auth_request_set" */
-    ngx_str_t    value[];     /* as it has set them */
+    ngx_str_t    value[];     /* their values right after the login */
 } ngx_http_idempotency_login_t;
 
 
@@ -36,7 +36,10 @@ ngx_http_idempotency_note_login(ngx_http_request_t *r,
 
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
-    /* it is the last check, so if it ran, it has admitted the request */
+    /*
+     * "auth_request" is the last access check, so if it has run, it has
+     * admitted the request
+     */
 
     asked = conf->auth_vars
             && ngx_http_get_module_ctx(r, (*mcf->auth_request)) != NULL;
@@ -125,7 +128,10 @@ ngx_http_idempotency_next_login(ngx_pool_cleanup_t *cln)
 }
 
 
-/* It has a body, so that no linker merges it with another empty handler. */
+/*
+ * The address of this handler identifies the cleanup.  The function must not be
+ * empty, or a linker could merge it with another empty handler.
+ */
 
 static void
 ngx_http_idempotency_login_mark(void *data)
@@ -136,7 +142,10 @@ ngx_http_idempotency_login_mark(void *data)
 }
 
 
-/* The expression has $idempotency_user, and whoami has named nobody. */
+/*
+ * Tells whether the expression uses $idempotency_user although
+ * "idempotency_whoami" has named no user.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_lacks_user(ngx_http_idempotency_ctx_t *ctx,

@@ -1,6 +1,7 @@
 
 /*
- * The scopes of a request: the configured one, the fallback and the former.
+ * The scopes of a request: the configured scope, the fallback scope for
+ * requests without a JWT, and the former scope from before a change.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_SCOPE_H_INCLUDED_
@@ -21,16 +22,20 @@
 /* Where the variables of a scope get their values. */
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_FROM_CLIENT = 0,  /* all from the request */
-    NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN,     /* a "map" or "set" hides it */
-    NGX_HTTP_IDEMPOTENCY_FROM_ROUTE,       /* maybe an earlier location */
+    /* a "map" or "set" hides the origin */
+    NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN,
+    /* perhaps from an "auth_request" in an earlier location */
+    NGX_HTTP_IDEMPOTENCY_FROM_ROUTE,
     NGX_HTTP_IDEMPOTENCY_FROM_AUTH,        /* nginx's access control */
-    NGX_HTTP_IDEMPOTENCY_FROM_TOKEN        /* some from a verified token */
+    /* at least one variable comes from a verified token */
+    NGX_HTTP_IDEMPOTENCY_FROM_TOKEN
 } ngx_http_idempotency_origin_e;
 
 
 /*
- * An element of mcf->verified: a location whose store has verified callers.
- * Until the configuration is complete, every location has one.
+ * An element of mcf->verified: a location that verifies callers, so that its
+ * store has verified callers.  Until the configuration is complete,
+ * mcf->verified lists every location.
  */
 typedef struct {
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -42,7 +47,8 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_SET_NOT_REACHED = 0,
     NGX_HTTP_IDEMPOTENCY_SET_NOT_WANTED,   /* its "if" was false */
     NGX_HTTP_IDEMPOTENCY_SET_RAN,
-    NGX_HTTP_IDEMPOTENCY_SET_UNDONE        /* by a "set" in "server" */
+    /* a "set" in "server" has overwritten the value */
+    NGX_HTTP_IDEMPOTENCY_SET_UNDONE
 } ngx_http_idempotency_set_e;
 
 
@@ -53,15 +59,21 @@ struct ngx_http_idempotency_fate_s {
     ngx_http_idempotency_fate_t        *earlier;
     ngx_http_idempotency_assignment_t  *set;
     ngx_str_t                           value;      /* if it has run */
-    ngx_uint_t                          inputs;     /* that had a value then */
+    /* how many of the variables that the "set" reads had a value when it ran */
+    ngx_uint_t                          inputs;
     ngx_http_idempotency_set_e          state;
     unsigned                            of_server:1;
-    unsigned                            is_sound:1; /* it ran before any loss */
-    unsigned                            matters:1;  /* none overrides it */
+    /* no earlier "set" had been skipped or undone when this one ran */
+    unsigned                            is_sound:1;
+    /* no later "set" overrides this one */
+    unsigned                            matters:1;
 };
 
 
-/* An expression that keeps callers apart even if a constant is skipped. */
+/*
+ * An expression that still distinguishes callers if nginx skips a "set" that
+ * assigns a constant.
+ */
 typedef struct {
     ngx_http_complex_value_t      *expression;
     ngx_http_idempotency_store_t  *store;
@@ -80,7 +92,10 @@ typedef struct {
          (index)++)
 
 
-/* After a peek: is there a former id, and was it about another? */
+/*
+ * Tells whether the request has a former id, and the last read of the store
+ * (ctx->peek) was for another id.
+ */
 
 static ngx_inline ngx_uint_t
 ngx_http_idempotency_may_peek_former(ngx_http_idempotency_ctx_t *ctx)

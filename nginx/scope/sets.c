@@ -1,7 +1,8 @@
 
 /*
- * Notes what becomes of each "set" on a request's way, for skipped.c.  These are
- * the ones in each block that it enters, and in the locations around that.
+ * Records for skipped.c whether each "set" has run for a request.  This covers
+ * every "set" in the blocks that the request enters, and in the enclosing
+ * blocks.
  */
 
 
@@ -95,7 +96,7 @@ ngx_http_idempotency_forget_sets(void *data)
 }
 
 
-/* NULL: the request has met none. */
+/* Returns NULL if the request has not entered a block with a "set". */
 
 ngx_http_idempotency_fate_t *
 ngx_http_idempotency_latest_set(ngx_http_request_t *r)
@@ -126,7 +127,7 @@ ngx_http_idempotency_run_set(ngx_http_script_engine_t *e)
     }
 
     own = NULL;
-    last = NULL;  /* the one whose value the variable should have */
+    last = NULL;  /* the "set" whose value the variable should have */
 
     for (fate = ngx_http_idempotency_latest_set(r); fate; fate = fate->earlier) {
 
@@ -152,8 +153,9 @@ ngx_http_idempotency_run_set(ngx_http_script_engine_t *e)
     }
 
     /*
-     * A subrequest's location assigns on purpose.  But a server's directives
-     * run again for each redirect and each subrequest, with another URI.
+     * A "set" in a subrequest's location changes the variable on purpose.  But
+     * a "set" in "server" runs again for each redirect and subrequest, with
+     * another URI, and so may undo an earlier value.
      */
 
     if (last && own == NULL) {
@@ -183,7 +185,7 @@ ngx_http_idempotency_note_run(ngx_http_request_t *r,
 }
 
 
-/* Counts those that are not empty. */
+/* Counts the non-empty variables among those that the "set" reads. */
 
 static ngx_uint_t
 ngx_http_idempotency_count_inputs(ngx_http_request_t *r,

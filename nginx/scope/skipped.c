@@ -17,9 +17,11 @@
 /* What is known of each of nginx's variables. */
 typedef struct {
     unsigned  decided:1;  /* its last assignment has been found */
-    unsigned  lost:1;     /* it lacks the value of that */
+    /* it lacks the value that its last assignment should give it */
+    unsigned  lost:1;
     unsigned  needed:1;   /* the scope depends on it */
-    unsigned  harmless:1; /* its loss matters only if another one reads it */
+    /* its lost value matters only if another variable reads it */
+    unsigned  harmless:1;
 } ngx_http_idempotency_marks_t;
 
 
@@ -42,7 +44,7 @@ static void ngx_http_idempotency_read_variables(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_complex_value_t *expression, ngx_http_idempotency_marks_t *marks);
 
 
-/* Returns as ngx_http_idempotency_check_stale(). */
+/* Returns NGX_OK, or NGX_ERROR if the scope is refused or memory runs out. */
 
 ngx_int_t
 ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
@@ -101,8 +103,9 @@ ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * The request has a copy of its real variables.  NGX_OK: the expression depends
- * on the lost variable *index.  NGX_DECLINED: on none.
+ * Searches for a variable that the expression depends on and whose "set" was
+ * skipped or undone.  Returns NGX_OK and sets *index, or NGX_DECLINED if there
+ * is none.  The caller must have made r->variables a scratch copy of "real".
  */
 
 static ngx_int_t
@@ -159,8 +162,9 @@ ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * False if it stands in an "if" that was false, or would have been; or if it is
- * only a fallback.
+ * Tells whether the "set" was meant to run.  Returns false if the condition of
+ * its "if" was false or would have been false, or if the "set" only supplies a
+ * fallback value.
  */
 
 static ngx_uint_t
@@ -198,10 +202,14 @@ ngx_http_idempotency_is_wanted(ngx_http_request_t *r,
 
 
 /*
- * nginx has no "else", so an "if" leaves the block instead.  What follows is
- * skipped on purpose if the variable got its value in an "if", or if a constant
- * would replace that value.  Such a constant is never missed if the scope itself
- * names the variable, because it could only make callers share that part.
+ * Tells whether a skipped "set" only supplies a fallback value.
+ *
+ * nginx has no "else", so configurations leave the block from within an "if".
+ * A "set" after that "if" is a fallback if the variable got its value in an
+ * "if", or if the "set" would replace a computed value by a constant.
+ *
+ * Such a constant also counts as a fallback if the scope uses the variable
+ * directly.  It could only make callers share that part of the scope.
  */
 
 static ngx_uint_t
@@ -235,7 +243,11 @@ ngx_http_idempotency_is_fallback(ngx_http_idempotency_fate_t *fate,
 }
 
 
-/* What cannot be computed counts as lost.  An empty value parts no callers. */
+/*
+ * Tells whether the variable lacks the value that this "set" should have given
+ * it.  Returns true if that value cannot be computed.  Returns false if that
+ * value is empty, because it would not distinguish callers.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_lost(ngx_http_request_t *r,
@@ -259,7 +271,9 @@ ngx_http_idempotency_is_lost(ngx_http_request_t *r,
 
     if (fate->set->code == fate->set->branch) {
 
-        /* trying the condition has captured it */
+        /*
+         * a named capture got its value when the "if" condition was evaluated
+         */
 
         wanted.data = r->variables[fate->set->index].data;
         wanted.len = r->variables[fate->set->index].len;
@@ -281,9 +295,11 @@ ngx_http_idempotency_is_lost(ngx_http_request_t *r,
 
 
 /*
- * Only the needed variables have values, so any other that gets one was read.
- * NGX_AGAIN: a further one is needed, whose real value may lead a "map"
- * elsewhere.  Otherwise it returns as ngx_http_idempotency_find_lost().
+ * Finds the variables that the expression reads.  On entry only the variables
+ * marked "needed" have values, so any other variable that gets a value was
+ * read.  Returns NGX_AGAIN if it has marked another variable as needed: with
+ * that variable's real value, a "map" may read further variables.  Otherwise
+ * returns the same values as ngx_http_idempotency_find_lost().
  */
 
 static ngx_int_t

@@ -4,9 +4,9 @@
  *
  * A "set" in "server" runs before nginx has chosen the location, so it finds
  * $idempotency_caller empty, and all callers would get one scope.  nginx does
- * not tell where the value of a variable goes.  So after such an early read,
- * the scope must either contain the verified value all the same, or consist of
- * variables that come out the same when they are computed again.
+ * not track which variables were computed from which.  So after such an early
+ * read, a scope is accepted in only two cases: it still contains the verified
+ * value, or its variables get the same values when they are computed again.
  */
 
 
@@ -22,7 +22,8 @@
 typedef struct {
     ngx_uint_t  index;
     ngx_uint_t  unverified;  /* no location has given it a value */
-    ngx_uint_t  in_vain;     /* it was read only under "idempotency_token off" */
+    /* the variable was read only where "idempotency_token off" applies */
+    ngx_uint_t  in_vain;
     ngx_uint_t  rewritten;   /* arguments or headers have changed since */
 } ngx_http_idempotency_missed_t;
 
@@ -43,8 +44,10 @@ static ngx_uint_t ngx_http_idempotency_may_be_stale(ngx_http_request_t *r,
 
 
 /*
- * The expression was just evaluated.  It is a scope, or a namespace within
- * one.  Returns NGX_OK, or NGX_ERROR after it has logged why.
+ * Checks an expression for a scope or a namespace, right after its evaluation.
+ * If the value may depend on a token's variable that was read too early, or on
+ * a skipped "set", this logs the reason and returns NGX_ERROR.  In observe mode
+ * it only logs, and returns NGX_OK.
  */
 
 ngx_int_t
@@ -94,7 +97,11 @@ ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* NGX_OK: the scope lacks the value of *missed.  NGX_DECLINED: there is none. */
+/*
+ * Searches for a token's variable that was read too early, so that the scope
+ * lacks its value.  Returns NGX_OK and fills in *missed, or NGX_DECLINED if
+ * there is no such variable.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
@@ -118,7 +125,9 @@ ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
     for (i = 0; i < mcf->token_vars.nelts; i++) {
         read = &reads->each[i];
 
-        /* without a verifier here, an earlier location's value counts */
+        /*
+         * if this location verifies no token, use an earlier location's value
+         */
 
         value = read->verified;
 
@@ -156,8 +165,10 @@ ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Where no token is verified, a "map" may well fall back on an API key or the
- * token itself.  Otherwise a request with a JWT has lost its caller.
+ * Tells whether the request has a JWT that the scope does not contain.  In a
+ * location that verifies no token, a "map" may fall back on an API key or on
+ * the raw token.  But if the request has a JWT, a scope without that JWT does
+ * not identify the caller.
  */
 
 static ngx_uint_t
@@ -169,7 +180,7 @@ ngx_http_idempotency_ignores_jwt(ngx_http_request_t *r, ngx_str_t *scope)
     ngx_http_idempotency_verifier_t   **verifiers;
     ngx_http_idempotency_main_conf_t   *mcf;
 
-    /* without sources, it looks in "Authorization" */
+    /* a verifier without sources looks for the token in "Authorization" */
 
     static ngx_http_idempotency_verifier_t  plain;
 
@@ -194,7 +205,10 @@ ngx_http_idempotency_ignores_jwt(ngx_http_request_t *r, ngx_str_t *scope)
 }
 
 
-/* The account "1" is no word of "127.0.0.1 ". */
+/*
+ * Tells whether the text contains "word" as a whole word.  Dots count as
+ * letters, so the account "1" is not found in "127.0.0.1 ".
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_has_word(ngx_str_t *text, ngx_str_t *word)
@@ -217,9 +231,10 @@ ngx_http_idempotency_has_word(ngx_str_t *text, ngx_str_t *word)
 
 
 /*
- * Evaluates the expression once more, without the values that nginx has cached.
- * A variable that has a value again was read.
- * NGX_OK: *stale is the index of one that may hold an early read's result.
+ * Searches for a variable that may have been computed before the token was
+ * verified.  Returns NGX_OK and sets *stale to its index.  To see which
+ * variables the expression reads, this clears all cached values and evaluates
+ * the expression again.
  */
 
 static ngx_int_t
@@ -274,7 +289,10 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
             continue;
         }
 
-        /* the scope has fallen back on a login */
+        /*
+         * accept the scope: it uses a value from nginx's access control instead
+         * of the token
+         */
 
         if (missed->unverified && !used[i].not_found && used[i].len
             && ngx_http_idempotency_is_from_login(r, &v[i]))
@@ -282,7 +300,11 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
             return NGX_DECLINED;
         }
 
-        /* an inherited "limit_req" may read the token in vain */
+        /*
+         * If the token's variable was read only under "idempotency_token off",
+         * no other variable is stale.  An inherited "limit_req" can cause such
+         * a read.
+         */
 
         is_stale = (i == missed->index)
                    ? again[i].not_found
@@ -319,7 +341,10 @@ ngx_http_idempotency_may_be_stale(ngx_http_request_t *r, ngx_http_variable_t *v,
 
     if (v->flags & NGX_HTTP_VAR_PREFIX) {
 
-        /* such as $http_x and $arg_x, unless "set" has replaced them */
+        /*
+         * a variable such as $http_x or $arg_x is stale only if the request was
+         * rewritten, or if "set" has replaced its value
+         */
 
         return rewritten || (!same && !used->not_found && used->len);
     }
@@ -329,8 +354,10 @@ ngx_http_idempotency_may_be_stale(ngx_http_request_t *r, ngx_http_variable_t *v,
     }
 
     /*
-     * A variable that only "set" or its like fills is empty again.  So an empty
-     * value counts only if it is the very constant that a "map" gave before.
+     * An empty value is stale unless both evaluations point to the same
+     * constant of a "map".  Equal text proves nothing here: a variable that
+     * only "set" or a similar directive fills is always empty in the second
+     * evaluation.
      */
 
     return !same

@@ -1,6 +1,7 @@
 
 /*
- * Whether a scope is verified.  The guard keeps the two kinds apart.
+ * Decides whether a scope is verified.  The guard keeps the records of verified
+ * and unverified scopes apart.
  */
 
 
@@ -18,8 +19,9 @@ static enum idem_trust ngx_http_idempotency_distrust(
 
 
 /*
- * The expression is one of conf's three scopes, and *scope is its value.  That
- * gets a prefix if it is "unverified".
+ * Sets *trust for the expression, which is conf's scope, fallback scope or
+ * former scope.  The expression's value is in *scope, and gets a prefix if the
+ * scope is declared "unverified".
  */
 
 ngx_int_t
@@ -71,8 +73,9 @@ ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Where the values of this request came from.  Empty ones do not count: in
- * "$account$http_x_api_key", the client chooses all if it has no account.
+ * Returns where the expression's variables got their values in this request.
+ * Empty variables are ignored: if $account is empty, all of
+ * "$account$http_x_api_key" comes from the client.
  */
 
 static ngx_uint_t
@@ -126,7 +129,11 @@ ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
 }
 
 
-/* Most mark no cells, and so find their own but not a verified caller's. */
+/*
+ * Returns the trust in a scope whose origin is hidden by a "map" or "set".  The
+ * usual result is IDEM_TRUST_UNVERIFIED: the scope finds its own cells, but not
+ * those of a verified caller.
+ */
 
 static enum idem_trust
 ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
@@ -140,9 +147,10 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * After a login, it may well name the caller who logged in, and share keys
-     * with other locations.  "nginx -t" has asked.  But a name like a token's
-     * needs a token.
+     * After a login, the scope may name the logged-in caller, so let it share
+     * keys with other locations.  "nginx -t" can warn of such a scope
+     * (IDEM_WARN_TRUST_UNKNOWN).  But if the scope looks like a caller's name
+     * from a token, trust it only in a location that verifies tokens.
      */
 
     if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
@@ -154,7 +162,10 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
         return IDEM_TRUST_ANY;
     }
 
-    /* the login that should set it was skipped, here or earlier in the route */
+    /*
+     * the login that should set the scope was skipped, in this location or an
+     * earlier one
+     */
 
     if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH
         || conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_ROUTE)
@@ -167,8 +178,10 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Cells are marked only on a store with verified callers: elsewhere, a scope
- * that becomes verified still finds its records.
+ * Returns the trust in a scope that the client may have chosen.  The scope's
+ * cells are marked as unverified only if the store also has verified callers.
+ * Otherwise they stay unmarked, so that they are still found if the scope
+ * becomes verified later.
  */
 
 static enum idem_trust
@@ -194,7 +207,10 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
             continue;
         }
 
-        /* a "#" in the expression is not the client's */
+        /*
+         * a scope with "ISSUER#" imitates a caller's name from a token, but it
+         * is not suspect if the configured expression itself contains a "#"
+         */
 
         if (conf->verifier && ngx_strchr(expression->text.data, '#') == NULL
             && idem_http_distrust_scope(ngx_http_idempotency_bytes(scope),
@@ -211,7 +227,10 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* For a later location in a record's route.  One bit marks it as verified. */
+/*
+ * Makes the scope's digest, which a record keeps with each redirect that
+ * replays must repeat.  One bit is flipped if the scope is verified.
+ */
 
 ngx_int_t
 ngx_http_idempotency_scope_digest(ngx_str_t *scope, enum idem_trust trust,
@@ -229,7 +248,11 @@ ngx_http_idempotency_scope_digest(ngx_str_t *scope, enum idem_trust trust,
 }
 
 
-/* NGX_DECLINED: it is another scope, or one that this trust cannot use. */
+/*
+ * Compares a scope with a stored digest.  Returns NGX_DECLINED if the scopes
+ * differ, or if the stored scope is verified and this "trust" may not use
+ * verified records.
+ */
 
 ngx_int_t
 ngx_http_idempotency_scope_matches(ngx_str_t *scope, enum idem_trust trust,

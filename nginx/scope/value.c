@@ -36,7 +36,10 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    /* the caller is not to blame for a scope that the configuration emptied */
+    /*
+     * before blaming the caller for an empty scope, check whether a mistake in
+     * the configuration has emptied it
+     */
 
     if (ctx->scope.len == 0
         && ngx_http_idempotency_check_stale(ctx, conf->scope->value,
@@ -51,7 +54,10 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
                                             NULL);
     }
 
-    /* a "map" or "set" hides from check_token() which claim is needed */
+    /*
+     * ngx_http_idempotency_check_token() cannot detect a missing JWT claim if
+     * the scope reads it through a "map" or "set"
+     */
 
     if (ctx->scope.len == 0 && conf->verifier) {
         return ngx_http_idempotency_decline(found, IDEM_PROBLEM_TOKEN_INVALID,
@@ -113,7 +119,10 @@ ngx_http_idempotency_falls_back(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Every variable has a value, and that is more than a scheme. */
+/*
+ * Tells whether every variable of the fallback scope has a value.  A bare
+ * "Bearer" or "Basic" does not count.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_complete(ngx_http_request_t *r,
@@ -141,8 +150,9 @@ ngx_http_idempotency_is_complete(ngx_http_request_t *r,
 
 
 /*
- * A bearer token that is no JWT is either the API key, or a broken JWT, or the
- * name of a caller whom the scope would merge with others.
+ * Returns true if the request has no bearer token, or if the scope contains it,
+ * as when the token is an API key.  Any other bearer token here is a broken
+ * JWT, or identifies a caller that the scope would not distinguish from others.
  */
 
 static ngx_uint_t
@@ -169,7 +179,10 @@ ngx_http_idempotency_covers_bearer(ngx_http_request_t *r, ngx_str_t *scope)
 }
 
 
-/* NGX_DECLINED: there is none, or it would have refused this request. */
+/*
+ * Evaluates the former scope.  Returns NGX_DECLINED if none is configured, or
+ * if this request would have been refused under it.
+ */
 
 ngx_int_t
 ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
@@ -223,7 +236,11 @@ ngx_http_idempotency_scope_has_caller(ngx_http_request_t *r,
 }
 
 
-/* NGX_OK: such a variable has a value.  NGX_DONE: the scope has none. */
+/*
+ * Looks at the scope's variables other than $host and $server_name.  Returns
+ * NGX_OK if one has a value, NGX_DECLINED if all are empty, and NGX_DONE if
+ * there are none.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_find_caller(ngx_http_request_t *r,
