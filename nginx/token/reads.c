@@ -30,7 +30,7 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
 
     if (reads == NULL) {
 
-        /* no later read can give the variable a better value */
+        /* do not note this read if no later read can give a better value */
 
         if ((verifier && mcf->verifiers.nelts == 1) || r->header_sent) {
             return NGX_OK;
@@ -100,7 +100,10 @@ ngx_http_idempotency_request_checksum(ngx_http_request_t *r)
 }
 
 
-/* It has a body, so that no linker merges it with another empty handler. */
+/*
+ * The address of this handler identifies the cleanup.  The function must not be
+ * empty, or a linker could merge it with another empty handler.
+ */
 
 static void
 ngx_http_idempotency_reads_mark(void *data)

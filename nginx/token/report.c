@@ -66,7 +66,10 @@ ngx_http_idempotency_json_signing_key(ngx_http_idempotency_text_t *text,
 }
 
 
-/* The first members of the file's object. */
+/*
+ * Opens the key file's JSON object, and prints its members "file" and
+ * "troubles".
+ */
 
 static void
 ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,

@@ -1,7 +1,9 @@
 
 /*
- * What all processes know about a key file, in a zone that outlasts workers and
- * reloads: its last good text, the keys it has had, and whether one is missing.
+ * The state of a key file that all processes share, in a zone that survives
+ * workers and reloads.  It holds the file's last valid text, the ids of the
+ * keys that the file has had, and whether tokens need a key that the file
+ * lacks.
  */
 
 
@@ -34,13 +36,18 @@ typedef struct {
 struct ngx_http_idempotency_key_state_s {
     /* without the lock: a lost update does no harm */
     ngx_atomic_t                     score;
-    ngx_atomic_t                     missed;   /* when a token last did */
-    ngx_atomic_t                     changed;  /* when the text last did */
+    /* when a token's signing key was last found missing */
+    ngx_atomic_t                     missed;
+    /* when the file's text last changed */
+    ngx_atomic_t                     changed;
 
     ngx_uint_t                       known_count;  /* ever added */
     uint64_t                         known[NGX_HTTP_IDEMPOTENCY_KNOWN];
 
-    /* two, because a worker can be killed while it writes one */
+    /*
+     * there are two copies of the text, because a worker can be killed while it
+     * writes one; "current" is the index of the complete copy
+     */
     ngx_atomic_t                     current;
     ngx_http_idempotency_key_text_t  texts[2];
 };
@@ -120,9 +127,9 @@ ngx_http_idempotency_init_key_zone(ngx_shm_zone_t *zone, void *data)
 
 
 /*
- * Offers the text of file->keys to the others, and returns whether it was news.
- * The master must not wait for a worker, and every worker calls this each
- * second, so nobody waits for the lock.
+ * Publishes the text of file->keys to the other processes.  Returns true if it
+ * has replaced a different text.  Gives up if the lock is taken: the master
+ * must not wait for a worker, and each worker calls this again every second.
  */
 
 ngx_uint_t
@@ -175,8 +182,9 @@ ngx_http_idempotency_share_keys(ngx_http_idempotency_key_file_t *file,
 
 
 /*
- * NGX_OK: another process has read the file since this one last could, and the
- * caller frees text->data.  NGX_DECLINED: none has.  Or NGX_ERROR.
+ * Copies the shared text if another process has read the key file more recently
+ * than this one.  Then it returns NGX_OK, and the caller must free text->data.
+ * Otherwise it returns NGX_DECLINED, or NGX_ERROR.
  */
 
 ngx_int_t
@@ -274,7 +282,10 @@ ngx_http_idempotency_is_known(ngx_http_idempotency_key_state_t *state,
 }
 
 
-/* A collision only turns a 503 into a 401. */
+/*
+ * A hash collision does little harm: an unknown signing key looks withdrawn, so
+ * the client gets 401 instead of 503.
+ */
 
 static uint64_t
 ngx_http_idempotency_hash_id(struct idem_bytes id)
@@ -291,7 +302,11 @@ ngx_http_idempotency_keys_changed(ngx_http_idempotency_key_file_t *file)
 }
 
 
-/* In normal traffic, this only reads. */
+/*
+ * Raises the score if a token's signing key is missing, and lowers it
+ * otherwise.  In normal traffic the score stays 0, so nothing is written to
+ * shared memory.
+ */
 
 void
 ngx_http_idempotency_count_key(ngx_http_idempotency_key_file_t *file,

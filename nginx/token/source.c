@@ -140,7 +140,10 @@ ngx_http_idempotency_from_cookies(ngx_str_t *line, ngx_str_t *name,
 }
 
 
-/* NGX_DECLINED: *value already is another one. */
+/*
+ * Sets *value to the text, without spaces and quotes around it.  Returns
+ * NGX_DECLINED if *value already holds a different text.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_take_value(u_char *p, u_char *last, ngx_str_t *value)

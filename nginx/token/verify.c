@@ -7,7 +7,10 @@
 #include "token.h"
 
 
-/* Seconds between the download of a key file and its time, and for rounding. */
+/*
+ * The seconds that may pass between the download of a key file and its mtime,
+ * including a margin for rounding.
+ */
 #define NGX_HTTP_IDEMPOTENCY_KEYS_LAG  2
 
 
@@ -97,7 +100,10 @@ ngx_http_idempotency_verify_token(ngx_http_request_t *r,
         return NGX_HTTP_IDEMPOTENCY_JWT_ERROR;
     }
 
-    /* a key that was taken out takes its tokens with it */
+    /*
+     * the keys have changed, so clear the cache: tokens of a removed key must
+     * no longer pass
+     */
 
     if (verifier->generation != file->generation) {
         verifier->generation = file->generation;
@@ -172,7 +178,10 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
         ngx_http_idempotency_miss_key(file, jwt, "was skipped in", log);
     }
 
-    /* that is how a missing key shows if keys have no "kid", or reuse it */
+    /*
+     * a signing key that the file lacks looks like a wrong signature if the
+     * issuer's keys have no "kid", or reuse a "kid"
+     */
 
     if (result == IDEM_JWT_SIGNATURE || result == IDEM_JWT_WRONG_ALGORITHM) {
 
@@ -210,7 +219,11 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
 }
 
 
-/* A new key that has no "kid", or an old one, shows as a wrong signature. */
+/*
+ * Verifies the signature, and after a failure tries again if the key file has
+ * changed.  Even a wrong signature may mean a new key, if that key has no "kid"
+ * or reuses an old one.
+ */
 
 static enum idem_jwt_result
 ngx_http_idempotency_check_signature(ngx_http_idempotency_key_file_t *file,
@@ -235,11 +248,15 @@ ngx_http_idempotency_check_signature(ngx_http_idempotency_key_file_t *file,
 
 
 /*
- * A key that the file lacks was withdrawn if the file had it once.  A restart
- * forgets that.  But an issuer publishes a key before it signs with it, so the
- * key was also withdrawn if the file is newer than the token.  If that is wrong
- * because the file is a fresh copy of old keys, the client only gets a new
- * token in vain, and then the 503.
+ * Tells whether the token's signing key, which the file lacks, was withdrawn by
+ * the issuer.  Otherwise it may be a new key that has not been fetched yet.
+ *
+ * The key counts as withdrawn if the file once had it.  A restart forgets such
+ * keys, so it also counts as withdrawn if the file is newer than the token: an
+ * issuer publishes a key before signing with it.
+ *
+ * That guess is wrong if the file is a fresh copy of old keys.  The client then
+ * renews its token in vain, and gets the 503 afterwards.
  */
 
 static ngx_uint_t
@@ -259,7 +276,7 @@ ngx_http_idempotency_is_withdrawn(ngx_http_idempotency_key_file_t *file,
         return 1;
     }
 
-    /* what follows is a guess, so the operator is told in either case */
+    /* the result below is only a guess, so log the missing key in any case */
 
     ngx_http_idempotency_miss_key(file, jwt, "is not in", log);
 
@@ -340,7 +357,11 @@ ngx_http_idempotency_token_values(ngx_http_request_t *r, struct idem_jwt *jwt,
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
     var = mcf->token_vars.elts;
 
-    /* a claim is shorter than the payload; the caller takes 3, the tenants 2 */
+    /*
+     * allocate enough: each JWT claim is shorter than the payload, the caller's
+     * name needs up to 3 times the payload's length, and the tenants up to 2
+     * times
+     */
 
     p = ngx_pnalloc(r->pool, (mcf->token_vars.nelts + 4)
                              * (jwt->payload_len + 1));
