@@ -10,22 +10,27 @@
 #include "../base/base.h"
 
 
-/* In conf->answers. */
+/* The index of the "default" answer in conf->answers. */
 #define NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER  IDEM_PROBLEM_COUNT
 
 
-/* A list with each name once.  Levels share its tail, which never changes. */
+/*
+ * A list of header fields, with each name once.  Entries are added only at the
+ * front, so copies of a configuration can share the tail.
+ */
 
 struct ngx_http_idempotency_header_s {
     ngx_str_t                       name;
-    ngx_http_complex_value_t       *value;     /* NULL: it is removed */
-    ngx_uint_t                      recorded;  /* only for such responses */
+    ngx_http_complex_value_t       *value;     /* NULL: remove the field */
+    /* set the field only in responses that are recorded or replayed */
+    ngx_uint_t                      recorded;
     ngx_http_idempotency_header_t  *next;
 };
 
 
 struct ngx_http_idempotency_answer_s {
-    ngx_uint_t                      off;       /* "default" does not apply */
+    /* "off": the "default" answer does not apply to this problem */
+    ngx_uint_t                      off;
     ngx_uint_t                      status;    /* 0: not given */
     ngx_http_idempotency_header_t  *headers;
     ngx_str_t                       type;      /* of the text */
@@ -33,7 +38,10 @@ struct ngx_http_idempotency_answer_s {
 };
 
 
-/* The names of the variables that describe an answer; the last is empty. */
+/*
+ * The names of the variables that describe an answer.  An empty name ends the
+ * array.
+ */
 extern ngx_str_t  ngx_http_idempotency_answer_vars[];
 
 

@@ -1,7 +1,8 @@
 
 /*
- * The response of a backend that was asked about a key (request/ask.c).  It is
- * captured here, and goes nowhere else.
+ * Captures the backend's response to an "ask=" subrequest (request/ask.c),
+ * which asks whether a key was executed.  The response is not passed to the
+ * next filters.
  */
 
 #include "response.h"
@@ -13,7 +14,7 @@ static ngx_uint_t ngx_http_idempotency_ask_redirected(ngx_http_request_t *r);
 static ngx_int_t ngx_http_idempotency_ask_status(ngx_http_request_t *r);
 
 
-/* Is it the subrequest that asks, or one that this has made? */
+/* Is r the "ask=" subrequest, or one of its own subrequests? */
 
 ngx_uint_t
 ngx_http_idempotency_is_question(ngx_http_request_t *r,
@@ -41,7 +42,10 @@ ngx_http_idempotency_ask_header(ngx_http_request_t *r,
 
     status = r->headers_out.status;
 
-    /* only a success or a 404 of the backend itself tells anything */
+    /*
+     * only a 2xx or 404 from the backend itself can show whether the key was
+     * executed
+     */
 
     if (ask->state != NGX_HTTP_IDEMPOTENCY_TRYING
         || r->upstream == NULL || r->upstream->cleanup == NULL
@@ -79,7 +83,7 @@ ngx_http_idempotency_ask_body(ngx_http_request_t *r,
 }
 
 
-/* The answer stands for the execution's response, and is judged like it. */
+/* Judges the answer to "ask=" as if it were the execution's own response. */
 
 void
 ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
@@ -106,7 +110,10 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 
     ngx_http_idempotency_judge(ask);
 
-    /* unlike an execution, a question can be repeated */
+    /*
+     * judge an incomplete answer as "unknown": the backend can simply be asked
+     * again
+     */
 
     if (ask->end != NGX_HTTP_IDEMPOTENCY_COMPLETE) {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
@@ -139,7 +146,7 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 }
 
 
-/* Do the directives of the question's own location call the answer unknown? */
+/* Do the directives of the "ask=" location judge the answer as "unknown"? */
 
 static ngx_uint_t
 ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
@@ -163,7 +170,10 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
         return 1;
     }
 
-    /* the guarded location may have overridden what this one inherits */
+    /*
+     * skip the settings that this location inherits from its server: the
+     * guarded location may have overridden them
+     */
 
     outcome = (conf->outcome != server->outcome)
               ? ngx_http_idempotency_configured(ask, conf->outcome)
@@ -184,8 +194,9 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
 
 
 /*
- * Who was asked has sent us on to another upstream, which knows nothing of the
- * key.  nginx parts their attempts by one without a peer.
+ * Has the asked backend redirected the subrequest to another upstream, which
+ * knows nothing of the key?  In r->upstream_states, an entry without a peer
+ * separates the tries of two upstreams.
  */
 
 static ngx_uint_t
@@ -206,7 +217,10 @@ ngx_http_idempotency_ask_redirected(ngx_http_request_t *r)
 }
 
 
-/* "Idempotency-Status: 402": the response had this status, and not that. */
+/*
+ * Replaces the answer's status by the value of "Idempotency-Status", if
+ * present.  That field gives the status of the original response, such as 402.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_ask_status(ngx_http_request_t *r)

@@ -11,7 +11,7 @@ static const char *ngx_http_idempotency_name_failure(
     ngx_http_idempotency_exec_t *ex, ngx_http_upstream_state_t *state);
 
 
-/* The name of this worker, in its locks and doubts. */
+/* Returns the name that identifies this worker in its claims and doubts. */
 
 const char *
 ngx_http_idempotency_name_gateway(void)
@@ -65,7 +65,10 @@ ngx_http_idempotency_describe_doubt(ngx_http_idempotency_exec_t *ex,
 }
 
 
-/* Says why there is no whole response.  The result is unused if there is. */
+/*
+ * Returns the reason why no complete response arrived.  The result is unused if
+ * the response was complete.
+ */
 
 static const char *
 ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
@@ -101,7 +104,10 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
         return IDEM_CAUSE_REFUSED_STREAM;
     }
 
-    /* an HTTP/2 server sends frames that are no part of a response */
+    /*
+     * an HTTP/2 server also sends control frames, so received bytes do not
+     * prove that a response has begun
+     */
 
     return (ex->failure != NGX_HTTP_BAD_GATEWAY
             || (state->bytes_received && ex->frames == NULL))

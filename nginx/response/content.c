@@ -7,7 +7,10 @@
 #include "response.h"
 
 
-/* How long an event waits for the end of its stream, in milliseconds. */
+/*
+ * How long, in milliseconds, a server-sent event may be held back to wait for
+ * the end of its stream.
+ */
 #define NGX_HTTP_IDEMPOTENCY_WITHHOLD  1000
 
 
@@ -19,7 +22,10 @@ static void ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex,
     int status);
 
 
-/* Begins to read the body, if it is the backend's own and may tell anything. */
+/*
+ * Prepares to parse the response body, if the body comes from the backend
+ * itself and may affect the outcome.
+ */
 
 ngx_int_t
 ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
@@ -32,7 +38,7 @@ ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
     r = ex->request;
     type = ngx_http_idempotency_bytes(&r->headers_out.content_type);
 
-    /* the location of "ask=" may have rules of its own */
+    /* the "ask=" location may have its own rules, so its answer may matter */
 
     if ((ex != ex->ctx->ask
          && !idem_content_matters(r->headers_out.status,
@@ -96,8 +102,10 @@ ngx_http_idempotency_free_content(void *data)
 
 
 /*
- * A client may repeat its call as soon as an event tells it to.  So such an
- * event waits until the stream has ended and the key is settled.
+ * Parses the next buffer of the body.  A server-sent event may tell the client
+ * to repeat its call, which the client may do at once.  So such an event is
+ * held back until the stream has ended and the store has answered, or until a
+ * timer expires.
  */
 
 void
@@ -147,13 +155,13 @@ ngx_http_idempotency_withheld_too_long(ngx_event_t *ev)
         c->error = 1;
     }
 
-    /* the request's own handler goes on from there */
+    /* let the request's write handler continue */
 
     ngx_post_event(c->write, &ngx_posted_events);
 }
 
 
-/* Adds what a whole body says to the evidence. */
+/* Adds the outcome that the complete body indicates to ex->evidence. */
 
 void
 ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
@@ -183,7 +191,10 @@ ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
     outcome = ngx_http_idempotency_content_means(ex, ex->conf);
     outcome = ngx_http_idempotency_judge_round(ex, outcome);
 
-    /* like a 429, it may only say that the question was not executed */
+    /*
+     * like a 429, a "not-executed" body may describe the "ask=" request itself,
+     * not the original request
+     */
 
     if (ex == ex->ctx->ask && outcome == IDEM_JUDGED_NOT_EXECUTED
         && ex->request->upstream->headers_in.status_n != NGX_HTTP_NOT_FOUND)

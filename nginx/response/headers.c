@@ -1,7 +1,7 @@
 
 /*
- * Configured header fields.  They are set as a response is sent, so no record
- * has them.
+ * Sets the configured header fields of a response.  They are set only when the
+ * response is sent, so they are never part of a record.
  */
 
 
@@ -21,7 +21,10 @@ static void ngx_http_idempotency_remove_header(ngx_http_request_t *r,
 ngx_http_output_header_filter_pt  ngx_http_idempotency_next_header_filter;
 
 
-/* Passes on the header of an execution, a replay or a problem. */
+/*
+ * Sets the configured fields, and calls the next header filter.  Used for an
+ * execution's response, a replay, and Idem's own error response.
+ */
 
 ngx_int_t
 ngx_http_idempotency_send_header(ngx_http_request_t *r)
@@ -38,7 +41,7 @@ ngx_http_idempotency_send_header(ngx_http_request_t *r)
         return NGX_ERROR;
     }
 
-    /* last, because they are the more specific */
+    /* the fields of "idempotency_answer" are more specific, so set them last */
 
     if (ctx->problem
         && ngx_http_idempotency_set_headers(r,
@@ -53,7 +56,10 @@ ngx_http_idempotency_send_header(ngx_http_request_t *r)
 }
 
 
-/* Would a retry get this response again?  Of a stream that is not known yet. */
+/*
+ * Would a retry get this response again?  Returns 0 for a stream, whose outcome
+ * is not known yet.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_recorded(ngx_http_idempotency_ctx_t *ctx)

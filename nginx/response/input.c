@@ -1,7 +1,8 @@
 
 /*
- * For a malformed body nginx closes the client's connection, because it has
- * sent the header.  We may have held that, so the body ends like a cut one.
+ * Treats a malformed body from the backend as truncated.  Otherwise nginx would
+ * close the client's connection, because it assumes that the response header
+ * has been sent.  But this module may still be holding the header back.
  */
 
 

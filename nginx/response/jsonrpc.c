@@ -1,10 +1,12 @@
 
 /*
- * Makes a recorded JSON-RPC response the answer to a retry, which has a new id.
- * It may be far longer than its record, so it is made as the client reads it.
+ * Adapts a recorded JSON-RPC response to a retry, which has a new JSON-RPC id.
+ * The adapted body may be far longer than the record, so it is produced piece
+ * by piece as the client reads it.
  *
- * Besides the record, a replay needs the record's size again (at least 1 MB)
- * and 150 kB.  For a moment, it needs eight times the unpacked body.
+ * Besides the record, a replay needs up to the record's size again (or 1 MB, if
+ * that is more), plus 150 kB.  For a moment, the replay needs eight times the
+ * size of the unpacked body.
  */
 
 
@@ -21,7 +23,8 @@
 
 struct ngx_http_idempotency_rewrite_s {
     struct idem_jsonrpc_replay  *replay;
-    u_char                      *piece;   /* the buffer for each in turn */
+    /* reused for each piece of the body */
+    u_char                      *piece;
 };
 
 
@@ -35,11 +38,15 @@ static void ngx_http_idempotency_cleanup_rewrite(void *data);
 
 
 /*
- * NGX_OK: *response fits the request, or has lost its body and the log says
- * why.  NGX_DECLINED: it is a success without the call's result, for which a
- * client would wait in vain.  Or NGX_ERROR.
+ * Adapts the recorded *response to this request.  Returns:
  *
- * response->body may be only the first piece: see the next two functions.
+ * NGX_OK: *response is ready, or its body was dropped and the reason logged.
+ * NGX_DECLINED: the record is a 2xx without the call's result, so a client
+ * would wait in vain.
+ * NGX_ERROR: an internal failure.
+ *
+ * response->body may hold only the first piece of the body: see rewrite_left()
+ * and next_piece().
  */
 
 ngx_int_t
@@ -137,7 +144,10 @@ ngx_http_idempotency_lacks_result(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Is the request the round that the guard's record asks for?  See round.c. */
+/*
+ * Is this request the next round of an MCP call, which the recorded answer is
+ * waiting for? See round.c.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_is_next_round(ngx_http_idempotency_ctx_t *ctx)
@@ -165,7 +175,7 @@ ngx_http_idempotency_is_next_round(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* After such a response a client waits until it has a result or an error. */
+/* Does this response make a client wait for a JSON-RPC result or error? */
 
 static ngx_uint_t
 ngx_http_idempotency_promises_result(struct idem_response *response)
@@ -194,7 +204,10 @@ ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* If b is empty and has held a piece, puts the next one there, if any. */
+/*
+ * Refills b with the next piece of the rewritten body, if b held the previous
+ * piece and is now empty.
+ */
 
 ngx_int_t
 ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
@@ -217,7 +230,10 @@ ngx_http_idempotency_next_piece(ngx_http_idempotency_ctx_t *ctx, ngx_buf_t *b)
 }
 
 
-/* As idem_jsonrpc_replay_new(); *rewrite lasts as long as the request. */
+/*
+ * Calls idem_jsonrpc_replay_new(), and returns its status.  *rewrite lasts as
+ * long as the request.
+ */
 
 static int
 ngx_http_idempotency_start_rewrite(ngx_http_idempotency_ctx_t *ctx,
@@ -309,8 +325,9 @@ ngx_http_idempotency_recorded_field(struct idem_response *response,
 
 
 /*
- * An MCP client adopts the session of any response, and the recorded one may
- * have ended.  The other fields describe the bytes that were recorded.
+ * Removes Mcp-Session-Id, because an MCP client adopts the session of any
+ * response, and the recorded session may have ended.  If the body was
+ * rewritten, also removes the fields that describe the recorded body.
  */
 
 ngx_int_t

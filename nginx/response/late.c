@@ -1,21 +1,26 @@
 
 /*
- * "idempotency_late": an execution goes on after the backend's timeout.
+ * "idempotency_late": an execution gets extra time after the backend's timeout.
  *
- * The events of the backend's connection come here first, so nginx hears of a
- * timeout only when the extra time is over too.  The client is told to retry.
- * From then on the execution is one whose client has left, see base/client.c.
+ * This file intercepts the events of the backend's connection, and hides the
+ * timeout from nginx until the extra time is over.  At the first timeout, the
+ * client is told to retry.  The execution then continues as if its client had
+ * left; see base/client.c.
  *
- * For "max_fails" and "max_conns", the request ends at its timeout, while
- * "limit_conn" and HTTP/2's limit of streams count it until the execution ends.
- * If "add_after_body" applies to the 504, the client does not get that 504.
+ * For "max_fails" and "max_conns", the request ends at the first timeout.
+ * "limit_conn" and HTTP/2's limit of streams count the request until the
+ * execution ends.  If "add_after_body" applies to the 504, the client does not
+ * get that 504.
  */
 
 
 #include "response.h"
 
 
-/* Each has two connections, so they take a quarter of a worker's at most. */
+/*
+ * A late execution holds two connections.  So with this limit, late executions
+ * take at most a quarter of a worker's connections.
+ */
 #define ngx_http_idempotency_late_max()  (ngx_cycle->connection_n / 8)
 
 
@@ -62,7 +67,11 @@ ngx_http_idempotency_watch_timeouts(ngx_http_upstream_t *u,
 }
 
 
-/* nginx sets the handlers for each try, and again after a TLS handshake. */
+/*
+ * Installs our event handlers on the backend's connection, and then writes.
+ * nginx resets the handlers for each try and after a TLS handshake, so each
+ * write checks them.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_late_output(void *data, ngx_chain_t *in)
@@ -129,8 +138,9 @@ ngx_http_idempotency_backend_event(ngx_event_t *ev)
     ngx_http_idempotency_fail_peer(r->upstream);
 
     /*
-     * A stream has its status already.  An Idem in front has a timeout of its
-     * own, and any answer would leave its key in doubt.  Both keep waiting.
+     * Send no early 504 to the client of a stream, which already has a status.
+     * Nor send it to an Idem in front of this one: any answer would leave that
+     * Idem's key in doubt, and it has its own timeout.  Both keep waiting.
      */
 
     if (first && ex->delivery == NGX_HTTP_IDEMPOTENCY_HOLD && !ex->ctx->relayed
@@ -143,8 +153,9 @@ ngx_http_idempotency_backend_event(ngx_event_t *ev)
 
 
 /*
- * An observed request must time out as it would without Idem.  Its execution
- * can go on only if that means a plain 504.
+ * Must nginx handle this timeout as usual, without extra time?  In "observe"
+ * mode, a request must time out as it would without Idem.  So in that mode,
+ * extra time is given only if nginx would simply answer 504.
  */
 
 static ngx_uint_t
@@ -236,8 +247,9 @@ ngx_http_idempotency_cleanup_late(void *data)
 
 
 /*
- * Tells the balancer now, as ngx_http_upstream_next() would.  Otherwise a server
- * that hangs would get new requests for all of the extra time.
+ * Reports the server's failure to the load balancer now, as
+ * ngx_http_upstream_next() would.  Otherwise a server that hangs would keep
+ * getting new requests during the extra time.
  */
 
 static void
@@ -247,7 +259,9 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
         return;
     }
 
-    /* nginx would not count them, and the try would look unsent */
+    /*
+     * record the bytes sent: nginx would not, and the request would seem unsent
+     */
 
     u->state->bytes_sent = u->peer.connection->sent;
 
@@ -269,7 +283,10 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
 }
 
 
-/* Leaves the request as it was, because the backend's response needs it. */
+/*
+ * Sends the 504 while the execution continues.  Then restores the request's
+ * state, which the backend's response will need.
+ */
 
 static void
 ngx_http_idempotency_answer_early(ngx_http_idempotency_exec_t *ex)
@@ -294,7 +311,7 @@ ngx_http_idempotency_answer_early(ngx_http_idempotency_exec_t *ex)
     }
 
     if (r->filter_finalize) {
-        /* a filter has refused it, and has cleared the upstream's context */
+        /* a filter has rejected the 504, and cleared the upstream's context */
         ngx_http_finalize_request(r, NGX_ERROR);
         return;
     }
@@ -402,8 +419,9 @@ ngx_http_idempotency_check_answer(ngx_http_idempotency_exec_t *ex, ngx_int_t rc)
 
 
 /*
- * Ends the early answer, if one is being written.  The backend's response
- * cannot wait for a client that does not read, so it ends that answer too.
+ * Stops writing the early 504, if that is still in progress.  Also called when
+ * the backend's response arrives, so that a client that does not read cannot
+ * delay that response.
  */
 
 void
@@ -419,7 +437,7 @@ ngx_http_idempotency_end_answer(ngx_http_idempotency_exec_t *ex)
 
     c = ex->request->connection;
 
-    /* these fail only if the client has left */
+    /* ignore errors: a shutdown fails only if the client has left */
 
     if (ex->request->http_version <= NGX_HTTP_VERSION_11) {
         (void) ngx_shutdown_socket(c->fd, NGX_WRITE_SHUTDOWN);

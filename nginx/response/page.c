@@ -1,6 +1,7 @@
 
 /*
- * A problem as a page, for a person who has sent a form.
+ * Renders Idem's error response as an HTML page, for a person who has sent a
+ * form.
  */
 
 
@@ -34,7 +35,10 @@ ngx_http_idempotency_wants_page(ngx_http_request_t *r)
 
     quality = ngx_http_idempotency_quality(r, &html);
 
-    /* Java's HttpURLConnection asks for HTML and GIF by default */
+    /*
+     * the test for GIF excludes Java's HttpURLConnection, which by default
+     * accepts HTML and GIF equally
+     */
 
     return quality > ngx_http_idempotency_quality(r, &json)
            && quality > ngx_http_idempotency_quality(r, &problem)

@@ -1,8 +1,9 @@
 
 /*
- * A response comes in.  Its body is copied for the record and queued for the
- * client.  While it fits, its buffers go back at once, so the backend never
- * waits for the client.
+ * Receives the response of an execution.  The body is copied for the record and
+ * queued for the client.  While the body is within the record's size limit, the
+ * backend's buffers are released at once, so the backend never waits for the
+ * client.
  */
 
 
@@ -35,7 +36,7 @@ ngx_http_idempotency_receive_header(ngx_http_idempotency_exec_t *ex)
     ngx_http_idempotency_advance(ex, NGX_HTTP_IDEMPOTENCY_RECEIVING);
     ngx_http_idempotency_discard_own(&r->headers_out.headers, ex->ctx);
 
-    /* an error page or an X-Accel-Redirect comes after the upstream's end */
+    /* false for an error page or an X-Accel-Redirect: the upstream has ended */
 
     ex->upstreamed = (r->upstream && r->upstream->cleanup);
     ex->length = r->headers_out.content_length_n;
@@ -51,7 +52,10 @@ ngx_http_idempotency_receive_header(ngx_http_idempotency_exec_t *ex)
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
     }
 
-    /* only a large file may go by sendfile() */
+    /*
+     * require the body in memory, unless it is a file that is too large to
+     * record; such a file may use sendfile()
+     */
 
     if (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT || ex->upstreamed
         || r->err_status)
@@ -107,7 +111,10 @@ ngx_http_idempotency_receive_body(ngx_http_idempotency_exec_t *ex,
 }
 
 
-/* nginx ends an upstream with a last buffer, or after an error with a flush. */
+/*
+ * Handles the end of the upstream.  nginx signals the end with a last buffer,
+ * or after an error with a flush buffer.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_upstream_ended(ngx_http_idempotency_exec_t *ex,
@@ -125,7 +132,10 @@ ngx_http_idempotency_upstream_ended(ngx_http_idempotency_exec_t *ex,
         return NGX_OK;
     }
 
-    /* after a reset ngx_event_pipe() keeps the end, even of a whole body */
+    /*
+     * after a connection reset, ngx_event_pipe() does not pass on its remaining
+     * buffers, even if the body is complete
+     */
 
     if (u->pipe->out) {
         ex->end = NGX_HTTP_IDEMPOTENCY_CUT;
@@ -163,8 +173,9 @@ ngx_http_idempotency_take(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
     }
 
     /*
-     * A large body is queued without a copy, so its source waits for the
-     * client.  Its last bytes are copied: they wait until the source has ended.
+     * A body that is too large to record is queued without a copy, so its
+     * source (the backend or a file) must wait for the client.  Only the last
+     * buffer is copied, because it is held back until the source has ended.
      */
 
     if (ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
@@ -198,7 +209,7 @@ ngx_http_idempotency_copy(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
             return NGX_ERROR;
         }
 
-        /* one with unsent bytes is in the queue already */
+        /* a buffer that still has unsent bytes is already in the queue */
 
         if (copy->pos == copy->last
             && ngx_http_idempotency_enqueue(ex, copy) != NGX_OK)
@@ -214,7 +225,10 @@ ngx_http_idempotency_copy(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
 }
 
 
-/* A held body of a known length gets a single buffer. */
+/*
+ * Returns a buffer with free space for the copy of the body.  A body of known
+ * length gets a single buffer, unless it is an event stream.
+ */
 
 static ngx_buf_t *
 ngx_http_idempotency_copy_buffer(ngx_http_idempotency_exec_t *ex, off_t size)

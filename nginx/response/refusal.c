@@ -1,11 +1,13 @@
 
 /*
- * Notices that an HTTP/2 backend has refused a request.  After REFUSED_STREAM,
- * or a GOAWAY below the request's stream, nothing has been processed (RFC 9113,
- * section 8.7).  nginx only logs these frames, so they are read here too.
+ * Detects that an HTTP/2 backend has refused a request.  After REFUSED_STREAM,
+ * or a GOAWAY whose last stream id is below the request's, the backend has not
+ * processed the request (RFC 9113, section 8.7).  nginx only logs these frames,
+ * so this file parses them too.
  *
- * HAProxy also sends REFUSED_STREAM if its server dies with the request in hand.
- * So that frame counts only with "idempotency_refused_stream not-executed".
+ * HAProxy also sends REFUSED_STREAM if its server dies while handling the
+ * request.  So that frame counts only with "idempotency_refused_stream
+ * not-executed".
  */
 
 
@@ -36,10 +38,14 @@ struct ngx_http_idempotency_frames_s {
     /* our HEADERS frame; nginx writes the stream's id there when it sends it */
     u_char               *request;
 
-    ngx_uint_t            try;       /* r->upstream_states->nelts */
+    /* the number of the current try, from r->upstream_states->nelts */
+    ngx_uint_t            try;
     ngx_uint_t            answered;  /* the response has begun */
 
-    /* the current frame: its header and first word, and how much has come */
+    /*
+     * "start" holds the current frame's header and first four payload bytes;
+     * "received" counts the frame's bytes so far
+     */
     u_char                start[NGX_HTTP_IDEMPOTENCY_FRAME_HEADER + 4];
     size_t                received;
 };
@@ -96,7 +102,11 @@ ngx_http_idempotency_watch_frames(ngx_http_upstream_t *u,
 }
 
 
-/* Until a response begins, nginx consumes all bytes that it is given here. */
+/*
+ * Scans the received frames for a refusal, and then calls nginx's parser.  No
+ * byte is scanned twice: until a response begins, that parser consumes all
+ * bytes.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_read_frames(ngx_http_request_t *r)

@@ -1,12 +1,14 @@
 
 /*
- * Idem's own fields in a response: what an Idem in front of this one is told.
+ * Idem's own response fields.  They inform an outer Idem, which is a proxy in
+ * front of this one.
  *
- * That Idem sends Idempotency-Attempt.  It is told the outcome of the backend's
- * response, unless the default lists of statuses give that outcome anyway.  Of
- * our own answers, outcome-unknown is "unknown", response-not-kept is
- * "executed", and the others are "not-executed".  But a refusal is "unknown"
- * too if the request may have run, as when both share a store and a scope.
+ * An outer Idem sends Idempotency-Attempt in its requests.  It is told the
+ * outcome of the backend's response, unless the status implies that outcome by
+ * default.  Among our own error responses, outcome-unknown is reported as
+ * "unknown", response-not-kept as "executed", and the others as "not-executed".
+ * But a refusal is also reported as "unknown" if the request may have run, as
+ * when the two Idems share a store and a scope.
  */
 
 #include "response.h"
@@ -27,7 +29,10 @@ ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
 }
 
 
-/* For the backend's own response.  A stream is judged as if it ends well. */
+/*
+ * Tells an outer Idem the outcome of the backend's own response.  A stream that
+ * is still open is judged as if it will end without an error.
+ */
 
 ngx_int_t
 ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
@@ -56,7 +61,10 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
                        || ngx_http_idempotency_ends_by_close(ex));
     }
 
-    /* our last chunk would make it look whole */
+    /*
+     * tell the outer Idem that the body may be truncated: our final chunk would
+     * make it look complete
+     */
 
     if (unproven
         && ngx_http_idempotency_add_field(r, NGX_HTTP_IDEMPOTENCY_BODY_FIELD,
@@ -66,7 +74,10 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
         return NGX_ERROR;
     }
 
-    /* "executed" would hold for an outer Idem even if the stream breaks */
+    /*
+     * do not report "executed" yet: the outer Idem would keep that outcome even
+     * if the stream breaks
+     */
 
     if (ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING && e->status < 300
         && now.outcome == IDEM_JUDGED_EXECUTED
@@ -76,13 +87,19 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
         return NGX_OK;
     }
 
-    /* to an outer Idem without the contract, the next round is a correction */
+    /*
+     * report "refused", so that an outer Idem without the MCP contract accepts
+     * the next round as a corrected request
+     */
 
     if (ex->is_round && now.outcome == IDEM_JUDGED_EXECUTED) {
         now.outcome = IDEM_JUDGED_REFUSED;
     }
 
-    /* the outer Idem sees the backend's own answer, and no page */
+    /*
+     * no field is needed if the outer Idem sees the backend's own response, not
+     * an error page, and its status gives the outcome
+     */
 
     if (e->status == r->headers_out.status && !ex->tries.page
         && (ex->upstreamed || ex->upstream == NULL)
@@ -97,8 +114,10 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
 
 
 /*
- * Only a replay says that it is one.  The backend's word goes no further than
- * to the Idem that guards the request.
+ * Removes Idem's own fields from a response.  Idempotent-Replayed is always
+ * removed, because only a replay may have it.  Idempotency-Outcome and
+ * Idempotency-Body are kept only for an outer Idem, if this Idem does not guard
+ * the request.
  */
 
 void

@@ -1,7 +1,8 @@
 
 /*
- * Responses: that of an execution is captured, judged, recorded and sent, as
- * capture.c directs; others are made of a record or of a problem.
+ * Responses.  The response of an execution is captured, judged, recorded and
+ * sent, under the control of capture.c.  Other responses are built from a
+ * record, or are Idem's own error responses.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_RESPONSE_H_INCLUDED_
@@ -19,7 +20,10 @@
 /* An inner Idem tells an outer one that the body may be cut short. */
 #define NGX_HTTP_IDEMPOTENCY_BODY_FIELD  "Idempotency-Body"
 
-/* In r->buffered: SSI has 1, SUB 2, COPY 4, and the field has four bits. */
+/*
+ * Our bit in the four-bit field r->buffered.  nginx's SSI, SUB and COPY filters
+ * use 1, 2 and 4.
+ */
 #define NGX_HTTP_IDEMPOTENCY_BUFFERED  0x08
 
 

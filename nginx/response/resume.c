@@ -1,7 +1,8 @@
 
 /*
- * Fits the body of a replay to its client: it begins after the Last-Event-ID,
- * and has a coding that the client accepts.
+ * Adapts the body of a replay to its client.  Skips the events up to the
+ * client's Last-Event-ID, and unpacks a body whose coding the client does not
+ * accept.
  */
 
 
@@ -22,7 +23,10 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     ngx_table_elt_t    *h;
     struct idem_bytes   body, coding, id = { NULL, 0 };
 
-    /* an outer Idem would record the part, and a new call needs its result */
+    /*
+     * skip no events for an outer Idem, which would record a partial stream, or
+     * for a JSON-RPC call, which needs its result
+     */
 
     if (!ctx->conf->settings.resumes || ctx->relayed || ctx->conf->jsonrpc
         || !ngx_http_idempotency_is_event_record(response))

@@ -1,9 +1,10 @@
 
 /*
- * An MCP call of several rounds has one key.  Once a round may have done work,
- * the record holds the answer to the latest round.  The request that this
- * answer asks for is executed and replaces it.  Any other gets it replayed, so
- * a client that repeats an earlier round goes on from the latest one.
+ * An MCP call can take several rounds of request and answer, all with one key.
+ * Once a round may have done work, the record holds the answer to the latest
+ * round.  Only the request for the next round is executed, and its answer
+ * replaces the record.  Any other request gets a replay.  So a client that
+ * repeats an earlier round continues from the latest one.
  */
 
 
@@ -11,7 +12,10 @@
 #include "../../src/engine/guard_replace.h"
 
 
-/* Corrects the outcome that the rules give to a whole body. */
+/*
+ * Adjusts the outcome of a complete body if the body asks for another MCP
+ * round.
+ */
 
 enum idem_judgement
 ngx_http_idempotency_judge_round(ngx_http_idempotency_exec_t *ex,
@@ -34,14 +38,17 @@ ngx_http_idempotency_judge_round(ngx_http_idempotency_exec_t *ex,
         idem_guard_mark_interim(ex->ctx->guard);
     }
 
-    /* with another fingerprint, the next round must be able to take the key */
+    /*
+     * if each round has a different fingerprint, return "refused" so that the
+     * next round can claim the key
+     */
 
     return ex->conf->compares_rounds ? IDEM_JUDGED_REFUSED
                                      : IDEM_JUDGED_EXECUTED;
 }
 
 
-/* What the body says so far. */
+/* Returns the kind of MCP answer in the body that has arrived so far. */
 
 enum idem_mcp_answer
 ngx_http_idempotency_read_round(ngx_http_idempotency_exec_t *ex)

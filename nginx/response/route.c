@@ -1,17 +1,18 @@
 
 /*
- * The route of an execution after its claim.  A backend may fail or delegate,
- * so that another location executes, with its own access control and scope.  A
- * retry cannot find that location without asking the backend again.  So the
- * record lists the redirects, and each replay takes them, too.
- *
- * A hop is recorded in base64, in a field that version 0.2 does not replay.
+ * Records the internal redirects ("hops") of an execution after its claim.  If
+ * a backend fails or delegates, another location may execute the request, with
+ * its own access control and scope.  A retry cannot find the executing location
+ * without asking the backend again.  So the record lists the hops, and each
+ * replay follows them too.
  *
  * The claim cannot move to the second backend's location: a retry might find
- * the first backend working again, and execute there.  The hops are
- * Idempotency-Outcome fields, marked by the host flag 0x10.  Versions before
- * 0.3 do not follow them, and 0.1.0 and the adapter before 0.4 replay these
- * fields.
+ * the first backend working again, and execute there.
+ *
+ * Each hop is recorded in base64, as an Idempotency-Outcome field.  Such a
+ * record has 0x10 in host_flags.  Versions before 0.3 do not follow the hops.
+ * Version 0.2 omits these fields from a replay, but 0.1.0 and the adapter
+ * before 0.4 send them to the client.
  */
 
 
@@ -31,7 +32,10 @@ static int ngx_http_idempotency_hop_location(ngx_http_request_t *r,
     struct idem_fingerprint *digest);
 
 
-/* Without a target, the hop stays in the location and only notes its scope. */
+/*
+ * Appends a hop to ex->route.  If target is NULL, the hop is not a redirect,
+ * and only records the scope of the current location.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_hop(ngx_http_idempotency_exec_t *ex, ngx_str_t *target)
@@ -84,7 +88,7 @@ ngx_http_idempotency_last_hop(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* The last hop has reached a content phase. */
+/* Updates the last hop when the redirected request reaches a content phase. */
 
 ngx_int_t
 ngx_http_idempotency_extend_hop(ngx_http_idempotency_exec_t *ex,
@@ -104,7 +108,10 @@ ngx_http_idempotency_extend_hop(ngx_http_idempotency_exec_t *ex,
 
     ex->error_page |= denied;
 
-    /* an "if" may refuse a caller, but a replay has no upstream to show it */
+    /*
+     * replays must take a hop with an "if", which may refuse a caller, unless
+     * the "if" read $upstream_ variables: those are empty in a replay
+     */
 
     hop->needed |= (ex->scripted
                     && !ngx_http_idempotency_used_upstream(ex->request));
@@ -156,7 +163,10 @@ ngx_http_idempotency_keep_hop(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* The current location, if it has its own scope; else the claim's. */
+/*
+ * Returns the configuration of the current location if it has its own scope,
+ * and otherwise that of the guarded location.
+ */
 
 static ngx_http_idempotency_loc_conf_t *
 ngx_http_idempotency_hop_conf(ngx_http_idempotency_ctx_t *ctx)
@@ -208,7 +218,10 @@ ngx_http_idempotency_hop_caller(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* NGX_DECLINED: the hop was taken by another caller, in either scope. */
+/*
+ * Checks that this request's caller is the one recorded in the hop.  Returns
+ * NGX_DECLINED if neither the request's scope nor its former scope matches.
+ */
 
 ngx_int_t
 ngx_http_idempotency_same_caller(ngx_http_idempotency_ctx_t *ctx,
@@ -250,7 +263,9 @@ ngx_http_idempotency_hop_location(ngx_http_request_t *r,
 }
 
 
-/* Is the request in the location where the hop ended? */
+/*
+ * Is the request in the location to which this hop led the original execution?
+ */
 
 ngx_uint_t
 ngx_http_idempotency_ends_hop(ngx_http_request_t *r,
@@ -326,7 +341,10 @@ ngx_http_idempotency_next_hop(ngx_http_idempotency_ctx_t *ctx,
     text.data = (u_char *) field.value.data;
     text.len = field.value.len;
 
-    /* the target and its arguments each end with a NUL, whatever was stored */
+    /*
+     * two extra zero bytes terminate the target and its arguments, even if the
+     * record is malformed
+     */
 
     hop.data = ngx_pcalloc(ctx->request->pool, text.len + 2);
 
@@ -345,7 +363,7 @@ ngx_http_idempotency_next_hop(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Redirects the request as its execution was.  Returns NGX_DONE. */
+/* Repeats an internal redirect of the original execution.  Returns NGX_DONE. */
 
 ngx_int_t
 ngx_http_idempotency_take_hop(ngx_http_request_t *r,

@@ -17,7 +17,10 @@ static void ngx_http_idempotency_check_outer(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx);
 
 
-/* Settles what is not settled yet.  No client waits for that. */
+/*
+ * Judges and settles the execution, unless that is already done.  The client's
+ * response does not wait for the store.
+ */
 
 void
 ngx_http_idempotency_abandon(ngx_http_idempotency_exec_t *ex)
@@ -43,8 +46,9 @@ ngx_http_idempotency_abandon(ngx_http_idempotency_exec_t *ex)
 
 
 /*
- * NGX_OK: the store has acknowledged, or failed; NGX_AGAIN: it will, and
- * ngx_http_idempotency_settled() is called.
+ * Writes the outcome to the store.  Returns NGX_OK if the write has succeeded
+ * or failed.  Returns NGX_AGAIN if it is pending;
+ * ngx_http_idempotency_settled() is then called later.
  */
 
 ngx_int_t
@@ -61,8 +65,10 @@ ngx_http_idempotency_settle(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * Behind another guard the backend finishes that guard's claim, so our own
-     * write cannot tell.  Only a warning depends on this read: nothing waits.
+     * If an outer guard with the same store has claimed this request, the
+     * backend records its response under the outer key.  So read that key to
+     * see whether the backend did so; our own write cannot show it.  Only a
+     * warning depends on this read, so nothing waits for it.
      */
 
     if (ctx->outer
@@ -117,8 +123,10 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
                       : IDEM_RESULT_NOT_KEPT;
 
         /*
-         * A POST may take the key that a lenient method has used first.  No
-         * other call may take a key whose earlier rounds were executed.
+         * idem_guard_refuse() lets a different request take over the key.  Use
+         * it also for a "lenient" method, whose key a POST may take over.  Do
+         * not use it for the final answer of an MCP call whose earlier rounds
+         * were executed.
          */
 
         rc = (ctx->lenient
@@ -134,8 +142,9 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
     } else if (ex->cut_by_observing) {
 
         /*
-         * A guard would have waited for the response.  Observing promises
-         * nothing to a retry, and a doubt would refuse it after switching on.
+         * The execution was cut short only because of "observe" mode, so
+         * release the key.  That mode promises nothing to a retry, and a key in
+         * doubt would block retries once guarding is switched on.
          */
 
         ctx->result = IDEM_RESULT_EXECUTED;
@@ -145,7 +154,10 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         ex->outcome = IDEM_JUDGED_UNKNOWN;
         ctx->result = IDEM_RESULT_IN_DOUBT;
 
-        /* only the store knows what a backend with the claim has recorded */
+        /*
+         * if the backend was given the claim, it may have recorded a response
+         * itself; then the doubt is logged only after the store has answered
+         */
 
         if (!ex->has_claim) {
             ngx_http_idempotency_log_doubt(ex);
@@ -175,7 +187,7 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* NULL: the key is in doubt after all. */
+/* Returns the encoded record, or NULL if the key must be left in doubt. */
 
 static u_char *
 ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
@@ -196,8 +208,10 @@ ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
               || ex->evidence.configured != IDEM_JUDGED_NONE);
 
     /*
-     * A stream's 200 precedes the work.  Any other success says that the server
-     * has taken the call, so it must leave no doubt that a retry could execute.
+     * The response lacks the call's result.  An event stream's 200 proves
+     * nothing, because it is sent before the work is done.  Any other 2xx means
+     * that the server has accepted the call.  So do not leave an accepted call
+     * in doubt if a retry could then execute it again.
      */
 
     type = &ex->request->headers_out.content_type;
@@ -226,7 +240,10 @@ ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
 }
 
 
-/* The store has answered, or its time is over.  Returns as settle(). */
+/*
+ * Called when the store has answered the write, or has timed out.  Returns the
+ * same values as ngx_http_idempotency_settle().
+ */
 
 ngx_int_t
 ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
@@ -324,7 +341,10 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
                                   IDEM_WARN_NO_RECORD);
     }
 
-    /* with its copy of the response, which need not wait for a slow client */
+    /*
+     * free the guard now, so that its copy of the response does not stay in
+     * memory for a slow client
+     */
 
     idem_guard_free(ctx->guard);
     ctx->guard = NULL;

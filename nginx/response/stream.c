@@ -1,8 +1,9 @@
 
 /*
- * A response that goes to the client while it comes in.  The filters below get
- * copies in a few buffers of our own.  So they cannot change the record, and
- * hold none of the backend's buffers when the client leaves.
+ * Streams a response to the client while it is still arriving.  The next
+ * filters get copies of the data, in a few buffers of this module.  So those
+ * filters cannot change the record, and they hold none of the backend's buffers
+ * when the client leaves.
  *
  * A stream's outcome is decided when the stream ends, because the backend sends
  * the status before it has done the work.  A large file's outcome is decided at
@@ -38,7 +39,7 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
 {
     ngx_str_t  type;
 
-    /* an own answer may have to replace an error page */
+    /* do not stream an error page: Idem's own answer may have to replace it */
 
     if (ex->length == 0 || (ex->request->err_status && !ex->upstreamed)) {
         return 0;
@@ -51,7 +52,11 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
                  && (ex->conf->settings.streams
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 
-    /* a client follows a redirect at its header, and must find its record */
+    /*
+     * "observe" mode streams responses, but not a redirect that will be
+     * recorded: the client follows it on seeing the header, and the record must
+     * exist by then
+     */
 
     return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
            || (ex->conf->observe && (ex->upstreamed || ex->tries.handled)
@@ -89,7 +94,10 @@ ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex)
     }
 
     if (r->headers_out.status != ex->response.status) {
-        /* the range filter, which is above us, will pass only a part */
+        /*
+         * nginx's range filter runs before this one, and will pass on only part
+         * of the body
+         */
         ex->length = r->headers_out.content_length_n;
     }
 
@@ -208,7 +216,10 @@ ngx_http_idempotency_stream_next(ngx_http_idempotency_exec_t *ex)
         return NULL;
     }
 
-    /* the last byte of an announced length is the end, and must wait */
+    /*
+     * until the response may end, hold back the last byte of a body of known
+     * length: that byte would complete the response
+     */
 
     limit = (last || ex->length == -1) ? NGX_MAX_OFF_T_VALUE : ex->length - 1;
 
@@ -288,7 +299,10 @@ ngx_http_idempotency_stream_buffer(ngx_http_idempotency_exec_t *ex, off_t size)
     ngx_chain_t  *cl;
 
     if (size == 0) {
-        /* not to be reused: nothing shows when the filters are done with it */
+        /*
+         * an empty buffer is not reused, because we cannot see when the filters
+         * have finished with it
+         */
         return ngx_http_idempotency_chain(ex->request, NULL, 0);
     }
 

@@ -17,12 +17,13 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_JSON_STRING,
     NGX_HTTP_IDEMPOTENCY_MARKUP,
     NGX_HTTP_IDEMPOTENCY_FORM,
-    NGX_HTTP_IDEMPOTENCY_NO_ESCAPE       /* none is known for the type */
+    NGX_HTTP_IDEMPOTENCY_NO_ESCAPE       /* no escaping is known for the type */
 } ngx_http_idempotency_escape_e;
 
 
 typedef struct {
-    ngx_str_t                       word;      /* somewhere in a media type */
+    /* a substring of the media type */
+    ngx_str_t                       word;
     ngx_http_idempotency_escape_e   escape;
 } ngx_http_idempotency_format_t;
 
@@ -189,7 +190,10 @@ ngx_http_idempotency_escape_of(ngx_str_t *type)
 }
 
 
-/* In JSON, *escape follows the strings that begin and end on the way. */
+/*
+ * Returns the position of the next "$", or "last" if there is none.  In JSON,
+ * updates *escape to say whether that position is inside a string.
+ */
 
 static u_char *
 ngx_http_idempotency_literal_end(u_char *p, u_char *last,
@@ -215,7 +219,10 @@ ngx_http_idempotency_literal_end(u_char *p, u_char *last,
 }
 
 
-/* "$name" or "${name}".  nginx refuses what is neither. */
+/*
+ * Returns the end of the "$name" or "${name}" at p, and sets *name.  nginx
+ * rejects any other syntax later.
+ */
 
 static u_char *
 ngx_http_idempotency_variable_end(u_char *p, u_char *last, ngx_str_t *name)
@@ -262,7 +269,10 @@ ngx_http_idempotency_fill(ngx_http_request_t *r, ngx_array_t *template,
 }
 
 
-/* The text for no request in particular: other variables are empty. */
+/*
+ * Fills the template without a request.  All variables but
+ * $idempotency_answer_* are empty.
+ */
 
 ngx_int_t
 ngx_http_idempotency_sample(ngx_pool_t *pool, ngx_array_t *template,
@@ -436,7 +446,10 @@ ngx_http_idempotency_escape_byte(u_char *p, u_char ch,
 
     case NGX_HTTP_IDEMPOTENCY_MARKUP:
 
-        /* nginx leaves the apostrophe, and XML has no control characters */
+        /*
+         * ngx_escape_html() does not escape apostrophes; control characters
+         * become spaces, because XML forbids them
+         */
 
         if (ch == '\'') {
             return ngx_cpymem(p, "&#39;", sizeof("&#39;") - 1);

@@ -20,7 +20,10 @@ static ngx_uint_t ngx_http_idempotency_has_configured_caller(
      (cscf)->ctx->loc_conf[ngx_http_idempotency_module.ctx_index])
 
 
-/* Notes a guarded location in its server, if its visitors need the cookie. */
+/*
+ * Adds a guarded location to its server's form_routes, if the location uses the
+ * visitor cookie against double submits.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_form_route(ngx_conf_t *cf,
@@ -140,8 +143,10 @@ ngx_http_idempotency_is_visitor(ngx_http_request_t *r, ngx_array_t *routes)
 
 
 /*
- * Outside its route, a scope is known only if the client has sent it.  The
- * cookie does not change the ids of any other configured caller.
+ * Does this request have a caller according to conf's scope?  The request may
+ * be for another route, so returns 0 unless the scope comes from the client.  A
+ * caller with a login may therefore get the cookie too, but the cookie does not
+ * change that caller's key ids.
  */
 
 static ngx_uint_t
