@@ -118,7 +118,10 @@ ngx_http_idempotency_answer_index(ngx_conf_t *cf, ngx_str_t *value)
 }
 
 
-/* NGX_DECLINED: it is no parameter. */
+/*
+ * Parses one parameter of "idempotency_answer".  Returns NGX_DECLINED if value
+ * is not a known parameter.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_answer_parameter(ngx_conf_t *cf,
@@ -254,7 +257,7 @@ ngx_http_idempotency_set_response_header(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
-/* At the front of the list. */
+/* Adds a field at the front of the list. */
 
 static ngx_int_t
 ngx_http_idempotency_add_header(ngx_conf_t *cf,
@@ -308,7 +311,10 @@ ngx_http_idempotency_has_header(ngx_http_idempotency_header_t *header,
 }
 
 
-/* Answers are inherited by code, and headers by name. */
+/*
+ * Inherits each answer separately by its problem code, and each header field by
+ * its name.
+ */
 
 ngx_int_t
 ngx_http_idempotency_inherit_answers(ngx_conf_t *cf,
@@ -318,7 +324,7 @@ ngx_http_idempotency_inherit_answers(ngx_conf_t *cf,
     ngx_uint_t                      i;
     ngx_http_idempotency_header_t  *outer, *header;
 
-    /* a level's own "default" stands for all codes that the level leaves out */
+    /* a block with its own "default" answer inherits no answers */
 
     if (conf->answers[NGX_HTTP_IDEMPOTENCY_DEFAULT_ANSWER] == NULL) {
 
@@ -351,7 +357,10 @@ ngx_http_idempotency_inherit_answers(ngx_conf_t *cf,
 }
 
 
-/* After the configuration was read: it keeps variables of these names. */
+/*
+ * Call this function after the configuration was read, so that it does not
+ * replace the user's own variables of the same names.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_answer_variables(ngx_conf_t *cf)

@@ -1,9 +1,9 @@
 
 /*
- * Lists the "set" directives of each block, and has scope/sets.c watch them.
- * nginx keeps them only as compiled instructions.  Each of those begins with its
- * function's address, at a multiple of a word, so these can be found without
- * knowing all others.
+ * Lists the "set" directives of each block, and hooks them for scope/sets.c.
+ * nginx keeps these directives only as compiled instructions.  Each instruction
+ * begins with the address of its function, at a word boundary.  So a scan can
+ * find the relevant instructions without knowing all the other kinds.
  */
 
 
@@ -36,7 +36,10 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
 
     conf->core = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
-    /* that module's configuration begins with them; an "if" has none itself */
+    /*
+     * the rewrite module's configuration begins with the array of instructions;
+     * an "if" block has no array of its own
+     */
 
     codes = ngx_http_idempotency_setting(cf, "ngx_http_rewrite_module", "set");
 
@@ -136,7 +139,9 @@ ngx_http_idempotency_is_break(u_char *p, u_char *last)
 }
 
 
-/* An "if" assigns the named captures of its regular expression. */
+/*
+ * Adds an assignment to the list for each named capture in an "if" condition.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_add_captures(ngx_conf_t *cf, ngx_array_t *list,
@@ -169,7 +174,10 @@ ngx_http_idempotency_add_captures(ngx_conf_t *cf, ngx_array_t *list,
 }
 
 
-/* The instructions from value up to found->code compute what is assigned. */
+/*
+ * Appends *found to the list.  The instructions from "value" up to found->code
+ * compute the assigned value.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_add_assignment(ngx_conf_t *cf, ngx_array_t *list,
@@ -230,8 +238,9 @@ ngx_http_idempotency_add_inputs(ngx_http_idempotency_assignment_t *set,
 
 
 /*
- * Turns instructions back into their expression.  NGX_DECLINED: they have a
- * capture or another module's code, which cannot be computed later.
+ * Turns the instructions from p to last back into the text of their expression.
+ * Returns NGX_DECLINED if they contain a regex capture or another module's
+ * instruction, because those cannot be evaluated later.
  */
 
 static ngx_int_t

@@ -1,7 +1,8 @@
 
 /*
- * Finds where a guarded location passes its requests, for the reuse of
- * connections and for its probe.  The other modules have merged that by now.
+ * Finds the upstream to which a guarded location passes its requests.
+ * Connection reuse and the location's health probe need that upstream.  This
+ * code runs after the other modules have merged the location's configuration.
  */
 
 
@@ -22,7 +23,7 @@ ngx_http_idempotency_note_backend(ngx_conf_t *cf,
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
     if (clcf->name.len == 0) {
-        return;  /* a server, whose locations follow */
+        return;  /* a server block; its locations are handled later */
     }
 
     upstream = NULL;
@@ -46,7 +47,10 @@ ngx_http_idempotency_note_backend(ngx_conf_t *cf,
         timeout = ngx_max(timeout, ucf->read_timeout);
     }
 
-    /* a variable, "try_files" or "error_page" may lead to any upstream */
+    /*
+     * pass NULL for "any upstream": with a variable, "try_files" or
+     * "error_page", the upstream is not known
+     */
 
     ngx_http_idempotency_guard_upstream(cf,
                                         clcf->error_pages ? NULL : upstream);

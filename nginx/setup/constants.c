@@ -1,11 +1,14 @@
 
 /*
- * Decides which constants of "set" a scope can lose, for scope/skipped.c.
+ * A scope may use a variable to which "set" assigns a constant.  nginx may skip
+ * that "set".  This file decides, for scope/skipped.c, whether skipping is
+ * harmless.
  *
- * A constant is harmless if it tells no locations of a store apart.  The scope
- * then stays as nginx computes it, so that its existing records are found.
- * Other gateways on a store may have other constants.  So unless the store is
- * in memory, the scope must also have the caller's credential.
+ * Skipping is harmless if the constant is not needed to keep apart locations
+ * that share a store.  The scope then stays as nginx computes it, so that its
+ * existing records are found.  But other gateways on the store may use other
+ * constants.  So unless the store is in memory, the scope must also contain the
+ * caller's credential.
  */
 
 
@@ -29,7 +32,8 @@ typedef struct {
     ngx_http_idempotency_verified_store_t  *blocks;  /* servers and locations */
     ngx_uint_t                              nblocks;
 
-    ngx_http_idempotency_loc_conf_t        *conf;    /* has the expression */
+    /* the block with the expression */
+    ngx_http_idempotency_loc_conf_t        *conf;
     ngx_http_complex_value_t               *expression;
     ngx_http_idempotency_loc_conf_t        *owner;   /* has the "set" */
     ngx_http_idempotency_assignment_t      *set;
@@ -62,7 +66,10 @@ static ngx_uint_t ngx_http_idempotency_may_claim(
     ngx_http_idempotency_loc_conf_t *conf);
 
 
-/* Before ngx_http_idempotency_finish_origins() shortens the list of blocks. */
+/*
+ * Call it before ngx_http_idempotency_finish_origins(), which shortens the list
+ * of blocks.
+ */
 
 ngx_int_t
 ngx_http_idempotency_check_constants(ngx_conf_t *cf)
@@ -185,8 +192,9 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
 
 
 /*
- * The constant stands before or after the variables that name the caller.
- * Between two of them, it might be their separator.  A namespace needs none.
+ * Does the constant stand before or after all variables that name the caller?
+ * Between two of them, it might be their separator.  In
+ * "idempotency_namespace", such variables are optional.
  */
 
 static ngx_uint_t
@@ -219,8 +227,8 @@ ngx_http_idempotency_is_affix(ngx_http_idempotency_constant_t *c)
 
 
 /*
- * Each "set" of the variable gives it a constant, and no "if" decides whether
- * it runs.  Otherwise a retry could get another scope than the first attempt.
+ * Does every "set" of this variable assign a constant, independently of any
+ * "if"?  If not, a retry could get a different scope than the first attempt.
  */
 
 static ngx_uint_t
@@ -254,7 +262,10 @@ ngx_http_idempotency_is_fixed(ngx_http_idempotency_constant_t *c,
 }
 
 
-/* Could another location's callers have the scope that lacks the constant? */
+/*
+ * If the constant were missing, could a caller in this location get the same
+ * scope as a caller in another location?
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
@@ -287,7 +298,10 @@ ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
             continue;
         }
 
-        /* ":alice" still differs from the "alice" of a plain scope */
+        /*
+         * without the constant, "$tenant:$user" gives ":alice", which still
+         * differs from "alice" in a scope that has no separator
+         */
 
         if (!has_separator || other->fallback_scope || other->former_scope
             || other->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
@@ -301,7 +315,10 @@ ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
 }
 
 
-/* The scope's variable that only one caller can supply, or NGX_DECLINED. */
+/*
+ * Returns the index of the scope's variable that holds the caller's credential,
+ * or NGX_DECLINED.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_credential_index(ngx_http_idempotency_constant_t *c)
@@ -359,7 +376,10 @@ ngx_http_idempotency_may_skip(ngx_http_idempotency_constant_t *c)
         return 0;
     }
 
-    /* a "limit_except" that leaves out POST usually denies the other methods */
+    /*
+     * do not warn of a "limit_except POST" block, which usually just denies the
+     * other methods
+     */
 
     if (c->conf->core->noname) {
         return c->conf->core->lmt_excpt
@@ -372,7 +392,10 @@ ngx_http_idempotency_may_skip(ngx_http_idempotency_constant_t *c)
 }
 
 
-/* May this variable depend on the constant?  A "map" hides what it reads. */
+/*
+ * May this variable depend on the constant?  Assumes yes for a "map", whose
+ * inputs are not visible here.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_may_read(ngx_http_idempotency_constant_t *c,
@@ -416,7 +439,10 @@ ngx_http_idempotency_may_read(ngx_http_idempotency_constant_t *c,
 }
 
 
-/* In this block or around it.  NULL: there is none. */
+/*
+ * Returns the variable's last "set" in this block, or else in the nearest outer
+ * block that has one, or NULL.
+ */
 
 static ngx_http_idempotency_assignment_t *
 ngx_http_idempotency_last_set(ngx_http_idempotency_loc_conf_t *conf,
@@ -436,7 +462,10 @@ ngx_http_idempotency_last_set(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-/* Is the variable meant to have the same constant in that block? */
+/*
+ * In the block conf, does the variable's last "set" assign the same constant as
+ * c->set?
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_gives_same(ngx_http_idempotency_constant_t *c,
@@ -452,7 +481,11 @@ ngx_http_idempotency_gives_same(ngx_http_idempotency_constant_t *c,
 }
 
 
-/* Without a handler, only its own directives outlast an internal redirect. */
+/*
+ * Can a key be claimed with this block's settings? Without a content handler,
+ * only if the block has its own Idem directives: inherited ones do not survive
+ * an internal redirect.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_may_claim(ngx_http_idempotency_loc_conf_t *conf)

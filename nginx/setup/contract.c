@@ -1,8 +1,9 @@
 
 /*
- * "idempotency_contract": the directives of a file in contracts/, as if they
- * were written in its place.  It differs from pasting them in two ways: a
- * directive beside it wins, and it replaces an outer contract completely.
+ * "idempotency_contract" applies the directives of a file in contracts/, as if
+ * they were written in the block, with two exceptions.  The block's own
+ * directives override the contract's.  And an inner block's contract completely
+ * replaces an outer block's contract.
  */
 
 
@@ -47,7 +48,10 @@ ngx_http_idempotency_set_contract(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
-/* Applies the level's contract, and inherits what is still unset. */
+/*
+ * Applies the block's contract, and then inherits the settings that are still
+ * unset.
+ */
 
 ngx_int_t
 ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
@@ -89,7 +93,10 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
 }
 
 
-/* An inner level that names a contract, or "off", inherits from this copy. */
+/*
+ * Saves a copy of conf without the contract's settings.  An inner block that
+ * has its own "idempotency_contract", even "off", inherits from this copy.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
@@ -106,7 +113,7 @@ ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
 }
 
 
-/* Sets what the file has and conf has not. */
+/* Applies the file's directives, except those that conf already has. */
 
 ngx_int_t
 ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
@@ -125,7 +132,7 @@ ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
         rc = ngx_http_idempotency_apply_directive(cf, &directive, conf);
     }
 
-    /* what a contract ignores by itself is only about JSON */
+    /* a contract's own "ignore=" applies only to JSON, not to form fields */
 
     conf->reads_fields = reads_fields;
 
@@ -180,7 +187,7 @@ ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
 
     rv = cmd->set(&line, cmd, conf);
 
-    /* a duplicate is a directive that stands beside the contract */
+    /* "is duplicate" means that the block has its own directive, which wins */
 
     return (rv == NGX_CONF_OK
             || (rv != NGX_CONF_ERROR && ngx_strcmp(rv, "is duplicate") == 0))
@@ -189,8 +196,9 @@ ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
 
 
 /*
- * A directive replaces the contract's as a whole.  Warns if the location now
- * compares a member that the contract ignores because retries change it.
+ * A contract ignores JSON members that change between retries.  Warns if the
+ * location compares such a member, because its own directive has replaced the
+ * contract's whole directive.
  */
 
 ngx_int_t

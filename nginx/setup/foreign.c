@@ -1,7 +1,7 @@
 
 /*
- * The configuration of nginx's own modules, which they keep private.  They have
- * merged a location before this module does.
+ * Reads the private configuration of nginx's own modules.  Those modules merge
+ * a location's settings before this module does.
  */
 
 
@@ -49,8 +49,10 @@ ngx_http_idempotency_read_foreign(ngx_conf_t *cf,
     conf->dav_methods = p ? *(ngx_uint_t *) p : 0;
 
     /*
-     * Each configuration begins with two words that identify its rules: those
-     * for IPv4 and IPv6; a realm and a file; the length and the text of a URI.
+     * Each module's configuration begins with two machine words that identify
+     * its access rules.  For "allow", these words are the IPv4 and IPv6 rules.
+     * For "auth_basic", they are the realm and the file.  For "auth_request",
+     * they are the URI's length and text.
      */
 
     for (i = 0; i < NGX_HTTP_IDEMPOTENCY_ACCESS; i++) {
@@ -79,7 +81,7 @@ ngx_http_idempotency_auth_sets(ngx_conf_t *cf, ngx_int_t index)
     struct {
         ngx_int_t                 index;
         ngx_http_complex_value_t  value;
-    } *var;    /* how each element begins */
+    } *var;    /* the first members of each element of arcf->vars */
 
     arcf = ngx_http_idempotency_setting(cf, "ngx_http_auth_request_module",
                                         "auth_request");
@@ -172,8 +174,9 @@ ngx_http_idempotency_find_handlers(ngx_conf_t *cf)
 
 
 /*
- * A "proxy_pass" with variables leaves no trace but its content handler, which
- * is private.  So the directive is run once on a scratch location.
+ * Returns the module's private content handler, by running the directive on a
+ * scratch location.  A "proxy_pass" with variables can be recognized only by
+ * that handler.
  */
 
 static ngx_http_handler_pt
@@ -258,7 +261,7 @@ ngx_http_idempotency_setting(ngx_conf_t *cf, char *module_name, char *directive)
 }
 
 
-/* NULL: nginx was built without it. */
+/* Returns NULL if nginx was built without the module. */
 
 ngx_module_t *
 ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name)
@@ -275,7 +278,9 @@ ngx_http_idempotency_find_module(ngx_conf_t *cf, char *name)
 }
 
 
-/* One that the module is known to have. */
+/*
+ * Returns the directive with this name.  The module must have such a directive.
+ */
 
 ngx_command_t *
 ngx_http_idempotency_command(ngx_module_t *module, char *name)
@@ -290,7 +295,10 @@ ngx_http_idempotency_command(ngx_module_t *module, char *name)
 }
 
 
-/* Its index, or NGX_ERROR if the configuration does not use it. */
+/*
+ * Returns the variable's index, or NGX_ERROR if the configuration does not use
+ * it.
+ */
 
 ngx_int_t
 ngx_http_idempotency_find_variable(ngx_conf_t *cf, char *name)

@@ -1,7 +1,8 @@
 
 /*
- * Warns of a directive that no guarded location uses.  "idem serve" repeats a
- * general setting in each location, so equal values count as one directive.
+ * Warns of a directive that has no effect in any guarded location.  "idem
+ * serve" repeats a general setting in each location, so repetitions of a
+ * directive with the same value count as one directive.
  */
 
 
@@ -83,7 +84,10 @@ ngx_http_idempotency_check_pointer(ngx_conf_t *cf, ngx_str_t *text)
 }
 
 
-/* Is there a value that is idle in every location that has it? */
+/*
+ * Is any configured value of this setting without effect in all locations that
+ * have that value?
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
@@ -124,7 +128,10 @@ ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
 }
 
 
-/* Any location can read a token's variables, also one without a guard. */
+/*
+ * has_token is true if any location verifies tokens, because even an unguarded
+ * location can read a token's variables.
+ */
 
 static struct idem_setting_use
 ngx_http_idempotency_describe_use(ngx_http_idempotency_main_conf_t *mcf,

@@ -1,7 +1,8 @@
 
 /*
- * Finds out whether a location replaces or drops the ids of a request, as with
- * "proxy_set_header X-Request-Id".  A doubt must show what the backend has got.
+ * Finds out whether a location replaces or drops X-Request-Id or traceparent,
+ * as with "proxy_set_header".  A key in doubt must show the ids that the
+ * backend received.
  */
 
 
@@ -65,7 +66,8 @@ ngx_http_idempotency_find_replacement(ngx_conf_t *cf,
     ngx_uint_t                         i;
     ngx_flag_t                        *passes;
     ngx_array_t                       *set;
-    ngx_keyval_t                      *field;  /* a parameter begins alike */
+    /* ngx_http_upstream_param_t begins with the same members */
+    ngx_keyval_t                      *field;
     ngx_http_compile_complex_value_t   ccv;
 
     static ngx_str_t  dropped = ngx_string("");

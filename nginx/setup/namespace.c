@@ -46,7 +46,10 @@ ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
-/* A rewrite can give many paths one $uri. */
+/*
+ * Adds $idempotency_path, the path as the client sent it.  $uri is no
+ * substitute, because a rewrite can give many paths the same $uri.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_path_variable(ngx_conf_t *cf)

@@ -103,7 +103,7 @@ ngx_http_idempotency_note_auth(ngx_conf_t *cf,
 }
 
 
-/* It has variables, and the client has chosen them all. */
+/* Does the value have variables, all of which the client controls? */
 
 static ngx_uint_t
 ngx_http_idempotency_copies_request(ngx_conf_t *cf,
@@ -126,7 +126,10 @@ ngx_http_idempotency_copies_request(ngx_conf_t *cf,
 }
 
 
-/* After all locations: a scope may use the "auth_request_set" of any. */
+/*
+ * Call it after all locations were merged, because a scope may use the
+ * "auth_request_set" of any location.
+ */
 
 void
 ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
@@ -146,7 +149,10 @@ ngx_http_idempotency_finish_origins(ngx_conf_t *cf)
         ngx_http_idempotency_check_origin(cf, &mcf->verified, &each[i]);
     }
 
-    /* requests need one element for each store and verifier */
+    /*
+     * shorten the list: requests need only one element for each pair of store
+     * and verifier
+     */
 
     for (n = 0, i = 0; i < mcf->verified.nelts; i++) {
 
@@ -274,7 +280,10 @@ ngx_http_idempotency_is_from_any_auth(ngx_array_t *all, ngx_uint_t index)
 }
 
 
-/* It might be verified beside a client's scope, or the other way round. */
+/*
+ * Warns if Idem cannot tell whether a scope is verified, and so a verified
+ * scope might share a store with a scope that clients choose.
+ */
 
 static void
 ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
@@ -294,7 +303,10 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
                                            "\nfallback scope");
     }
 
-    /* instead of the warning below: its "verified" would only hide this leak */
+    /*
+     * for an unchecked $remote_user, give only this warning: the one below
+     * advises "verified", which would merely hide the leak
+     */
 
     if (here->location.len
         && ngx_http_idempotency_has_unchecked_user(cf, conf, conf->scope))

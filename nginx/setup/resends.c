@@ -1,8 +1,9 @@
 
 /*
  * Warns of an "error_page" that passes an executed request to a second backend.
- * It predicts what request/try.c will allow.  That file logs the routes that
- * cannot be followed here, such as those through "rewrite" and "if".
+ * This file predicts what request/try.c will allow.  Some redirects, such as
+ * those through "rewrite" or "if", cannot be predicted, so request/try.c logs
+ * those at run time.
  */
 
 
@@ -13,9 +14,12 @@ typedef struct {
     ngx_conf_t                       *cf;
     ngx_http_core_srv_conf_t         *server;
     ngx_http_idempotency_loc_conf_t  *conf;       /* of the guarded location */
-    ngx_http_idempotency_tries_t      tries;      /* after the first backend */
-    ngx_uint_t                        made_get;   /* by "error_page" */
-    ngx_uint_t                        redirects;  /* that nginx still allows */
+    /* the state after the first backend has answered */
+    ngx_http_idempotency_tries_t      tries;
+    /* "error_page" has changed the method to GET */
+    ngx_uint_t                        made_get;
+    /* how many more internal redirects nginx allows */
+    ngx_uint_t                        redirects;
 } ngx_http_idempotency_resend_t;
 
 
@@ -41,7 +45,10 @@ static ngx_uint_t ngx_http_idempotency_only_serves_page(
 static void **ngx_http_idempotency_find_named(ngx_conf_t *cf, ngx_str_t *name);
 
 
-/* For each guarded location.  The targets may not have been merged yet. */
+/*
+ * Remembers a guarded location for check_resends().  The check must wait,
+ * because the targets of its "error_page" may not have been merged yet.
+ */
 
 ngx_int_t
 ngx_http_idempotency_note_intercepts(ngx_conf_t *cf)
@@ -75,7 +82,7 @@ ngx_http_idempotency_upstream_conf(ngx_conf_t *cf)
 
     type = ngx_http_idempotency_passes_by(cf);
 
-    /* each module's own structure begins with this one */
+    /* each upstream module's configuration begins with this structure */
 
     return type ? ngx_http_idempotency_setting(cf, type->module, type->pass)
                 : NULL;
@@ -135,7 +142,10 @@ ngx_http_idempotency_check_pages(ngx_conf_t *cf)
             /* nginx takes the first page of a status */
         }
 
-        /* a 404 is the usual way to route a request */
+        /*
+         * do not warn of 404: "error_page 404" is a usual way to route a
+         * request
+         */
 
         if (first == i && page[i].status != NGX_HTTP_NOT_FOUND
             && ngx_http_idempotency_page_resends(cf, conf, &page[i]))
@@ -156,9 +166,10 @@ ngx_http_idempotency_check_pages(ngx_conf_t *cf)
 
 
 /*
- * Moves cf from a guarded location along "try_files" to the one that passes its
- * requests on.  Returns whether that intercepts errors.  A location that has a
- * guard of its own is checked by itself.
+ * Follows "try_files" from a guarded location to the location that passes
+ * requests to a backend, and points cf there.  Returns whether that location
+ * intercepts errors.  Returns 0 on reaching another guarded location, which is
+ * checked separately.
  */
 
 static ngx_uint_t
@@ -208,7 +219,10 @@ ngx_http_idempotency_find_backend(ngx_conf_t *cf)
 }
 
 
-/* conf is that of the guard, and cf is at the location with the page. */
+/*
+ * Would this "error_page" send an executed request to a second backend?  conf
+ * belongs to the guarded location, and cf to the location with the page.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_page_resends(ngx_conf_t *cf,
@@ -224,7 +238,10 @@ ngx_http_idempotency_page_resends(ngx_conf_t *cf,
 
     static ngx_str_t  get = ngx_string("GET");
 
-    /* an expression with variables is no word, and may turn out empty */
+    /*
+     * an expression with variables yields IDEM_JUDGED_NONE here, which is right
+     * if it is empty at run time
+     */
 
     if (conf->outcome) {
         answer.configured = idem_judgement_parse(
@@ -256,7 +273,7 @@ ngx_http_idempotency_page_resends(ngx_conf_t *cf,
 }
 
 
-/* Of a target with variables, only what precedes them is known. */
+/* Returns the part of target before its first variable or "?". */
 
 static ngx_str_t
 ngx_http_idempotency_known_part(ngx_str_t *target)
@@ -265,7 +282,7 @@ ngx_http_idempotency_known_part(ngx_str_t *target)
 
     known = *target;
 
-    /* "try_files" counts a final NUL */
+    /* also stop at a NUL, which "try_files" includes in the length */
 
     for (known.len = 0; known.len < target->len; known.len++) {
         if (memchr("$?", known.data[known.len], sizeof("$?"))) {
@@ -399,7 +416,10 @@ ngx_http_idempotency_passes_get(ngx_conf_t *cf, ngx_uint_t is_get)
 }
 
 
-/* The cure is not "idempotency_retryable", which changes other defaults. */
+/*
+ * The warning advises "idempotency_correctable", because
+ * "idempotency_retryable" would also change other defaults.
+ */
 
 static void
 ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
@@ -433,7 +453,10 @@ ngx_http_idempotency_warn_of_resends(ngx_conf_t *cf,
 }
 
 
-/* nginx refuses some requests before the guard, and a page may pass those on. */
+/*
+ * nginx refuses some requests before they reach the guard.  Warns of an
+ * "error_page" that may pass such requests to a backend.
+ */
 
 static void
 ngx_http_idempotency_check_refusals(ngx_conf_t *cf)
@@ -468,7 +491,11 @@ ngx_http_idempotency_check_refusals(ngx_conf_t *cf)
 }
 
 
-/* Of access control and limits: a caller whom they refuse has other keys. */
+/*
+ * Is this a status with which nginx's access control or rate limits refuse a
+ * request?  A refused request gets separate keys.  So if nginx admits its
+ * retry, that retry is executed again.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_may_pass(ngx_int_t status)
@@ -507,7 +534,10 @@ ngx_http_idempotency_only_serves_page(ngx_conf_t *cf, ngx_str_t *name)
         return ngx_http_idempotency_passes_get(&there, 0);
     }
 
-    /* "off" is the operator's word that no "rewrite" leads on to a backend */
+    /*
+     * with "idempotency off", the operator states that no "rewrite" leads from
+     * here to a backend
+     */
 
     return conf->core->handler == NULL && conf->own && !conf->enable;
 }

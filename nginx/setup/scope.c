@@ -121,7 +121,10 @@ ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
         return NGX_CONF_OK;
     }
 
-    /* no warnings: it must repeat the old scope with all its faults */
+    /*
+     * no warnings here: a former scope must repeat the old scope exactly, even
+     * with its faults
+     */
 
     lcf->former_scope = ngx_http_idempotency_read_scope(cf);
 
@@ -176,7 +179,7 @@ ngx_http_idempotency_read_scope(ngx_conf_t *cf)
 }
 
 
-/* After the scope, the token and the store were merged. */
+/* Call it after the settings for scope, token and store were merged. */
 
 char *
 ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
@@ -220,7 +223,10 @@ ngx_http_idempotency_merge_scopes(ngx_conf_t *cf,
 }
 
 
-/* Beside its variables, or as one that is never empty, such as $host. */
+/*
+ * Does the expression have literal text? A variable that is never empty, such
+ * as $host, also counts as text, unless it is the only variable.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_has_text(ngx_str_t *expression)
@@ -244,7 +250,10 @@ ngx_http_idempotency_has_text(ngx_str_t *expression)
 }
 
 
-/* Tells whether it has any variable other than those for a host or a path. */
+/*
+ * Does the expression have a variable other than those for the scheme, host or
+ * path?
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_names_caller(ngx_str_t *expression)

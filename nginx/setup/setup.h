@@ -18,9 +18,9 @@ typedef struct {
     char                 *module;
     char                 *pass;
     char                 *next_upstream;
-    char                 *pass_headers;  /* NULL: it always does */
-    char                 *set_header;    /* NULL: it has parameters */
-    char                 *param;    /* NULL: it speaks HTTP */
+    char                 *pass_headers;  /* NULL: headers are always passed */
+    char                 *set_header;    /* NULL: see "param" instead */
+    char                 *param;    /* NULL: the module speaks HTTP */
     ngx_http_handler_pt   handler;  /* NULL: not known yet */
 } ngx_http_idempotency_upstream_t;
 

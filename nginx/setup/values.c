@@ -148,7 +148,10 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
             continue;
         }
 
-        /* no other method gets past nginx: "*" would guard nothing */
+        /*
+         * nginx accepts only these characters in a method, so a name such as
+         * "*" would guard nothing
+         */
 
         name.data = value[i].data;
         name.len = strspn((char *) name.data, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_-");
@@ -156,7 +159,10 @@ ngx_http_idempotency_set_methods(ngx_conf_t *cf, ngx_command_t *cmd,
         rest.data = name.data + name.len;
         rest.len = value[i].len - name.len;
 
-        /* safe ones need no key, and a HEAD or a tunnel has no body to keep */
+        /*
+         * refuse some methods: safe ones need no key, and responses to HEAD and
+         * CONNECT have no body to record
+         */
 
         if (name.len == 0 || (rest.len && ngx_strncmp(rest.data, "=/", 2) != 0)
             || ngx_http_idempotency_key_is(name, "HEAD")
@@ -295,7 +301,10 @@ ngx_http_idempotency_set_probe(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
                    "it must be a fixed name, as in \"host=api.example.com\"");
     }
 
-    /* an API that demands HTTPS would redirect a probe without that field */
+    /*
+     * without X-Forwarded-Proto, an API that demands HTTPS would redirect the
+     * probe
+     */
 
     if (ngx_http_idempotency_format(cf->pool, &probe->request,
                                     128 + value[1].len + host.len,
@@ -315,7 +324,10 @@ ngx_http_idempotency_set_probe(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 }
 
 
-/* The location may have variables in what it passes on; its name has none. */
+/*
+ * Parses the URI of a location in this server.  The URI must not have
+ * variables, but that location's "proxy_pass" may.
+ */
 
 char *
 ngx_http_idempotency_read_target(ngx_conf_t *cf, ngx_str_t *value,
@@ -465,7 +477,10 @@ ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 }
 
 
-/* RFC 9110, section 5.6.2; but no "$", for a variable would not be looked up */
+/*
+ * Is s a token (RFC 9110, section 5.6.2)?  "$" is refused too, because a
+ * variable would not be expanded.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_is_token(ngx_str_t *s)
@@ -487,7 +502,7 @@ ngx_http_idempotency_is_token(ngx_str_t *s)
 }
 
 
-/* Has a field of this name a meaning in a response already? */
+/* Does this field name already have a meaning in responses? */
 
 static ngx_uint_t
 ngx_http_idempotency_is_taken(ngx_str_t *name)
@@ -580,7 +595,10 @@ ngx_http_idempotency_set_docs_url(ngx_conf_t *cf, ngx_command_t *cmd,
             || (value[1].len > 8
                 && ngx_strncmp(value[1].data, "https://", 8) == 0);
 
-    /* it stands between "<" and ">" in a Link field; RFC 3986, section 2 */
+    /*
+     * the URL goes between "<" and ">" in a Link field, so allow only the
+     * characters of RFC 3986, section 2
+     */
 
     for (p = value[1].data; valid && *p; p++) {
         valid = (*p > 0x20 && *p < 0x7f

@@ -82,7 +82,10 @@ ngx_http_idempotency_set_whoami(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 }
 
 
-/* mcf->user stays NULL if the configuration has its own such variable. */
+/*
+ * Adds $idempotency_user.  If the configuration defines that variable itself,
+ * mcf->user stays NULL.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_user(ngx_conf_t *cf)
@@ -116,8 +119,9 @@ ngx_http_idempotency_add_user(ngx_conf_t *cf)
 
 
 /*
- * A scope must name the variable itself.  A "set" would read it before the
- * backend is asked, and so give all callers one scope.
+ * Checks that "idempotency_whoami" and $idempotency_user are used together.
+ * The variable must stand directly in a scope.  A "set" would read it before
+ * the backend is asked, and so give all callers the same scope.
  */
 
 char *
