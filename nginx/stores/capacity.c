@@ -1,7 +1,7 @@
 
 /*
- * Warns before a store is full, and withdraws the warnings about a store that
- * has been cured without a reload.
+ * Warns before a store is full.  Also withdraws a store's warning once the
+ * problem has been fixed without a reload.
  *
  * Each worker that has the store open checks it once a second.
  */
@@ -10,7 +10,10 @@
 #include "stores.h"
 
 
-/* Microseconds of expiry, and then milliseconds of other work. */
+/*
+ * Expired records are removed for SLICE microseconds at a time, with pauses of
+ * PAUSE milliseconds for other work.
+ */
 #define NGX_HTTP_IDEMPOTENCY_EXPIRE_SLICE  1000
 #define NGX_HTTP_IDEMPOTENCY_EXPIRE_PAUSE  10
 
@@ -52,7 +55,10 @@ ngx_http_idempotency_capacity_watch(ngx_http_idempotency_store_t *store)
 }
 
 
-/* NGX_OK, or NGX_DECLINED: it is not known.  limit 0: it has none. */
+/*
+ * Returns NGX_OK, or NGX_DECLINED if the usage is unknown.  *limit is 0 if the
+ * store has no limit.
+ */
 
 ngx_int_t
 ngx_http_idempotency_store_usage(ngx_http_idempotency_store_t *store,
@@ -85,7 +91,7 @@ ngx_http_idempotency_capacity_handler(ngx_event_t *ev)
 
     if (ngx_exiting) {
 
-        /* its configuration may be outdated */
+        /* an exiting worker's configuration may be outdated */
 
         return;
     }
@@ -120,8 +126,8 @@ ngx_http_idempotency_capacity_handler(ngx_event_t *ev)
 
 
 /*
- * Removes expired records from a store that does not do so by itself.  One
- * worker at a time runs a round.  Returns 1 if the round is not finished.
+ * Removes expired records from a store that does not remove them itself.  Only
+ * one worker at a time does so.  Returns 1 if more remains to be done.
  */
 
 static ngx_uint_t
@@ -196,7 +202,10 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
         ngx_http_idempotency_withdraw(store->warnings, IDEM_WARN_STORE_FILLING);
     }
 
-    /* a quiet hour is no cure, so the store must hold what it once needed */
+    /*
+     * withdraw the "too small" warning only when the store can hold what it
+     * needed then, not just because traffic is low now
+     */
 
     if (cap->is_too_small) {
         store->needed = cap->needed_bytes;

@@ -35,7 +35,10 @@ ngx_http_idempotency_find_doctor(void)
 
     fd = ngx_atoi((u_char *) value, ngx_strlen(value));
 
-    /* passwords must not reach a terminal, a pipe or a file that has a name */
+    /*
+     * the report contains passwords, so write it only to a regular file that
+     * has no name, never to a terminal or pipe
+     */
 
     if (fd > STDERR_FILENO && fd <= NGX_MAX_INT32_VALUE
         && ngx_fd_info(fd, &fi) != NGX_FILE_ERROR
@@ -46,7 +49,10 @@ ngx_http_idempotency_find_doctor(void)
 }
 
 
-/* Writes the report.  "pid" and "worker_processes" may follow "http". */
+/*
+ * Writes the report.  This runs after the whole configuration was read, because
+ * "pid" and "worker_processes" may follow the "http" block.
+ */
 
 ngx_int_t
 ngx_http_idempotency_report_to_doctor(ngx_cycle_t *cycle)

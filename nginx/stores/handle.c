@@ -16,7 +16,10 @@ static ngx_uint_t ngx_http_idempotency_loads_certificates(
     ngx_http_idempotency_store_t *store);
 
 
-/* Makes ready what all workers share; a configuration is refused here. */
+/*
+ * Prepares the parts of a store that all workers share.  An error here makes
+ * nginx reject the configuration.
+ */
 
 ngx_int_t
 ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
@@ -44,7 +47,10 @@ ngx_http_idempotency_store_prepare(ngx_conf_t *cf,
         return ngx_http_idempotency_lmdb_prepare(cf, store);
     }
 
-    /* keys and certificates are read by workers */
+    /*
+     * check as the workers' user, because workers read the TLS keys and
+     * certificates
+     */
 
     return ngx_http_idempotency_as_worker(cf, ngx_http_idempotency_store_check,
                                           store);
@@ -132,7 +138,10 @@ ngx_http_idempotency_stores_init_process(ngx_cycle_t *cycle,
 }
 
 
-/* Opening such a store blocks the worker.  libpq loads its own on a thread. */
+/*
+ * Does opening the store load TLS certificates, which blocks the worker?
+ * PostgreSQL does not count, because libpq loads its certificates on a thread.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_loads_certificates(ngx_http_idempotency_store_t *store)
@@ -182,7 +191,10 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
     status = idem_uri_open(&store->parsed, &host, store->keyring,
                            &store->env.store, why, sizeof(why));
 
-    /* loading certificates can be slow, and timers start at the cached time */
+    /*
+     * refresh the cached time, from which timers start: loading certificates
+     * can be slow
+     */
 
     ngx_time_update();
 
@@ -204,7 +216,7 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
 
     } else {
 
-        /* whatever the reason: it is of no use */
+        /* whatever the error was, count the store as unavailable */
 
         ngx_http_idempotency_note_status(store->row, IDEM_E_UNAVAILABLE);
     }
@@ -221,7 +233,10 @@ ngx_http_idempotency_store_close(ngx_http_idempotency_store_t *store)
 {
     if (store->env.busy) {
 
-        /* somebody still uses it, and the process is about to end */
+        /*
+         * leave the store open: a guard still uses it, and the process is about
+         * to end
+         */
 
         return;
     }

@@ -1,11 +1,12 @@
 
 /*
- * Keeps gateways of different PID namespaces off one LMDB directory.
+ * Prevents gateways in different PID namespaces from sharing an LMDB directory.
  *
- * LMDB tells readers apart by process id.  The workers of two containers have
- * the same few ids, and the second one with an id cannot open the store.  So a
- * master locks the byte of the directory that stands for its namespace, for as
- * long as it or a worker runs, and does not start if another byte is locked.
+ * LMDB identifies readers by process id.  The workers of two containers have
+ * the same few ids, and a worker whose id is already in use cannot open the
+ * store.  So each master locks one byte of the directory, at an offset that
+ * identifies its namespace.  The lock lasts while the master or one of its
+ * workers runs.  A master does not start if another byte is locked.
  */
 
 
@@ -14,7 +15,10 @@
 #include <sys/file.h>
 
 
-/* Workers get ids that follow the master's; so many of them are checked. */
+/*
+ * How many process ids after the master's are checked.  Its workers will get
+ * such ids.
+ */
 #define NGX_HTTP_IDEMPOTENCY_NEXT_PIDS  1024
 
 
@@ -51,7 +55,7 @@ ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
 
     if (dir == NGX_INVALID_FILE) {
 
-        /* the check of the store explains it */
+        /* the check of the store reports this error */
 
         return NGX_OK;
     }
@@ -66,8 +70,9 @@ ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
     lock.l_len = 1;
 
     /*
-     * Of two that start at once, one goes first.  Where a directory cannot be
-     * locked, each worker with a taken id still reports that by itself.
+     * flock() serializes masters that start at the same time.  If the directory
+     * cannot be locked, each worker whose id is in use still reports the
+     * conflict itself.
      */
 
     (void) flock(dir, LOCK_EX);
@@ -122,9 +127,11 @@ ngx_http_idempotency_lmdb_is_foreign(ngx_fd_t dir, off_t own)
 
 
 /*
- * Gateways up to 0.2.0 do not lock the directory.  But each process that has
- * read the store locks the byte of lock.mdb at its own id, and the kernel names
- * the holder by the id that it has in our namespace, or by 0.
+ * Does another PID namespace use a process id that our workers may get? This
+ * detects gateways up to version 0.2.0, which do not lock the directory.  Each
+ * process that has read the store locks one byte of lock.mdb, at the offset of
+ * its process id.  The kernel reports the holder's id as seen in our namespace,
+ * or 0.
  */
 
 static ngx_uint_t
@@ -156,7 +163,7 @@ ngx_http_idempotency_lmdb_pids_taken(ngx_fd_t dir)
 }
 
 
-/* len 0: up to any end. */
+/* A len of 0 means all bytes from start on. */
 
 static ngx_uint_t
 ngx_http_idempotency_is_locked(ngx_fd_t fd, off_t start, off_t len,

@@ -7,7 +7,10 @@
 #include "../../src/stores/report.h"
 
 
-/* What is full or away fails every request: one line a minute is enough. */
+/*
+ * Returns the log level for a store's error.  A full or unreachable store fails
+ * every request, so a repeated error gets NGX_LOG_ERR only once a minute.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_store_log_level(ngx_http_idempotency_store_t *store,
@@ -24,7 +27,7 @@ ngx_http_idempotency_store_log_level(ngx_http_idempotency_store_t *store,
 }
 
 
-/* What a store has to say at run time; data is the store. */
+/* Logs a message from a store at run time.  data points to the store. */
 
 void
 ngx_http_idempotency_store_report(void *data, const char *sentence)
@@ -36,8 +39,9 @@ ngx_http_idempotency_store_report(void *data, const char *sentence)
 
 
 /*
- * A new store is no error.  But its path may be mistyped, so that notice also
- * goes to a stock "error_log", which shows only errors.
+ * Logs a store's message as an error, but the creation of a new store as a
+ * notice.  A new store may be due to a mistyped path.  So that notice is
+ * written even to a default "error_log", which shows only errors.
  */
 
 void
@@ -60,7 +64,10 @@ ngx_http_idempotency_store_log(ngx_log_t *log, ngx_str_t *name,
 }
 
 
-/* What the library says of a store while the configuration is read. */
+/*
+ * Handles a library status while the configuration is read.  Unless it is
+ * IDEM_OK, logs why the store cannot be used, and returns NGX_ERROR.
+ */
 
 ngx_int_t
 ngx_http_idempotency_store_checked(ngx_conf_t *cf,

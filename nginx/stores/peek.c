@@ -1,7 +1,5 @@
 
-/*
- * Reads a cell for a request, without a claim.
- */
+/* Reads a key's entry (its "cell") from the store, without claiming the key. */
 
 
 #include "stores.h"
@@ -12,8 +10,8 @@ static void ngx_http_idempotency_peek_handler(ngx_event_t *ev);
 
 
 /*
- * IDEM_PENDING: done() will be called, and finds the status and the cell in
- * ctx->peek.  Or IDEM_E_NOMEM.
+ * Returns IDEM_PENDING or IDEM_E_NOMEM.  After IDEM_PENDING, done() is called
+ * with the status and the cell in ctx->peek.
  */
 
 int
@@ -24,7 +22,10 @@ ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx, struct idem_id *id,
 }
 
 
-/* Likewise.  The cell has its payload if it has this fingerprint. */
+/*
+ * Like ngx_http_idempotency_peek(), but also reads the cell's payload if the
+ * cell has this fingerprint.
+ */
 
 int
 ngx_http_idempotency_peek_payload(ngx_http_idempotency_ctx_t *ctx,
@@ -48,7 +49,7 @@ ngx_http_idempotency_peek_payload(ngx_http_idempotency_ctx_t *ctx,
     peek->event.data = ctx;
     peek->event.log = ngx_cycle->log;
 
-    /* a swap that never happens: no cell has this tag */
+    /* read with a compare-and-swap that always fails: no cell has this tag */
 
     peek->io.id = *id;
     peek->io.write.state = IDEM_DOUBT;

@@ -96,8 +96,9 @@ ngx_http_idempotency_parse_words(ngx_conf_t *cf,
     }
 
     /*
-     * This cannot wait for the store's own check: after a ";" in a password,
-     * nginx would quote the rest of it as an unknown directive.
+     * Check the address now, before nginx parses further.  If a password
+     * contains ";", nginx would print the rest of the password as an unknown
+     * directive.
      */
 
     mistake = (kind && kind->on_server)
@@ -140,7 +141,10 @@ ngx_http_idempotency_resolve_paths(ngx_conf_t *cf,
         return ngx_http_idempotency_store_checked(cf, store, IDEM_E_NOMEM, "");
     }
 
-    /* a value that names no file may be the key, which an error would quote */
+    /*
+     * if no such file exists, the value may be the encryption key itself;
+     * refuse it before a later error message quotes it
+     */
 
     if (relative && ngx_process != NGX_PROCESS_SIGNALLER
         && access(parsed->key_file, F_OK) == -1)
