@@ -1,6 +1,7 @@
 
 /*
- * "idempotency_admin": keys over HTTP.  The API itself is in src/admin/.
+ * "idempotency_admin": serves the HTTP API with which operators inspect and
+ * resolve keys.  The API's logic is in src/admin/.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_ADMIN_H_INCLUDED_

@@ -18,7 +18,7 @@ ngx_http_idempotency_set_admin(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     value = cf->args->elts;
 
-    /* the argument is not quoted, because it may be the token itself */
+    /* the error message omits the argument, which may be the token itself */
 
     if (cf->args->nelts != 3
         || !ngx_http_idempotency_after(&value[2], "token_file=", &path)
@@ -84,7 +84,7 @@ ngx_http_idempotency_merge_admin(ngx_conf_t *cf,
 
     clcf->handler = ngx_http_idempotency_admin_handler;
 
-    /* a worker parses a body in one step */
+    /* limit the body's size, because parsing it blocks the worker */
 
     if (clcf->client_max_body_size == 0
         || clcf->client_max_body_size > (off_t) IDEM_ADMIN_BODY_MAX)

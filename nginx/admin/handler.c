@@ -1,6 +1,7 @@
 
 /*
- * Takes a request to "idempotency_admin" from its token to its answer.
+ * Handles a request to "idempotency_admin": checks its token, runs the
+ * operation, and sends the answer.
  */
 
 
@@ -70,7 +71,10 @@ ngx_http_idempotency_admin_handler(ngx_http_request_t *r)
 }
 
 
-/* The page has no data, and asks for the token. */
+/*
+ * Sends the admin page.  It needs no token, because it contains no data; it
+ * asks the user for the token.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_admin_page(ngx_http_request_t *r)

@@ -92,7 +92,10 @@ ngx_http_idempotency_admin_body(ngx_http_request_t *r, struct idem_bytes *body)
         len += ngx_buf_size(cl->buf);
     }
 
-    /* another location may have read it */
+    /*
+     * check the size again: another location may have read the body, under a
+     * higher limit
+     */
 
     if (len > (off_t) IDEM_ADMIN_BODY_MAX) {
         return NGX_HTTP_REQUEST_ENTITY_TOO_LARGE;
