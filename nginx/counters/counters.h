@@ -1,7 +1,5 @@
 
-/*
- * What all workers count and have warned of, in shared memory.
- */
+/* The counters and warnings of all workers, which are kept in shared memory. */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_
 #define _NGX_HTTP_IDEMPOTENCY_COUNTERS_H_INCLUDED_
@@ -13,8 +11,9 @@
 
 
 /*
- * Microseconds; one more bucket is for what takes longer.  The longest is that
- * of a "timeout" of 1s.
+ * The upper bounds of a histogram's buckets, in microseconds.  An extra bucket
+ * counts times above the highest bound.  That bound is 1s, to match a store
+ * "timeout" of 1s.
  */
 #define NGX_HTTP_IDEMPOTENCY_BOUNDS   15
 #define NGX_HTTP_IDEMPOTENCY_BUCKETS  (NGX_HTTP_IDEMPOTENCY_BOUNDS + 1)
@@ -51,11 +50,14 @@ typedef enum {
 } ngx_http_idempotency_ask_e;
 
 
-/* Of statuses, from 2xx to 5xx. */
+/* The number of status classes: 2xx, 3xx, 4xx and 5xx. */
 #define NGX_HTTP_IDEMPOTENCY_CLASSES  4
 
 
-/* The cells of a row of a store and a server. */
+/*
+ * Indices of the counters ("cells") that exist for each pair of a store and a
+ * server.
+ */
 
 enum {
     NGX_HTTP_IDEMPOTENCY_CELL_REQUESTS = 0,
@@ -100,11 +102,12 @@ enum {
     NGX_HTTP_IDEMPOTENCY_CELL_LOST =
                   NGX_HTTP_IDEMPOTENCY_CELL_BUCKET(NGX_HTTP_IDEMPOTENCY_OPS, 0),
     NGX_HTTP_IDEMPOTENCY_CELL_RECONNECTS,
-    NGX_HTTP_IDEMPOTENCY_CELL_WORKED,      /* when it last did */
-    NGX_HTTP_IDEMPOTENCY_CELL_BROKE,       /* when it last failed */
-    NGX_HTTP_IDEMPOTENCY_CELL_FULL,        /* when it last was */
+    NGX_HTTP_IDEMPOTENCY_CELL_WORKED,      /* when the store last worked */
+    NGX_HTTP_IDEMPOTENCY_CELL_BROKE,       /* when the store last failed */
+    NGX_HTTP_IDEMPOTENCY_CELL_FULL,        /* when the store was last full */
     NGX_HTTP_IDEMPOTENCY_CELL_WRITTEN,     /* bytes that records take */
-    NGX_HTTP_IDEMPOTENCY_CELL_RETAINED,    /* each times its ttl in seconds */
+    /* the sum over all records of (bytes * ttl in seconds) */
+    NGX_HTTP_IDEMPOTENCY_CELL_RETAINED,
 
     NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,     /* the rest are gauges */
     NGX_HTTP_IDEMPOTENCY_CELL_WAITING = NGX_HTTP_IDEMPOTENCY_STORE_GAUGES,
@@ -117,25 +120,30 @@ enum {
 /* The cells of a route: one for each result, and then these. */
 
 enum {
-    /* those of the result "bypass" that a key would have guarded */
+    /* requests that passed unguarded ("bypass") only because they had no key */
     NGX_HTTP_IDEMPOTENCY_CELL_KEYLESS = IDEM_RESULT_COUNT,
 
-    /* those of the result "missing" for which whoami has failed */
+    /* requests with the result "missing" because "idempotency_whoami" failed */
     NGX_HTTP_IDEMPOTENCY_CELL_NO_WHOAMI,
 
     NGX_HTTP_IDEMPOTENCY_ROUTE_CELLS
 };
 
 
-/* The guarded locations that are counted together, as they have one name. */
+/*
+ * A group of guarded locations that are counted together, because they have the
+ * same name, server, store and mode.
+ */
 
 struct ngx_http_idempotency_route_s {
     ngx_http_idempotency_route_t    *next;
     ngx_http_idempotency_row_t      *row;      /* its store and server */
     ngx_str_t                        name;
     char                            *mode;     /* "guard" or "observe" */
-    enum idem_level                  level;    /* the oldest of them */
-    ngx_uint_t                       passes_store_errors;  /* any of them */
+    /* the oldest "idempotency_defaults" level among these locations */
+    enum idem_level                  level;
+    /* true if any of the locations passes requests on when the store fails */
+    ngx_uint_t                       passes_store_errors;
     ngx_uint_t                       stops_double_submits;
 
     atomic_ulong                    *cells;    /* see routes.c */
@@ -143,7 +151,10 @@ struct ngx_http_idempotency_route_s {
 };
 
 
-/* What was seen of the scopes of one guarded location. */
+/*
+ * The state that detects mistakes in one guarded location: its detector, its
+ * warnings and its counters.
+ */
 
 struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_watch_t    *next;
@@ -152,14 +163,14 @@ struct ngx_http_idempotency_watch_s {
     ngx_http_idempotency_warnings_t *warnings;
     ngx_http_idempotency_route_t    *route;
 
-    /* a worker's own */
+    /* each worker has its own copy of these */
     struct idem_detector             detector;
     ngx_uint_t                       word_logged;
     time_t                           unproven_logged;
 };
 
 
-/* The names of cells that follow each other, up to a NULL. */
+/* Each array names a series of consecutive counters, and ends with NULL. */
 
 extern const char  *ngx_http_idempotency_attempt_names[];
 extern const char  *ngx_http_idempotency_ask_names[];

@@ -1,7 +1,8 @@
 
 /*
- * Detectors of the mistakes that only a gateway can make: in its subrequests,
- * toward browsers and uploads, and in who reaches its own pages.
+ * Detects mistakes that only a gateway can make: subrequests that repeat a
+ * request, missing CORS fields, buffered uploads, and exposed status or admin
+ * pages.
  */
 
 
@@ -30,7 +31,11 @@ static ngx_str_t  ngx_http_idempotency_private[] = {
 };
 
 
-/* "auth_request" and "mirror" want no body, and only the first is awaited. */
+/*
+ * Warns of an "auth_request" or "mirror" subrequest that may execute the
+ * request a second time.  Both set header_only; only "mirror" also sets
+ * background.
+ */
 
 void
 ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr)
@@ -56,7 +61,10 @@ ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr)
 }
 
 
-/* FastCGI, SCGI and uwsgi put up to two bytes between a name and its value. */
+/*
+ * Does the subrequest pass on the main request's method and URI?  FastCGI, SCGI
+ * and uwsgi put up to two bytes between a parameter's name and its value.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_repeats_request(ngx_http_request_t *sr)
@@ -215,7 +223,7 @@ ngx_http_idempotency_has_private_peer(ngx_http_request_t *r)
 }
 
 
-/* A Unix socket belongs to every network. */
+/* Is the peer in one of these networks?  Always true for a Unix socket. */
 
 static ngx_uint_t
 ngx_http_idempotency_comes_from(ngx_http_request_t *r, ngx_str_t *networks)
@@ -256,7 +264,10 @@ ngx_http_idempotency_warn_of_peer(ngx_http_request_t *r, enum idem_warning kind)
 }
 
 
-/* Only an origin that may read other responses should read Idem's answers. */
+/*
+ * Warns if Idem's own answer lacks Access-Control-Allow-Origin, although an
+ * earlier response allowed the same origin.
+ */
 
 static void
 ngx_http_idempotency_watch_origin(ngx_http_request_t *r,

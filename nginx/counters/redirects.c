@@ -88,7 +88,10 @@ ngx_http_idempotency_watch_redirect(ngx_http_request_t *r)
 }
 
 
-/* Searches the header that the API has got. */
+/*
+ * Does the header block sent to the backend contain the text "before", directly
+ * followed by "value"?
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_was_sent(ngx_http_request_t *r, char *before,

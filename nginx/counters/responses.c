@@ -10,7 +10,7 @@
 static ngx_uint_t ngx_http_idempotency_class_of(ngx_uint_t status);
 
 
-/* Microseconds; status/metrics.c spells them. */
+/* In microseconds.  status/metrics.c repeats these bounds as text. */
 
 static const ngx_uint_t
     ngx_http_idempotency_execution_bounds[NGX_HTTP_IDEMPOTENCY_BOUNDS] = {

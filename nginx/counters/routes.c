@@ -8,7 +8,10 @@
 #include "counters.h"
 
 
-/* The cells exist so many times, so that few workers share a cache line. */
+/*
+ * The number of copies of the counters.  Workers are spread over the copies, so
+ * that few share a cache line.
+ */
 #define NGX_HTTP_IDEMPOTENCY_STRIPES  16
 
 
@@ -59,7 +62,7 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
 
     ngx_qsort(sorted, n, sizeof(*sorted), ngx_http_idempotency_compare_routes);
 
-    /* from the end, because each route becomes the first of the list */
+    /* go backwards, because each route is added at the front of the list */
 
     for (i = n; i-- > 0; /* void */) {
         route = sorted[i]->route;
@@ -158,8 +161,9 @@ ngx_http_idempotency_count_route(ngx_http_idempotency_ctx_t *ctx)
 
 
 /*
- * Fills in the count of each cell, and returns whether the route is shown.  A
- * server's own guard, "_", only gets the requests that match no location.
+ * Fills in the route's counts, and returns whether to show the route.  The
+ * route "_" is hidden while its counts are 0.  It stands for a guard on a whole
+ * server, and gets only requests that match no location.
  */
 
 ngx_uint_t

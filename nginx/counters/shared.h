@@ -12,7 +12,9 @@
 #include "../../src/warnings/capacity.h"
 
 
-/* What a look at a store's cells has found. */
+/*
+ * A scan of a store lists at most this many keys that are running or in doubt.
+ */
 
 #define NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN  50
 
@@ -22,8 +24,9 @@
 typedef struct {
     struct idem_id      id;
     uint32_t            attempt;
-    uint64_t            age;         /* since it was written or renewed */
-    uint64_t            lease_left;  /* 0: in doubt */
+    /* ms since the key was written or its lease renewed */
+    uint64_t            age;
+    uint64_t            lease_left;  /* 0: the key is in doubt */
     int64_t             expiry;
     ngx_msec_t          seen;
     size_t              label_len;
@@ -44,39 +47,52 @@ typedef struct {
     uint64_t                         running;
     uint64_t                         in_doubt;
     uint64_t                         done;
-    int64_t                          oldest_running;   /* it was written then */
+    /* when the oldest running key was written */
+    int64_t                          oldest_running;
     int64_t                          oldest_in_doubt;
-    int64_t                          first_expiry;     /* of a key in doubt */
+    /* the earliest expiry of a key in doubt */
+    int64_t                          first_expiry;
     ngx_http_idempotency_cause_t     causes[NGX_HTTP_IDEMPOTENCY_CAUSES];
     ngx_msec_t                       began;
-    ngx_uint_t                       whole;     /* it came to its end */
-    ngx_uint_t                       doubts;    /* how many it has looked up */
+    /* the scan has reached the end of the store */
+    ngx_uint_t                       whole;
+    /* how many entries of shared->doubted this round has read or skipped */
+    ngx_uint_t                       doubts;
     ngx_uint_t                       shown;
     ngx_http_idempotency_seen_key_t  keys[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];
-    ngx_uint_t                       unreadable; /* it left out a key */
+    /* a key could not be read, and was left out */
+    ngx_uint_t                       unreadable;
 } ngx_http_idempotency_round_t;
 
 
 /* How far the scan of a store has come: status/progress.c. */
 
 typedef struct {
-    uint32_t                         address;   /* a hash of the store's */
+    /* a hash of the store's address */
+    uint32_t                         address;
     uint8_t                          cursor[IDEM_CURSOR_LEN];
-    ngx_msec_t                       ended;     /* the last whole round */
-    ngx_msec_t                       paid;      /* the budget, up to then */
+    /* when the last complete round ended */
+    ngx_msec_t                       ended;
+    /* the scan must wait until this time, because it has spent its budget */
+    ngx_msec_t                       paid;
     ngx_http_idempotency_round_t     current;
-    ngx_http_idempotency_round_t     last;      /* or a part of the first */
+    /* the last complete round; before there is one, the first round so far */
+    ngx_http_idempotency_round_t     last;
 } ngx_http_idempotency_progress_t;
 
 
 /* A count of the keys in doubt: status/census.c. */
 
 typedef struct {
-    uint32_t                         address;   /* a hash of the store's */
-    ngx_msec_t                       next;      /* the next count begins then */
-    ngx_msec_t                       overdue;   /* and should end before */
-    ngx_uint_t                       denied;    /* the store has no index */
-    u_char                           advice[256];  /* empty: it is exact */
+    /* a hash of the store's address */
+    uint32_t                         address;
+    ngx_msec_t                       next;      /* when the next count begins */
+    /* when the next count should have ended */
+    ngx_msec_t                       overdue;
+    /* the store has no index of its keys in doubt */
+    ngx_uint_t                       denied;
+    /* why the count is not exact, and what to do; empty if it is exact */
+    u_char                           advice[256];
     ngx_http_idempotency_round_t     round;
 } ngx_http_idempotency_census_t;
 
@@ -90,26 +106,38 @@ typedef enum {
 
 
 struct ngx_http_idempotency_shared_s {
-    ngx_atomic_t                     eviction;  /* 1 + idem_eviction; or 0 */
+    /* 1 + enum idem_eviction, or 0 if not known yet */
+    ngx_atomic_t                     eviction;
     ngx_atomic_t                     losses[NGX_HTTP_IDEMPOTENCY_LOSSES];
-                                                /* Unix time of the latest */
+                                                /* latest loss, in Unix time */
 
     /* see stores/capacity.c */
     struct idem_growth               growth;
-    size_t                           size;      /* that its warnings are for */
-    atomic_ulong                     expired;   /* when that was last done */
+    /* the store's configured size, to which the capacity warnings refer */
+    size_t                           size;
+    /* when expired records were last removed */
+    atomic_ulong                     expired;
 
     /* workers read census[censuses % 2], while the other one is written */
     ngx_atomic_t                     censuses;
     ngx_http_idempotency_census_t    census[2];
-    ngx_atomic_t                     open_pages;  /* begun and not ended */
+    /*
+     * the number of pages of keys that status/census.c has begun to read but
+     * not finished
+     */
+    ngx_atomic_t                     open_pages;
 
-    /* for a server without an index: a ring of the doubts that requests met */
-    ngx_atomic_t                     doubts;    /* how many there have been */
+    /*
+     * a ring buffer of keys in doubt that requests have caused or seen; needed
+     * for a store server that has no index of such keys
+     */
+    ngx_atomic_t                     doubts;    /* number of ids ever added */
     struct idem_id                   doubted[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];
 
-    ngx_atomic_t                     scanner;   /* when a worker began; or 0 */
-    ngx_atomic_t                     version;   /* odd while it writes: */
+    /* when a worker took the scan's lease, or 0 if the lease is free */
+    ngx_atomic_t                     scanner;
+    /* odd while a worker writes "progress" */
+    ngx_atomic_t                     version;
     ngx_http_idempotency_progress_t  progress;
 };
 

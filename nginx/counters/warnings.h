@@ -1,7 +1,7 @@
 
 /*
- * The warnings that hold for this configuration.  Each guarded location has a
- * set of them, and so have each store and the whole gateway.
+ * The active warnings of this configuration.  There is one set of warnings for
+ * each guarded location, one for each store, and one for the whole gateway.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_WARNINGS_H_INCLUDED_
@@ -13,12 +13,18 @@
 #include <stdatomic.h>
 
 
-/* Further warnings of one set still hold, but only the log has their texts. */
+/*
+ * A set keeps the texts of this many warnings.  Further warnings are active
+ * too, but their texts are only in the log.
+ */
 #define NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT   16
 
 #define NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE  320
 
-/* cli/doctor/ finds them among the master's descriptors. */
+/*
+ * The number of memfd files that list the warnings. cli/doctor/ finds them
+ * among the master process's file descriptors.
+ */
 #define NGX_HTTP_IDEMPOTENCY_MEMFDS       2
 
 
@@ -32,9 +38,12 @@ typedef struct {
 
 typedef struct {
     atomic_uint                      count;    /* of kinds that were raised */
-    atomic_bool                      taken[IDEM_WARN_COUNT];  /* by a worker */
-    atomic_bool                      holds[IDEM_WARN_COUNT];  /* has texts */
-    u_char                           number[IDEM_WARN_COUNT]; /* from 1 */
+    /* a worker has begun to raise the warning */
+    atomic_bool                      taken[IDEM_WARN_COUNT];
+    /* the warning is active, and any kept texts have been written */
+    atomic_bool                      holds[IDEM_WARN_COUNT];
+    /* 1 + the warning's index in "texts", or 0 if it was never raised */
+    u_char                           number[IDEM_WARN_COUNT];
     ngx_http_idempotency_texts_t     texts[NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT];
 } ngx_http_idempotency_raised_t;
 
@@ -56,7 +65,8 @@ struct ngx_http_idempotency_registry_s {
     ngx_http_idempotency_warnings_t *sets;
     ngx_http_idempotency_warnings_t *gateway;
     ngx_fd_t                         memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS];
-    enum idem_host                   host;     /* whose words advice has */
+    /* selects the wording of advice: nginx directives or idem.conf */
+    enum idem_host                   host;
 
     /* see startup.c */
     ngx_array_t                      pending;
@@ -71,7 +81,8 @@ typedef struct {
     ngx_str_t                        subject;
     ngx_str_t                        detail;
 
-    ngx_log_t                       *log;      /* NULL: it has been logged */
+    /* NULL: the warning is already logged */
+    ngx_log_t                       *log;
     ngx_uint_t                       at_start;
     ngx_str_t                        position; /* " in FILE:LINE" */
 } ngx_http_idempotency_warning_t;

@@ -8,7 +8,7 @@
 #include "../../src/formats/path_secrets.h"
 
 
-/* Of the name of a location, so much is shown. */
+/* At most this many bytes of a location's name are shown. */
 #define NGX_HTTP_IDEMPOTENCY_LOCATION_SHOWN  255
 
 
@@ -28,7 +28,10 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     mcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_idempotency_module);
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
-    /* "if" and "limit_except" share the very name of their location */
+    /*
+     * an "if" or "limit_except" block shares its location's watch, which is
+     * found by the identical name pointer
+     */
 
     for (watch = clcf->noname ? mcf->watches : NULL; watch; watch = watch->next)
     {
