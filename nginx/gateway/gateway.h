@@ -19,14 +19,17 @@ typedef struct ngx_http_idem_serve_peers_s  ngx_http_idem_serve_peers_t;
 typedef struct {
     /* "idem_serve_state" */
     ngx_fd_t                       directory;
-    ngx_fd_t                       generation;  /* locked, or invalid */
+    /* the locked file "generation", or NGX_INVALID_FILE */
+    ngx_fd_t                       generation;
     ngx_cycle_t                   *cycle;
-    u_char                        *file;      /* its name there, or NULL */
+    /* the state file's name in "directory", or NULL */
+    u_char                        *file;
 
     /* "idem_serve_follow" */
     ngx_http_upstream_srv_conf_t  *upstream;
     ngx_array_t                   *servers;   /* ngx_str_t */
-    ngx_uint_t                     balancer;  /* no other has replaced it */
+    /* true if the upstream still uses our load-balancing method */
+    ngx_uint_t                     balancer;
 
     /* "idem_serve_headers" and "idem_serve_trusted" */
     ngx_array_t                   *headers;   /* ngx_str_t */
@@ -39,11 +42,13 @@ typedef struct {
 
     ngx_msec_t                     unguarded_timeout;
 
-    /* a worker's own */
+    /* each worker has its own copy of these */
     ngx_str_t                      state;     /* the file as it was read last */
     ngx_uint_t                     draining;
-    ngx_uint_t                     stopping;  /* "drain-delay" is over */
-    ngx_uint_t                     resolved;  /* there has been an address */
+    /* the gateway is draining, and its "drain-delay" is over */
+    ngx_uint_t                     stopping;
+    /* the upstream's name has been resolved at least once */
+    ngx_uint_t                     resolved;
     ngx_http_idem_serve_peers_t   *peers;     /* NULL: there is no address */
 } ngx_http_idem_serve_conf_t;
 

@@ -14,7 +14,10 @@ static void ngx_http_idem_serve_end_generation(void *data);
 static void ngx_http_idem_serve_stop_accepting(ngx_event_t *ev);
 
 
-/* Call it after the directory's cleanup is added, which then runs later. */
+/*
+ * Call this function after adding the cleanup that closes conf->directory.
+ * Cleanups run in reverse order, and the one added here needs the directory.
+ */
 
 ngx_int_t
 ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
@@ -32,7 +35,10 @@ ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
 
     conf->cycle = cf->cycle;
 
-    /* a mere check has no such file; the workers inherit the lock */
+    /*
+     * Lock the file; the workers inherit the lock.  The file is absent if the
+     * configuration is only being tested.
+     */
 
     conf->generation = openat(conf->directory, "generation",
                               O_RDONLY|O_CLOEXEC);
@@ -50,9 +56,9 @@ ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
 
 
 /*
- * A reload ends by freeing a cycle: the old one, which is still ngx_cycle then,
- * or the new one if that was refused.  There is no file "reloading" if somebody
- * else has sent the signal.
+ * Reports the result of a reload to "idem serve".  A successful reload frees
+ * the old cycle, which is still ngx_cycle.  A failed reload frees the new
+ * cycle.  The file "reloading" exists only if "idem serve" started the reload.
  */
 
 static void
@@ -74,7 +80,11 @@ ngx_http_idem_serve_end_generation(void *data)
 }
 
 
-/* A worker closes its idle connections right after its listening sockets. */
+/*
+ * Makes an exiting worker release its lock on "generation" when it stops
+ * accepting.  The file is registered as an idle connection, because nginx
+ * closes those right after its listening sockets.
+ */
 
 void
 ngx_http_idem_serve_watch_generation(ngx_cycle_t *cycle,

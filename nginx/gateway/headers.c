@@ -16,7 +16,10 @@
 /* Longer names are compared by their beginning. */
 #define NGX_HTTP_IDEM_SERVE_NAME_MAX    256
 
-/* What a name has besides letters, digits and dashes. */
+/*
+ * Flags for the characters in a header name other than letters, digits and
+ * dashes.
+ */
 #define NGX_HTTP_IDEM_SERVE_UNDERSCORE  1
 #define NGX_HTTP_IDEM_SERVE_OTHER       2
 
@@ -109,11 +112,17 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
 
     dropped = 0;
 
-    /* the mark also hides a header from what points into the old list */
+    /*
+     * mark each dropped header in place: the list is rebuilt below, but
+     * pointers into the old list remain
+     */
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
-        /* where balancers are named, a public peer is a stranger */
+        /*
+         * note an ignored "https" from a possible load balancer: any peer if
+         * none is trusted, or else an untrusted peer with a private address
+         */
 
         if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Proto")
             && ngx_http_idem_serve_begins(&h->value, "https")
@@ -168,7 +177,11 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
 }
 
 
-/* With $http_x_request_id in the log, a client's X_Request_Id would be lost. */
+/*
+ * $idem_serve_request_id: the X-Request-Id header.  The log avoids
+ * $http_x_request_id, because using that variable would make check_alias() drop
+ * a client's X_Request_Id header.
+ */
 
 ngx_int_t
 ngx_http_idem_serve_request_id(ngx_http_request_t *r,
@@ -201,7 +214,10 @@ ngx_http_idem_serve_is_forwarding(ngx_str_t *name)
 }
 
 
-/* NGX_OK: keep the header.  NGX_DECLINED: drop it.  NGX_ABORT: refuse all. */
+/*
+ * Returns NGX_OK to keep the header, NGX_DECLINED to drop it, or NGX_ABORT to
+ * refuse the request.
+ */
 
 static ngx_int_t
 ngx_http_idem_serve_check_alias(ngx_http_request_t *r,
@@ -240,7 +256,10 @@ ngx_http_idem_serve_check_alias(ngx_http_request_t *r,
         if (cscf->underscores_in_headers
             && odd == NGX_HTTP_IDEM_SERVE_UNDERSCORE)
         {
-            /* of two, the backend might read the other one */
+            /*
+             * refuse the request if two headers map to the same variable: nginx
+             * and the backend might read different ones
+             */
 
             return ngx_http_idempotency_count_fields(r, &variable) == 1
                    ? NGX_OK : NGX_ABORT;
@@ -257,7 +276,10 @@ ngx_http_idem_serve_check_alias(ngx_http_request_t *r,
 }
 
 
-/* Copies the name in lower case, with a dash for each other sign. */
+/*
+ * Copies the name in lower case, with a dash for each character that is not a
+ * letter or digit.  Returns flags for the replaced characters.
+ */
 
 static ngx_uint_t
 ngx_http_idem_serve_normalize(u_char *dst, ngx_str_t *name)

@@ -10,8 +10,9 @@
 
 typedef struct {
     ngx_int_t   source;    /* the index of the variable that it is made of */
-    ngx_int_t   max_len;   /* of a text, once it is escaped */
-    ngx_int_t   total_len; /* of it and the others together */
+    ngx_int_t   max_len;   /* the limit for a text after escaping */
+    /* the limit for this text and the "others" together */
+    ngx_int_t   total_len;
     ngx_uint_t  nothers;
     ngx_int_t   others[];  /* indices */
 } ngx_http_idem_serve_json_t;
@@ -143,7 +144,11 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
 }
 
 
-/* The log has flushed the other variables, and will reuse these values. */
+/*
+ * Returns how many bytes the escaped text may take.  The log has already
+ * cleared the cached values of json->others, so it will reuse the values
+ * computed here.
+ */
 
 static ngx_int_t
 ngx_http_idem_serve_room(ngx_http_request_t *r,
@@ -167,7 +172,10 @@ ngx_http_idem_serve_room(ngx_http_request_t *r,
 }
 
 
-/* 0: p is at no character.  ngx_utf8_decode() would accept surrogates. */
+/*
+ * Returns the length of the UTF-8 character at p, or 0 if it is invalid.
+ * ngx_utf8_decode() is not used, because it accepts surrogates.
+ */
 
 static size_t
 ngx_http_idem_serve_character_len(u_char *p, u_char *last)

@@ -213,7 +213,10 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
         return NGX_OK;
     }
 
-    /* a gateway must not harm unguarded routes either */
+    /*
+     * apply the connection-reuse checks of request/reuse.c to all upstreams, so
+     * that the gateway does not harm unguarded routes either
+     */
 
     ngx_http_idempotency_guard_upstream(cf, NULL);
 
@@ -262,7 +265,10 @@ ngx_http_idem_serve_handler(ngx_http_request_t *r)
 
     conf = ngx_http_get_module_main_conf(r, ngx_http_idem_serve_module);
 
-    /* another worker may have seen the first address, and said "ready" */
+    /*
+     * this worker has no upstream address yet, so read the state file now:
+     * another worker may already have reported "ready"
+     */
 
     if (conf->upstream && conf->peers == NULL) {
         ngx_http_idem_serve_read_state(conf);

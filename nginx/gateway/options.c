@@ -2,24 +2,28 @@
 /*
  * $idem_serve_options: the gateway's options for its JSON log.
  *
- * Each line of that log is a request, so they cannot have a line of their own.
- * A worker adds them to its first line of a second instead.  If lines must be
- * short, they are spread over several, as "1/2 TEXT" and "2/2 TEXT".
+ * Each line of that log describes a request, so the options cannot have their
+ * own line.  Instead, a worker adds them to the first line that it logs in each
+ * second.  If lines must be short, the options are split over several lines, as
+ * "1/2 TEXT" and "2/2 TEXT".
  */
 
 
 #include "gateway.h"
 
 
-/* In a short line, a piece could take room from a longer URI. */
+/*
+ * If log lines have a length limit, the options are not added to a line whose
+ * URI is longer than this.  They could take space from the URI.
+ */
 #define NGX_HTTP_IDEM_SERVE_SHORT_URI  200
 
 
 typedef struct {
     ngx_str_t   text;
     ngx_int_t   piece_len;  /* 0: unlimited */
-    ngx_uint_t  next;       /* piece */
-    time_t      logged;     /* the last piece */
+    ngx_uint_t  next;       /* the index of the next piece to log */
+    time_t      logged;     /* when the last piece was logged */
 } ngx_http_idem_serve_options_t;
 
 
@@ -27,7 +31,10 @@ static ngx_int_t ngx_http_idem_serve_options_variable(ngx_http_request_t *r,
     ngx_http_variable_value_t *v, uintptr_t data);
 
 
-/* PIECE_LEN TEXT...; the texts are joined, because nginx limits a word. */
+/*
+ * Syntax: "idem_serve_options PIECE_LEN TEXT...".  The TEXT arguments are
+ * joined, because nginx limits the length of one argument.
+ */
 
 char *
 ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)

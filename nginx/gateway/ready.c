@@ -17,11 +17,15 @@
 #define NGX_HTTP_IDEM_SERVE_PROBE_PAUSE  1000
 
 
-/* A read of one cell, repeated until each store has answered once. */
+/*
+ * A test read from a store.  It is repeated until every store has answered
+ * once.
+ */
 typedef struct {
     struct idem_io                 io;
     ngx_event_t                    event;
-    ngx_http_idempotency_store_t  *pending;   /* it has not answered io yet */
+    /* the store that has not answered "io" yet, or NULL */
+    ngx_http_idempotency_store_t  *pending;
 } ngx_http_idem_serve_probe_t;
 
 
@@ -150,7 +154,10 @@ ngx_http_idem_serve_unreached(void)
 }
 
 
-/* The counters are shared by all workers, and survive a reload. */
+/*
+ * Has the store never answered?  This uses the counters, which all workers
+ * share and which survive a reload.
+ */
 
 static ngx_uint_t
 ngx_http_idem_serve_is_unreached(ngx_http_idempotency_store_t *store)
@@ -204,7 +211,7 @@ ngx_http_idem_serve_probe(ngx_event_t *ev)
         return;
     }
 
-    /* a swap that never happens: no cell has this tag */
+    /* read with a compare-and-swap that always fails: no entry has this tag */
 
     probe->io = (struct idem_io) { .write.state = IDEM_DOUBT,
                                    .done = ngx_http_idem_serve_probe_done };

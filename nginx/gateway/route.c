@@ -3,10 +3,10 @@
  * "idem_serve_route METHOD[,METHOD] PATTERN [PREFIX]": sends the requests of a
  * route to its named location.
  *
- * nginx chooses a location without the method, and only by the decoded path.
- * So this chooses again, before any directive of that location has run.  The
- * most specific route comes first.  With PREFIX, it takes only the requests
- * that a location of that prefix would get.
+ * nginx chooses a location only by the decoded path, and ignores the method.
+ * So this file chooses again, before any directive of the location that nginx
+ * chose has run.  The most specific route comes first.  With PREFIX, a route
+ * takes only the requests that a location with that prefix would get.
  */
 
 
@@ -209,8 +209,9 @@ ngx_http_idem_serve_sent_path(ngx_http_request_t *r)
 
 
 /*
- * 0: not guarded, 1: observed, 2: guarded.  A required key does not rate
- * higher, or existing configurations would refuse requests that they accept.
+ * Rates a location: 0 if it is unguarded, 1 if observed, 2 if guarded.  A
+ * location that requires a key rates no higher.  If it did, existing
+ * configurations would refuse requests that they now accept.
  */
 
 static struct idem_rated_route
@@ -268,8 +269,10 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
     }
 
     /*
-     * A parameter may hold "%2F".  But if "..%2F" leads to another part of the
-     * API, the request must keep that part's access rules.
+     * Also try the undecoded path, because a parameter may contain "%2F".  But
+     * the decoded path must still begin with the route's fixed prefix.
+     * Otherwise "..%2F" could bypass the access rules of another part of the
+     * API.
      */
 
     if (r->internal
@@ -284,7 +287,10 @@ ngx_http_idem_serve_has_path(ngx_http_request_t *r,
 }
 
 
-/* The location's "idempotency_fingerprint_body" repeats a general setting. */
+/*
+ * "idem_serve_general_body": notes that the location's
+ * "idempotency_fingerprint_body" is a copy of a setting for all routes.
+ */
 
 char *
 ngx_http_idem_serve_set_general_body(ngx_conf_t *cf, ngx_command_t *cmd,

@@ -1,9 +1,9 @@
 
 /*
- * The file in which "idem serve" tells the workers what changes without a
- * reload.  It replaces the file atomically.  The first line is "serving" or
- * "draining".  While "drain-delay" runs, the second line is "listening".  Each
- * further line is "SERVER ADDRESS" (see upstream.c).
+ * Reads the state file, in which "idem serve" tells the workers of changes that
+ * need no reload.  "idem serve" replaces the file atomically.  The first line
+ * is "serving" or "draining".  During "drain-delay", the second line is
+ * "listening".  Each further line is "SERVER ADDRESS" (see upstream.c).
  */
 
 
@@ -12,10 +12,16 @@
 
 #define NGX_HTTP_IDEM_SERVE_POLL   250
 
-/* At the exit, a connection has so many more polls to send its request. */
+/*
+ * When the gateway stops, an open connection gets this many more polling
+ * intervals to send its request.
+ */
 #define NGX_HTTP_IDEM_SERVE_GRACE  4
 
-/* At the exit, requests are held for so many ms.  Docker kills after 10 s. */
+/*
+ * When the gateway stops, requests that wait for the backend to come back are
+ * held for at most this many ms.  Docker kills a container after 10 s.
+ */
 #define NGX_HTTP_IDEM_SERVE_HOLD   8000
 
 
@@ -105,7 +111,10 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 
     ngx_http_idem_serve_read_state(conf);
 
-    /* a worker also exits after a reload, while the gateway listens */
+    /*
+     * ngx_exiting alone is not enough: a worker also exits after a reload,
+     * while the gateway keeps listening
+     */
 
     if (ngx_exiting && conf->stopping) {
 
@@ -120,7 +129,10 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
         ngx_http_idem_serve_close_waiting();
     }
 
-    /* the worker must stay for its guarded requests, so others may too */
+    /*
+     * close unguarded requests only once no guarded request is left, because
+     * the worker must keep running until then anyway
+     */
 
     if (conf->unguarded_timeout != NGX_CONF_UNSET_MSEC
         && polls * NGX_HTTP_IDEM_SERVE_POLL > conf->unguarded_timeout
@@ -133,7 +145,10 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 }
 
 
-/* It has a timer of its own, because a busy worker's polls fall behind. */
+/*
+ * Starts the timer after which requests stop waiting for the backend.  Counting
+ * polls would not do, because a busy worker polls late.
+ */
 
 static void
 ngx_http_idem_serve_limit_holds(ngx_log_t *log)

@@ -90,7 +90,10 @@ ngx_http_idem_serve_lacks_route(ngx_http_request_t *r)
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
     lcf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    /* a route's location is named, and even "idempotency off" has a file */
+    /*
+     * skip configured routes: they have a named location, or an "idempotency"
+     * directive, which sets lcf->file even with "off"
+     */
 
     if (clcf->named || lcf->file || r->internal || r->upstream == NULL
         || !(r->method
@@ -100,7 +103,7 @@ ngx_http_idem_serve_lacks_route(ngx_http_request_t *r)
         return 0;
     }
 
-    /* the API has refused it, as it does with a scanner's guesses */
+    /* ignore a request that the API refused with a 4xx, such as a scanner's */
 
     if (r->upstream->headers_in.status_n / 100 == 4) {
         return 0;

@@ -143,7 +143,10 @@ ngx_http_idem_serve_init_peer(ngx_http_request_t *r,
         return ngx_http_upstream_init_round_robin_peer(r, us);
     }
 
-    /* the access log still reads the names of the servers */
+    /*
+     * keep the list of peers until the request is freed, because the access log
+     * reads the servers' names
+     */
 
     cln = ngx_pool_cleanup_add(r->pool, 0);
     if (cln == NULL) {
@@ -162,8 +165,9 @@ ngx_http_idem_serve_init_peer(ngx_http_request_t *r,
 
 
 /*
- * If all addresses have failed, as when a backend on "localhost" restarts,
- * nginx would answer 502 for "fail_timeout" without trying any of them.
+ * Resets the failure counts if all addresses have failed, as when a backend on
+ * "localhost" restarts.  Otherwise nginx would answer 502 for "fail_timeout"
+ * without trying any address.
  */
 
 static void
