@@ -1,13 +1,17 @@
 
 /*
- * What both forms of the policy say of a location.
+ * The facts about a location that the HTML and JSON forms of
+ * "idempotency_policy" both show.
  */
 
 #include "policy.h"
 #include "../../src/formats/path_secrets.h"
 
 
-/* Clients can be told of header fields, and not of other variables. */
+/*
+ * Is the key made only of header fields? The policy page can tell clients about
+ * header fields, but not about other nginx variables.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_policy_fields(ngx_http_idempotency_key_t *key)
@@ -16,7 +20,10 @@ ngx_http_idempotency_policy_fields(ngx_http_idempotency_key_t *key)
 }
 
 
-/* The key's fields, each by fmt: "idempotency_key" is "Idempotency-Key". */
+/*
+ * Prints the name of each header field of the key with fmt.  The variable name
+ * "idempotency_key" becomes "Idempotency-Key".
+ */
 
 void
 ngx_http_idempotency_policy_names(ngx_http_idempotency_text_t *text,
@@ -124,7 +131,8 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
     case IDEM_PROBLEM_KEY_REUSED:
     case IDEM_PROBLEM_IN_PROGRESS:
     case IDEM_PROBLEM_RESPONSE_NOT_KEPT:
-    case IDEM_PROBLEM_STORE_UNAVAILABLE:  /* with "pass", for duplicates */
+    /* even with "store_error pass", duplicates can get this answer */
+    case IDEM_PROBLEM_STORE_UNAVAILABLE:
         return 1;
 
     default:
@@ -152,7 +160,10 @@ ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
 }
 
 
-/* The statuses with this meaning.  For people, a long run is a range. */
+/*
+ * Prints the statuses that have this outcome.  With for_people, three or more
+ * consecutive statuses are printed as a range.
+ */
 
 void
 ngx_http_idempotency_policy_statuses(ngx_http_idempotency_text_t *text,
