@@ -1,11 +1,12 @@
 
 /*
- * The census: the first worker counts each store's keys in doubt every few
- * seconds, and logs those of dead gateways.  It reads a server's index of
- * doubts, or LMDB's list of unfinished keys, and waits for neither.
+ * The census: every few seconds, the first worker counts each store's keys in
+ * doubt.  It also logs the keys that dead gateways left in doubt.  It reads a
+ * store server's index of keys in doubt, or LMDB's list of unfinished keys.
+ * Neither read blocks the worker.
  *
- * The memory store has no index.  The worker reads the states of 4,096 cells in
- * each turn of its event loop, so its format stays the same.
+ * The memory store has no index, so that its format need not change.  For that
+ * store, the worker checks 4,096 entries in each iteration of its event loop.
  */
 
 
@@ -14,23 +15,28 @@
 
 
 /*
- * Milliseconds between two counts: at least PAUSE, and PAGE for each page.  A
- * million keys without an index are 250 pages.  AGAIN applies while a server's
- * index is built.
+ * The pause between two counts, in milliseconds: CENSUS_PAGE for each page of
+ * keys that was read, but at least CENSUS_PAUSE. (Without an index, a million
+ * keys fill 250 pages.) While a store server's index is being built, the pause
+ * is CENSUS_AGAIN.
  */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE  5000
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE   30
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_AGAIN  1000
 
-/* A server's page costs more, so it counts as a second, up to this many. */
+/*
+ * Reading from a store server costs more.  There, each page of keys adds a
+ * second to the minimum pause between counts, up to this many seconds.
+ */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_SERVER  12
 
 /* Seconds after which the log repeats that the index cannot be used. */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_REMIND  3600
 
 /*
- * A damaged LMDB file can crash its reader, and the worker's requests with it.
- * If two workers have died in a page, the next one waits so long.
+ * Reading a damaged LMDB file can crash a worker, which ends its requests too.
+ * After two such crashes, the next worker waits this many ms before it counts
+ * keys.
  */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_CRASHED  3600000
 
@@ -46,16 +52,21 @@ typedef struct {
     struct idem_recount             recount;
     ngx_uint_t                      pages;     /* 0: between two counts */
     ngx_uint_t                      last_pages;
-    ngx_uint_t                      reading;   /* counted in open_pages */
-    const char                     *advice;    /* of any page */
+    /* the page being read is included in shared->open_pages */
+    ngx_uint_t                      reading;
+    /* advice from any page of this count, or NULL */
+    const char                     *advice;
     int                             status;    /* of the last count */
     time_t                          reminded;
 
-    /* the ids of the keys to log: of this count; sorted, of the last one */
+    /*
+     * the ids of abandoned keys and of dead gateways' keys: "dead" is from this
+     * count, "logged" (sorted) from the previous one
+     */
     ngx_array_t                     dead;
     ngx_array_t                     logged;
-    ngx_msec_t                      inherited; /* the previous worker's count
-                                                  began then; or 0 */
+    /* when the previous worker's last count began, or 0 */
+    ngx_msec_t                      inherited;
 } ngx_http_idempotency_counter_t;
 
 
@@ -106,7 +117,10 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
             return NGX_ERROR;
         }
 
-        /* a worker that exits during a page has not crashed */
+        /*
+         * at a normal exit, mark the current page as finished; otherwise the
+         * exit would count as a crash
+         */
 
         cln = ngx_pool_cleanup_add(cycle->pool, 0);
         if (cln == NULL) {
@@ -126,7 +140,10 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
         c->event.log = cycle->log;
         c->event.cancelable = 1;
 
-        /* frequent reloads must not postpone it for ever */
+        /*
+         * keep the previous worker's schedule, so that frequent reloads cannot
+         * postpone the count for ever
+         */
 
         last = ngx_http_idempotency_last_census(store[i]);
 
@@ -162,7 +179,10 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
 }
 
 
-/* NULL: there is none, or only one of another store with this name. */
+/*
+ * Returns the latest census.  Returns NULL if there is none, or if it belongs
+ * to an earlier store with the same name.
+ */
 
 ngx_http_idempotency_census_t *
 ngx_http_idempotency_last_census(ngx_http_idempotency_store_t *store)
@@ -267,7 +287,10 @@ ngx_http_idempotency_census_unreadable(struct idem_scan *scan,
 }
 
 
-/* A gateway that lives logs its own doubts, except abandoned work. */
+/*
+ * Logs a key in doubt whose cause is a dead gateway or abandoned work.  For
+ * other causes, the gateway that ran the request logs the key.
+ */
 
 static void
 ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
@@ -287,7 +310,7 @@ ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
         return;
     }
 
-    /* without memory, the next count logs it again */
+    /* if this allocation fails, the next count logs the key again */
 
     dead = ngx_array_push(&c->dead);
 
@@ -378,7 +401,10 @@ ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
     ngx_uint_t   denied, pages;
     ngx_array_t  spare;
 
-    /* a single long count in LMDB has built the list, so the next is short */
+    /*
+     * LMDB: ignore a single long count; it has built the list of unfinished
+     * keys, so the next count will be short
+     */
 
     pages = c->store->kind->in_directory ? ngx_min(c->pages, c->last_pages)
                                          : c->pages;
@@ -428,7 +454,10 @@ ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
 }
 
 
-/* A failed count keeps the last result, so that no alert ends in an outage. */
+/*
+ * Publishes the result for all workers.  A failed count keeps the previous
+ * result, so that a store outage does not clear an alert.
+ */
 
 static void
 ngx_http_idempotency_census_publish(ngx_http_idempotency_counter_t *c,

@@ -2,10 +2,12 @@
 
 const WRITERS = 4;  // writes at a time
 
-// The keys as they were when the dialog opened.  Their tags keep a write from changing any later state.
+// The keys as they were when the dialog opened. Each write sends the key's ETag, so it fails if the key has changed
+// since.
 let decision = null;
 
-// Each decision has its own array, so one that was cancelled stays so when the dialog opens again.
+// Is the dialog still open for these keys? The arrays are compared by identity, so reopening the dialog does not revive
+// a cancelled decision.
 const isOpenFor = keys => at("decision").open && decision.keys === keys;
 
 function nameKey(key) {
@@ -14,7 +16,7 @@ function nameKey(key) {
   return printable(`${key.label ?? key.id} (${details.filter(Boolean).join(", ")})`);
 }
 
-// Mistakes in the selection come first.
+// Returns the warnings for the dialog, with possible mistakes in the selection first.
 function listRisks(keys, executed) {
   const shown = new Set(matchingKeys().map(key => key.id)), sharedLabels = findSharedLabels();
   const hidden = keys.filter(key => !shown.has(key.id)).length, callers = new Set(keys.map(scopeOf)).size;

@@ -1,15 +1,15 @@
 
 /*
- * Chooses the count of keys in doubt that is shown.  That is the census, unless
- * the scan of all keys knows better: it is more recent in a small store, and
- * the only count on a server without an index.
+ * Chooses which count of the keys in doubt is shown.  Usually it is the
+ * periodic count of census.c.  The full scan of keys.c is used instead if it is
+ * more recent, as in a small store, or if the store's server has no index.
  */
 
 
 #include "status.h"
 
 
-/* Milliseconds for which a whole round of the scan counts as exact. */
+/* For this many milliseconds, a complete scan of the store counts as exact. */
 #define NGX_HTTP_IDEMPOTENCY_ROUND_FRESH  15000
 
 
@@ -31,7 +31,9 @@ ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
         census = &none;
     }
 
-    /* so that no time in the census is ahead of ours */
+    /*
+     * refresh the cached time, so that no time in the census is in the future
+     */
 
     ngx_time_update();
 

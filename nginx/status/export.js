@@ -34,7 +34,7 @@ function zip(files) {
   return [...pieces, Uint8Array.of(...directory, ...end)];
 }
 
-// XLSX writes what XML forbids as _xHHHH_, so text of that form needs an escape too.
+// XLSX encodes the characters that XML forbids as _xHHHH_. So literal text of that form must be escaped too.
 function textCell(text) {
   const escaped = text
     .replace(/[\0-\x08\x0b-\x1f\ufffe\uffff]|_(?=x[0-9a-fA-F]{4})/g, sign => `_x${sign.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}_`)

@@ -1,6 +1,6 @@
 // ---- the admin page: a table of keys for each cause ----
 
-const ROWS = 50;  // that a group shows at first
+const ROWS = 50;  // the number of rows that a group shows at first
 
 // Control characters and those that turn the direction of text could make one key pass for another.
 const printable = text => text.replace(/[\p{Cc}\p{Cf}]/gu, "?");
@@ -20,14 +20,15 @@ function findSharedLabels() {
   return shared;
 }
 
-// One line in the API's log would seem to answer for all keys with such an id.
+// Returns the request or trace ids that several keys share. A log line with such an id could be mistaken for evidence
+// about all of those keys.
 function findRepeatedIds() {
   const seen = new Set(), repeated = new Set();
   for (const id of admin.keys.map(searchIdOf).filter(Boolean)) (seen.has(id) ? repeated : seen).add(id);
   return repeated;
 }
 
-// navigator.clipboard needs TLS.
+// Shows a value with a "Copy" button. It uses execCommand(), because navigator.clipboard needs TLS.
 function copyable(value, name) {
   const made = element("div", undefined, "copyable"), text = element("code");
   text.append(element("bdi", value));

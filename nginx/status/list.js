@@ -3,7 +3,8 @@
 const LOADED_MAX = 10000;  // keys in doubt that the page holds
 const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
 
-// The list is a snapshot that only the operator renews.  A key that came while they checked the backend must not join a release.
+// The list is a snapshot that only the operator refreshes. Otherwise a new key could appear while the operator checks
+// the backend, and be released unchecked with the others.
 
 async function listDoubts() {
   const keys = new Map();
@@ -46,7 +47,8 @@ async function checkForNews() {
   admin.checkAt = Date.now() + Math.max(CHECK_EVERY, 20 * (Date.now() - began));
 }
 
-// Without exact counts, each check could read the whole store.
+// Loads the list, and later checks for new keys. It checks only if the store's count of doubts is exact, because
+// otherwise each check could read the whole store.
 function followDoubts(status) {
   at("all").hidden = at("resolve").hidden = false;
   if (admin.loading || at("decision").open) return;

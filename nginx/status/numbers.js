@@ -30,7 +30,7 @@ function duration(ms) {
 
 function sum(list) { return list.reduce((a, b) => a + b, 0); }
 
-// The time within which that part of the operations ended; within its bucket it is taken to grow evenly.
+// Estimates the time within which the fraction `part` of the operations ended. Interpolates linearly within a bucket.
 function quantile(buckets, bounds, part) {
   const wanted = part * sum(buckets);
   let seen = 0;

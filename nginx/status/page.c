@@ -24,7 +24,10 @@ ngx_http_idempotency_status_page(ngx_http_request_t *r,
 }
 
 
-/* The page may do what is written in it, ask whence it came, and no more. */
+/*
+ * Builds the page's Content-Security-Policy.  The page may use only its own
+ * inline script and style, and connect only to its own origin.
+ */
 
 ngx_int_t
 ngx_http_idempotency_status_set_policy(ngx_conf_t *cf,

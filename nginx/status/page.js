@@ -1,8 +1,10 @@
 // ---- the page ----
 
-const EVERY = 1000;     // ms between two questions
+const EVERY = 1000;     // ms between two requests for the status
 const PATIENCE = 5000;  // ms for an answer
-const WIDTHS = [30, 60, 120];  // how many answers are plotted: the first of them that all fit in, or the last ones
+// The possible widths of a plot, in samples. A plot uses the smallest width that fits all samples. At the largest
+// width, the oldest samples are dropped.
+const WIDTHS = [30, 60, 120];
 const FILLING = 0.9;    // a store that is fuller than that is red
 const RECENT = 3600e3;  // ms for which a loss of keys is red; then it is amber for a day
 

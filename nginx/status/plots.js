@@ -57,7 +57,8 @@ function path(values, top) {
   return text;
 }
 
-// The line that is shown alone, by its plot: next to many requests, the few that matter lie on the ground.
+// Maps a plot's id to the name of the line that the user chose to see alone. Next to a line with large values, one with
+// small values looks like zero.
 const alone = {};
 
 function chooser(id, line) {
@@ -71,7 +72,8 @@ function chooser(id, line) {
   return made;
 }
 
-// A button stays while its line does, so that it can be pressed for longer than a number is shown.
+// Updates the legend. Its buttons are replaced only when the lines change, so that a click is not lost when the numbers
+// update.
 function legend(id, lines, drawn, show) {
   const caption = at(id).querySelector("figcaption");
   const names = [...caption.children].map(button => button.value);
@@ -106,7 +108,7 @@ function plot(id, lines, show) {
 
 function plotAll() {
   const seen = new Set(past.flatMap(each => Object.keys(each.results).filter(name => each.results[name] > 0)));
-  // Once they are shown, they stay, so that the page does not jump.
+  // Once the plots are shown, they stay visible, so that the page does not jump.
   if (seen.size > 0 || past.some(each => each.served > 0)) at("plots").hidden = false;
   at("no-plots").hidden = !at("plots").hidden;
   const colours = new Map([...COLUMNS.guard.filter(column => !COMMON_COLUMNS.includes(column)), ...COLUMNS.observe].map(column => [column.name, column.colour]));

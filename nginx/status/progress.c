@@ -2,8 +2,9 @@
 /*
  * The progress of a store's scan, which all workers share.
  *
- * One worker at a time has a lease, works on a copy, and writes it back.  The
- * others copy it without a lock, and notice by its version if it changed.
+ * One worker at a time holds a lease, changes a copy of the progress, and
+ * writes that copy back.  Other workers read the progress without a lock, and
+ * detect a concurrent write by the version number.
  */
 
 
@@ -13,10 +14,16 @@
 /* Milliseconds.  After this time, a worker with a lease counts as dead. */
 #define NGX_HTTP_IDEMPOTENCY_SCAN_LEASE    5000
 
-/* A round is not begun sooner after the end of another, however many ask. */
+/*
+ * The minimum pause in ms between two rounds of the scan, however often the
+ * status is requested.
+ */
 #define NGX_HTTP_IDEMPOTENCY_SCAN_PAUSE    500
 
-/* So much of the budget can be saved up. */
+/*
+ * A scan has a budget that grows with time.  At most this many milliseconds of
+ * it can be saved up.
+ */
 #define NGX_HTTP_IDEMPOTENCY_SCAN_SAVINGS  200000
 
 
@@ -33,7 +40,10 @@ ngx_http_idempotency_since(ngx_msec_t then)
 }
 
 
-/* A reload can give a store's name to another store.  Never returns 0. */
+/*
+ * Hashes the store's URI or path, because after a reload the same name may
+ * belong to another store.  Never returns 0.
+ */
 
 uint32_t
 ngx_http_idempotency_hash_address(ngx_http_idempotency_store_t *store)
@@ -46,7 +56,10 @@ ngx_http_idempotency_hash_address(ngx_http_idempotency_store_t *store)
 }
 
 
-/* Copies it.  Returns a lease if this worker may change it, or 0. */
+/*
+ * Copies the shared progress to *p.  Returns a lease if this worker may change
+ * the progress, or else 0.
+ */
 
 ngx_msec_t
 ngx_http_idempotency_progress_take(ngx_http_idempotency_store_t *store,
@@ -75,7 +88,7 @@ ngx_http_idempotency_progress_take(ngx_http_idempotency_store_t *store,
 }
 
 
-/* 0: the scan has to wait. */
+/* Prepares to continue the scan.  Returns 0 if the scan has to wait. */
 
 ngx_uint_t
 ngx_http_idempotency_progress_resume(ngx_http_idempotency_store_t *store,
@@ -91,7 +104,10 @@ ngx_http_idempotency_progress_resume(ngx_http_idempotency_store_t *store,
     if (p->current.began == 0) {
         p->current.began = ngx_current_msec;
 
-        /* the round itself finds the doubts that are there by now */
+        /*
+         * skip the existing entries of shared->doubted: the new round will find
+         * those keys itself
+         */
 
         p->current.doubts = store->row->shared->doubts;
     }
@@ -104,7 +120,10 @@ ngx_http_idempotency_progress_resume(ngx_http_idempotency_store_t *store,
 }
 
 
-/* A copy that was torn, or is of another store of this name, counts as none. */
+/*
+ * Copies the shared progress.  Returns empty progress if a write was under way,
+ * or if the progress belongs to another store that had this name.
+ */
 
 static void
 ngx_http_idempotency_progress_load(ngx_http_idempotency_store_t *store,
@@ -164,7 +183,10 @@ ngx_http_idempotency_progress_save(ngx_http_idempotency_store_t *store,
 }
 
 
-/* A store that reads a page in one operation needs no budget. */
+/*
+ * Charges cost to the scan's budget.  A store that reads a whole page in one
+ * operation is not charged.
+ */
 
 void
 ngx_http_idempotency_progress_spend(ngx_http_idempotency_store_t *store,

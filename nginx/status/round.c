@@ -1,9 +1,11 @@
 
 /*
- * What a round of the scan has found: counts, and the oldest unfinished keys.
+ * The results of one round (a full pass) of a store's scan: counts, and the
+ * oldest unfinished keys.
  *
- * The round that is shown is kept up to date.  Its unfinished keys are looked
- * up again, and so are the keys in doubt that requests have left or met.
+ * The round that the status page shows is kept up to date.  Its unfinished keys
+ * are looked up again, and so are keys in doubt that requests have caused or
+ * seen.
  */
 
 
@@ -41,13 +43,16 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
         return;
     }
 
-    /* Redis tells of a key twice, perhaps, while it makes room for others */
+    /* a Redis scan may return a key twice while Redis resizes its table */
 
     if (ngx_http_idempotency_round_find(round, id)) {
         return;
     }
 
-    /* whose lease is over has died, and nobody knows how far it came */
+    /*
+     * a key whose lease has expired is in doubt: its process has died, and the
+     * outcome is unknown
+     */
 
     lease_left = (cell->state == IDEM_LOCKED && cell->lease_ms > cell->age_ms)
                  ? cell->lease_ms - cell->age_ms : 0;
@@ -108,7 +113,11 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
 }
 
 
-/* Keeps the first expiry, or 0 for none.  That of a rollback does no harm. */
+/*
+ * Keeps the earliest expiry in round->first_expiry, where 0 means none.  A key
+ * whose transaction was rolled back is ignored, because its expiry does no
+ * harm.
+ */
 
 static void
 ngx_http_idempotency_round_expiry(ngx_http_idempotency_round_t *round,
@@ -162,7 +171,10 @@ ngx_http_idempotency_round_find(ngx_http_idempotency_round_t *round,
 }
 
 
-/* The oldest ones are shown; NULL: all that are shown are older. */
+/*
+ * Returns a slot for a key of this age in the list of the oldest keys.  Returns
+ * NULL if the list is full of older keys.
+ */
 
 static ngx_http_idempotency_seen_key_t *
 ngx_http_idempotency_round_place(ngx_http_idempotency_round_t *round,
@@ -189,7 +201,10 @@ ngx_http_idempotency_round_place(ngx_http_idempotency_round_t *round,
 }
 
 
-/* The key to look up, until there is an answer.  0: there is none for now. */
+/*
+ * Sets *id to the next key to look up, or returns 0 if none is due.  The key
+ * stays due until round_update() gets its result.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_round_next(ngx_http_idempotency_round_t *round,
@@ -204,7 +219,10 @@ ngx_http_idempotency_round_next(ngx_http_idempotency_round_t *round,
         round->doubts = doubts - NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN;
     }
 
-    /* if some keys are not listed, this one may have been counted already */
+    /*
+     * take a key from shared->doubted only if round->keys holds all unfinished
+     * keys; otherwise the key might be counted twice
+     */
 
     if (round->doubts != doubts
         && round->running + round->in_doubt < NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN)

@@ -2,7 +2,7 @@
 
 const ofResults = (...results) => route => sum(results.map(result => route.requests[result]));
 
-// A request may be counted between the readings of two cells.
+// Math.max() is needed because a request may be counted between the reads of the two counters.
 const countUnaffected = route => Math.max(0, route.requests.bypass - route.keyless);
 const countMissing = route => Math.max(0, route.requests.missing - route.whoami_failed);
 const countRepeats = ofResults("replayed", "in_progress");
@@ -47,8 +47,9 @@ const countRequests = route => sum(Object.values(route.requests));
 // nginx calls the guard of a whole server "_".
 const nameRoute = route => (route.route === "_" ? "(no location)" : route.route);
 
-// Returns what the locations of one line of idem.conf have in common.  A route that stops double submits has a second location for
-// its edits, and a prefix has one without its final slash.
+// Returns the same string for all nginx locations that come from one line of idem.conf. A route that stops double
+// submits has a second location for PUT, PATCH and DELETE. A prefix route has a second location without the final
+// slash.
 function nameLine(route) {
   const name = route.double_submit ? route.route.replace(/^(PUT,PATCH,DELETE|[A-Z,]*POST[A-Z,]*) /, "POST ") : route.route;
   return JSON.stringify([name.replace(/^(\/.+)\/$/, "$1"), route.server, route.store, route.mode, route.level, route.store_error]);
@@ -64,7 +65,8 @@ function joinRoute(one, other) {
   };
 }
 
-// The page shows each line as one route.  The JSON and the metrics count each location.
+// Merges the locations of each line of idem.conf into one route for the page. The JSON and the metrics count each
+// location separately.
 function joinRoutes(routes) {
   const lines = new Map();
   for (const route of routes) {

@@ -38,7 +38,8 @@ function showSelection() {
   at("select-none").disabled = at("release-selected").disabled = selected.size === 0;
 }
 
-// What the operator has checked says nothing about a later doubt of the same key.
+// Deselects the keys that have changed or gone. A changed key may be in doubt for a later attempt, which the operator
+// has not checked.
 function dropChangedKeys() {
   const unchanged = admin.keys.filter(isInSelection), dropped = selected.size - unchanged.length;
   selected.clear();

@@ -1,6 +1,6 @@
 // ---- tables ----
 
-// Somebody is about to copy from there.
+// Has the user selected text in this node, probably to copy it?
 function isSelected(node) {
   const selection = getSelection();
   return !selection.isCollapsed && node.contains(selection.anchorNode);

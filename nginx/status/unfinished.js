@@ -21,7 +21,7 @@ function columnsOfKeys(keys, status) {
   ].filter(Boolean);
 }
 
-// The store whose keys can be resolved here has a section of its own.
+// Shows the keys in doubt. The store that the admin API manages is left out, because it has its own section.
 function showDoubts(status) {
   const stores = status.stores.filter(store => store.store !== admin.store && store.doubts.count > 0), keys = listKeys(stores, "in_doubt");
   const causes = stores.flatMap(store => store.doubts.causes.map(cause => ({...cause, store: store.store})));

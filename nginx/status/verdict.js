@@ -67,7 +67,8 @@ function judgeStore(store, status) {
   return [...new Set([...bad, ...shorts(noted)])].map(short => ({kind: bad.includes(short) ? "bad" : "doubt", text: `${name} ${short}.`}));
 }
 
-// Unfinished work needs nobody, because its retries still come.
+// Counts the keys in doubt that need an operator. Keys with the cause "unfinished" need none, because a retry will
+// still come.
 function countUnattended({doubts}) {
   return doubts.count - (doubts.causes.find(each => each.cause === "unfinished")?.count ?? 0);
 }
