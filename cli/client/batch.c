@@ -1,4 +1,7 @@
-/* Steps on many keys, many of them under way at once: a store commits together what comes together. */
+/*
+ * Runs one store operation per key, for many keys.  The operations run concurrently, because a store commits
+ * those together that arrive together.
+ */
 #include "client/batch.h"
 
 #include <stddef.h>
@@ -52,7 +55,7 @@ end(struct slot *slot)
 	store->ops->release(store, &slot->io);
 }
 
-/* One after another, until a step is under way. */
+/* Runs the next operations in this slot until one stays pending.  Frees the slot if none is left to run. */
 static void
 fill(struct slot *slot)
 {
@@ -77,7 +80,7 @@ stepped(struct idem_io *io)
 	fill(slot);
 }
 
-/* They never answered: whether they were done nobody knows. */
+/* Cancels the operations that the store has not answered in time.  Their outcome is unknown. */
 static void
 abandon(struct window *window)
 {

@@ -1,4 +1,7 @@
-/* Which cells were seen the last time, and so what is new: a hash table for each of two looks. */
+/*
+ * Finds the cells that have changed since the previous scan.  It keeps one hash table for the previous scan,
+ * and one for the current scan.
+ */
 #include "client/changes.h"
 
 #include <stdlib.h>
@@ -29,7 +32,7 @@ place_of(const struct change_table *table, const struct idem_id *id)
 	return &table->places[at];
 }
 
-/* Never more than half of it is used. */
+/* Grows the table when it is half full. */
 static bool
 make_room(struct change_table *table)
 {

@@ -1,11 +1,12 @@
 /*
- * Removes orphans while gateways go on writing.
+ * Removes orphans, the pins whose keys no longer exist, while gateways go on writing.
  *
- * The order makes that safe: a pin is read first, then its key is seen to be absent, and then exactly that
- * version of the pin is removed.  A request that claims the key meanwhile rewrites the pin before it
- * executes.  A guard that restores or moves the key first replaces the pin by one that is no candidate.
+ * The order of the steps makes that safe: read the pin, see that its key is absent, and then remove exactly
+ * that version of the pin.  If a request claims the key meanwhile, it rewrites the pin before it executes.
+ * And before a guard restores or moves the key, it replaces the pin with one that this code never removes.
  *
- * A host's pin does not reveal its key's id, and looks like a caller's.  So absence is shown by scans.
+ * A host pin ties a key to a host name.  It does not reveal the key's id, and it looks like a pin for a
+ * caller.  So only a scan of all keys can show that a pin's key is absent.
  */
 #include "client/orphans.h"
 
@@ -24,8 +25,10 @@ struct candidate {
 	struct idem_tag tag;
 };
 
-/* An id that a candidate has or names.  A key with that id, or with that pin for its host, needs the
- * candidate. */
+/*
+ * An id that links a candidate pin to a key: the pin's own id, or the owner stored in the pin.  The pin is
+ * still needed if an existing key, or that key's host pin, has this id.
+ */
 struct reference {
 	struct idem_id id; /* first, for compare_ids() */
 	bool has_key;
@@ -54,7 +57,10 @@ add_reference(struct batch_list *references, const uint8_t id[IDEM_ID_LEN])
 	return batch_add(references, &reference, sizeof reference);
 }
 
-/* Of equal references, every search finds the same one. */
+/*
+ * If several references have this id, bsearch() returns the same one each time, so marking that one is
+ * enough.
+ */
 static struct reference *
 find_reference(const struct batch_list *references, const uint8_t id[IDEM_ID_LEN])
 {

@@ -8,7 +8,9 @@
 bool orphans_add_candidate(struct batch_list *candidates, const struct idem_id *id,
                            const struct idem_cell *pin);
 
-/* Removes the candidates that have no key, and have not changed.  Returns an exit code, and always the count.
+/*
+ * Removes each candidate pin whose key no longer exists, unless the pin has changed.  Returns an exit code.
+ * Sets *ret_count to the number removed, even after an error.
  */
 int orphans_remove(struct batch_list *candidates, struct client *client, size_t *ret_count);
 

@@ -1,4 +1,6 @@
-/* The keys that a scan has selected, each in the version that it saw. */
+/*
+ * Collects the keys that a scan has selected, each with the version that the scan saw, and can delete them.
+ */
 #include "client/selection.h"
 
 #include <stdio.h>

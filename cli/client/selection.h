@@ -1,4 +1,6 @@
-/* The keys that a scan has selected, each in the version that it saw. */
+/*
+ * Collects the keys that a scan has selected, each with the version that the scan saw, and can delete them.
+ */
 #ifndef IDEM_CLI_SELECTION_H
 #define IDEM_CLI_SELECTION_H
 
@@ -6,7 +8,7 @@
 #include "client/batch.h"
 
 struct selected {
-	char cause[IDEM_CAUSE_SIZE]; /* empty unless it is in doubt */
+	char cause[IDEM_CAUSE_SIZE]; /* empty unless the key is in doubt */
 	struct idem_id id;
 	struct idem_tag tag;
 	bool is_deleted;
@@ -18,10 +20,16 @@ bool selection_add(struct batch_list *keys, const struct idem_id *id, const stru
 /* Sorts the keys by cause, and drops those that the scan has shown twice. */
 void selection_sort(struct batch_list *keys);
 
-/* Counts the sorted keys, from this one on, that have its cause. */
+/*
+ * Counts the keys that have the same cause as the key at index "first", starting there.  The keys must be
+ * sorted.
+ */
 size_t selection_count_cause(const struct batch_list *keys, size_t first);
 
-/* Deletes the unchanged keys.  done names the progress bar.  Returns an exit code, and always the count. */
+/*
+ * Deletes the keys that have not changed since the scan.  "done" is the progress bar's label.  Returns an
+ * exit code.  Sets *ret_count to the number deleted, even after an error.
+ */
 int selection_delete(struct batch_list *keys, struct client *client, const char *done, size_t *ret_count);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * Cells on their way from one store to another.
+ * Copies cells from one store (FROM) to another (TO).
  *
- * A cell takes three steps: is it there, what is it now, and the write, which is a comparison too.  So
- * nothing that somebody else wrote meanwhile is written over.  Its tag goes with it: a second run knows by
- * the tag what is there, and an owner that goes on at the other store is still the owner.
+ * Each cell takes three steps: look it up in TO, read it from FROM, and write it to TO.  The write is a
+ * compare-and-swap, so it overwrites nothing that another process has written meanwhile.  The cell keeps its
+ * tag.  So a second run recognizes what was copied, and a lock's owner still holds the lock in TO.
  */
 #include "client/transfer.h"
 
@@ -17,7 +17,10 @@
 #include "io/message.h"
 #include "io/show.h"
 
-/* So many are on their way at once, if they are small: a store commits many of them together. */
+/*
+ * Up to this many cells are copied at once, because a store commits many writes together.  PAYLOADS_MAX also
+ * limits the total size of their payloads.
+ */
 #define IN_FLIGHT 256
 #define PAYLOADS_MAX ((size_t)64 << 20)
 
@@ -25,29 +28,32 @@ enum stage { STAGE_LOOK, STAGE_READ, STAGE_WRITE, STAGE_OVER };
 
 struct item {
 	struct idem_id id;
-	struct idem_cell cell; /* as it was found */
+	struct idem_cell cell; /* as the scan found it */
 	struct idem_io from, to;
 	struct transfer *transfer;
 	enum stage stage;
-	bool pending, read; /* read: from is to be released */
-	uint64_t *success;  /* what is counted when it is written */
+	bool pending, read; /* read: the result in item->from must still be released */
+	uint64_t *success;  /* the counter to raise once the cell is written */
 };
 
 struct transfer {
 	struct client *from, *to;
 	const struct transfer_options *options;
 	struct transfer_counts *counts;
-	uint64_t pins;           /* they are copied along, but are no keys */
+	uint64_t pins;           /* the copied pins, which do not count as keys */
 	struct batch_list found; /* of struct item */
 	size_t started, in_flight, payloads;
-	struct client *culprit; /* of status */
+	struct client *culprit; /* the store whose error is in status */
 	int status;
 	bool wake;
 };
 
 /* ---- what to do ---- */
 
-/* The last bytes of a tag count its owner's writes, the lowest first, from anywhere on and round. */
+/*
+ * Returns the counter of the owner's writes.  It is in the tag's last bytes, in little-endian order.  It
+ * starts at any value, and wraps around.
+ */
 static uint32_t
 writes_of(const struct idem_tag *tag)
 {
@@ -81,7 +87,10 @@ say_id(const struct idem_id *id, const char *what)
 	say("%s: %s", text, what);
 }
 
-/* A pin that an earlier run has copied may have been renewed or taken over since. */
+/*
+ * The target store may have the pin from an earlier run.  Since then, the source's pin may have been renewed,
+ * or tied to another caller or host.
+ */
 static bool
 should_copy_pin(const struct item *item, const struct idem_cell *there)
 {
@@ -102,7 +111,10 @@ should_copy_pin(const struct item *item, const struct idem_cell *there)
 	return false;
 }
 
-/* Of what is there already: is it to be written over, and as what is that counted?  NULL: it stays. */
+/*
+ * Decides whether to write the item over "there", the cell in the target store.  Returns the counter to raise
+ * after the write, or NULL to skip the write.
+ */
 static uint64_t *
 judge(const struct item *item, const struct idem_cell *there)
 {
@@ -157,8 +169,11 @@ after_read(struct item *item)
 	const struct idem_cell *seen = &item->from.seen;
 
 	if (seen->state == IDEM_ABSENT || seen->retain_ms <= seen->age_ms)
-		return STAGE_OVER; /* it has gone, and so it is at both */
-	/* Of another one the response may not be seen, and what is there was not compared with it. */
+		return STAGE_OVER; /* it has expired or was deleted since the scan */
+	/*
+	 * Skip a cell that has changed since the scan.  This read may lack its response, and judge() has not
+	 * compared the new version with the target store.
+	 */
 	if (!is_same(&seen->tag, &item->cell.tag)) {
 		item->transfer->counts->changed++;
 		return STAGE_OVER;
@@ -175,7 +190,7 @@ after_write(struct item *item)
 	if (item->to.applied)
 		count_success(item);
 	else if (is_same(&item->to.seen.tag, &item->cell.tag))
-		item->transfer->counts->present += !idem_id_is_pin(&item->id); /* it was found twice */
+		item->transfer->counts->present += !idem_id_is_pin(&item->id); /* a scan can repeat a key */
 	else
 		item->transfer->counts->changed++;
 	return STAGE_OVER;
@@ -252,7 +267,7 @@ fail(struct item *item, int status)
 	transfer->status = transfer->status == IDEM_OK ? status : transfer->status;
 }
 
-/* A step has ended. */
+/* Handles the result of the item's current stage, and chooses the next stage. */
 static void
 take(struct item *item)
 {
@@ -269,7 +284,7 @@ take(struct item *item)
 		item->stage = ended == STAGE_READ ? after_read(item) : after_write(item);
 	}
 	if (ended == STAGE_READ) {
-		item->read = true; /* its payload is written from there */
+		item->read = true; /* release it later: the write needs its payload */
 		item->transfer->payloads += io->seen.payload.len;
 	} else {
 		store->ops->release(store, io);
@@ -334,7 +349,10 @@ start_some(struct transfer *transfer)
 	}
 }
 
-/* They never answered: what was written of them, the next run finds. */
+/*
+ * Cancels the operations that a store has not answered in time.  If a cancelled write still takes effect, the
+ * next run finds that cell.
+ */
 static void
 abandon(struct transfer *transfer)
 {

@@ -28,7 +28,7 @@ prepare(struct trial *trial)
 	memcpy(trial->record + head_len, response.body.data, response.body.len);
 	trial->response = (struct idem_bytes){trial->record, head_len + response.body.len};
 	trial->op.label = (struct idem_bytes){trial->label, idem_label_encode(label, trial->label)};
-	/* A key that cannot be removed expires soon. */
+	/* Use a short ttl, so that the test key expires soon if it cannot be removed. */
 	trial->op.policy = (struct idem_policy){.lease_ms = PATIENCE_MS, .ttl_ms = 10000};
 }
 
@@ -41,7 +41,7 @@ is_response(struct idem_bytes payload)
 	       response.body.len == strlen(BODY) && memcmp(response.body.data, BODY, strlen(BODY)) == 0;
 }
 
-/* IDEM_E_CORRUPT: the store has answered, but not as it must. */
+/* Runs one verb on the test key.  Returns IDEM_E_CORRUPT if the store's answer is not the expected one. */
 static int
 step(struct trial *trial, enum idem_verb verb, enum idem_verdict expected)
 {
