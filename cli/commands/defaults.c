@@ -30,7 +30,10 @@ run(struct context *context)
 	size_t width = 0;
 
 	(void)context;
-	/* A script may write this into a configuration, and an upgrade never selects a level. */
+	/*
+	 * Default to 0.4 instead of the newest level.  A script may write this output into a configuration,
+	 * and an upgrade must not change that configuration's level.
+	 */
 	if (level == IDEM_LEVEL_OFF)
 		level = IDEM_LEVEL_0_4;
 	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++)

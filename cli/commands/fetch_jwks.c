@@ -30,7 +30,10 @@ check(const struct arguments *arguments, struct argp_state *state)
 		argp_error(state, "FILE must be the name of a file");
 }
 
-/* A mistyped name must not destroy another file, or a secret that somebody has put there by hand. */
+/*
+ * Allows overwriting a file only if it is empty or holds only public keys.  This protects an unrelated file
+ * from a mistyped name, and also any secret that was added by hand.
+ */
 static bool
 may_replace(const char *path)
 {

@@ -60,8 +60,8 @@ ask(const char *dir, struct tally *tally)
 }
 
 /*
- * Lists all gateways of this user, because ./idem.conf can be a file that none of them reads.  If there is
- * none, it lists those of that file, which it can find in more places.
+ * Without --config, lists all gateways of this user, whichever file they read.  If none is found, searches
+ * for the gateways of ./idem.conf, because that search covers more directories.
  */
 static bool
 list_gateways(struct words *dirs)

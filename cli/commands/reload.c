@@ -1,4 +1,4 @@
-/* idem reload: has the running gateway load its file, and tells what came of it. */
+/* idem reload: makes the running gateway reload its file, and prints the result. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -31,7 +31,10 @@ print_comparison(const struct comparison *comparison)
 		(void)puts("No line has changed.");
 }
 
-/* False, said why: there was no answer. */
+/*
+ * Sends the request and prints the answer.  If the gateway does not answer, returns false after printing the
+ * reason.
+ */
 static bool
 ask(const char *dir, enum control_request request, bool prints_lines, enum control_result *ret_result)
 {

@@ -1,4 +1,4 @@
-/* idem report: what the access log says about duplicates, and how to switch the guard on. */
+/* idem report: finds duplicates in the access log, and recommends settings for switching the guard on. */
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -99,7 +99,10 @@ has_empty_input(void)
 	return false;
 }
 
-/* Without a file that has a log, the report goes on to say that its input is empty. */
+/*
+ * When standard input is empty, reads the file that the configuration's line "log-file" names.  If there is
+ * no such file, the report later says that its input is empty.
+ */
 static void
 replace_empty_input(void)
 {

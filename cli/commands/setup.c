@@ -80,7 +80,7 @@ can_start(const struct serve *written)
 	return findings.unusable == 0;
 }
 
-/* The check of the start shows these too, but --no-check leaves that out. */
+/* Shows the configuration's notes as warnings.  can_start() normally does that, but --no-check skips it. */
 static void
 show_notes(const struct serve *written)
 {
@@ -133,7 +133,10 @@ print_next_steps(const struct serve *written)
 		(void)printf("  idem serve --config %s\n", quote(setup.file));
 }
 
-/* The file stays if it is refused, because it has the answers, and the error names its line. */
+/*
+ * Checks the file that was written.  An invalid file is kept, because it holds the user's answers, and the
+ * error message says which line to correct.
+ */
 static int
 try_file(void)
 {
