@@ -1,4 +1,4 @@
-/* Tries the servers that the changed lines of a reload name. */
+/* Before a reload, tests the store and the API if their lines in the file have changed. */
 #define _GNU_SOURCE /* strcasestr() */
 #include "doctor/changes.h"
 
@@ -15,7 +15,7 @@
 #include "setup/probe.h"
 
 #define TIMEOUT_MS 5000
-/* For one check.  The gateway takes no signal meanwhile. */
+/* The time limit for one check.  The gateway handles no signals while it waits for a check. */
 #define LIMIT_S 20
 
 /* ---- what has changed ---- */
@@ -90,7 +90,10 @@ takes_test_key(const struct store_uri *uri, char why[TRIAL_WHY_MAX])
 	return rc == IDEM_OK;
 }
 
-/* Returns false if the workers are no other user. */
+/*
+ * Switches from root to the user of nginx's workers.  Returns false if there is no other user to switch to,
+ * or the switch fails.
+ */
 static bool
 act_as_workers(const struct serve *serve)
 {
@@ -102,7 +105,10 @@ act_as_workers(const struct serve *serve)
 	return user != NULL && user->pw_uid != 0 && setegid(user->pw_gid) == 0 && seteuid(user->pw_uid) == 0;
 }
 
-/* The doctor's advice on a store's durability does not count, because requests succeed without it. */
+/*
+ * Tests the store only with a test key.  Skips the doctor's durability checks, because requests succeed even
+ * on a store that is not durable.
+ */
 static bool
 try_store(struct findings *findings, const struct serve *running, const struct serve *next)
 {
@@ -174,7 +180,10 @@ does_any_upstream_answer(struct findings *findings, const struct serve *serve)
 	return answers;
 }
 
-/* The doctor does not follow nginx's own directives, such as that for a client certificate. */
+/*
+ * Tells whether the doctor can send requests as the gateway would.  The doctor cannot apply raw nginx
+ * directives, such as one that sets a client certificate.
+ */
 static bool
 can_imitate_gateway(const struct serve *serve)
 {
@@ -185,7 +194,9 @@ can_imitate_gateway(const struct serve *serve)
 	return true;
 }
 
-/* A working API may hang up on the doctor's request.  So a failure counts only if the running settings pass.
+/*
+ * Even a working API may close the connection on the doctor's request.  So a failure counts only if the same
+ * request succeeds with the running settings.
  */
 static bool
 try_api(struct findings *findings, const struct serve *running, const struct serve *next)
@@ -196,7 +207,7 @@ try_api(struct findings *findings, const struct serve *running, const struct ser
 	return !does_any_upstream_answer(findings, running);
 }
 
-/* It only warns, because an API may hide that route from guests. */
+/* A failure is only a warning, because an API may hide its whoami route from requests without a login. */
 static bool
 try_whoami(struct findings *findings, const struct serve *running, const struct serve *next)
 {
@@ -206,7 +217,7 @@ try_whoami(struct findings *findings, const struct serve *running, const struct 
 	return true;
 }
 
-/* It only warns, because a wrong probe costs one pause. */
+/* A failure is only a warning, because a wrong probe causes only one pause of the requests. */
 static bool
 try_probes(struct findings *findings, const struct serve *running, const struct serve *next)
 {
@@ -216,14 +227,20 @@ try_probes(struct findings *findings, const struct serve *running, const struct 
 	return true;
 }
 
-/* Any server answers the root somehow.  Only a probe shows that it is still the same API. */
+/*
+ * Checks with the configured probes that the upstream is still the same API.  A request for "/" cannot show
+ * that, because any server answers it somehow.
+ */
 static bool
 try_same_api(struct findings *findings, const struct serve *running, const struct serve *next)
 {
 	return !can_imitate_gateway(next) || doctor_keeps_probes(findings, running, next);
 }
 
-/* It only warns, because most requests succeed. */
+/*
+ * Tests whether connections to the API can be reused.  A failure is only a warning, because most requests
+ * succeed anyway.
+ */
 static bool
 try_reuse(struct findings *findings, const struct serve *running, const struct serve *next)
 {
@@ -239,7 +256,7 @@ static const struct check {
 	enum server server; /* after one check has failed, the others of its server are left out */
 	bool (*has_changed)(const struct serve *running, const struct serve *next);
 	bool (*passes)(struct findings *findings, const struct serve *running, const struct serve *next);
-	const char *risk, *cure; /* NULL: it only warns */
+	const char *risk, *cure; /* NULL if a failure is only a warning */
 } checks[] = {
 	{STORE, has_store_changed, try_store, "the store cannot be used, so no request can be guarded",
          "correct the line \"store\", or make that store ready first"},
@@ -262,15 +279,16 @@ run_in_child(const struct check *check, const struct serve *running, const struc
 {
 	struct findings findings = {.is_of_gateway = true};
 
-	stdout = stderr; /* which masks secrets, and reaches "idem reload" */
+	stdout = stderr; /* stderr masks secrets, and is forwarded to "idem reload" */
 	(void)signal(SIGALRM, SIG_DFL);
 	(void)alarm(LIMIT_S);
 	_exit(check->passes(&findings, running, next) ? EXIT_DONE : EXIT_NO);
 }
 
 /*
- * Runs a check in a child, because the doctor's code is made for a short process: it keeps its memory, and
- * changes its user.  A check that cannot finish fails, so that the user decides.
+ * Runs a check in a child process, because the doctor's code never frees its memory, and may change the
+ * process's user.  A check that cannot finish counts as failed, so that the operator decides whether to
+ * reload.
  */
 static bool
 fails(const struct check *check, const struct serve *running, const struct serve *next)

@@ -1,4 +1,4 @@
-/* Tries the servers that the changed lines of a reload name. */
+/* Before a reload, tests the store and the API if their lines in the file have changed. */
 #ifndef IDEM_CLI_DOCTOR_CHANGES_H
 #define IDEM_CLI_DOCTOR_CHANGES_H
 

@@ -52,7 +52,10 @@ doctor_doubts(struct findings *findings, struct client *client)
 	idem_scan_select_doubts(client->store, scan);
 	rc = search(client, &walk, start_ms);
 	indexed = rc == IDEM_OK && scan->end;
-	/* A server's index lacks the keys of a dead gateway until another one has searched for them. */
+	/*
+	 * Scan all keys if the index of doubts cannot be used.  For a store on a server, do so even if it
+	 * can: the index lacks a crashed gateway's keys until another gateway has searched for them.
+	 */
 	if (rc == IDEM_E_INVALID || (indexed && client->uri->kind->on_server)) {
 		scan->end = false;
 		memset(scan->cursor, 0, sizeof scan->cursor);
@@ -76,7 +79,7 @@ doctor_doubts(struct findings *findings, struct client *client)
 	free(keys.items);
 }
 
-/* A gateway before 0.4 has none of these members. */
+/* Skips a store whose status has no JSON members about doubts, as with a gateway before Idem 0.4. */
 void
 doctor_doubts_of_status(struct findings *findings, const json_t *status)
 {

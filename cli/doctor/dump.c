@@ -1,6 +1,7 @@
 /*
- * idem doctor: finds the stores in the output of "nginx -T", and writes the report that the module would
- * have. Modules before 0.4.0 write none, and sudo closes the descriptor for it.
+ * idem doctor: finds the stores in the output of "nginx -T", and builds the report that the module would
+ * normally write.  This is needed because modules before 0.4.0 write no report, and sudo closes the report's
+ * file descriptor.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +16,9 @@ struct word {
 	const char *begin, *end;
 };
 
-/* Reads as nginx does, except that no word goes beyond its line.  False: the directive has no further word.
+/*
+ * Reads a word as nginx does, except that a word never continues on the next line.  Returns false if the
+ * directive has no further word.
  */
 static bool
 read_word(const char **at, struct word *ret_word)
@@ -73,8 +76,9 @@ skip_words(const char **at)
 }
 
 /*
- * Moves *at to the arguments of the next such directive that has at least so many.  One also begins where a
- * line does, because a block of Lua or Perl has its own grammar.
+ * Finds the next directive with this name and at least this many arguments, and moves *at to its arguments.
+ * It treats the first word of every line as a possible directive, because a block of Lua or Perl does not
+ * follow nginx's grammar.
  */
 static bool
 find_directive(const char **at, const char *name, unsigned arguments)
@@ -97,7 +101,7 @@ find_directive(const char **at, const char *name, unsigned arguments)
 	return false;
 }
 
-/* The first argument of the first such directive, or an empty word. */
+/* Returns the first argument of the first directive with this name, or an empty word. */
 static struct word
 find_value(const char *dump, const char *name)
 {
@@ -127,7 +131,7 @@ doctor_convert_dump(const char *dump, FILE *report)
 	for (const char *at = dump; find_directive(&at, "idempotency_store", 2); (void)skip_words(&at))
 		stores++;
 	write_word(find_value(dump, "pid"), report);
-	/* The dump does not have the prefix, so that stays empty. */
+	/* The dump does not show nginx's prefix directory, so that field of the report stays empty. */
 	(void)fprintf(report, "%ld%c%c%u%c", count_workers(dump), '\0', '\0', stores, '\0');
 	for (const char *at = dump; find_directive(&at, "idempotency_store", 2) && read_word(&at, &word);) {
 		const char *rest = at;

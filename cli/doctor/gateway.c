@@ -39,7 +39,10 @@ skip_sender(const char *line)
 	return colon != NULL ? colon + 2 : line;
 }
 
-/* The other messages of a successful check are about its temporary files. */
+/*
+ * Turns the warnings of the configuration check into findings.  Prints its other messages only if it has
+ * failed.  After a success, they are only about its temporary files.
+ */
 static void
 take_messages(struct findings *findings, FILE *messages, bool has_failed)
 {
@@ -85,7 +88,10 @@ doctor_start(struct findings *findings, const struct serve *serve)
 		(void)fclose(messages);
 }
 
-/* A guest gets an empty user, a redirect to the login, or a refusal. */
+/*
+ * Tells whether an API may give this status to a request without a login: a success that names no user, a
+ * redirect to the login, or a refusal.
+ */
 static bool
 is_answer_to_guest(long status)
 {
@@ -131,7 +137,7 @@ doctor_callers(struct findings *findings, const struct serve *serve, uint64_t ti
 	}
 }
 
-/* "upstream-idle 0" becomes this directive. */
+/* "upstream-idle 0" turns reuse off by setting keepalive_requests to 1. */
 static bool
 reuses_connections(const struct plan *plan)
 {
@@ -189,7 +195,7 @@ check_mode(struct findings *findings, const struct serve *serve)
 		              "the gateway only observes, but \"idem report\" cannot read its log");
 }
 
-/* Returns where this machine reaches a listener on "[ADDRESS:]PORT". */
+/* Returns the address at which this machine can connect to a listener on "[ADDRESS:]PORT". */
 static const char *
 reach(const char *listener)
 {
@@ -216,7 +222,10 @@ warn_of_difference(void *data, const char *text, const char *cure)
 	differences->count++;
 }
 
-/* All other checks are about the file, so this comes first. */
+/*
+ * Checks whether the running gateway has loaded the current file.  This runs first, because all other checks
+ * test the file.
+ */
 static void
 check_loaded(struct findings *findings, const struct serve *serve)
 {
@@ -244,7 +253,10 @@ check_all(struct findings *findings, const struct serve *serve, uint64_t timeout
 		doctor_probes(findings, serve);
 		doctor_connections(findings, serve, timeout_ms);
 	}
-	/* Without the issuer's keys, the check of the start would only wait for them. */
+	/*
+	 * Skip doctor_start() if the token issuer's keys cannot be fetched, because it would only wait for
+	 * those keys.
+	 */
 	if (probe_issuer(findings, serve))
 		doctor_start(findings, serve);
 	check_mode(findings, serve);

@@ -4,7 +4,7 @@
 #include "doctor/doctor.h"
 #include "stores/encryption/keyring.h"
 
-/* idem doctor reads at most so many responses, from so many pages of a scan. */
+/* The check of encryption samples at most SAMPLE_MAX responses, from at most SAMPLE_PAGES pages of a scan. */
 #define SAMPLE_MAX 64
 #define SAMPLE_PAGES 16
 

@@ -9,7 +9,7 @@
 
 struct probe {
 	const char *target;
-	const char *path; /* for messages, because the query may have a secret */
+	const char *path; /* for messages: the target without its query, which may be secret */
 	const char *host; /* or NULL */
 };
 
@@ -89,7 +89,7 @@ doctor_has_new_probe(const struct serve *running, const struct serve *next)
 	return found;
 }
 
-/* The check of the start reports a plan that cannot be made, and a probe for gRPC. */
+/* Does nothing if plan_make() fails or the upstream uses gRPC.  doctor_start() reports those cases. */
 void
 doctor_probes(struct findings *findings, const struct serve *serve)
 {
@@ -106,7 +106,10 @@ doctor_probes(struct findings *findings, const struct serve *serve)
 	words_free(&values);
 }
 
-/* In place of a status. */
+/*
+ * get_status() returns these in place of an HTTP status.  CATCH_ALL means that the probe got the same answer
+ * as a made-up path.
+ */
 enum { NO_ANSWER, CATCH_ALL };
 
 static long
@@ -140,8 +143,10 @@ get_former_status(const struct serve *running, struct probe probe)
 	return status;
 }
 
-/* An upstream that is down or busy is no wrong one.  If the former API has already stopped, only a 404 is a
- * sign. */
+/*
+ * Tells whether the probe's new status suggests a wrong API.  NO_ANSWER is no such sign, because the upstream
+ * may be down or busy.  If the former API has already stopped, only a 404 counts.
+ */
 static bool
 is_worse(long status, long former)
 {
@@ -152,7 +157,10 @@ is_worse(long status, long former)
 	return former / 100 == 2 || (former == CATCH_ALL && status != CATCH_ALL);
 }
 
-/* A right API may still be starting, or refuse its address as a Host, which no client sends. */
+/*
+ * Tells whether the correct API could give this status too.  The API may still be starting.  Or it may reject
+ * the probe's Host header, which holds the upstream's address, unlike that of real clients.
+ */
 static bool
 is_excused(long status, const struct serve *next, struct probe probe)
 {
@@ -168,7 +176,10 @@ has_same_host(const struct serve *running, const struct serve *next)
 	return strcmp(running->upstream_host, next->upstream_host) == 0;
 }
 
-/* Each changed upstream counts, because nginx does not pass over one that answers wrongly. */
+/*
+ * Returns false if even one changed upstream answers the probe wrongly, because nginx would still send
+ * requests to that upstream.
+ */
 static bool
 keeps_probe(struct findings *findings, const struct plan *next, struct probe probe,
             const struct serve *running, struct probe former_probe)
@@ -209,7 +220,10 @@ doctor_keeps_probes(struct findings *findings, const struct serve *running, cons
 	for (size_t i = 0; good && can_probe && i < values.count; i++) {
 		const char *former = values.all[i];
 
-		/* A probe that changes with the API is compared with the running gateway's first. */
+		/*
+		 * If the probe itself is new, compare its answer with that of the running gateway's first
+		 * probe.
+		 */
 		if (formers.count > 0 && !words_have(&formers, former))
 			former = formers.all[0];
 		good = keeps_probe(findings, &plan, read_probe(values.all[i]), running, read_probe(former));

@@ -10,7 +10,7 @@
 #include "io/pool.h"
 
 #define STATUS_MAX_BYTES ((size_t)16 << 20)
-/* The page shows a loss of keys for as long. */
+/* Warn of lost keys for one day, as the status page does. */
 #define LOSS_SHOWN_MS 86400000
 
 struct download {
@@ -105,7 +105,10 @@ check_losses(struct findings *findings, const json_t *store, json_int_t now_ms)
 		              "the server evicts keys when it is short of memory");
 }
 
-/* An operator comes here during an outage, so the outages of all stores are first. */
+/*
+ * Reports the outages of all stores before any lost keys, because operators often run the doctor during an
+ * outage.
+ */
 static void
 check_stores(struct findings *findings, const json_t *status)
 {
@@ -169,7 +172,7 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 		check_holds(findings, json_object_get(status, "holds"));
 		check_backlogs(findings, json_object_get(status, "backlogs"));
 		doctor_warnings_of_status(findings, status);
-		if (!findings->is_of_gateway) /* that check reads the store itself */
+		if (!findings->is_of_gateway) /* check_store() of gateway.c reads the doubts itself */
 			doctor_doubts_of_status(findings, status);
 		doctor_tokens_of_status(findings, status);
 	} else {

@@ -1,7 +1,7 @@
 /* idem doctor: chooses the checks by the URI of a store. */
 #include "doctor/redis.h"
 
-/* Also if the store cannot be used: why not, its servers may tell. */
+/* Checks the servers even if the store cannot be opened, because those checks may reveal why. */
 static void
 doctor_redis(struct findings *findings, const struct store_uri *uri, uint64_t timeout_ms)
 {
@@ -39,7 +39,10 @@ doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t ti
 	for (size_t i = 0; i < sizeof checks / sizeof *checks; i++)
 		if (store_is(uri, checks[i].kind)) {
 			checks[i].check(findings, uri, timeout_ms);
-			/* Later checks read files that the store's owner may not. */
+			/*
+			 * The check may have switched to the user who owns the store.  Switch back, because
+			 * later checks need files that this user may not read.
+			 */
 			if (!client_restore_user())
 				found_problem(findings, NULL,
 				              "the next checks lack root's rights; the reason is above");
@@ -55,7 +58,8 @@ doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
 	bool in_region = fault->kind != NULL && fault->kind->in_region;
 	char why[REASON_MAX];
 
-	/* The doctor never opens a store in a region, so a wrong size does not count as a failure to open it.
+	/*
+	 * The doctor never opens a memory store, so a wrong size there does not count as an unusable store.
 	 */
 	if (in_region && fault->type == URI_FAULT_SIZE) {
 		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size",

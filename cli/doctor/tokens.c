@@ -36,7 +36,7 @@ take_memfd(struct findings *findings, int fd)
 	json_decref(file);
 }
 
-/* An nginx without idempotency_token has none. */
+/* Finding no report is not an error: an nginx without idempotency_token has none. */
 void
 doctor_tokens_of_master(struct findings *findings, long pid)
 {
