@@ -34,7 +34,10 @@ find_user(const char *role, uid_t *ret_user, gid_t *ret_group)
 	return true;
 }
 
-/* What is made in it is that user's too.  A directory that was there before is given to nobody. */
+/*
+ * Creates the directory for the user that --role names.  Then switches to that user, so that new files get
+ * the same owner.  An existing directory keeps its owner.
+ */
 static bool
 make_directory(const char *path, const char *role)
 {
@@ -78,7 +81,7 @@ make_environment(const struct init_options *options, const char *path)
 	return EXIT_STORE;
 }
 
-/* The directory first: who owned it can then put nothing else in the place of a file. */
+/* Changes the directory's owner first, so that the former owner can no longer replace a file in it. */
 static bool
 give_files(int directory, uid_t user, gid_t group)
 {
@@ -92,7 +95,10 @@ give_files(int directory, uid_t user, gid_t group)
 	return true;
 }
 
-/* Who has it may be using it, and would be shut out.  Not so root, who has made it for somebody. */
+/*
+ * Refuses a directory that belongs to another user, who may be using it and would be locked out.  A directory
+ * that root owns is accepted, because root has presumably created it for another user.
+ */
 static bool
 may_be_given(const char *path, int directory, uid_t user)
 {
@@ -129,7 +135,10 @@ give_environment(const char *path, const char *role)
 	return given;
 }
 
-/* What is there stays its owner's, for whom a client acts, unless a role is named. */
+/*
+ * Handles a store that exists already.  It is opened as its owner, and keeps that owner unless --role names
+ * another.
+ */
 static int
 keep_environment(const struct init_options *options, const char *path)
 {

@@ -1,4 +1,4 @@
-/* idem init: a Redis store needs only rights. */
+/* idem init: prints the ACL command for a Redis store, which needs no other setup. */
 #include <stdio.h>
 
 #include "client/redis_server.h"
