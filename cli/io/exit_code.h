@@ -4,10 +4,10 @@
 
 enum exit_code {
 	EXIT_DONE = 0,
-	EXIT_NO = 1,     /* no such key, not agreed, not whole: the answer is no */
+	EXIT_NO = 1,     /* a negative result, such as no such key, no confirmation, or damaged data */
 	EXIT_USAGE = 2,  /* arguments that make no sense */
 	EXIT_STORE = 3,  /* the store cannot be used; for idem check, the API */
-	EXIT_UNTOLD = 4, /* idem check: no rule failed, but one cannot be told */
+	EXIT_UNTOLD = 4, /* idem check: no rule failed, but one was inconclusive */
 };
 
 #endif

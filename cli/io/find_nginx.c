@@ -43,7 +43,10 @@ is_in_path(void)
 const char *
 find_nginx(void)
 {
-	/* On Debian, only root has the sbin directories in PATH.  The last is nginx's default prefix. */
+	/*
+	 * On Debian, only root has the sbin directories in PATH.  The last path is where nginx installs
+	 * itself by default.
+	 */
 	static const char *const usual[] = {"/usr/local/sbin/nginx", "/usr/sbin/nginx", "/sbin/nginx",
 	                                    "/usr/local/nginx/sbin/nginx"};
 

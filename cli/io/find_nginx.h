@@ -2,7 +2,10 @@
 #ifndef IDEM_CLI_FIND_NGINX_H
 #define IDEM_CLI_FIND_NGINX_H
 
-/* A name for execvp(3): "nginx" if it is in PATH or nowhere, else its path in one of the usual places. */
+/*
+ * Returns a name for execvp(3): the full path if nginx is not in PATH but in a usual directory, and otherwise
+ * "nginx".
+ */
 const char *find_nginx(void);
 
 #endif

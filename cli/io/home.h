@@ -5,8 +5,9 @@
 #include <stdbool.h>
 
 /*
- * Replaces *uri, which is from malloc(3), if its directory or key_file begins with "~/".  If a directory
- * named "~" exists, it may hold records, and the URI stays.  Logs the cause and returns false on failure.
+ * Expands "~/" at the start of the URI's directory or key_file.  It replaces *uri, which must be from
+ * malloc(3).  If a directory named "~" exists, the URI stays unchanged, because that directory may hold
+ * records.  Logs the cause and returns false on failure.
  */
 bool home_expand_store(char **uri);
 

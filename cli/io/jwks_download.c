@@ -26,7 +26,7 @@ struct jwks_download {
 	CURLM *multi;
 	CURL *curl;
 	char *path, *issuer;
-	bool tls;        /* it began with https://, and must stay so */
+	bool tls;        /* the URL or its jwks_uri has https://, so all later URLs must too */
 	bool discovered; /* the URL is from a discovery document */
 	char error[CURL_ERROR_SIZE];
 	size_t len;
@@ -126,7 +126,10 @@ file_has(const char *path, const char *text, size_t len)
 	return has;
 }
 
-/* nginx's workers must still be able to read it.  A new file is open to all, because the keys are public. */
+/*
+ * Keeps the old file's owner and mode, so that nginx's workers can still read it.  A new file is readable by
+ * all, because the keys are public.
+ */
 static bool
 set_permissions(int fd, const struct stat *old)
 {
@@ -176,7 +179,10 @@ install(const struct jwks_download *download, const struct idem_keyset *set, cha
 				"forge tokens; put that secret into a private file by hand");
 	if (exists && !S_ISREG(old.st_mode))
 		return fail(why, "%s is not a regular file", path);
-	/* The module takes the file's time for the time at which the issuer last had these keys. */
+	/*
+	 * If the keys are unchanged, only touch the file.  The module reads its modification time as the last
+	 * time at which the issuer had these keys.
+	 */
 	if (file_has(path, download->body, download->len) && utimensat(AT_FDCWD, path, NULL, 0) == 0)
 		return JWKS_UNCHANGED;
 	if (!replace_file(path, exists ? &old : NULL, download->body, download->len))
@@ -254,7 +260,10 @@ jwks_download_start(const char *url, const char *issuer, const char *ca_file, co
 	return NULL;
 }
 
-/* The body is no key set, for this reason.  It may be a discovery document (RFC 8414). */
+/*
+ * Handles a body that is not a key set; "reason" says why not.  If it is a discovery document (RFC 8414),
+ * requests its jwks_uri.
+ */
 static enum jwks_result
 discover(struct jwks_download *download, const char *reason, char why[JWKS_WHY_LEN])
 {

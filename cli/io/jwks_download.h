@@ -20,21 +20,25 @@ struct jwks_download;
 
 bool jwks_is_url(const char *text);
 
-/* Tells whether anybody on the network could replace the keys from this URL.  The second says so. */
+/*
+ * jwks_is_exposed() tells whether the URL uses plain HTTP to another machine.  Anybody on the network could
+ * then replace the keys.  jwks_warn_of_plain_http() prints a warning for such a URL.
+ */
 bool jwks_is_exposed(const char *url);
 void jwks_warn_of_plain_http(const char *url);
 
 /*
- * url is that of a key set, or of an OpenID discovery document that names one.  That document must be of this
- * issuer, unless that is NULL.  ca_file may be NULL.  Without a path, no file is written. Returns NULL after
- * printing why.
+ * Starts a download.  The url points to a key set, or to an OpenID discovery document that names one.  If
+ * issuer is not NULL, a discovery document must not name another issuer.  The argument ca_file may be NULL.
+ * If path is NULL, no file is written.  Returns NULL after printing the reason.
  */
 struct jwks_download *jwks_download_start(const char *url, const char *issuer, const char *ca_file,
                                           const char *path);
 
 /*
- * Goes on, and waits at most wait_ms for the network.  A download ends within JWKS_TIMEOUT_S for each of its
- * one or two documents.  After any result but JWKS_PENDING it can only be freed.  why is set for JWKS_FAILED.
+ * Continues the download, and waits at most wait_ms for the network.  The discovery document and the key set
+ * may each take up to JWKS_TIMEOUT_S.  Call this again only after JWKS_PENDING.  After JWKS_FAILED, "why"
+ * holds the reason.
  */
 enum jwks_result jwks_download_step(struct jwks_download *download, int wait_ms, char why[JWKS_WHY_LEN]);
 
@@ -44,7 +48,7 @@ struct idem_bytes jwks_download_text(const struct jwks_download *download);
 /* Prints why a download has failed, and how old the file is. */
 void jwks_log_failure(const char *url, const char *path, const char *why);
 
-/* Cancels it if it is pending.  Takes NULL. */
+/* Cancels the download if it is pending, and frees it.  Accepts NULL. */
 void jwks_download_free(struct jwks_download *download);
 
 #endif

@@ -28,7 +28,10 @@ compare_labels(const void *first, const void *second)
 	return order != 0 ? order : (int)a.len - (int)b.len;
 }
 
-/* The rows have one label.  The first half of an id is its scope. */
+/*
+ * Tells whether these rows, which all have the same label, belong to several scopes.  The first half of an id
+ * is its scope.
+ */
 static bool
 is_shared(const struct key_row *rows, size_t count)
 {

@@ -6,10 +6,11 @@
 
 struct key_row;
 
-/* Its owner sets the first two members, and zeroes the others. */
+/* The caller sets the first two members, and zeroes the others. */
 struct key_table {
-	unsigned columns;  /* of show_heading() */
-	bool marks_labels; /* so rows are held back, and sorted by label */
+	unsigned columns; /* the same flags as for show_heading() */
+	/* Mark labels that several scopes share.  Rows are then buffered, and sorted by label. */
+	bool marks_labels;
 
 	struct key_row *rows;
 	size_t count, capacity;

@@ -18,7 +18,7 @@ void *pool_alloc(size_t size) __attribute__((returns_nonnull));
 /* Copies the bytes, and appends a NUL. */
 char *pool_copy(const char *data, size_t len) __attribute__((returns_nonnull));
 char *pool_printf(const char *format, ...) __attribute__((format(printf, 1, 2), returns_nonnull));
-/* Returns a copy of text with other bytes in the place of those from start to end. */
+/* Returns a copy of the text, with the bytes from start to end replaced. */
 struct text pool_splice(struct text text, size_t start, size_t end, struct text replacement);
 
 struct text text_of(const char *string);

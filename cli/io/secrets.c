@@ -10,7 +10,7 @@
 #include "io/message.h"
 #include "stores/address.h"
 
-/* So many bytes identify a secret that a message has cut short. */
+/* If a message quotes only the beginning of a secret, this many bytes are enough to recognize the secret. */
 #define PREFIX_MIN 8
 /* A line must reach the filter whole, and Linux allows 128 kB in an argument. */
 #define LINE_BYTES (512 << 10)
@@ -23,7 +23,7 @@ static struct input {
 	char text[];
 } * inputs;
 
-/* The longest comes first, because one may contain another. */
+/* The secret segments of URL paths.  The longest comes first, because one may contain another. */
 static struct segment {
 	struct segment *next;
 	struct idem_bytes secret;
@@ -51,7 +51,7 @@ secrets_are_in(const char *text)
 	for (const struct input *input = inputs; input != NULL; input = input->next)
 		if (strcmp(input->text, text) == 0)
 			return true;
-	/* "$tenant:$user@$host" is an expression of nginx. */
+	/* "$tenant:$user@$host" is an nginx expression, and not an address with a password. */
 	if (at != NULL && at[1] == '$' && strstr(text, ":$") != NULL && strstr(text, "://") == NULL)
 		return false;
 	return idem_address_has_secret(text) || find_credentials(text).len > 0;
@@ -171,8 +171,9 @@ common_len(const char *text, const char *at, const char *end)
 }
 
 /*
- * How many bytes at this place of the line repeat the secret.  The bytes around it must match too: masking
- * every "postgres" in a message would give that password away.
+ * Returns how many bytes of the line, from "at" on, repeat the secret.  The bytes around the secret must
+ * match too.  Otherwise, with the password "postgres", that word would be masked in every message, and a
+ * reader could guess the password.
  */
 static size_t
 match(struct idem_bytes secret, const char *line, const char *at, const char *end)
@@ -181,7 +182,7 @@ match(struct idem_bytes secret, const char *line, const char *at, const char *en
 		const char *part = (const char *)secret.data + i;
 		size_t len, rest = secret.len - i;
 
-		/* A value that was split into words may be quoted from any word on. */
+		/* A message may quote a secret from its start, or from the start of any later word in it. */
 		if (i == 0 ? at == line || at[-1] != part[-1] : part[-1] != ' ' && part[-1] != '\n')
 			continue;
 		len = common_len(part, at, end);
@@ -216,7 +217,10 @@ put_without_inputs(FILE *out, const char *line, size_t len)
 	}
 }
 
-/* Paths come second: a password that they had masked in part would no longer match. */
+/*
+ * Masks the remembered inputs first, and URL paths second.  In the other order, a partly masked password
+ * would no longer match.
+ */
 static ssize_t
 write_masked(void *out, const char *line, size_t len)
 {
@@ -242,7 +246,10 @@ secrets_filter(FILE **stream)
 	static char lines[2][LINE_BYTES];
 	FILE *filter = fopencookie(*stream, "w", (cookie_io_functions_t){.write = write_masked});
 
-	/* Buffering the real stream makes one write(2) of each line, so that nginx's lines do not cut it. */
+	/*
+	 * Buffer the real stream, so that each line is one write(2), and nginx's output cannot land in the
+	 * middle of it.
+	 */
 	if (filter == NULL || setvbuf(filter, lines[stream == &stderr], _IOLBF, LINE_BYTES) != 0 ||
 	    setvbuf(*stream, NULL, _IOFBF, BUFSIZ) != 0)
 		return out_of_memory();

@@ -1,8 +1,9 @@
 /*
  * Masks the secrets that the command was given, wherever a message repeats them.
  *
- * Code that prints a store's address uses PUBLIC_ADDRESS().  This filter is for an address in the wrong
- * place, which getopt, nginx or any of our messages may quote as an option, a file name or a number.
+ * Code that knowingly prints a store's address uses PUBLIC_ADDRESS() instead.  This filter catches an address
+ * that the user has typed in the wrong place.  Messages of getopt, nginx or Idem may quote such an address as
+ * an option, a file name or a number.
  */
 #ifndef IDEM_CLI_SECRETS_H
 #define IDEM_CLI_SECRETS_H
@@ -12,22 +13,33 @@
 
 #include <idem/types.h>
 
-/* Whether the text has an address with a password, the credentials of an Authorization header, or a part that
- * was remembered. */
+/*
+ * Tells whether the text holds an address with a password, or the credentials of an Authorization header.  It
+ * is also true for a text that was passed to secrets_remember_part().
+ */
 bool secrets_are_in(const char *text);
 
-/* Whether secrets_remember_path() has found any. */
+/* Tells whether secrets_remember_path() has found any secret. */
 bool secrets_are_in_paths(void);
-/* Masks those in place, and any token in a path.  Returns the new length. */
+/*
+ * Masks, in place, the secrets from secrets_remember_path() and any other token in a URL path.  Returns the
+ * text's new length.
+ */
 size_t secrets_mask_paths(char *text, size_t len);
 
-/* These report why they return false. */
+/* The functions below print the reason before they return false. */
 
 /* Remembers the secrets in the text until the process ends. */
 bool secrets_remember(const char *text);
-/* The same for len bytes at offset, which is above 0, whatever they look like. */
+/*
+ * Remembers the len bytes of text at offset as a secret, whatever they look like.  The offset must be above
+ * 0.
+ */
 bool secrets_remember_part(const char *text, size_t offset, size_t len);
-/* The same for each argument.  Also masks them in the process list; argv then points to intact copies. */
+/*
+ * Remembers the secrets in each argument, and masks them in the process list.  Afterwards, argv points to
+ * unmasked copies.
+ */
 bool secrets_take_arguments(char **argv);
 /* Remembers the segments of a configured URL path that look secret. */
 bool secrets_remember_path(struct idem_bytes path);

@@ -13,7 +13,7 @@
 #include "base/grow.h"
 #include "io/message.h"
 
-/* Tells without reading whether so many bytes are left.  A pipe does not show that. */
+/* Tells, without reading, whether at least len bytes are left.  It is always false for a pipe. */
 static bool
 is_known_to_have(FILE *file, size_t len)
 {
@@ -24,7 +24,10 @@ is_known_to_have(FILE *file, size_t len)
 	       st.st_size - at >= (off_t)len;
 }
 
-/* Returns NULL with errno set, to EFBIG if there are max bytes. */
+/*
+ * Reads the rest of the file.  On failure, returns NULL and sets errno.  EFBIG means that max bytes or more
+ * were left.
+ */
 static char *
 read_all(FILE *file, size_t max, size_t *ret_len)
 {

@@ -18,15 +18,15 @@ struct lookup {
 	void *root; /* of tsearch(3) */
 };
 
-/* False, said why: memory is short. */
+/* Appends a formatted word.  Returns false after printing "out of memory". */
 bool words_add(struct words *words, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool words_have(const struct words *words, const char *text);
 /* Tells whether the word is in a list that spaces or commas separate. */
 bool is_listed(const char *list, const char *word, size_t len);
 void words_free(struct words *words);
-/* Adds or replaces.  False, said why: memory is short. */
+/* Adds or replaces the key's value.  Returns false after printing "out of memory". */
 bool lookup_set(struct lookup *lookup, const char *key, size_t len, const void *value);
-/* Maps each word to itself.  False, said why: memory is short. */
+/* Maps each word to itself.  Returns false after printing "out of memory". */
 bool lookup_add_words(struct lookup *lookup, const struct words *words);
 /* NULL: there is no such key. */
 const void *lookup_get(const struct lookup *lookup, const char *key, size_t len);
@@ -35,9 +35,9 @@ const void *lookup_get_prefix(const struct lookup *lookup, const char *text, siz
 void lookup_free(struct lookup *lookup);
 /* Like set_text(), but as one word for a shell: in quotes, if it needs them. */
 bool set_shell_word(char **place, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* As one word of nginx's. */
+/* Writes the text in double quotes, as one word of nginx's configuration. */
 void put_quoted(FILE *out, const char *text, size_t len);
-/* NAME "VALUE"; on a line of its own, inside so many blocks. */
+/* Writes the line NAME "VALUE"; with the indentation of "depth" nested blocks. */
 void put_directive(FILE *out, int depth, const char *name, const char *value);
 
 #endif
