@@ -14,11 +14,11 @@ struct arguments {
 	const char *uri;        /* as it was given */
 	const char *config;     /* the gateway's file that has named the store, or NULL */
 	struct store_uri store; /* zeroed if the URI was refused */
-	struct uri_fault fault; /* then says why */
+	struct uri_fault fault; /* why the URI was refused */
 	uint64_t timeout_ms;
-	struct idem_key_name key;       /* its text is KEY, or the last --part */
+	struct idem_key_name key;       /* key.text is the argument KEY, or the last --part */
 	const char *scope, *scope_file; /* NULL: not given */
-	const char *key_space;          /* likewise */
+	const char *key_space;          /* NULL: not given */
 	struct idem_filter filter;
 	unsigned filters_seen; /* a bit for each option */
 	const char *repeated;  /* the name of a filter that was given twice, or NULL */
@@ -39,9 +39,11 @@ bool has_valid_store(const struct arguments *arguments);
 const char *read_store_of(const char *config, const struct argp_state *state);
 /* Reads --timeout. */
 void take_timeout(const char *text, struct argp_state *state);
-/* KEY, or the key that the parts make.  False, said why. */
+/*
+ * Makes the key from the argument KEY, or from the --part options.  Returns false after printing the reason.
+ */
 bool named_key(const struct arguments *arguments, struct idem_key *ret_key);
-/* The id of KEY in its scope.  False, said why. */
+/* Computes the id of KEY in its scope.  Returns false after printing the reason. */
 bool key_id(const struct arguments *arguments, struct idem_id *ret_id);
 /* Says that KEY is not in the store, and what may be the reason. */
 void say_no_such_key(const struct arguments *arguments);

@@ -1,4 +1,4 @@
-/* Runs a command by its description. */
+/* Parses the arguments of a command and runs it, as its struct command describes. */
 #include "runner/command.h"
 
 #include <stdio.h>
@@ -11,7 +11,10 @@
 /* In --help, a command's own options come after its groups. */
 #define OWN_GROUP 9
 
-/* argp takes a key for a short option if it is a character. */
+/*
+ * Returns the option's key for argp.  Options without a letter get keys from 512 on, because argp would treat
+ * a key in the range of characters as a short option.
+ */
 static int
 key_of(const struct command *command, int number)
 {

@@ -9,21 +9,25 @@
 
 /* One run of a command. */
 struct context {
-	struct arguments arguments; /* first: state->input points to both */
-	struct idem_id id;          /* of KEY, with key_argp */
-	struct client client;       /* with opens_store */
+	struct arguments arguments; /* must be first, so that state->input is also the context */
+	struct idem_id id;          /* the id of KEY, if the command uses key_argp */
+	struct client client;       /* open if the command has opens_store */
 	const struct command *command;
 	int argc;
 	char **argv;
 	int quoted; /* how many arguments follow "--" */
 };
 
-/* It has one of flag, text and take. */
+/* An option of a command.  Set exactly one of the members flag, text and take. */
 struct command_option {
 	const char *name;
 	char letter;       /* 0: none */
 	const char *value; /* its name in --help; NULL for a flag */
-	const char *help;  /* NULL: a hidden abbreviation, which a newer option has made ambiguous */
+	/*
+	 * NULL hides the option.  A hidden option preserves an abbreviation that a newer option has made
+	 * ambiguous.
+	 */
+	const char *help;
 	bool *flag;
 	const char **text;
 	void (*take)(const char *text, struct argp_state *state);
@@ -34,8 +38,9 @@ struct command {
 	const char *usage, *help;   /* what follows \v in help is printed below the options */
 	const char *short_help;     /* for -h; NULL: it prints what --help does */
 	struct command_option options[OPTIONS_MAX];
-	const struct argp *groups[GROUPS_MAX];              /* of arguments.h */
-	const struct argp *(*own_group)(char *const *argv); /* or one of its own, with own_input */
+	const struct argp *groups[GROUPS_MAX]; /* shared options from arguments.h */
+	/* If set, returns an option group to use instead of "groups".  That group's parser gets own_input. */
+	const struct argp *(*own_group)(char *const *argv);
 	void *own_input;
 	bool opens_store;
 
@@ -53,10 +58,16 @@ int command_run(const struct command *command, int argc, char **argv);
 /* Reads the arguments again.  False, said why. */
 bool command_parse(struct context *context);
 
-/* Returns what use() makes of KEY's cell; if there is none, says why and returns that exit code. */
+/*
+ * Reads KEY's cell, and returns the result of use().  If the cell is missing or cannot be read, prints the
+ * reason and returns an exit code.
+ */
 int command_with_cell(struct context *context, bool want_payload,
                       int (*use)(struct context *context, const struct idem_cell *cell));
-/* Writes KEY's cell unless it has changed, and prints done: "forgotten".  Returns the exit code. */
+/*
+ * Writes KEY's cell unless it has changed since "seen".  On success, prints the argument "done", such as
+ * "forgotten".  Returns the exit code.
+ */
 int command_replace_cell(struct context *context, const struct idem_cell *seen, const struct idem_cell *write,
                          const char *done);
 

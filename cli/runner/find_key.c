@@ -91,7 +91,10 @@ is_replaced(const struct context *context, int number)
 	return false;
 }
 
-/* Prints the command as it was typed, but with an id.  stderr masks the store's password. */
+/*
+ * Prints the command as it was typed, but with --id in place of the key.  The filter on stderr masks the
+ * store's password.
+ */
 static bool
 put_command(const struct context *context, const char *id)
 {
@@ -104,7 +107,10 @@ put_command(const struct context *context, const char *id)
 
 		if (is_replaced(context, i))
 			continue;
-		/* Quoting changes an apostrophe, so stderr would not recognize such a password. */
+		/*
+		 * Mask the argument here if it has a secret and an apostrophe.  Shell quoting would change
+		 * the text, so the filter on stderr would not recognize the secret.
+		 */
 		if (strchr(argument, '\'') != NULL && secrets_are_in(argument))
 			argument = "***";
 		good = set_shell_word(&word, "%s", argument);
@@ -142,7 +148,7 @@ list_candidates(const struct context *context, const struct search *search)
 
 /* ---- the search ---- */
 
-/* Tells whether the command may use the only key that has KEY in its label. */
+/* The search has found exactly one key with KEY in its label.  Tells whether the command may use that key. */
 static bool
 may_use(const struct arguments *arguments, enum find_purpose purpose)
 {

@@ -10,7 +10,10 @@
 	"changes nothing. Even a single match may be the wrong caller's, so --yes confirms it only if KEY "  \
 	"is a random UUID."
 
-/* What the command does with the key.  A label does not say whose key it is, so a change needs more proof. */
+/*
+ * What the command will do with the key.  A label does not show whose key it is, so changing a key needs more
+ * proof than showing it.
+ */
 enum find_purpose {
 	FIND_TO_SHOW,
 	FIND_TO_ASK,    /* a person sees the key, and confirms the change */
@@ -18,9 +21,11 @@ enum find_purpose {
 };
 
 /*
- * Replaces context->id if exactly one label has KEY, and that is safe for the purpose.  Otherwise it lists
- * the keys that it has found, each with its command, and returns EXIT_NO.  If it has found none, it changes
- * nothing and returns EXIT_DONE.
+ * Searches for keys that have KEY in their label.  It does so only if no scope or id was given, and the empty
+ * scope does not have KEY.
+ *  - If exactly one matches, and it is safe to use for the purpose, sets context->id and returns EXIT_DONE.
+ *  - If none matches, changes nothing and returns EXIT_DONE.
+ *  - Otherwise lists the matches, each with a command that selects it, and returns EXIT_NO.
  */
 int find_key_by_label(struct context *context, enum find_purpose purpose);
 
