@@ -12,7 +12,10 @@
 #define PARTLY_DONE                                                                                          \
 	"A part of the work may be done. A retry needs no release, which would also admit another body."
 #define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
-/* "idem setup" writes that line, and a second one is refused. */
+/*
+ * The advice begins with "If", because "idem setup" may already have written a line "probe", and Idem refuses
+ * a second one.
+ */
 #define ADD_PROBE                                                                                            \
 	"If the file has no \"probe\" yet, add one such as \"probe /health\", so that Idem holds requests "  \
 	"during a restart."

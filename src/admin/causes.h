@@ -12,9 +12,12 @@ struct idem_cause_advice {
 };
 
 struct idem_cause {
-	const char *name; /* with "-" at the end, the start of several */
+	const char *name; /* if it ends in "-", it matches every cause that begins with it */
 	struct idem_cause_advice advice;
-	const char *file_meaning, *file_cure; /* if they differ for IDEM_HOST_FILE; see warnings/catalog.h */
+	/*
+	 * Unless NULL, these replace the advice's meaning and cure for IDEM_HOST_FILE (warnings/catalog.h).
+	 */
+	const char *file_meaning, *file_cure;
 };
 
 /* The list ends with a NULL name. */
@@ -23,7 +26,7 @@ extern const struct idem_cause idem_causes[];
 /* Returns the advice for any cause (engine/doubt.h), also for one that this version does not know. */
 const struct idem_cause_advice *idem_cause_explain(const char *cause);
 
-/* Returns the same in the words of a host. */
+/* Like idem_cause_explain(), but for IDEM_HOST_FILE the advice names the settings of idem.conf. */
 struct idem_cause_advice idem_cause_explain_for(enum idem_host host, const char *cause);
 
 #endif

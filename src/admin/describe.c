@@ -58,7 +58,7 @@ idem_cell_doubt(const struct idem_cell *cell)
 	struct idem_doubt doubt = {0};
 
 	if (idem_cell_is_in_doubt(cell))
-		(void)idem_doubt_read(cell, idem_unix_ms(), &doubt); /* the cause says if it is encrypted */
+		(void)idem_doubt_read(cell, idem_unix_ms(), &doubt); /* if encrypted, doubt.cause says so */
 	return doubt;
 }
 
@@ -70,7 +70,7 @@ idem_cell_clues(const struct idem_cell *cell)
 	return idem_clues_decode(idem_cell_label(cell), idem_doubt_find_clues(cell->payload));
 }
 
-/* A record has it behind the status: "201 Created". */
+/* A record's reason begins with the status, as in "201 Created", so skip four bytes. */
 struct idem_bytes
 idem_response_phrase(const struct idem_response *response)
 {
@@ -80,7 +80,7 @@ idem_response_phrase(const struct idem_response *response)
 	                       : (struct idem_bytes){"", 0};
 }
 
-/* Latin-1, if it is no UTF-8: a field may have any bytes. */
+/* Makes a JSON string.  A header may hold any bytes, so a text that is not valid UTF-8 is read as Latin-1. */
 static json_t *
 json_text(struct idem_bytes bytes)
 {
@@ -155,7 +155,7 @@ idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	return whole;
 }
 
-/* The tag itself is not shown, because its owner's part lets a backend record a response. */
+/* Shows only a hash of the tag.  With the tag's owner bytes, a backend could record a response. */
 bool
 idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE])
 {

@@ -19,12 +19,15 @@ uint64_t idem_cell_ttl_left_ms(const struct idem_cell *cell);
 
 /* The label is empty if the payload has none, was not read or is damaged. */
 struct idem_bytes idem_cell_label(const struct idem_cell *cell);
-/* Tells whether the label is only the word that stands for an encrypted one. */
+/* Tells whether the label is only the placeholder for an encrypted label. */
 bool idem_cell_hides_label(const struct idem_cell *cell);
 
-/* Returns the note of a key in doubt, or zeros for any other key. */
+/* Returns the details of a key in doubt, such as its cause, or zeros for any other key. */
 struct idem_doubt idem_cell_doubt(const struct idem_cell *cell);
-/* Likewise its clues, which point into the payload. */
+/*
+ * Returns the clues of a key in doubt, such as its request id, or zeros for any other key.  They point into
+ * the payload.
+ */
 struct idem_clues idem_cell_clues(const struct idem_cell *cell);
 
 /* Returns the "Created" of "201 Created". */

@@ -74,7 +74,10 @@ idem_draft_add(struct idem_draft *draft, struct idem_field field)
 	return NULL;
 }
 
-/* curl may have decoded the body, and left the length as it was. */
+/*
+ * Returns false for a body with Content-Encoding, because curl may have decoded it and left Content-Length
+ * unchanged.
+ */
 bool
 idem_draft_is_truncated(const struct idem_draft *draft)
 {

@@ -6,7 +6,10 @@
 
 #define IDEM_DRAFT_FIELDS_MAX 256
 
-/* Zero it, and set the response's status, reason and body.  It copies no bytes. */
+/*
+ * A response that an operator is putting together.  Zero it, and set the response's status, reason and body.
+ * It only points to the caller's bytes.
+ */
 struct idem_draft {
 	struct idem_response response;
 	struct idem_field fields[IDEM_DRAFT_FIELDS_MAX];
@@ -15,7 +18,7 @@ struct idem_draft {
 	bool has_length, is_coded;
 };
 
-/* Adds a header, unless gateways do not record it.  Returns NULL, or what is wrong. */
+/* Adds a header, but skips those that gateways do not record.  Returns NULL, or an error message. */
 const char *idem_draft_add(struct idem_draft *draft, struct idem_field field) IDEM_MUST_CHECK;
 
 /* Tells whether the body is shorter than its Content-Length. */

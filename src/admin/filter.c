@@ -35,7 +35,10 @@ set_by_note(struct idem_filter *filter, const char *name, const char *text)
 	               : NULL;
 }
 
-/* The first half of an id depends on the scope alone. */
+/*
+ * Filters by the first half of an id.  That half depends only on the scope, so it is computed with a dummy
+ * key.
+ */
 static const char *
 set_scope(struct idem_filter *filter, const char *text)
 {

@@ -20,21 +20,24 @@ struct idem_filter {
 enum idem_match {
 	IDEM_MATCH_NO,
 	IDEM_MATCH_YES,
-	/* Encryption hides the answer, so the key is not selected. */
+	/* The key is not selected, because the filter needs its encrypted label or doubt details. */
 	IDEM_MATCH_LABEL_ENCRYPTED,
 	IDEM_MATCH_NOTE_ENCRYPTED,
 };
 
 /*
- * Sets the condition that the command has as --NAME.  The text must outlive the filter.  Returns NULL, or
- * what is wrong with the text, such as "is not a time".
+ * Sets one condition.  The name is that of the command's option, such as "state" for --state.  The text must
+ * outlive the filter.  Returns NULL, or what is wrong with the text, such as "is not a time".
  */
 const char *idem_filter_set(struct idem_filter *filter, const char *name, const char *text) IDEM_MUST_CHECK;
 
 /* Tells whether the label has the word between spaces, quotes or its ends. */
 bool idem_label_has_word(struct idem_bytes label, const char *word);
 
-/* The cell must come from a listing (listing.h). */
+/*
+ * Tests a key against the filter.  The cell must come from a listing (listing.h), which reads a doubt's
+ * details in full.
+ */
 enum idem_match idem_filter_match(const struct idem_filter *filter, const struct idem_id *id,
                                   const struct idem_cell *cell);
 

@@ -1,4 +1,4 @@
-/* A scan whose keys in doubt come with their notes. */
+/* Scans a store, and reads the full details of each key in doubt: see listing.h. */
 #include "listing.h"
 
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /*
- * A scan whose keys in doubt come with their notes.
+ * A listing scans a store, and reads the full details of each key in doubt.
  *
- * A scan cuts long payloads and decrypts none.  A listing reads those cells again, so that idem_doubt_read()
- * finds their cause.  It follows the rules of struct idem_scan.
+ * A plain scan truncates long payloads and decrypts none.  If that affects a key in doubt, a listing reads
+ * the key again, so that idem_doubt_read() finds its cause.  A listing follows the rules of struct idem_scan.
  */
 #ifndef IDEM_ADMIN_LISTING_H
 #define IDEM_ADMIN_LISTING_H
@@ -11,20 +11,26 @@
 
 #include "filter.h"
 
-/* A page takes up to so many round trips. */
+/* Reading one page takes up to this many round trips to the store. */
 #define IDEM_LISTING_PAGE_TRIPS 4
-/* After reading pages for so long, let the loop serve other requests. */
+/* After reading pages for this long, let the event loop serve other requests. */
 #define IDEM_LISTING_SLICE_MS 2
 
 /* The caller zeroes it, sets the callbacks, and must not move it while a page is pending. */
 struct idem_listing {
-	/* Its cursor, status, end and unreadable() are the caller's.  The other callbacks are private. */
+	/*
+	 * The caller may use the scan's cursor, status, end and unreadable().  The scan's other callbacks are
+	 * private.
+	 */
 	struct idem_scan scan;
 	void (*found)(struct idem_listing *listing, const struct idem_id *id, const struct idem_cell *cell);
 	void (*done)(struct idem_listing *listing);
-	bool show_labels; /* of keys in doubt, even with "encrypt-labels" */
-	bool show_pins;   /* which are no keys: engine/pin.h */
-	/* Optional.  The listing may skip cells that it excludes, but found() must still apply it. */
+	bool show_labels; /* decrypt the labels of keys in doubt, even with "encrypt-labels" */
+	bool show_pins;   /* also pass pins (engine/pin.h) to found() */
+	/*
+	 * Optional.  The listing may skip cells that the filter excludes, but found() must still apply the
+	 * filter.
+	 */
 	const struct idem_filter *filter;
 
 	/* Private. */

@@ -5,7 +5,10 @@
 
 #include "../stores/report.h"
 
-/* Labels and logs show a key without its quotes, also if it has spaces, or the tabs between its parts. */
+/*
+ * Parses a key as labels and logs show it: without quotes, even if it has spaces, and with tabs between its
+ * parts.
+ */
 static enum idem_key_fault
 parse_as_shown(const struct idem_key_rules *rules, const char *text, struct idem_key *ret_key)
 {

@@ -8,7 +8,7 @@ struct idem_key_name {
 	const char *text; /* as a client sends it or a log shows it; ignored if there are parts */
 	struct idem_bytes parts[IDEM_KEY_PARTS_MAX];
 	size_t part_count;
-	bool nocase; /* "idempotency_key_format uuid nocase" */
+	bool nocase; /* the gateway has "idempotency_key_format uuid nocase" */
 };
 
 /* Returns IDEM_OK, or IDEM_E_INVALID or IDEM_E_NOMEM with a sentence in why. */

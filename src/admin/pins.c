@@ -1,8 +1,9 @@
 /*
- * Renews the pins of a key for an operator, on the host's event loop.
+ * Renews the pins of a key that an operator resolves, on the hosting program's event loop.
  *
- * The id of a host's pin follows from the key's id, but that of a caller's pin does not.  A doubt names it in
- * its note.  For a cell without a note, such as a record that is to be replaced, the whole store is searched.
+ * A key's host pin has an id that can be computed from the key's id.  The pin for the caller does not, but a
+ * key in doubt stores that pin's id in its payload.  The whole store is searched for pins if the cell is a
+ * record that is to be replaced, or if its payload is empty or still encrypted.
  */
 #include "pins.h"
 
@@ -15,7 +16,7 @@
 #include "listing.h"
 #include "resolve.h"
 
-/* The record is written a moment after its pins. */
+/* Pins get this much extra lifetime, because the record is written a moment after them. */
 #define SPARE_MS 60000
 
 static void
@@ -39,7 +40,10 @@ add_pin(struct idem_pin_renewal *renewal, struct idem_id pin)
 
 /* ---- finding them ---- */
 
-/* A note of version 0.5.0 does not name the pin, but most have the client's key. */
+/*
+ * Adds the pins that can be found without a scan.  A doubt written by Idem 0.5.0 does not name the caller's
+ * pin.  But such a doubt usually holds the client's key, from which the pin's id is computed.
+ */
 static bool
 add_known_pins(struct idem_pin_renewal *renewal, const struct idem_cell *cell)
 {
@@ -102,7 +106,7 @@ take_answer(struct idem_io *io)
 	struct idem_pin_renewal *renewal = CONTAINER_OF(io, struct idem_pin_renewal, io);
 
 	renewal->is_pending = false;
-	/* Whatever became of the pin, the key has not changed. */
+	/* Do not report IDEM_E_INDOUBT: even if the pin was written, the key itself has not changed. */
 	renewal->status = io->status == IDEM_E_INDOUBT ? IDEM_E_UNAVAILABLE : io->status;
 	renewal->is_writing = io->status == IDEM_OK && !io->applied && io->seen.state != IDEM_ABSENT &&
 	                      idem_cell_left_ms(&io->seen) < renewal->retain_ms;

@@ -18,8 +18,12 @@ struct idem_pin_renewal {
 	void (*done)(struct idem_pin_renewal *renewal); /* is called once, from a timer */
 
 	/* The result. */
-	int status;         /* unless it is IDEM_OK, do not write the record */
-	bool search_failed; /* as behind a proxy that cannot scan; tell the operator IDEM_PINS_NOT_SEARCHED */
+	int status; /* write the key's record only if this is IDEM_OK */
+	/*
+	 * The scan for pins has failed, for example behind a proxy that cannot scan.  Show
+	 * IDEM_PINS_NOT_SEARCHED to the operator.
+	 */
+	bool search_failed;
 
 	/* Private. */
 	struct idem_id key, *pins;

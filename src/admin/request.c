@@ -81,7 +81,10 @@ take_parameter(struct idem_admin_request *request, const char *name, const char 
 	return "is unknown";
 }
 
-/* A filter that was ignored would select too many keys, and a tool might release them. */
+/*
+ * Refuses any parameter that is unknown, empty or repeated.  Ignoring a filter would select too many keys,
+ * and a tool might then release them.
+ */
 static bool
 parse_query(struct idem_admin_request *request, char *query, struct idem_admin_answer *refusal)
 {
@@ -245,7 +248,10 @@ check_response(struct idem_admin_request *request, struct idem_admin_answer *ref
 	if ((response->status == 204 || response->status == 304) && response->body.len > 0)
 		return IDEM_ADMIN_INVALID(refusal, "A response with status %u cannot have a body.",
 		                          response->status);
-	/* Only Idempotency-Outcome can be invalid, and the draft has taken it out. */
+	/*
+	 * Ignore the result.  It is false only for an invalid Idempotency-Outcome or
+	 * Trailer-Idempotency-Outcome, which counts as absent.
+	 */
 	for (size_t i = 0; i < response->field_count + response->trailer_count; i++)
 		(void)idem_http_note_field(&rules, request->draft.fields[i], &request->draft.evidence);
 	return request->force || idem_draft_is_final(&request->draft) ||
@@ -302,7 +308,10 @@ clean_remark(const char *name, char *text, size_t max, struct idem_admin_answer 
 	       IDEM_ADMIN_INVALID(refusal, "%s may have at most %zu bytes.", name, max);
 }
 
-/* "*" would let a repeated DELETE release the doubt of a later execution, which nobody has checked. */
+/*
+ * Refuses "If-Match: *".  With it, a repeated DELETE could release the key when it is in doubt again, after a
+ * later execution that no operator has checked.
+ */
 static bool
 parse_write(struct idem_admin_request *request, const struct idem_admin_message *message,
             struct idem_admin_answer *refusal)

@@ -23,7 +23,7 @@ enum idem_admin_verb { IDEM_ADMIN_LIST, IDEM_ADMIN_GET, IDEM_ADMIN_RECORD, IDEM_
 
 struct idem_admin_request {
 	enum idem_admin_verb verb;
-	enum idem_host host; /* its caller may set it, to choose the words of advice */
+	enum idem_host host; /* the caller may set it, to choose the wording of advice */
 
 	struct idem_filter filter;
 	const char *cursor; /* or NULL */

@@ -1,4 +1,4 @@
-/* The steps by which an operator reads a key and resolves it.  The caller runs them. */
+/* Prepares the store operations with which an operator reads a key and resolves it.  The caller runs them. */
 #include "resolve.h"
 
 #include <string.h>
@@ -6,7 +6,7 @@
 #include "../engine/origin.h"
 #include "describe.h"
 
-/* A comparison that fails: no cell has this tag. */
+/* A read is a compare-and-swap that always fails, because no cell has the expected tag. */
 void
 idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *fingerprint, struct idem_io *io)
 {

@@ -1,4 +1,4 @@
-/* The steps by which an operator reads a key and resolves it.  The caller runs them. */
+/* Prepares the store operations with which an operator reads a key and resolves it.  The caller runs them. */
 #ifndef IDEM_ADMIN_RESOLVE_H
 #define IDEM_ADMIN_RESOLVE_H
 
@@ -8,26 +8,30 @@ enum idem_obstacle {
 	IDEM_OBSTACLE_NONE,
 	IDEM_OBSTACLE_RUNNING, /* its lease is valid */
 	IDEM_OBSTACLE_DONE,
-	IDEM_OBSTACLE_ENCRYPTED, /* the response would be stored in plain text, or with a wrong key */
+	/*
+	 * The cell could not be decrypted, so a response would be stored in plain text, or with a wrong key.
+	 */
+	IDEM_OBSTACLE_ENCRYPTED,
 };
 
-/* Fills a zeroed io that only reads.  With the cell's fingerprint instead of NULL, it reads the payload too.
+/*
+ * Prepares a zeroed io to read a cell.  To read the payload too, pass the cell's fingerprint instead of NULL.
  */
 void idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *fingerprint,
                        struct idem_io *io);
 
 /*
- * Tells why a cell, read with its payload, must not be resolved.  replace allows one that is done.
- * must_decrypt refuses one whose payload stayed encrypted.
+ * Tells why a cell must not be resolved.  The cell must have been read with its payload.  The flag "replace"
+ * allows a key that is done.  The flag must_decrypt forbids a cell whose payload is still encrypted.
  */
 enum idem_obstacle idem_find_obstacle(const struct idem_cell *seen, bool replace, bool must_decrypt);
 
-/* Returns the ttl that the cell was written with.  A lock is retained for that, plus its lease. */
+/* Returns the ttl that the cell was written with.  A lock's retain_ms is that ttl plus its lease. */
 uint64_t idem_cell_ttl_ms(const struct idem_cell *cell);
 
 /*
- * Fills a zeroed io that replaces exactly the version that was seen.  A renewal makes another version, so the
- * write cannot hit a lease that has become valid again.  Returns IDEM_OK, or an error of idem_random().
+ * Prepares a zeroed io to replace exactly the version that was seen.  Renewing a lease makes a new version,
+ * so the write fails if the lease has become valid again.  Returns IDEM_OK, or an error of idem_random().
  */
 int idem_prepare_write(const struct idem_id *id, const struct idem_cell *seen, const struct idem_cell *write,
                        struct idem_io *io) IDEM_MUST_CHECK;

@@ -106,8 +106,11 @@ hash_ids(const json_t *keys, size_t count)
 }
 
 /*
- * A limit can end an answer within a page, which the next request reads again.  If the page then begins with
- * other keys, all of it is sent: skipping could miss a key, and cutting it again might never end.
+ * Moves the page's keys into the answer.  The request's limit can end an answer within a page.  The next
+ * request then reads that page again, and skips the keys that were sent.
+ *
+ * If the page now begins with other keys, it is sent whole.  Skipping could then miss a key, and with the
+ * limit the search might never get past the page.
  */
 static void
 take_keys(struct idem_search *search)
@@ -158,7 +161,7 @@ idem_search_json(struct idem_search *search, const char *store_name)
 	if (!sign(&search->cursor, search->secret))
 		return NULL;
 	idem_hex_write((const uint8_t *)&search->cursor, sizeof search->cursor, next);
-	/* A scan of all keys that has ended needs no index. */
+	/* Warn of an incomplete index, except at the end of a scan of all keys, which needs no index. */
 	if (warning == NULL && search->wants_index && (search->cursor.in_index || !search->ended))
 		warning = idem_doubt_index_advice(search->listing.store);
 	return json_pack("{s:s, s:O, s:s?, s:s*}", "store", store_name, "keys", search->keys, "next",

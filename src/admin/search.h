@@ -7,7 +7,7 @@
 
 #define IDEM_ADMIN_SECRET_LEN 32
 
-/* Clients get this as "next".  It has no padding. */
+/* Clients get this cursor in hexadecimal, as the JSON member "next".  The struct has no padding. */
 struct idem_search_cursor {
 	uint8_t page[IDEM_CURSOR_LEN];
 	uint64_t sent_hash; /* of the ids of that page that were sent already */

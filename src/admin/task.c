@@ -47,7 +47,10 @@ take_page(struct idem_listing *listing)
 	set_timer(task, 1); /* with 0, nginx would not poll in between */
 }
 
-/* The loop's own clock stands still during a slice. */
+/*
+ * Reads pages for up to IDEM_LISTING_SLICE_MS.  It uses the system's clock, because the loop's clock does not
+ * advance meanwhile.
+ */
 static void
 read_pages(struct idem_admin_task *task)
 {
@@ -147,7 +150,10 @@ renew_pins(struct idem_admin_task *task, const struct idem_cell *seen, uint64_t 
 	idem_pin_renewal_start(&task->renewal, &task->request.id, seen, ttl_ms);
 }
 
-/* A record is kept for the ttl of the key's location. */
+/*
+ * Prepares the write that releases the key or records the response.  A record gets the ttl that the key was
+ * written with.
+ */
 static void
 plan_write(struct idem_admin_task *task, const struct idem_cell *seen, struct idem_io *next)
 {
@@ -175,7 +181,10 @@ plan_write(struct idem_admin_task *task, const struct idem_cell *seen, struct id
 	task->former_doubt = idem_cell_doubt(seen);
 }
 
-/* Answers, or fills in the next step.  A store shows a payload only to a read that has the fingerprint. */
+/*
+ * Sets the answer, or prepares the next operation.  A key is read twice, because a store shows the payload
+ * only to a read that has the cell's fingerprint.
+ */
 static void
 take_read(struct idem_admin_task *task, const struct idem_io *io, struct idem_io *next)
 {

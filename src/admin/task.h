@@ -31,7 +31,7 @@ struct idem_admin_task {
 	struct idem_timer timer;
 	struct idem_search search;
 	struct idem_pin_renewal renewal;
-	bool is_renewing; /* the write waits for that */
+	bool is_renewing; /* the write waits until the pins are renewed */
 	struct idem_io io;
 	void *record;
 	uint64_t started_ms;
