@@ -63,7 +63,11 @@ wanted_extras(const struct init_options *options)
 	return (options->fast_path ? EXTRA_FAST_PATH : 0) | (options->doubt_index ? EXTRA_DOUBT_INDEX : 0);
 }
 
-/* Scripts ask for the extras at each start with the gateway's role, which passed on older schemas. */
+/*
+ * Tells whether to ignore a missing privilege to add the wanted extras.  That is so if the schema has an
+ * older form of them.  Scripts request the extras at each start with the gateway's role, and must keep
+ * working on such a schema.
+ */
 static bool
 may_do_without(const struct postgres_server *server, const struct init_options *options)
 {
@@ -73,7 +77,10 @@ may_do_without(const struct postgres_server *server, const struct init_options *
 	return strcmp(server->sqlstate, NO_PRIVILEGE) == 0 && (server->extras & needed) == needed;
 }
 
-/* Finds the schema's name.  Before a change to an existing one, it asks what schema=public means. */
+/*
+ * Finds the schema's name.  Before a change to an existing schema, asks the server which schema the URI's
+ * schema=public means.
+ */
 static bool
 find_schema(struct postgres_server *server, const struct init_options *options)
 {
@@ -168,7 +175,7 @@ was_created_meanwhile(const struct postgres_server *server)
 	       strcmp(server->sqlstate, UNIQUE_VIOLATION) == 0;
 }
 
-/* words: which part of the schema. */
+/* Generates and runs the SQL for the part of the schema that "words" selects. */
 static int
 run_schema(struct postgres_server *server, const struct init_options *options, struct schema_words words)
 {
@@ -251,7 +258,7 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 	return code;
 }
 
-/* False: said why. */
+/* Tells whether the schema's version can be used.  Returns false after printing the reason. */
 static bool
 version_fits(const struct postgres_server *server, const struct init_options *options, int version)
 {
@@ -300,7 +307,8 @@ keep_schema(struct postgres_server *server, const struct init_options *options, 
 		return code;
 	(void)fprintf(options->out, "the schema \"%s\" exists, version %d\n", server->schema, version);
 	advice = postgres_server_advise_fast_path(server);
-	if (advice != NULL && server->extras & EXTRA_SWAP_FAST) /* having none may be a choice */
+	/* Give no advice if the schema has no fast path, because that may be on purpose. */
+	if (advice != NULL && server->extras & EXTRA_SWAP_FAST)
 		(void)fprintf(options->out, "%s\n", advice);
 	if ((server->extras & EXTRA_DOUBT_INDEX) == EXTRA_SYNC_DOUBTS)
 		(void)fprintf(options->out, "%s\n",

@@ -1,4 +1,7 @@
-/* Makes or prints the schema of a PostgreSQL store, and gathers what that says. */
+/*
+ * Makes or prints the schema of a PostgreSQL store, and collects the output and the error messages in one
+ * string.
+ */
 #include "task.h"
 
 #include "../stores/open.h"

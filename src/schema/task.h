@@ -12,7 +12,7 @@ struct schema_task {
 	char *output; /* the caller frees it; NULL: out of memory */
 };
 
-/* It blocks. */
+/* Runs the task, and blocks until it is done. */
 void run_schema_task(struct schema_task *task);
 
 #endif
