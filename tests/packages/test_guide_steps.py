@@ -265,6 +265,21 @@ def test_a_client_can_send_its_key_in_another_place(request, tmp_path, language,
     assert describe(send(service, "/charges", None, headers=ALICE)) == "400 key-missing"
 
 
+def test_fastapi_finds_the_key_in_a_body_that_its_route_validates(request, tmp_path):
+    project, main = Python(tmp_path, "memory:"), tmp_path / "main.py"
+    command = project.write_service()
+    option, function = find_text(r"`(key=order_id)`"), find_text(r"`(def order_id.*?)`")
+    model = f"from pydantic import BaseModel\nclass Order(BaseModel): id: str\n{function}\n"
+    main.write_text(model + replace(r"user=user_id\)\nasync def charge\(", f"user=user_id, {option})\nasync def charge(order: Order", main.read_text()))
+    service = project.start(request, command)
+
+    def pay(**order):
+        return send(service, "/charges", None, headers=[*ALICE, ("Content-Type", "application/json")], body=json.dumps(order).encode())
+
+    assert [describe(pay(id=key)) for key in ("order-1", "order-1", "order-2")] == ["200", "200 replayed", "200"]
+    assert [error["loc"] for error in json.loads(pay().body)["detail"]] == [["body", "id"]]
+
+
 def test_pythons_test_passes_and_a_task_repeats_only_its_receipt(tmp_path):
     project = Python(tmp_path, "memory:")
     project.write_service()
