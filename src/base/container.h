@@ -1,4 +1,4 @@
-/* From a member of a struct, such as a timer, to the struct. */
+/* Converts a pointer to a struct's member, such as a timer, into a pointer to the struct. */
 #ifndef IDEM_CONTAINER_H
 #define IDEM_CONTAINER_H
 

@@ -8,9 +8,9 @@
 #define IDEM_GROW_MIN_BYTES 512
 
 /*
- * items has room for *capacity items of this size, or is NULL with a capacity of 0.  Returns it with room for
- * at least count, perhaps moved.  The capacity at least doubles, so that appending takes linear time. Without
- * memory it returns NULL, and nothing has changed.
+ * Grows the array items to hold at least count items of size bytes, and returns its address, which may
+ * change. *capacity is the number of items that fit, and is 0 if items is NULL.  Growing at least doubles it,
+ * so that appending takes linear time.  Returns NULL and changes nothing if memory runs out.
  */
 static inline __attribute__((warn_unused_result)) void *
 idem_grow(void *items, size_t *capacity, size_t count, size_t size)

@@ -1,4 +1,6 @@
-/* Marks a function that libidem.so exports only to the adapter of the same version.  libidem.map lists them.
+/*
+ * Marks a function that libidem.so exports only for the adapter of the same version. libidem.map lists these
+ * functions.
  */
 #ifndef IDEM_BASE_PRIVATE_H
 #define IDEM_BASE_PRIVATE_H

@@ -36,7 +36,7 @@ idem_size_parse(const char *text, size_t len, size_t *ret_size)
 #define DAY_MS 86400000ULL
 #define TIME_MAX_MS (UINT32_MAX * DAY_MS)
 
-/* The first that matches counts.  A space or the end of the text stands for seconds. */
+/* The first matching entry wins, so "ms" precedes "m".  A space or the end of the text means seconds. */
 static const struct time_unit {
 	const char *name;
 	uint64_t ms;
@@ -57,7 +57,10 @@ find_time_unit(const char *text, size_t len)
 	return len == 0 ? &none : NULL;
 }
 
-/* Node takes units in any order.  nginx lets a smaller one follow without a number, but "1 h" is no time. */
+/*
+ * Units may come in any order, as in Node.  As in nginx, a smaller unit can follow without a number, as in
+ * "1hm".  But "1 h" is invalid.
+ */
 static bool
 may_follow(const struct time_unit *last, const struct time_unit *unit, bool has_number)
 {
