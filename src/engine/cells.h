@@ -1,8 +1,9 @@
 /*
- * The kinds of cell in a store.  tag.h has the layout of their tags.
+ * The kinds of cell (entry) in a store.  tag.h has the layout of their tags.
  *
- * An id has two halves.  "scope" is the hash of a scope, "pin" is IDEM_PIN_PREFIX, and X(...) is a hash that
- * begins with the letter X.  The writers are in src/engine/.
+ * The column "id" shows the two halves of an id: "scope" is the hash of a scope, "pin" is IDEM_PIN_PREFIX,
+ * and X(...) is a hash whose input begins with the letter X.  The writers are files in src/engine/.
+ * guard_submit.h explains aliases, turns and edits.
  *
  *   kind          id                       meaning                           lifetime       writer
  *   ------------  -----------------------  --------------------------------  -------------  --------------
@@ -28,9 +29,9 @@
 #include "pin.h"
 
 /*
- * Tells whether a cell is a pin that belongs to one key, and means nothing without it.  Only its lifetime
- * tells such a pin from the last three kinds, which belong to no key.  So the result is false for every
- * short-lived pin, which can be left to expire.
+ * Tells whether a cell is a pin that belongs to one key, and means nothing without that key.  Returns false
+ * for every short-lived pin, which can be left to expire.  The last three kinds in the table above belong to
+ * no key, and only their short lifetime identifies them.
  */
 static inline bool
 idem_cell_ties_key(const struct idem_id *id, const struct idem_cell *cell)
@@ -39,8 +40,10 @@ idem_cell_ties_key(const struct idem_id *id, const struct idem_cell *cell)
 	       cell->retain_ms > IDEM_TURN_MS + IDEM_WINDOW_MAX_MS;
 }
 
-/* Tells whether a purge may remove a cell if it finds no key for it.  A pin ahead of its key is left to
- * expire. */
+/*
+ * Tells whether a purge may remove this cell if it finds no key for the cell.  A pin that was written before
+ * its key is left to expire instead.
+ */
 static inline bool
 idem_cell_may_be_orphan(const struct idem_id *id, const struct idem_cell *cell)
 {

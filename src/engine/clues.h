@@ -21,12 +21,12 @@ struct idem_clues {
 	struct idem_bytes key; /* the client's; it is known only if the label contains it */
 	struct idem_bytes request_id, trace_id, caller;
 	struct idem_bytes pin;     /* the name of its caller's pin, which the guard adds */
-	struct idem_bytes work_id; /* of an earlier attempt, which the guard adds */
+	struct idem_bytes work_id; /* an earlier attempt's work id (work_id.h), which the guard adds */
 };
 
 /*
  * Writes clues to buf, which holds IDEM_CLUES_MAX bytes.  Returns the length, which is 0 if there are none.
- * A text above its limit is left out, because its start could name another request or caller.
+ * A text that is too long is left out, because a truncated text could name another request or caller.
  */
 size_t idem_clues_encode(struct idem_bytes label, const struct idem_clues *clues, uint8_t *buf);
 

@@ -1,4 +1,7 @@
-/* Judges a response by its body.  Of an event stream only two events are kept: the last, and the next. */
+/*
+ * Judges a response by its body.  For an event stream, it keeps only the last complete event and the one that
+ * is arriving.
+ */
 #include "content.h"
 
 #include <limits.h>
@@ -20,10 +23,11 @@ struct idem_content {
 
 	char *text; /* the body, or the next event's data and its unfinished line; it ends in NUL */
 	size_t len, cap;
-	size_t line; /* where that line begins */
+	size_t line; /* the offset of the unfinished line in text */
 	bool after_cr;
 
-	struct idem_json last; /* it has no values unless it is JSON */
+	/* the parsed body or last complete event; last.values is NULL if the text is not JSON */
+	struct idem_json last;
 	size_t documents;
 
 	char plain[IDEM_BODY_TEXT_MAX]; /* a short body, copied because reading JSON changes the text */
@@ -87,7 +91,10 @@ append(struct idem_content *content, const char *data, size_t len)
 	content->text[content->len] = '\0';
 }
 
-/* Makes the text the last document.  Streams of models end in "[DONE]", even after an error. */
+/*
+ * Parses content->text into content->last.  Skips "[DONE]", with which AI models end their streams even after
+ * an error.
+ */
 static void
 end_document(struct idem_content *content)
 {
@@ -214,7 +221,7 @@ idem_content_end(struct idem_content *content, bool is_proven, struct idem_evide
 const struct idem_json *
 idem_content_last(const struct idem_content *content)
 {
-	/* Only an object or an array shows by itself that it is complete. */
+	/* Ignore a scalar, because it may be truncated.  Only objects and arrays have a closing bracket. */
 	if (content->status != IDEM_OK || content->last.values == NULL ||
 	    idem_json_is_scalar(content->last.values))
 		return NULL;

@@ -7,13 +7,13 @@
 
 #include "../formats/json.h"
 
-/* What a member must be. */
+/* What a test requires of a member of the JSON body. */
 enum idem_body_wanted {
 	IDEM_BODY_VALUE,
 	IDEM_BODY_ABSENT,
 	IDEM_BODY_TRUTHY, /* as in JavaScript: not null, false, 0 or "" */
-	IDEM_BODY_STRING, /* that is not empty */
-	IDEM_BODY_TEXT,   /* no member: the whole body is the value, apart from white space around it */
+	IDEM_BODY_STRING, /* a string that is not empty */
+	IDEM_BODY_TEXT,   /* the whole body, without surrounding white space, must equal the value */
 };
 
 /* The longest value of IDEM_BODY_TEXT. */
@@ -22,14 +22,14 @@ enum idem_body_wanted {
 struct idem_body_test {
 	const struct idem_pointer *member;
 	enum idem_body_wanted wanted;
-	struct idem_bytes value; /* for IDEM_BODY_VALUE, one without data is any value but null */
+	struct idem_bytes value; /* with IDEM_BODY_VALUE, NULL data matches any value but null */
 };
 
-/* A rule gives its outcome if all of its other members hold. */
+/* A rule gives its outcome to a response that matches the members "status", "alone" and "conditions". */
 struct idem_content_rule {
 	enum idem_judgement outcome;
 	unsigned status; /* as in struct idem_statuses, or 0 for any */
-	bool alone;      /* a stream has no other event */
+	bool alone;      /* if true, a stream matches only if it has a single event */
 	const struct idem_body_test *conditions;
 	size_t condition_count;
 };
@@ -43,13 +43,15 @@ struct idem_content;
 int idem_content_new(struct idem_bytes type, struct idem_bytes coding, size_t max,
                      struct idem_content **ret_content) IDEM_MUST_CHECK;
 
-/* After a failure the body says nothing, and idem_content_end() returns the reason. */
+/* If this fails, the body is ignored, and idem_content_end() returns the error. */
 void idem_content_add(struct idem_content *content, struct idem_bytes piece);
 
 /*
- * Call it once, after the last piece of a whole response.  is_proven is false if only a closed connection
- * ended it: an event may then be missing.  The end frame of gRPC-Web or Connect is added to the evidence.
- * Returns IDEM_OK, also if the body is no JSON; IDEM_E_FULL; IDEM_E_NOMEM; IDEM_E_INVALID if unpacking fails.
+ * Call this once, after the last piece of a whole response.  Pass false for is_proven if the response ended
+ * only because the connection closed: an event may then be missing.  For gRPC-Web and Connect, updates the
+ * evidence from the end frame.
+ * Returns IDEM_OK, even if the body is not JSON; IDEM_E_FULL; IDEM_E_NOMEM; IDEM_E_INVALID if unpacking
+ * fails.
  */
 int idem_content_end(struct idem_content *content, bool is_proven,
                      struct idem_evidence *evidence) IDEM_MUST_CHECK;
@@ -68,8 +70,8 @@ enum idem_judgement idem_content_judge(const struct idem_content *content, unsig
                                        const struct idem_content_rule *rules, size_t count);
 
 /*
- * Does the same for a body that the caller has read.  json is NULL if it is no JSON.  text is for
- * IDEM_BODY_TEXT, and is empty unless the whole body is known.
+ * Like idem_content_judge(), for a body that the caller has already read. json is NULL if the body is not
+ * JSON. text is the body for IDEM_BODY_TEXT tests, and is empty unless the whole body is known.
  */
 enum idem_judgement idem_content_judge_json(const struct idem_json *json, struct idem_bytes text,
                                             bool is_alone, unsigned status,

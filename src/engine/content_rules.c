@@ -14,7 +14,7 @@ is_truthy(const struct idem_json *json, const struct idem_json_value *value)
 		return true;
 	if (value->type == IDEM_JSON_STRING)
 		return value->len > 0;
-	/* Only true, and a number with another digit than 0 before any exponent. */
+	/* The other truthy values are true, and numbers with a nonzero digit before any exponent. */
 	text = json->text + value->at;
 	text += strspn(text, "-0.");
 	return *text == 't' || (*text >= '1' && *text <= '9');

@@ -1,6 +1,6 @@
 /*
- * The note of a lock or a doubt.  It follows the head and the label of a record with the status 0
- * (response.c).
+ * The stored form of the note that says why a key is in doubt.  The payload of a lock or a doubt begins like
+ * a record (response.c), with a head that has the status 0, and a label.  The note follows the label.
  *
  *   offset  bytes
  *   0       1  version (1)
@@ -22,7 +22,10 @@
 #define NOTE_FIXED_LEN (1 + 2 * TIME_LEN)
 #define RETRY_DUE_MS 3600000
 
-/* Begins the error of a note.  Stored notes depend on it.  No error of a job has a space. */
+/*
+ * The prefix of a note's error after a rollback.  Stored notes depend on it.  A job's error code never
+ * contains a space, so it cannot have this prefix.
+ */
 #define ROLLED_BACK "rolled back: "
 
 bool
@@ -82,7 +85,10 @@ get_time(const uint8_t *p)
 	return ms;
 }
 
-/* Replaces unprintable bytes, because anybody who can write to the store can put them there. */
+/*
+ * Reads a text after its length byte.  Replaces unprintable bytes by "?", because anybody who can write to
+ * the store can put them there.
+ */
 static bool
 take_text(struct idem_bytes *rest, char *ret_text, size_t size)
 {
@@ -158,7 +164,10 @@ needs_retry(const struct idem_doubt *note)
 	return strcmp(note->cause, IDEM_CAUSE_UNFINISHED) == 0 && !idem_doubt_is_rolled_back(note);
 }
 
-/* Each retry rewrites the cell.  A short ttl shortens the wait, so that no key expires unnoticed. */
+/*
+ * Each retry rewrites the cell, so the cell's age is the time since the last attempt.  A retry is also
+ * overdue after half of the cell's lifetime, so that no key expires unnoticed.
+ */
 static bool
 is_retry_overdue(const struct idem_cell *cell)
 {
@@ -170,7 +179,7 @@ idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt
 {
 	struct idem_doubt doubt = {0};
 	struct idem_bytes rest = {NULL, 0};
-	/* The envelope of an encrypted payload is the only one in doubt that has a status. */
+	/* The payload of a lock or a doubt has the status 0, unless it is encrypted. */
 	bool plain = cell->payload.len == 0 || idem_record_skip_label_only(cell->payload, &rest);
 	bool noted = plain && take_note(&rest, &doubt);
 	uint64_t ago_ms = cell->age_ms;

@@ -11,7 +11,10 @@
 
 #include "clues.h"
 
-/* The fixed causes.  A response that decides nothing has "status-503" or "grpc-14" instead. */
+/*
+ * The fixed causes of a doubt.  If a response's status leaves the outcome unknown, the cause is that status
+ * instead, as in "status-503" or "grpc-14".
+ */
 #define IDEM_CAUSE_TIMEOUT "timeout"
 #define IDEM_CAUSE_RESET "reset"
 #define IDEM_CAUSE_REFUSED_STREAM "refused-stream"
@@ -26,10 +29,10 @@
 #define IDEM_CAUSE_GATEWAY_STOPPED "gateway-stopped"
 #define IDEM_CAUSE_GATEWAY_DIED "gateway-died"
 #define IDEM_CAUSE_UNFINISHED                                                                                \
-	"unfinished" /* repeatable work or a transaction has failed, and its retry runs */
+	"unfinished" /* repeatable work or a transaction has failed, so a retry will be executed */
 /* These three are never stored. */
 #define IDEM_CAUSE_ABANDONED "abandoned"   /* unfinished, and its retry is overdue */
-#define IDEM_CAUSE_UNRECORDED "unrecorded" /* by a version before 0.4 */
+#define IDEM_CAUSE_UNRECORDED "unrecorded" /* there is no note, as in versions before 0.4 */
 #define IDEM_CAUSE_ENCRYPTED "encrypted"
 
 /* The sizes of the texts, with their NUL. */
@@ -43,9 +46,10 @@ struct idem_doubt {
 	char cause[IDEM_CAUSE_SIZE];
 	char gateway[IDEM_GATEWAY_SIZE]; /* "HOST/PID" */
 	char backend[IDEM_BACKEND_SIZE]; /* the address that got the request */
-	char error[IDEM_ERROR_SIZE];     /* the code of what a job has thrown, or why work is unfinished */
-	uint64_t sent_ms;                /* when the request arrived, in Unix time */
-	uint64_t since_ms;               /* when the doubt began */
+	/* the code of the error that a job threw, or why the work is unfinished */
+	char error[IDEM_ERROR_SIZE];
+	uint64_t sent_ms;  /* when the request arrived, in Unix time */
+	uint64_t since_ms; /* when the doubt began */
 };
 
 /* The longest payload of a lock or a doubt. */
@@ -64,13 +68,16 @@ bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
  */
 bool idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt);
 
-/* Turns a note into that of repeatable work.  Its cause becomes its error, unless it has one. */
+/*
+ * Changes the note's cause to "unfinished", for repeatable work that has failed.  The old cause becomes the
+ * note's error, unless the note already has an error.
+ */
 void idem_doubt_mark_unfinished(struct idem_doubt *note);
 
 /*
- * Turns a note into that of a transaction that has committed nothing.  Its cause becomes "unfinished" too,
- * which released versions and alerts ignore.  But its error says that it was rolled back, and it is never
- * abandoned.
+ * Marks the note of a transaction that has committed nothing.  The cause becomes "unfinished", because alerts
+ * and already published versions of Idem ignore that cause.  The error becomes "rolled back: " followed by
+ * the old cause.  Such a key is never reported as "abandoned".
  */
 void idem_doubt_mark_rolled_back(struct idem_doubt *note);
 bool idem_doubt_is_rolled_back(const struct idem_doubt *note);
@@ -88,8 +95,8 @@ size_t idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note,
 void idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE]);
 
 /*
- * Names the gateway in all that the guard writes without a response.  Call it once, before begin().
- * Otherwise, or without memory for the name, a lock names no gateway.
+ * Puts the gateway's name into every lock and doubt that the guard writes.  Call this once, before
+ * idem_guard_begin().  Without this call, or if memory runs out, a lock names no gateway.
  */
 void idem_guard_set_gateway(struct idem_guard *guard, const char *name);
 

@@ -6,6 +6,7 @@
 #define IDEM_RECORD_LAST_MODIFIED 0x02 /* nginx knew Last-Modified as a time, and not as a field */
 #define IDEM_RECORD_CHARSET 0x04       /* the first field is an X-Accel-Charset, which is for nginx */
 #define IDEM_RECORD_UNPROVEN 0x08      /* the body is not kept, because it may have been cut short */
-#define IDEM_RECORD_ROUTED 0x10        /* each field named IDEM_OUTCOME_FIELD is an internal redirect */
+/* each field named IDEM_OUTCOME_FIELD stores one of nginx's internal redirects */
+#define IDEM_RECORD_ROUTED 0x10
 
 #endif

@@ -1,4 +1,7 @@
-/* Recognises a cell by a fingerprint of version 0.1, without ever writing that fingerprint. */
+/*
+ * Recognises a request's cell by a former fingerprint, such as version 0.1's.  Former fingerprints are only
+ * compared, never stored.
+ */
 #include <string.h>
 
 #include "guard_internal.h"
@@ -21,7 +24,11 @@ idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cel
 {
 	const struct idem_former_fingerprints *former = &guard->former;
 
-	/* Version 0.1 wrote no correctable refusals, and a former fingerprint may not show a correction. */
+	/*
+	 * A former fingerprint never matches a refusal that the client may correct.  Version 0.1 wrote no
+	 * such refusals, and the corrected request may have the same former fingerprint as the refused
+	 * request.
+	 */
 	for (size_t i = 0; i < former->count && i < sizeof former->each / sizeof former->each[0]; i++)
 		if (equal(&cell->fingerprint, &former->each[i]) && !idem_cell_is_correctable(cell))
 			return true;
@@ -31,8 +38,9 @@ idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cel
 }
 
 /*
- * A store shows a response only to an io with the cell's fingerprint.  This io removes the cell if there is
- * none, so it changes nothing, however late or often it arrives.
+ * Prepares a read with the cell's own fingerprint, because a store returns the response only if the
+ * fingerprints match.  The read is a compare-and-swap from absent to absent, so it is harmless even if it is
+ * delayed or repeated.
  */
 static void
 prepare_read(struct idem_io *io)

@@ -1,8 +1,10 @@
 /*
- * Lets the cell under a former id stand in for the request's own, while that is absent or less far along.
+ * Lets a request use the cell under its former id, if the cell under its current id is absent or ranks lower
+ * in progress().
  *
- * Each swap that idem_step() asks for becomes a few, and gets the answer that one cell would have given. What
- * replaces the former cell is written under the request's own id.
+ * Each compare-and-swap that idem_step() asks for becomes several store operations, and idem_step() gets the
+ * answer that a single cell would have given.  A cell that replaces the former cell is written under the
+ * current id.
  */
 #include <string.h>
 
@@ -40,7 +42,7 @@ tags_equal(const struct idem_tag *a, const struct idem_tag *b)
 	return memcmp(a->b, b->b, IDEM_TAG_LEN) == 0;
 }
 
-/* Fills in guard->io with the swap that was asked for.  True, as another io is due. */
+/* Fills in guard->io with the swap that idem_step() asked for.  Returns true, meaning "perform this io". */
 static bool
 prepare(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
 {
@@ -63,8 +65,8 @@ prepare_read(struct idem_guard *guard, enum idem_former_stage stage, const struc
 }
 
 /*
- * The only write under the former id: a lock whose lease is over becomes the doubt that it stands for.  Its
- * owner could otherwise still commit (idem/claim.h), beside the execution that takes its place.
+ * Turns an expired lock under the former id into a doubt.  Otherwise the lock's owner could still commit
+ * (idem/claim.h), although a new execution replaces it.  This is the only write under the former id.
  */
 static bool
 prepare_fence(struct idem_guard *guard)
@@ -81,7 +83,7 @@ prepare_fence(struct idem_guard *guard)
 		.fingerprint = lock->fingerprint,
 		.payload = guard->op.label,
 	};
-	/* Our clues are those of the retry, and not of the request that is in doubt. */
+	/* Drop the clues, because they describe this retry and not the request that is in doubt. */
 	io->write.payload.len -= idem_doubt_find_clues(guard->op.label).len;
 	memcpy(io->write.tag.b, lock->tag.b, IDEM_TAG_CALLER_LEN);
 	return true;
@@ -106,7 +108,9 @@ idem_guard_former_id_begin(struct idem_guard *guard)
 	(void)prepare_read(guard, IDEM_FORMER_LOOK, &former->id);
 }
 
-/* Hosts that look under each other's ids replace each other's cells, but only by one that is further along.
+/*
+ * Ranks a cell by how far its request has got.  If two servers use each other's id as their former id, a cell
+ * supersedes the other server's cell only if it ranks higher.
  */
 static uint64_t
 progress(const struct idem_cell *cell)
@@ -127,7 +131,10 @@ after_own_read(struct idem_guard *guard)
 	const struct idem_cell *own = &guard->io.seen;
 	const struct idem_cell *decides = progress(own) >= progress(&former->cell) ? own : &former->cell;
 
-	/* The own cell is a later step than the former record, even if it is in doubt. */
+	/*
+	 * If this claim replaces a record, any cell under the current id belongs to a later step than the
+	 * record under the former id.  So the current id's cell decides, even if it is in doubt.
+	 */
 	if (guard->replaced != NULL && own->state != IDEM_ABSENT)
 		decides = own;
 	if (!tags_equal(&decides->tag, &guard->put_off.expect))
@@ -157,7 +164,7 @@ idem_guard_former_id_step(struct idem_guard *guard)
 	case IDEM_FORMER_OWN:
 		return after_own_read(guard);
 	case IDEM_FORMER_FENCE:
-		/* The second case: it was applied before, and that answer was lost. */
+		/* Equal tags mean that an earlier try was applied, and the store's answer was lost. */
 		return io->applied || tags_equal(&io->seen.tag, &io->write.tag)
 		               ? prepare_replacement(guard)
 		               : prepare_read(guard, IDEM_FORMER_LOOK, &former->id);

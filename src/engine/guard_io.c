@@ -1,4 +1,4 @@
-/* Prepares the ios that a guard performs beside those that idem_step() asks for. */
+/* Prepares the store operations (ios) that a guard performs in addition to those from idem_step(). */
 #include <stdlib.h>
 
 #include "guard_internal.h"

@@ -5,8 +5,9 @@
 #include <idem/guard.h>
 
 /*
- * Call it before idem_guard_begin().  Where the guard would claim a key without a cell, it then writes
- * nothing, and its verdict is IDEM_LOST.  The key counts as used, even if the store fails.
+ * Makes the guard accept only a key that is already in the store.  If the key's cell is absent, the guard
+ * writes nothing, and its verdict is IDEM_LOST.  The key counts as used, even if the store fails.  Call this
+ * before idem_guard_begin().
  */
 void idem_guard_require_known(struct idem_guard *guard);
 

@@ -7,8 +7,9 @@
 #include <idem/guard.h>
 
 /*
- * False: no other request can have taken the key over yet. The lease counts from the start of the last claim
- * or renewal that the store acknowledged, so it ends here no later than in the store.
+ * While this returns false, no other request can have taken the key over.  The guard counts the lease from
+ * the start of the last claim or renewal that the store acknowledged.  So the guard's deadline is never later
+ * than the store's.
  */
 bool idem_guard_lease_is_over(const struct idem_guard *guard);
 

@@ -17,7 +17,7 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 	(void)snprintf(ret_name, IDEM_GATEWAY_SIZE, "%s/%d", host, (int)getpid());
 }
 
-/* An operator who resolves the key cannot compute the id of its caller's pin. */
+/* Adds the name of the caller's pin, because an operator who resolves the key may be unable to compute it. */
 static size_t
 encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
 {
@@ -26,7 +26,10 @@ encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct ide
 	return idem_clues_encode(label, &clues, buf);
 }
 
-/* No store operation may be pending: it would point to the payload.  Without memory there is no note. */
+/*
+ * Rewrites the payload with this note.  No store operation may be pending, because it would point to the
+ * payload.  If memory runs out, the note is not written.
+ */
 static void
 write_note(struct idem_guard *guard, const struct idem_doubt *note)
 {
@@ -39,7 +42,10 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 	    (guard->label == NULL && (guard->label = malloc(IDEM_DOUBT_PAYLOAD_MAX)) == NULL))
 		return;
 	clues = idem_clues_decode(label, idem_doubt_find_clues(guard->op.label));
-	/* These ids would lead the operator to a request that did not run, and so to a wrong release. */
+	/*
+	 * The doubt is about an earlier attempt, so drop this request's ids.  They would lead the operator to
+	 * a request that did not run, and so to a wrong release.
+	 */
 	if (strcmp(note->cause, IDEM_CAUSE_EARLIER_ATTEMPT) == 0 ||
 	    strcmp(note->error, IDEM_CAUSE_EARLIER_ATTEMPT) == 0)
 		clues.request_id.len = clues.trace_id.len = 0;
@@ -49,8 +55,8 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 }
 
 /*
- * Each request passes here, so a thread encodes its name only once.  Its guards without a label share those
- * bytes, which therefore never change.
+ * Each thread encodes the gateway's name only once, because every request calls this.  Guards without a label
+ * point directly to the encoded bytes, so those bytes must never change.
  */
 void
 idem_guard_set_gateway(struct idem_guard *guard, const char *name)

@@ -1,9 +1,9 @@
 /*
- * Lets a client follow a recorded redirect, although it sends the same key with another request.  Not part
- * of the library's interface.
+ * Lets a client follow a recorded redirect, even though it then sends the same key with a different request.
+ * Not part of the library's interface.
  *
- * The record's tag says where it redirects to.  A request for that target is guarded under the next id, which
- * follows from the key's.  Any other request with the key is still a mismatch.
+ * The record's tag holds a hash of the redirect's target.  A request for that target is guarded under a new
+ * id, which is derived from the key's id.  Any other request with the key is still a mismatch.
  */
 #ifndef IDEM_ENGINE_GUARD_REDIRECT_H
 #define IDEM_ENGINE_GUARD_REDIRECT_H
@@ -11,14 +11,15 @@
 #include <idem/guard.h>
 
 /*
- * Notes the Location of the redirect that the execution has answered.  False: it is the request's own
- * resource, and nothing is noted.
+ * Notes the Location of the redirect with which the backend has answered.  Returns false, and notes no
+ * redirect, if the Location is the request's own resource.
  */
 bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes location);
 
 /*
- * Notes the Location of a redirect that is recorded even if it leads to the request's own resource.  A client
- * can then follow it if the final slash differs, or for a permanent move the scheme or the host.
+ * Like idem_guard_note_redirect(), for a redirect that is recorded even if it leads to the request's own
+ * resource.  A client can follow such a redirect if the Location adds or removes the final slash.  If
+ * is_permanent is true, the Location may instead change the scheme or the host.
  */
 void idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location, bool is_permanent);
 
@@ -28,14 +29,15 @@ void idem_guard_note_result_page(struct idem_guard *guard, struct idem_bytes loc
 /* Tells whether the verdict is IDEM_MISMATCH because recorded redirects lead back to the request's target. */
 bool idem_guard_met_loop(const struct idem_guard *guard);
 
-/* After IDEM_REPLAY, tells whether a request has followed that redirect to its end. */
+/* After a redirect is replayed, tells whether some request has followed the redirects to their end. */
 bool idem_guard_has_arrived(const struct idem_guard *guard);
 
 #define IDEM_ANY_REDIRECT 300
 
 /*
- * After IDEM_MISMATCH, returns the status of the recorded redirect that keeps a new credential or a corrected
- * request out.  Returns IDEM_ANY_REDIRECT if the store does not show that status, and 0 for any other cause.
+ * Call this after IDEM_MISMATCH.  Returns 0, unless a recorded redirect has blocked a corrected request or a
+ * retry with a new credential.  In that case it returns the redirect's status, or IDEM_ANY_REDIRECT if the
+ * status is unknown.
  */
 unsigned idem_guard_blocking_redirect(const struct idem_guard *guard);
 

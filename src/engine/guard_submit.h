@@ -1,21 +1,21 @@
 /*
  * What a guard does for a form that is submitted twice.  Not part of the library's interface.
  *
- * It uses these cells beside the key's own:
+ * The guard uses these cells in addition to the key's own:
  *
- *  - An alias leads from the id that a caller has with the cookies of a response to the id that it had
- *    before.  A browser stores those cookies at once, so a second click can already carry them.
- *  - A turn names the cell of a caller's latest request to a path, if that had no key.  An equal request
- *    shares the cell, and any other begins a new turn.  So a repeated edit is executed again, while the
- *    duplicates that already wait still get their response.
- *  - A session that lives in its cookie is another caller after each edit, and can return to an earlier
- *    value.  So a browser's last request that has changed its session is noted, and makes any other one
- *    new again.
- *  - The response's cookies are kept for the window.  That cell has the session as its fingerprint, so the
- *    store shows them to no other.
+ *  - An "alias" leads from a caller's new id to the earlier id, when a response's cookies change the id.  A
+ *    browser stores those cookies at once, so a second click can already carry them.
+ *  - A "turn" names the cell of a caller's latest request to a path, if that request had no key.  An equal
+ *    request shares that cell, and any other request begins a new turn.  So in the sequence of edits A, B, A,
+ *    the second A is executed.  Duplicates that are already waiting still get their response.
+ *  - The "last edit" is a browser's last request that changed its session.  A session that is stored in its
+ *    cookie looks like a new caller after each edit, and can return to an earlier value.  So a request that
+ *    differs from the last edit counts as new if its record is older than that edit.
+ *  - The response's cookies are kept for the window.  Their cell has the session as its fingerprint, so the
+ *    store shows them to no other session.
  *
- * The first three are pins.  A route with "edits off" needs no turn and no last edit: all its requests belong
- * to one turn that is never stored, whose tag is zero.
+ * The first three are pins.  A route with "edits off" needs no turn and no last edit.  All its requests
+ * belong to one turn that is never stored, whose tag is zero.
  */
 #ifndef IDEM_ENGINE_GUARD_SUBMIT_H
 #define IDEM_ENGINE_GUARD_SUBMIT_H
@@ -29,7 +29,7 @@
 
 #define IDEM_COOKIES_LABEL "cookies of a form"
 
-/* A turn must outlive its request's execution, so it is kept for this long plus the window. */
+/* A turn (see above) must outlive its request's execution, so it is kept for this long plus the window. */
 #define IDEM_TURN_MS (UINT64_C(15) * 60 * 1000)
 
 /* The largest value of the setting "window". */
@@ -44,13 +44,21 @@ idem_cell_is_keyless(const struct idem_cell *cell)
 
 struct idem_submit {
 	bool has_key;
-	bool ends_turn;    /* it is an edit, and no duplicate; without a key, its verdict is IDEM_MISMATCH */
-	bool has_no_turns; /* an equal request is a duplicate, whatever has come between */
-	bool may_have_alias; /* cookies can change its id */
+	/*
+	 * The request is an edit and not a duplicate, so it ends the current turn (see above).  A keyless
+	 * request with this flag gets the verdict IDEM_MISMATCH.
+	 */
+	bool ends_turn;
+	bool has_no_turns;   /* an equal request is a duplicate, whatever has come between */
+	bool may_have_alias; /* a response's cookies can change the request's id */
 	uint64_t window_ms;
-	struct idem_id keyless_id; /* with a key: the id that it would have without */
+	struct idem_id keyless_id; /* if has_key: the id that the request would have without its key */
 
-	/* Digests.  The place and the scope name the turn, and browser names a place without any cookie. */
+	/*
+	 * Three digests.  "place" covers the host, the path and sometimes the user.  It identifies the turn
+	 * together with the scope.  "browser" identifies the last edit: it covers the place and the client,
+	 * but not the session's cookies.  "session" is the fingerprint of the cookies' cell.
+	 */
 	struct idem_fingerprint place, browser, session;
 };
 
@@ -59,7 +67,7 @@ struct idem_submit_cookies {
 	void *record; /* from malloc(3), with the cookies as its fields; or NULL */
 	size_t len;
 	bool has_next_id, changes_session;
-	struct idem_id next_id; /* that the request would have with them */
+	struct idem_id next_id; /* the id that the request would have with the new cookies */
 };
 
 /* Call it before the settlement.  The guard takes the record over. */

@@ -4,10 +4,13 @@
 
 #include <idem/types.h>
 
-/* Writes it to buf, which holds IDEM_LABEL_PAYLOAD_MAX bytes.  Returns the length. */
+/* Writes the head and the label to buf, which holds IDEM_LABEL_PAYLOAD_MAX bytes.  Returns the length. */
 size_t idem_record_put_label_only(struct idem_bytes label, void *buf);
 
-/* Finds what follows it.  Returns false if the payload starts otherwise. */
+/*
+ * Finds the bytes after the head and the label.  Returns false unless the payload starts with a valid head
+ * that has the status 0.
+ */
 bool idem_record_skip_label_only(struct idem_bytes payload, struct idem_bytes *ret_rest) IDEM_MUST_CHECK;
 
 #endif

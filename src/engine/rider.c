@@ -1,4 +1,7 @@
-/* Marks an io as part of an offer, by its done().  The io has no other member that every caller sets. */
+/*
+ * Attaches a rider (rider.h) to an io.  An io with a rider is recognized by its done() callback, because no
+ * other suitable member is set by every caller.
+ */
 #include "rider.h"
 
 static void

@@ -30,9 +30,9 @@ struct idem_offer {
 };
 
 /*
- * Offers the rider with offer->io, which must be a lock for an absent cell, and have its done().  The offer
- * replaces that done() by one that calls it, and ends when io.done is set again.  Until then, the io must not
- * be copied without setting the copy's done().
+ * Offers the rider to the store along with offer->io.  That io must write a lock to an absent cell, and must
+ * have a done() callback.  This function replaces io.done with a wrapper, which marks the io as an offer
+ * until io.done is set again.  A copy of the io must not keep that wrapper.
  */
 void idem_offer_rider(struct idem_offer *offer, const struct idem_rider *rider);
 

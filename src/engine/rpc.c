@@ -73,8 +73,10 @@ starts_with_phrase(const char *text, const char *end, const char *phrase)
 }
 
 /*
- * The phrases are those of gRPC's libraries for C, Go, Java, .NET, Node and Rust, and of Connect's.  A
- * request that is too large gets the same ones: "received" may be what a proxy says of the reply.
+ * Tells whether the text of a RESOURCE_EXHAUSTED error suggests that the work may have run.  The phrases come
+ * from gRPC's libraries for C, Go, Java, .NET, Node and Rust, and from Connect's.  An oversized request gets
+ * the same phrases as an oversized reply.  Even the word "received" may refer to the reply, because a proxy
+ * receives replies too.
  */
 static bool
 may_follow_work(struct idem_bytes text)
@@ -119,7 +121,7 @@ decode_base64(char *text, size_t len)
 	return decoded;
 }
 
-/* The first frame with the flag, if it is also the last; or NULL. */
+/* Returns the first frame that has the flag, if it is also the body's last frame.  Otherwise returns NULL. */
 static char *
 find_end(char *frame, size_t left, unsigned flag)
 {

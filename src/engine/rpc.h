@@ -26,7 +26,10 @@ idem_rpc_has_end_frame(enum idem_rpc rpc)
 	return rpc >= IDEM_RPC_CONNECT_STREAM;
 }
 
-/* After a message, RESOURCE_EXHAUSTED and UNAUTHENTICATED break off work that has begun. */
+/*
+ * Call this if the response had a message before its gRPC status.  RESOURCE_EXHAUSTED and UNAUTHENTICATED
+ * then count as ordinary errors, because the work had already begun.
+ */
 static inline void
 idem_rpc_note_message(struct idem_evidence *evidence)
 {
@@ -36,12 +39,14 @@ idem_rpc_note_message(struct idem_evidence *evidence)
 
 /*
  * Libraries and proxies also send RESOURCE_EXHAUSTED for a reply that is too large, or a stream that they
- * have reset.  Only the error's text tells that from a rate limit.  Call this when the evidence has the
- * status.
+ * have reset.  Only the error's text distinguishes those cases from a rate limit.  Call this with that text,
+ * after setting evidence->grpc_status.
  */
 void idem_rpc_note_text(struct idem_bytes text, struct idem_evidence *evidence);
 
-/* Does the same for the JSON body of a 429, which is that status in a unary call of Connect. */
+/*
+ * Like idem_rpc_note_text(), for the JSON body of a 429, which is RESOURCE_EXHAUSTED in a unary Connect call.
+ */
 void idem_rpc_note_unary_error(const struct idem_json *error, struct idem_evidence *evidence);
 
 /* type is the value of Content-Type. */
@@ -52,8 +57,8 @@ unsigned idem_rpc_status_of(enum idem_problem_code code);
 const char *idem_rpc_status_name(unsigned status);
 
 /*
- * Adds the status and the backend's word from the end frame to the evidence, if body is a whole series of
- * frames.  It overwrites body and the byte behind it.  Returns IDEM_OK, or an error of idem_gunzip().
+ * Adds the gRPC status and the Idempotency-Outcome from the end frame to the evidence, if body is a complete
+ * series of frames.  Overwrites body and the byte after it.  Returns IDEM_OK, or an error of idem_gunzip().
  */
 int idem_rpc_note_end(enum idem_rpc rpc, char *body, size_t len,
                       struct idem_evidence *evidence) IDEM_MUST_CHECK;

@@ -1,11 +1,11 @@
 /*
- * The id that all attempts of one request share.  A handler keys its jobs by it, so stored jobs depend on it.
- * Not part of the library's interface.
+ * The work id, which all attempts of one request share.  A handler uses it as the key of its jobs, so stored
+ * jobs depend on it.  Not part of the library's interface.
  *
- * It is a hash of the first attempt's id and fingerprint.  So another request that takes a refused, released
- * or expired key does not find the jobs of the earlier one.  A retry can have another id or fingerprint than
- * its first attempt, after a change of the scope or of the body's mode.  Each later attempt therefore takes
- * the work's id from the cell that it replaces, and keeps it among its clues.
+ * It is a hash of the first attempt's id and fingerprint.  So a different request that reuses a refused,
+ * released or expired key does not find the earlier request's jobs.  A retry's id or fingerprint can differ
+ * from the first attempt's, if the scope or the body mode has changed.  Each later attempt therefore takes
+ * the work id from the cell that it replaces, and stores it in its clues (clues.h).
  */
 #ifndef IDEM_ENGINE_WORK_ID_H
 #define IDEM_ENGINE_WORK_ID_H
