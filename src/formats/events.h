@@ -9,7 +9,7 @@
 
 #include "../base/bytes.h"
 
-/* Removes the prefix from *text.  False: it has none. */
+/* Removes the prefix from *text.  Returns false if *text does not begin with it. */
 static inline bool
 idem_events_skip(struct idem_bytes *text, const char *prefix)
 {

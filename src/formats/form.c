@@ -12,11 +12,11 @@
 #include "percent.h"
 #include "pointer.h"
 
-/* Its texts last only while it is visited. */
+/* A form field.  The bytes that it points to are valid only during the visitor's call. */
 struct field {
-	struct idem_bytes name; /* a file has no data here */
+	struct idem_bytes name; /* name.data is NULL for a file */
 	struct idem_bytes value;
-	struct idem_bytes whole; /* the value, or all of a part */
+	struct idem_bytes whole; /* the value, or in a multipart form the whole part with its header */
 };
 
 typedef void (*visitor)(const struct field *field, void *data);
@@ -51,7 +51,7 @@ visit_urlencoded(const struct idem_form *form, visitor visit, void *data)
 	return form->cut ? IDEM_E_INVALID : IDEM_OK;
 }
 
-/* Returns the same. */
+/* Has the same return values as visit_urlencoded(). */
 static int
 visit_multipart(const struct idem_form *form, visitor visit, void *data)
 {
@@ -139,7 +139,10 @@ idem_form_field(const struct idem_form *form, struct idem_bytes name, char **ret
 
 /* ---- the fields that count: stored ids depend on their digest ---- */
 
-/* The text is a field's name, and then its whole.  The name begins with that of its member. */
+/*
+ * text holds the field's name, followed by field.whole.  The first member_len bytes of the name are the
+ * top-level member, such as "a" in "a[b]".
+ */
 struct entry {
 	const char *text;
 	uint32_t member_len, name_len, whole_len;
@@ -153,10 +156,10 @@ struct selection {
 	bool has_named, is_no_form, lacks_memory;
 };
 
-/* What begins a nested field's next name: "a[b]" in Rails and PHP, and "a.b" in Spring and ASP.NET. */
+/* The characters that begin a nested name: "a[b]" in Rails and PHP, and "a.b" in Spring and ASP.NET. */
 #define NESTING "[."
 
-/* The text of XML or JSON that is only labelled as a form has these where a name would be. */
+/* These characters in a field's name show that the body is really XML or JSON, labelled as a form. */
 #define NOT_IN_NAMES "<{\"\n"
 
 /* Returns the length of the text before the first of the characters. */
@@ -197,7 +200,7 @@ select_field(const struct field *field, void *data)
 {
 	struct selection *selection = data;
 	const struct idem_body_rules *rules = selection->rules;
-	/* A field such as "a.b" may be no part of "a".  In doubt, it is compared. */
+	/* A rule that ignores "a" does not cover "a.b", which may be a separate field. */
 	bool is_ignored = is_named(field->name, rules->ignore, rules->ignore_count, "[");
 	bool is_chosen = is_named(field->name, rules->only, rules->only_count, NESTING);
 	struct entry *entries;
@@ -220,7 +223,10 @@ select_field(const struct field *field, void *data)
 	selection->end++; /* so that the addresses of empty fields show their order too */
 }
 
-/* Fields of one member keep their order, because frameworks build arrays from it. */
+/*
+ * Sorts by top-level member.  The fields of one member keep their order, because frameworks build arrays in
+ * that order.
+ */
 static int
 compare_entries(const void *left, const void *right)
 {
@@ -270,7 +276,11 @@ idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules
 			return IDEM_E_INVALID;
 	if (form->body.len > INT32_MAX)
 		return IDEM_E_INVALID;
-	/* A part's name is kept twice, and each entry has taken a separator of the body, except the last. */
+	/*
+	 * Twice the body is enough, because only a part's name is copied twice.  Each entry also takes one
+	 * extra byte, in place of its separator in the body.  Add 1 for the last entry, which may have no
+	 * separator.
+	 */
 	texts = selection.end = malloc(2 * form->body.len + 1);
 	if (texts == NULL)
 		return IDEM_E_NOMEM;

@@ -17,7 +17,7 @@ enum idem_form_result {
 	IDEM_FORM_FOUND,
 	IDEM_FORM_ABSENT,
 	IDEM_FORM_OTHER_TYPE, /* the body is no form */
-	IDEM_FORM_AMBIGUOUS,  /* it has several values, and servers differ in which they take */
+	IDEM_FORM_AMBIGUOUS,  /* the field has different values, and servers disagree on which to use */
 	IDEM_FORM_UNREAD,     /* it may be in the part of the body that is cut off or malformed */
 	IDEM_FORM_NOMEM,
 };
@@ -27,11 +27,13 @@ enum idem_form_result idem_form_field(const struct idem_form *form, struct idem_
                                       size_t *ret_len) IDEM_MUST_CHECK;
 
 /*
- * Makes the digest of the fields that count by the rules' "ignore" or "only".  The form is a flat object,
- * whose member "a" has the fields "a" and "a[...]" in their order.  Files always count.
+ * Hashes the form's fields, filtered by the rules' lists "ignore" and "only".  The form is treated as a flat
+ * object, whose member "a" consists of the fields "a" and "a[...]" in their order.  Files are always
+ * included.
  *
- * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID if the form must be compared whole: it has no field that
- * the rules name, it is malformed, or one of "only" is nested, and so could select nothing.
+ * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID if the form must be compared whole.  That is the case if
+ * the form is malformed, if the rules name none of its fields, or if "only" has a nested JSON Pointer, which
+ * would match no field.
  */
 int idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules,
                    uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;

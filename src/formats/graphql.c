@@ -1,4 +1,4 @@
-/* Tells GraphQL's reads from its writes. */
+/* Distinguishes GraphQL queries from mutations. */
 #include "graphql.h"
 
 #include <stdlib.h>
@@ -7,7 +7,10 @@
 #include "../base/bytes.h"
 #include "json.h"
 
-/* Other APIs have SQL, JSON or plain words in a member "query".  A NUL follows the document somewhere. */
+/*
+ * Tells whether the document looks like a GraphQL query.  Other APIs put SQL, JSON or plain words in a member
+ * named "query".  There must be a NUL somewhere after the document.
+ */
 static bool
 is_query(struct idem_bytes document)
 {

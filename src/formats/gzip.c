@@ -99,7 +99,10 @@ struct output {
 	size_t len, cap;
 };
 
-/* Reads until there is room left, which the NUL takes.  One byte beyond max shows that there is too much. */
+/*
+ * Grows the buffer and reads until some space is left over, so that the final NUL fits.  Reads at most max +
+ * 1 bytes, which is enough to detect a text that is too long.
+ */
 static int
 read_all(struct idem_unpacker *unpacker, size_t max, struct output *out)
 {

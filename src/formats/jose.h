@@ -23,14 +23,19 @@ struct idem_jose_object {
 	const struct idem_json *json;
 	struct idem_json_value *value;
 	bool ambiguous; /* a member that was asked for stands twice, with different values */
-	bool has_null;  /* one is null */
+	bool has_null;  /* a member that was asked for is null */
 };
 
-/* NULL if the member is absent or null, or this is no object.  Members that nobody asks for may be anything.
+/*
+ * Returns NULL if the member is absent or null, or if object is not a JSON object.  Members with other names
+ * are not checked.
  */
 struct idem_json_value *idem_jose_member(struct idem_jose_object *object, const char *name);
 
-/* The text of a string or an integer.  Its data is NULL for any other value, and for NULL. */
+/*
+ * Returns the text of a string or an integer.  The result's data is NULL if value has another type or is
+ * NULL.
+ */
 struct idem_bytes idem_jose_text(const struct idem_json *json, const struct idem_json_value *value);
 
 /* Decodes base64url or base64, padded or not, into out, which has room for text.len bytes. */
@@ -45,7 +50,10 @@ bool idem_jose_read_time(struct idem_jose_object *claims, const char *name, int6
 /* Tells whether the text has a control character, or is not UTF-8. */
 bool idem_jose_is_unsafe(struct idem_bytes text);
 
-/* These write text, and return its end.  The second replaces the two special characters. */
+/*
+ * These copy text to out, and return the end of the copy.  idem_jose_put_escaped() replaces special[0] by
+ * first, and special[1] by second.
+ */
 char *idem_jose_put(char *out, struct idem_bytes text);
 char *idem_jose_put_escaped(char *out, struct idem_bytes text, const char *special, const char *first,
                             const char *second);

@@ -13,7 +13,8 @@ struct reader {
 	struct idem_json json;
 	size_t cap;
 	char *p;
-	uint32_t open; /* the innermost object or array; its "at" is the one around it */
+	/* the index of the innermost open object or array; that value's "at" holds its parent's index */
+	uint32_t open;
 	bool no_memory;
 };
 
@@ -95,7 +96,7 @@ put_utf8(char *out, long code)
 	return out;
 }
 
-/* The place behind what was written, or NULL. */
+/* Decodes one escape sequence into out.  Returns the end of the output, or NULL if the escape is invalid. */
 static char *
 unescape(struct reader *reader, char *out)
 {
@@ -219,7 +220,7 @@ read_value(struct reader *reader)
 	}
 }
 
-/* The next member or element of what is open, or its end. */
+/* Reads the next member or element of the innermost open object or array, or its closing bracket. */
 static bool
 read_on(struct reader *reader)
 {

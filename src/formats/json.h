@@ -19,10 +19,11 @@ enum idem_json_type {
 
 /* Values stand in the order of the text.  A member is its name, which is a string, and then its value. */
 struct idem_json_value {
-	uint32_t at;  /* a scalar: where its text begins; that of a string is unescaped */
-	uint32_t len; /* a scalar: bytes; an object or an array: all the values within it */
+	uint32_t at; /* a scalar's offset in the text, where strings have been unescaped */
+	/* a scalar's length in bytes, or the number of all values nested in an object or array */
+	uint32_t len;
 	uint8_t type;
-	bool left_out; /* of the canonical form */
+	bool left_out; /* the canonical form (canonical.c) omits this value */
 };
 
 struct idem_json {
@@ -43,14 +44,14 @@ idem_json_is_scalar(const struct idem_json_value *value)
 	return value->type > IDEM_JSON_ARRAY;
 }
 
-/* The place behind this value and all within it. */
+/* Returns the position after this value and all the values nested in it. */
 static inline struct idem_json_value *
 idem_json_after(struct idem_json_value *value)
 {
 	return value + 1 + (idem_json_is_scalar(value) ? 0 : value->len);
 }
 
-/* Of a scalar.  The integer -0 is 0. */
+/* Returns the text of a scalar.  For the integer -0, the text is "0". */
 static inline struct idem_bytes
 idem_json_text(const struct idem_json *json, const struct idem_json_value *value)
 {

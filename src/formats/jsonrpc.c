@@ -44,7 +44,9 @@ member(const struct document *document, struct idem_json_value *object, const ch
 	return found;
 }
 
-/* A member that is a string or a number, within the original; else empty. */
+/*
+ * Returns a string or number as the original text spells it, with any quotes.  Otherwise the result is empty.
+ */
 static struct idem_bytes
 spelling(const struct document *document, const struct idem_json_value *value)
 {
@@ -88,7 +90,7 @@ is_message(const struct document *document, const struct idem_json_value *value)
 	return value < document->json.values + document->json.count;
 }
 
-/* With a NUL behind it, as the reader needs. */
+/* Returns a copy that ends in NUL, as idem_json_read() requires. */
 static char *
 copy_of(struct idem_bytes text)
 {
@@ -198,8 +200,9 @@ struct idem_jsonrpc_replay {
 	size_t left;
 
 	/*
-	 * Each edit is two numbers in LEB128: the bytes to copy, and then the bytes to skip times INSERTIONS,
-	 * plus the insertion.  So it is shorter than any message that needs it.
+	 * Each edit is two numbers in LEB128.  The first is the number of bytes to copy.  The second is
+	 * (bytes to skip) * INSERTIONS + (enum insertion).  In this encoding, an edit is shorter than the
+	 * message that it changes.
 	 */
 	unsigned char *edits;
 	size_t edits_len, edits_read;
@@ -261,7 +264,7 @@ add_length(struct editor *editor, size_t len)
 		editor->out->left += len;
 }
 
-/* In the order of the body. */
+/* Records an edit that replaces old.  Calls must follow the order of the body. */
 static void
 replace(struct editor *editor, struct idem_bytes old, enum insertion insertion)
 {
@@ -273,7 +276,10 @@ replace(struct editor *editor, struct idem_bytes old, enum insertion insertion)
 	editor->done = (const char *)old.data + old.len;
 }
 
-/* Earlier revisions have only complete results, and their structured content is an object. */
+/*
+ * Tells whether only MCP revisions with the member "resultType" can express the result.  Earlier revisions
+ * have only complete results, and require "structuredContent" to be an object.
+ */
 static bool
 needs_typed_revision(const struct document *document, struct idem_json_value *result)
 {
@@ -358,7 +364,9 @@ edit_message(struct editor *editor, const struct document *document, struct idem
 	return true;
 }
 
-/* text is original, or its data alone at the same offsets.  False: the retry should see none of its messages.
+/*
+ * text is a copy of original, with the same offsets.  In the copy of an event, everything but the data is
+ * blanked out.  Returns false if the replay should omit all of the document's messages.
  */
 static bool
 edit_document(struct editor *editor, struct idem_bytes original, char *text)
@@ -415,7 +423,7 @@ edit_stream(struct editor *editor, struct idem_bytes body, char *copy)
 
 /* ---- replays ---- */
 
-/* body is that of record, unpacked. */
+/* body is the record's body, after unpacking. */
 static int
 find_edits(struct idem_jsonrpc_replay *replay, const struct idem_jsonrpc_record *record,
            struct idem_bytes body, size_t max)

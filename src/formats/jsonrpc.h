@@ -1,4 +1,4 @@
-/* JSON-RPC 2.0: what a request calls, and a recorded response as the answer to a retry with another id. */
+/* JSON-RPC 2.0: reads what a request calls, and adapts a recorded response to a retry with another id. */
 #ifndef IDEM_JSONRPC_H
 #define IDEM_JSONRPC_H
 
@@ -54,27 +54,33 @@ struct idem_jsonrpc_record {
 };
 
 /*
- * A record as the answer to a retry, to be read piece by piece.  It keeps no text, only the places to edit.
- * These may take as many bytes as the record's body, or 1 MB if that is more.
+ * A recorded response, adapted to a retry, that is read piece by piece.  It holds no copy of the text, only a
+ * list of edits.  That list may be as large as the record's body, or 1 MB if that is more.
  */
 struct idem_jsonrpc_replay;
 
 /*
- * Gives the responses in record the id of call, and its progress notifications the token.  Leaves out the
- * events that no retry may see: the server's own requests, which have been answered, and progress if call has
- * no token.  Adds a resultType if the revision of call needs one.  All other bytes stay.  call has an id.
- * The texts of call and record must outlive *ret_replay.
- * IDEM_OK; IDEM_E_FULL: the body unpacks to more than max bytes, the edits add more than max bytes, or there
- * are too many of them; IDEM_E_INVALID: it cannot be unpacked; IDEM_E_VERSION: the revision of call has no
- * such result; IDEM_E_NOMEM.
+ * Adapts record to the retry described by call, which must have an id.  Responses get the retry's id, and
+ * progress notifications get its token.  Leaves out the server's own requests, which have already been
+ * answered, and progress events if the retry has no token.  Adds a resultType if the retry's MCP revision
+ * needs one.  All other bytes stay as they are.  The texts of call and record must outlive *ret_replay.
+ *
+ * Returns IDEM_OK, IDEM_E_NOMEM, or:
+ *  - IDEM_E_FULL if the body unpacks to more than max bytes, or the edits add more than max bytes or are too
+ *    many;
+ *  - IDEM_E_INVALID if the body cannot be unpacked;
+ *  - IDEM_E_VERSION if the retry's MCP revision cannot express the recorded result.
  */
 int idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct idem_jsonrpc_record *record,
                             size_t max, struct idem_jsonrpc_replay **ret_replay) IDEM_MUST_CHECK;
 
-/* Whether it has a result or an error. */
+/* Tells whether the record contains a result or an error. */
 bool idem_jsonrpc_replay_answers(const struct idem_jsonrpc_replay *replay);
 
-/* Whether its result asks for another round, with the requestState that the call has. */
+/*
+ * Tells whether the recorded result asks the client to call again, with the "requestState" that this call
+ * carries.
+ */
 bool idem_jsonrpc_replay_awaits_call(const struct idem_jsonrpc_replay *replay);
 
 /* The number of bytes that have not been read. */

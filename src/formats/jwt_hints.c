@@ -70,7 +70,7 @@ idem_name_suggests_tenant(struct idem_bytes name)
 	return false;
 }
 
-/* inner is the rest of the pointer, after the name. */
+/* Writes a tenant's JSON Pointer and value. inner is the part of the pointer after name, such as "/id". */
 static char *
 put_tenant(char *out, struct idem_bytes name, const char *inner, struct idem_bytes value)
 {

@@ -17,8 +17,8 @@ bool idem_name_suggests_tenant(struct idem_bytes name);
 size_t idem_jwt_tenants(const struct idem_json *json, char *out);
 
 /*
- * Does the same for the first JWT within text, and writes its subject after them.  out has room for
- * 3 * text.len bytes.  False: there is no JWT.
+ * Like idem_jwt_tenants(), for the first JWT within text.  Also writes the JWT's subject after the tenants.
+ * out must have room for 3 * text.len bytes.  Returns false if there is no JWT.
  */
 bool idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
                            struct idem_bytes *ret_subject);

@@ -1,10 +1,12 @@
-/* Sorts members by their names.  qsort() is not stable, and holds a worker too long for a megabyte of them.
+/*
+ * Sorts a JSON object's members by name.  It avoids qsort(), which is not stable, and would block a worker
+ * for too long on a megabyte of members.
  */
 #include "members.h"
 
 #include <string.h>
 
-/* From so many on, they are first sorted by their prefixes alone. */
+/* With at least this many members, a radix sort by their prefixes runs first. */
 #define MANY 48
 
 /*
@@ -31,7 +33,7 @@ prefix_of(const char *text, const struct idem_json_value *name)
 	return prefix;
 }
 
-/* Of names with one prefix. */
+/* Compares two names whose 8-byte prefixes are equal. */
 static bool
 is_before(const char *text, const struct idem_json_value *a, const struct idem_json_value *b)
 {

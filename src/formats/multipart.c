@@ -1,4 +1,7 @@
-/* Multipart bodies: RFC 2046, section 5.1.1.  Each piece that counts is hashed with its length behind it. */
+/*
+ * Parses and hashes multipart bodies (RFC 2046, section 5.1.1).  In the hash, each part's header and each
+ * part's content is followed by its length.
+ */
 #include "multipart.h"
 
 #include <stdlib.h>
@@ -19,7 +22,7 @@ struct idem_multipart {
 	uint64_t piece_len;
 	char delimiter[sizeof "\r\n--" + BOUNDARY_MAX];
 	size_t delimiter_len;
-	size_t matched;   /* the content ends with so many bytes of the delimiter, which are not hashed yet */
+	size_t matched;   /* how many bytes of the delimiter have matched so far; they are not hashed yet */
 	const char *name; /* of the current part, within head; NULL: it has none, or is a file */
 	size_t head_len;
 	char head[HEAD_MAX + 1]; /* from behind a delimiter to the empty line */
@@ -74,7 +77,7 @@ lower(char *text)
 	return text;
 }
 
-/* Ends text at the first separator outside of quotes.  What follows it, or NULL. */
+/* Cuts text at the first separator outside of quotes.  Returns the rest, or NULL if there is no separator. */
 static char *
 split(char *text, char separator)
 {
@@ -100,7 +103,7 @@ unquote(char *text)
 	return text + 1;
 }
 
-/* In order.  False: there is no room, or one of that name already. */
+/* Inserts the item in sorted order.  Returns false if the list is full, or has an item of the same name. */
 static bool
 insert(struct items *items, struct item item)
 {
@@ -207,7 +210,10 @@ hash_head(struct idem_multipart *multipart)
 
 /* ---- the body ---- */
 
-/* The line break before may belong to a delimiter: at the beginning, and in a part without content. */
+/*
+ * Acts as if the delimiter's leading CRLF had already matched.  That CRLF may be missing at the start of the
+ * body, and in a part without content.
+ */
 static void
 begin_content(struct idem_multipart *multipart)
 {
@@ -232,7 +238,10 @@ add_to_head(struct idem_multipart *multipart, char c)
 		multipart->status = IDEM_E_INVALID;
 }
 
-/* How many bytes it took.  A delimiter has no CR but its first byte, so a failed match hides no other. */
+/*
+ * Returns the number of bytes consumed.  A delimiter contains a CR only as its first byte, so a failed match
+ * needs no backtracking.
+ */
 static size_t
 add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
 {
@@ -256,7 +265,7 @@ add_to_content(struct idem_multipart *multipart, const char *data, size_t len)
 	return len;
 }
 
-/* How many bytes it took: at most those of one piece. */
+/* Returns the number of bytes consumed, which never span more than one part's header or content. */
 static size_t
 add_some(struct idem_multipart *multipart, const char *data, size_t len)
 {
@@ -265,7 +274,7 @@ add_some(struct idem_multipart *multipart, const char *data, size_t len)
 	if (multipart->in == HEAD)
 		add_to_head(multipart, *data);
 	else if (*data != '\r' && *data != '\n' && *data != ' ' && *data != '\t')
-		multipart->status = IDEM_E_INVALID; /* a server may not take that for the end */
+		multipart->status = IDEM_E_INVALID; /* a server may parse data after the last delimiter */
 	return 1;
 }
 
@@ -310,7 +319,7 @@ idem_multipart_end(struct idem_multipart *multipart, uint8_t digest[IDEM_SHA256_
 	return multipart->in == EPILOGUE ? idem_sha256_end(&multipart->sha, digest) : IDEM_E_INVALID;
 }
 
-/* Of the Content-Type in head. */
+/* Reads the boundary from the Content-Type value in multipart->head. */
 static bool
 read_boundary(struct idem_multipart *multipart)
 {

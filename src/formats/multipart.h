@@ -6,7 +6,10 @@
 
 struct idem_multipart;
 
-/* IDEM_OK: *ret_multipart is the caller's to free(), or untouched for another type.  IDEM_E_NOMEM. */
+/*
+ * Returns IDEM_OK or IDEM_E_NOMEM.  The caller must free() *ret_multipart, which is left untouched if the
+ * type is not multipart.
+ */
 int idem_multipart_new(struct idem_bytes content_type, struct idem_multipart **ret_multipart) IDEM_MUST_CHECK;
 
 void idem_multipart_add(struct idem_multipart *multipart, const char *data, size_t len);
@@ -18,8 +21,8 @@ struct idem_part {
 };
 
 /*
- * Instead of idem_multipart_add(), for a body in one piece: takes *rest up to the end of the next part.  Its
- * name lasts until the next call.  False: there is no further one.
+ * Use this instead of idem_multipart_add() for a body that is in one piece.  Consumes *rest up to the end of
+ * the next part.  The part's name is valid until the next call.  Returns false if no part is left.
  */
 bool idem_multipart_next_part(struct idem_multipart *multipart, struct idem_bytes *rest,
                               struct idem_part *ret_part);

@@ -16,7 +16,7 @@ add_to_string(struct idem_outline *outline, char c)
 	}
 }
 
-/* Both return false if JSON does not allow the character here. */
+/* This and add_character() return false if JSON does not allow the character here. */
 
 static bool
 add_token(struct idem_outline *outline, char c)

@@ -1,7 +1,7 @@
 /*
- * Follows the outline of a JSON text piece by piece, in constant memory.  That is enough of the grammar to
- * tell a text that ends from one that is broken off, or is followed by something else, such as an error
- * message.
+ * Follows the brackets, strings and literals of a JSON text piece by piece, in constant memory.  That is
+ * enough to distinguish a complete text from one that is truncated, or is followed by something else, such as
+ * an error message.
  */
 #ifndef IDEM_FORMATS_OUTLINE_H
 #define IDEM_FORMATS_OUTLINE_H
@@ -17,7 +17,7 @@ struct idem_outline {
 	bool is_nested; /* the text is an object or an array */
 
 	size_t depth;
-	const char *rest; /* of a literal, or NULL */
+	const char *rest; /* the characters still expected of a literal such as "true", or NULL */
 	bool has_begun, is_in_string, is_escaped, has_ended, is_wrong;
 	char closing[IDEM_OUTLINE_DEPTH_MAX];
 };
@@ -25,7 +25,7 @@ struct idem_outline {
 /* False: the text is no JSON, whatever follows. */
 bool idem_outline_add(struct idem_outline *outline, struct idem_bytes piece);
 
-/* Tells whether the pieces so far are one whole text.  Half of a number is one, too. */
+/* Tells whether the pieces so far are one complete JSON text.  A truncated number also counts as complete. */
 bool idem_outline_is_whole(const struct idem_outline *outline);
 
 #endif

@@ -1,4 +1,4 @@
-/* Tells the ids in a URL's path from its fixed names. */
+/* Distinguishes the ids in a URL's path from its fixed names. */
 #ifndef IDEM_FORMATS_PATH_IDS_H
 #define IDEM_FORMATS_PATH_IDS_H
 

@@ -89,7 +89,7 @@ is_version(struct idem_bytes word)
 	return word.len < 12 && skip_prefix(&word, "v") && skip_run(&word, DIGIT) > 0;
 }
 
-/* A name in camel case has fewer capitals and digits. */
+/* To count as base64, a word needs more capitals and digits than a camelCase name has. */
 static bool
 is_base64(struct idem_bytes word)
 {
@@ -123,7 +123,7 @@ has_token_prefix(struct idem_bytes word)
 	       word.len >= 16;
 }
 
-/* Tells whether the context ends as "?token=" does. */
+/* Tells whether the context ends with the name of a credential parameter, such as "?token=". */
 static bool
 names_credential(struct idem_bytes context)
 {
@@ -154,7 +154,11 @@ is_token(struct idem_bytes word, struct idem_bytes context)
 	       (word.len >= 32 && is_base64(word) && is_webhook(context));
 }
 
-/* The likelier a secret is at this place, the less evidence it takes.  Elsewhere, a UUID names a tenant. */
+/*
+ * Tells whether the word looks random enough to be a secret.  The test is looser where a secret is likely: in
+ * the value of the setting "ask=", and in a webhook's path.  Elsewhere a UUID does not count, because it
+ * names a tenant.
+ */
 static bool
 is_random(struct idem_bytes word, struct idem_bytes context)
 {
@@ -202,7 +206,7 @@ idem_path_next_secret(struct idem_bytes text, enum idem_path_origin origin, stru
 		char before = all[at++];
 		struct idem_bytes word = {all + at, 0};
 
-		/* The last two begin the alternatives of a location's regular expression. */
+		/* "(" and "|" begin the alternatives in the regular expression of an nginx location. */
 		if (before != '/' && before != '=' && before != '(' && before != '|')
 			continue;
 		for (; at < text.len && is_in_word(all[at]); at++)

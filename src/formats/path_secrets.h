@@ -12,7 +12,8 @@
 #define IDEM_MASK "***"
 
 enum idem_path_origin {
-	IDEM_PATH_REQUESTED,  /* ids and hashes are usual there, so only what looks like a token counts */
+	/* a request's path often has ids and hashes, so only what looks like a token is a secret */
+	IDEM_PATH_REQUESTED,
 	IDEM_PATH_CONFIGURED, /* a random segment counts too */
 };
 

@@ -27,16 +27,18 @@ struct idem_route_segment {
 bool idem_route_next(const char **pattern, struct idem_route_segment *ret_segment);
 
 /*
- * Tells whether some framework would send the path, which has no query, to the pattern's handler.  So it
- * ignores the case of ASCII letters, repeated and final slashes, ";parameters" after a segment, and a format
- * such as ".json" at the end.
+ * Tells whether some framework would send the path, which has no query, to the pattern's handler.  So
+ * matching ignores the case of ASCII letters, repeated and final slashes, ";parameters" after a segment, and
+ * a format such as ".json" at the end.
  *
- * Frameworks disagree on whether "%2F" and "\" separate segments, so try both forms of a path.  They do not
- * if is_encoded, which is for the path as the client sent it.
+ * Frameworks disagree on whether "%2F" and "\" separate segments, so try both the decoded path and the path
+ * as the client sent it.  For the path as sent, set is_encoded, so that neither is a separator.
  */
 bool idem_route_matches(const char *pattern, struct idem_bytes path, bool is_encoded);
-/* The same for a pattern that has been read before.  With is_exact, it ignores only repeated and final
- * slashes. */
+/*
+ * Like idem_route_matches(), for a pattern that is already split into segments.  With is_exact, it ignores
+ * only repeated and final slashes.
+ */
 bool idem_route_matches_segments(const struct idem_route_segment *segments, size_t count,
                                  struct idem_bytes path, bool is_encoded, bool is_exact);
 /* Tells whether the path matches exactly, both if it is encoded and if it is not. */
@@ -53,7 +55,7 @@ union idem_route_hashes {
 /* Rules out most patterns for a path, in a few instructions each. */
 struct idem_route_digest {
 	union idem_route_hashes hashes;
-	union idem_route_hashes known; /* the bits of the hashes that count; a parameter has none */
+	union idem_route_hashes known; /* a mask of the hashes to compare; 0 for a parameter's segment */
 };
 
 struct idem_route_digest idem_route_digest_pattern(const char *pattern);

@@ -1,8 +1,8 @@
 /*
  * Chooses between the routes that match a request's path.
  *
- * Only the application knows which spellings of a path it takes for the same.  So the route that matches the
- * path as it is written wins, unless another spelling leads to a route that protects more.
+ * Only the application knows which spellings of a path it treats as equal, such as "/Pay" and "/pay".  So the
+ * route that matches the exact spelling wins, unless a route with more protection matches another spelling.
  */
 #ifndef IDEM_FORMATS_ROUTE_CHOICE_H
 #define IDEM_FORMATS_ROUTE_CHOICE_H
@@ -18,8 +18,8 @@ struct idem_rated_route {
 /* Begin with zeros in exact and similar. */
 struct idem_route_choice {
 	/*
-	 * Of the routes that match only another spelling, the safest counts, unless this asks for the first.
-	 * The gateway does, because existing configurations must keep their routes.
+	 * Among the routes that match only another spelling of the path, choose the first instead of the
+	 * safest.  The gateway sets this, because existing configurations must keep their routes.
 	 */
 	bool keeps_first_similar;
 	struct idem_rated_route exact, similar;
@@ -31,7 +31,10 @@ idem_route_choose_safer(struct idem_rated_route preferred, struct idem_rated_rou
 	return other.protection > preferred.protection ? other : preferred;
 }
 
-/* Takes the matching routes in the order of idem_route_compare().  Returns true once it needs no more. */
+/*
+ * Call this for each matching route, in the order of idem_route_compare().  Returns true if the remaining
+ * routes can be skipped.
+ */
 static inline bool
 idem_route_offer(struct idem_route_choice *choice, struct idem_rated_route match, bool is_exact)
 {

@@ -11,7 +11,10 @@
  */
 uint64_t idem_target_hash(struct idem_bytes base, struct idem_bytes reference);
 
-/* Likewise for the last segment, its final slash and the query, which a proxy that strips a prefix keeps. */
+/*
+ * Like idem_target_hash(), but hashes only the last segment, its final slash and the query.  These stay the
+ * same if a proxy strips a prefix from the path.
+ */
 uint64_t idem_target_hash_end(struct idem_bytes reference);
 
 /* Returns the host of a reference, without its port.  It is empty if the reference names none. */

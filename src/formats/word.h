@@ -18,10 +18,13 @@ const char *idem_word_measure(const char *text, struct idem_word *ret_word);
 /* Removes the quotes around a whole value.  Tells whether it had any. */
 bool idem_word_take_quotes(char *value);
 
-/* Returns where nginx ends this word of a directive.  NULL: not at all, or it ends the directive, too. */
+/*
+ * Returns the end of a directive's word, as nginx would parse it.  Returns NULL if the word is not properly
+ * terminated, or if a ";" or "{" in it would end the directive.
+ */
 const char *idem_word_find_end(const char *word);
 
-/* Tells whether the text begins with what word processors and chats make of a quote. */
+/* Tells whether the text begins with a typographic quote, as word processors and chat programs produce. */
 bool idem_word_has_curly_quote(const char *text);
 
 #endif
