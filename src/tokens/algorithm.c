@@ -19,7 +19,7 @@ static const struct algorithm {
 	{"EdDSA", NULL, EDDSA},     {"Ed25519", NULL, EDDSA},   {"Ed448", NULL, EDDSA},
 };
 
-/* The key decides which algorithms are possible, so a token cannot have a public key used as a secret. */
+/* The key's type limits the algorithms, so a token cannot make a public key serve as an HMAC secret. */
 static const struct key_type {
 	const char *name, *openssl_type, *openssl_group;
 	const char *algorithms[7];

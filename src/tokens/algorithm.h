@@ -9,10 +9,13 @@
 /* A set of algorithms has one bit for each. */
 typedef uint32_t idem_algorithms;
 
-/* The one of this name, or 0. */
+/* Returns the bit of the algorithm with this name, or 0 if the name is unknown. */
 idem_algorithms idem_algorithm_named(struct idem_bytes name);
 
-/* All that work with a key of this type and curve.  *ret_type is a static name such as "EC P-256". */
+/*
+ * Returns the algorithms that work with the key's type and curve.  Sets *ret_type to a static name such as
+ * "RSA" or "EC P-256".
+ */
 idem_algorithms idem_algorithms_for(const EVP_PKEY *key, const char **ret_type);
 
 /*

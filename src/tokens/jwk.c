@@ -20,7 +20,10 @@ text_of(struct idem_jose_object *jwk, const char *name)
 	return idem_jose_text(jwk->json, idem_jose_member(jwk, name));
 }
 
-/* Its length is 0 if the member is absent or not base64url.  Results lie one behind the other. */
+/*
+ * Decodes a member into the buffer, right after the previous result.  The result is empty if the member is
+ * absent or not base64url.
+ */
 static struct idem_bytes
 decode(struct reader *reader, const char *name)
 {
@@ -43,7 +46,10 @@ public_key(const char *type, OSSL_PARAM *params)
 	return key;
 }
 
-/* Each of these returns the reason to give if it has set no material. */
+/*
+ * Each of these readers returns an error message.  The message applies only if reader->material is still NULL
+ * afterwards.
+ */
 
 static const char *
 read_rsa(struct reader *reader)
@@ -150,7 +156,10 @@ may_verify(struct idem_jose_object *jwk)
 	return ops->len == 0;
 }
 
-/* As text_of(), but a member of another type is an empty text, unless it is the [] of a serializer. */
+/*
+ * Like text_of(), but returns "" for a member that is not a string.  An empty array counts as absent, because
+ * serializers write [] for an unset member.
+ */
 static struct idem_bytes
 restriction(struct idem_jose_object *jwk, const char *name)
 {

@@ -25,7 +25,9 @@ next_part(struct idem_bytes *rest)
 	return part;
 }
 
-/* Stricter than for keys: the URL alphabet alone, and no more padding than is due. */
+/*
+ * Stricter than idem_jose_decode(): accepts only the base64url alphabet, and either correct padding or none.
+ */
 static bool
 decode_part(struct idem_bytes part, uint8_t *out, size_t *ret_len)
 {
@@ -193,7 +195,10 @@ idem_jwt_check(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules, i
 	return IDEM_JWT_OK;
 }
 
-/* Issuers invent types for access tokens, so unknown ones pass.  RFC 7515, 4.1.9, allows the prefix. */
+/*
+ * Unknown types are accepted, because issuers invent their own for access tokens.  RFC 7515, section 4.1.9,
+ * allows the prefix "application/".
+ */
 bool
 idem_jwt_has_other_purpose(const struct idem_jwt *jwt)
 {

@@ -62,7 +62,10 @@ struct idem_jwt_rules {
 enum idem_jwt_result idem_jwt_open(struct idem_jwt *jwt, struct idem_bytes text) IDEM_MUST_CHECK;
 void idem_jwt_close(struct idem_jwt *jwt);
 
-/* A token is valid if it opens and passes both.  OpenSSL's error queue stays as it was. */
+/*
+ * A token is valid if idem_jwt_open() and these two functions accept it.  OpenSSL's error queue is left
+ * unchanged.
+ */
 enum idem_jwt_result idem_jwt_check(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules,
                                     int64_t now) IDEM_MUST_CHECK;
 enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
@@ -74,12 +77,15 @@ bool idem_jwt_has_other_purpose(const struct idem_jwt *jwt);
 /* The SHA-256 that a token or a key file is remembered by.  It allocates nothing.  False: OpenSSL failed. */
 bool idem_jwt_sha256(struct idem_bytes text, uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;
 
-/* What a token says.  Each text from these is UTF-8 without control characters, so it is safe in a header. */
+/*
+ * The functions below read a token's claims.  Their texts are UTF-8 without control characters, so they are
+ * safe in a header.
+ */
 
 enum idem_jwt_claim {
 	IDEM_JWT_CLAIM_FOUND,
 	IDEM_JWT_CLAIM_ABSENT,  /* or null, or "" */
-	IDEM_JWT_CLAIM_UNUSABLE /* no string or integer, or not such a text, or it stands twice */
+	IDEM_JWT_CLAIM_UNUSABLE /* duplicated, not a string or integer, or unsafe in a header */
 };
 
 /* *ret_text is valid until jwt is closed. */

@@ -74,7 +74,10 @@ add_jwks(struct idem_keyset *set, const struct idem_json *json, char *why)
 	return rc;
 }
 
-/* jansson refuses too much to read the set, but it knows the line of a mistake. */
+/*
+ * Uses jansson only to find the line of the syntax error. jansson cannot parse the key set itself, because it
+ * rejects some valid JSON.
+ */
 static int
 refuse_syntax(struct idem_bytes text, char *why)
 {
@@ -182,7 +185,10 @@ check_edwards(const EVP_PKEY *material)
 	static const char prime_25519[] = "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffed";
 	static const char prime_448[] = "fffffffffffffffffffffffffffffffffffffffffffffffffffffffe"
 					"ffffffffffffffffffffffffffffffffffffffffffffffffffffffff";
-	/* Such a point has one of these as y or -y.  The last is that of order 8, which only Ed25519 has. */
+	/*
+	 * A point of small order has a y coordinate that is one of these values, or its negative.  The last
+	 * value is for order 8, which only Ed25519 has.
+	 */
 	static const char *const weak[] = {"0", "1",
 	                                   "5fc536d880238b13933c6d305acdfd5f098eff289f4c345b027b2c28f95e826"};
 	BIGNUM *y = NULL, *prime = NULL, *other = NULL;
