@@ -12,7 +12,7 @@
 /* Pointers into the text; NULL if it has no such part. */
 struct parts {
 	const char *body;     /* after the scheme, or the whole text */
-	const char *at;       /* the last "@", unless it belongs to a file's path or a bad port follows */
+	const char *at;       /* the last "@"; NULL if it is in a file's path, or a bad port follows it */
 	const char *password; /* ends at "at", or else with the text */
 	const char *equals;   /* the "=" of the first secret option */
 	bool is_url;          /* the body follows "://" */
@@ -42,7 +42,9 @@ find_secret_option(const char *text)
 	for (const char *equals = strchr(text, '='); equals != NULL; equals = strchr(equals + 1, '=')) {
 		const char *name = start_of_name(text, equals), *end = equals;
 
-		/* libpq decodes names too, so an encoded one may be any. */
+		/*
+		 * libpq percent-decodes option names too, so treat any option with an encoded name as secret.
+		 */
 		if (name > text && strchr("?&", name[-1]) != NULL &&
 		    (name + strcspn(name, "%") < equals || is_word(name, equals, "pass") ||
 		     is_word(name, equals, "auth")))
@@ -114,7 +116,7 @@ split(const char *text)
 		parts.at = NULL;
 	else if (parts.is_url && !is_postgres(text, parts.body) &&
 	         strstr(parts.at, "?password_file=") == NULL && strstr(parts.at, "&password_file=") == NULL)
-		parts.password = parts.body; /* redis-cli takes redis://PASSWORD@HOST */
+		parts.password = parts.body; /* in redis-cli, redis://PASSWORD@HOST is valid */
 	/* USER@HOST:PASSWORD, HOST@USER:PASSWORD */
 	if (parts.is_url && parts.at != NULL && parts.at < parts.body + strcspn(parts.body, "/?") &&
 	    find_bad_port(parts.at) != NULL) {
@@ -190,7 +192,10 @@ idem_address_is_ambiguous(const char *text)
 	return idem_address_has_secret(text) && parts.at != parts.body + strcspn(parts.body, "@/?");
 }
 
-/* As in "unix:/socket&password=..." or "postgres://host/db?sslmode=require;password=...". */
+/*
+ * Tells whether a password option lacks its proper separator, as in "unix:/socket&password=..." or
+ * "postgres://host/db?sslmode=require;password=...".
+ */
 static bool
 has_stray_password(const char *text, const struct parts *parts)
 {

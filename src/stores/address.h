@@ -1,8 +1,9 @@
 /*
  * Keeps the secrets in a store's address out of messages.
  *
- * These functions take any text, because it is the wrong addresses that messages quote: the scheme may be
- * missing, and a password may hold any character without percent-encoding.  In doubt they hide too much.
+ * These functions accept any text, because messages mostly quote invalid addresses.  The scheme may be
+ * missing, and a password may hold any character without percent-encoding.  If a text is ambiguous, they hide
+ * too much rather than too little.
  */
 #ifndef IDEM_STORES_ADDRESS_H
 #define IDEM_STORES_ADDRESS_H
@@ -12,12 +13,13 @@
 #define ADDRESS_MAX 1024
 
 /*
- * The address as it may be printed: without user, password and options, and with "***" for whatever cannot
- * be told from a password.  Reads at most len bytes (SIZE_MAX: up to the NUL).  Returns buf.
+ * Writes the address into buf in a form that is safe to print: without user, password and options, and with
+ * "***" for anything that could be a password.  Reads at most len bytes (SIZE_MAX: up to the NUL).  Returns
+ * buf.
  */
 char *idem_address_public(const char *text, size_t len, char buf[ADDRESS_MAX]);
 
-/* The same for a string.  The result lives until the end of the enclosing block. */
+/* Calls idem_address_public() for a string.  The result lives until the end of the enclosing block. */
 #define PUBLIC_ADDRESS(text) idem_address_public(text, SIZE_MAX, (char[ADDRESS_MAX]){0})
 
 /* Parts of the text, which may overlap.  A length of 0 means that there is none. */
@@ -33,14 +35,14 @@ bool idem_address_has_secret(const char *text);
 bool idem_address_is_ambiguous(const char *text);
 
 /*
- * Does idem_option_find_nested() with the options of the store that the URI names.  It is defined in uri.c,
- * so a plugin cannot call it.
+ * Returns advice if an option of the URI's kind of store stands inside the address or another option's value,
+ * or else NULL.  This function is defined in uri.c, so a plugin cannot call it.
  */
 const char *idem_address_nested_option(const char *text);
 
 /*
- * Returns how to correct a server's URI, if it has a nested option of the list or a mistake that would send
- * its password into messages.  Returns NULL otherwise.
+ * Checks a server's URI for an option that stands inside another value, and for mistakes that would leak its
+ * password into messages.  Returns advice on how to correct the URI, or NULL if it has no such mistake.
  */
 struct uri_option;
 const char *idem_address_mistake(const struct uri_option *options, const char *text);

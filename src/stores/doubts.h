@@ -5,9 +5,12 @@
 #include <idem/store.h>
 
 /*
- * Sets the cursor to the start of a scan that finds the keys in doubt quickly.  It may show other cells too,
- * so check each.  On a server it reads the index of doubts.  If that cannot be used, a page fails with
- * IDEM_E_INVALID: scan all keys then, from a cursor of zeros.  On this machine it shows all unfinished cells.
+ * Sets the cursor to the start of a scan that finds the keys in doubt quickly.  The scan may show other cells
+ * too, so check each one.
+ *
+ * A local store shows all unfinished cells.  A store on a server reads the index of doubts.  If that index
+ * cannot be used, a page fails with IDEM_E_INVALID.  In that case, scan all keys, starting from a zeroed
+ * cursor.
  */
 void idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan);
 
@@ -17,24 +20,30 @@ void idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan);
  */
 const char *idem_doubt_index_advice(struct idem_store *store);
 
-/* Tells whether the index lacks rights or SQL, which only an operator can add. */
+/*
+ * Tells whether the index of doubts is unusable because the user lacks rights, or the schema lacks SQL
+ * functions.  Only an operator can add those.
+ */
 bool idem_doubt_index_is_denied(struct idem_store *store);
 
-/* What an open store does for the index.  All but the first do what a writer does. */
+/* What an open store does for the index of doubts.  Each role after INDEX_WRITER is a writer too. */
 enum index_role {
 	INDEX_READER,
-	INDEX_WRITER,     /* adds its doubts, and has a heartbeat once it has claimed a key */
-	INDEX_KEEPER,     /* a maintainer within a package, which limits the cost of its searches */
-	INDEX_GATEWAY,    /* builds and repairs the index once it is busy */
-	INDEX_MAINTAINER, /* does that from now on, and slowly checks all keys */
+	INDEX_WRITER,     /* adds its doubts to the index, and sends heartbeats after its first claim */
+	INDEX_KEEPER,     /* for the packages: like INDEX_MAINTAINER, but searches less */
+	INDEX_GATEWAY,    /* builds and repairs the index once it has made many claims */
+	INDEX_MAINTAINER, /* builds and repairs the index at once, and slowly checks all keys */
 };
 
-/* Sets the role.  From INDEX_KEEPER on, LMDB scans in the background.  The memory store ignores it. */
+/*
+ * Sets the store's role.  With INDEX_KEEPER or a later role, an LMDB store runs its scans in the background.
+ * The memory store ignores the role.
+ */
 void idem_doubt_index_set_role(struct idem_store *store, enum index_role role);
 
 /*
- * Says that this process may exit without closing the store.  It then removes its heartbeat as soon as each
- * of its first few locks has ended.
+ * Declares that this process may exit without closing the store.  For its first few claims, the store then
+ * removes the process's heartbeat whenever it holds no more locks.
  */
 void idem_doubt_index_expect_exit(struct idem_store *store);
 

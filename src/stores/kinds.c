@@ -21,7 +21,7 @@
 #define SIZE_OPTION                                                                                          \
 	URI_OPTION("size"), .type = URI_OPTION_SIZE, .usage = "\"size=SIZE\"", .is_common_word = true
 
-/* The public options of all servers have the same members. */
+/* Initializes the public options struct of a Redis or PostgreSQL store.  The two have the same members. */
 #define SERVER_OPTIONS(parsed, host)                                                                         \
 	{                                                                                                    \
 		.uri = (parsed)->address, .loop = (host)->loop,                                              \
@@ -29,7 +29,10 @@
 		.report = (host)->report, .connected = (host)->connected, .report_data = (host)->report_data \
 	}
 
-/* WebAssembly cannot map files, and has addresses of 32 bits.  Only its hosts bring SQLite. */
+/*
+ * The WebAssembly build cannot map files, so it has no LMDB.  Its addresses have 32 bits, so its memory store
+ * is smaller.  Only this build has SQLite, which the packages provide.
+ */
 #ifdef __wasm__
 #define MEMORY_MAX_SIZE .max_size = (size_t)1 << 30, .max_size_text = "1g"
 #define HAS_SQLITE

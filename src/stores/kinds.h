@@ -1,4 +1,4 @@
-/* Describes the kinds of store.  A host decides by a kind's traits, and not by its name. */
+/* Describes the kinds of store.  Code that uses a store tests the traits of its kind, and not the name. */
 #ifndef IDEM_STORES_KINDS_H
 #define IDEM_STORES_KINDS_H
 
@@ -8,14 +8,17 @@
 #include "synonyms.h"
 #include "uri.h"
 
-/* What a host gives a store besides its URI.  The members are those of the stores' public options. */
+/*
+ * What the hosting program passes to a store besides the URI.  The members mean the same as in the stores'
+ * public options.
+ */
 struct store_host {
 	struct idem_loop *loop;
 	uint64_t timeout_ms; /* applies if the URI has none; 0: the store's default */
 	void (*report)(void *report_data, const char *sentence);
 	void (*connected)(void *report_data, int change, bool again);
 	void *report_data;
-	void *region; /* formatted, for a store in a region */
+	void *region; /* for a kind with in_region: the shared memory, already formatted */
 	size_t region_len;
 };
 
@@ -26,11 +29,11 @@ struct store_usage {
 struct store_kind {
 	const char *name; /* as in the status JSON, and in idem_store_ops */
 
-	/* Its URI. */
+	/* The syntax of the store's URI. */
 	const char *const *schemes;         /* ends with NULL */
-	size_t usual_schemes;               /* the number of schemes that messages list */
+	size_t usual_schemes;               /* messages list only this many of the schemes */
 	const struct uri_option *options;   /* besides the common ones */
-	const struct uri_synonym *synonyms; /* of a store on a server */
+	const struct uri_synonym *synonyms; /* other clients' URI options; used only if on_server is set */
 	const char *uri_usage;              /* the forms of the URI, for messages */
 	const char *option_cure;            /* a local store's message for a wrong option */
 	bool has_default_server;            /* the address may be empty */
@@ -45,7 +48,7 @@ struct store_kind {
 	/* Where the keys are.  Exactly one is true. */
 	bool in_region;    /* in shared memory that the host provides */
 	bool in_directory; /* in files of this machine */
-	bool on_server;    /* it has connections, and reports to idem_store_observe() */
+	bool on_server;    /* on a server; such a store supports idem_store_observe() */
 
 	bool may_evict;         /* its server may drop keys, and it has the option "evicting" */
 	bool scans_key_by_key;  /* a page of a scan costs an operation for each key */
@@ -59,13 +62,19 @@ struct store_kind {
 	 * required.
 	 */
 
-	/* Checks what the parser left to the store.  It creates nothing, and connects to nothing. */
+	/*
+	 * Checks the parts of the URI that idem_uri_parse() does not.  It creates nothing, and connects to
+	 * nothing.
+	 */
 	int (*check)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
-	/* Creates missing files, checks them, and leaves nothing open.  nginx needs it if in_directory. */
+	/*
+	 * Creates missing files, checks them, and leaves nothing open.  nginx requires this function if
+	 * in_directory is set.
+	 */
 	int (*create)(const struct store_uri *uri, const struct store_host *host, char *why, size_t cap);
 	int (*open)(const struct store_uri *uri, const struct store_host *host, struct idem_store **ret_store,
 	            char *why, size_t cap);
-	/* Tells how full the unwrapped store is, without waiting. */
+	/* Tells how full the store is, without waiting.  Pass the store without its encryption wrapper. */
 	int (*usage)(const struct store_uri *uri, struct idem_store *store, struct store_usage *ret_usage);
 	/* Removes some expired cells, as idem_memory_expire() does.  NULL: the store does that by itself. */
 	int (*expire)(struct idem_store *store, bool *ret_more);

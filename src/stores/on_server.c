@@ -26,7 +26,7 @@ idem_store_hurry(struct idem_store *store)
 	struct server_store *core = idem_store_find_server(store);
 
 	if (core != NULL && core->opening.limit_ms == 0)
-		core->opening.limit_ms = 1; /* 0 is the default */
+		core->opening.limit_ms = 1; /* 0 would select the default limit */
 }
 
 bool

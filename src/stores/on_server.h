@@ -1,6 +1,7 @@
 /*
- * What the library needs to know of a store on a server.  These take any store, and use only its data,
- * because its code may be in a plugin.  Not part of the library's interface.
+ * Lets the library query and control a store on a server.  These functions accept any store.  They reach the
+ * store's code only through its struct, because that code may be in a plugin.  Not part of the library's
+ * interface.
  */
 #ifndef IDEM_STORES_ON_SERVER_H
 #define IDEM_STORES_ON_SERVER_H
@@ -11,17 +12,22 @@
 
 struct server_store;
 
-/* Returns the store on a server that this is or encrypts, or NULL. */
+/*
+ * Returns the store as a server_store, looking through an encryption wrapper.  Returns NULL if the store is
+ * not on a server.
+ */
 struct server_store *idem_store_find_server(struct idem_store *store);
 
 /*
- * A store is opening until its first connection works, or until connect_timeout has passed.  That time does
- * not count against a call's timeout.  So when timeout_ms has passed, the caller waits for as long as this
- * returns, and asks again.  It gives up at 0.
+ * Returns how much longer to wait for a call whose timeout_ms has passed, or 0 to give up.  Ask again after
+ * that wait.  A call's timeout does not run while the store is opening, that is, until its first connection
+ * works or connect_timeout has passed.
  */
 uint64_t idem_store_get_extra_ms(struct idem_store *store, uint64_t timeout_ms);
 
-/* Gives the opening no time of its own, unless the URI has connect_timeout. */
+/*
+ * Makes the wait for the first connection count against a call's timeout, unless the URI has connect_timeout.
+ */
 void idem_store_hurry(struct idem_store *store);
 
 /*
@@ -40,8 +46,9 @@ void idem_scan_select_scope(struct idem_store *store, struct idem_scan *scan, co
 const char *idem_store_get_schema(struct idem_store *store);
 
 /*
- * Does nothing.  As a store's prefetch(), it marks a struct server_store: the public struct idem_store_ops
- * cannot grow, and a user's store may have any name.
+ * Does nothing, and serves as a marker: a store whose prefetch() is this function is a struct server_store.
+ * A new member cannot be the marker, because the public struct idem_store_ops cannot grow.  Nor can the name,
+ * because a user's store may have any name.
  */
 IDEM_PRIVATE_API void idem_store_skip_prefetch(struct idem_store *store, const struct idem_id *id);
 

@@ -1,4 +1,4 @@
-/* The steps of opening a store by its URI, for hosts that do something between them. */
+/* Opens a store by its URI in separate steps, for callers that have work to do between the steps. */
 #ifndef IDEM_STORES_OPEN_H
 #define IDEM_STORES_OPEN_H
 
@@ -11,11 +11,16 @@
 /* Parses a URI as idem_uri_parse() does. */
 int idem_uri_read(const char *text, struct store_uri *ret_uri, char *why, size_t cap) IDEM_MUST_CHECK;
 
-/* Reads the key file, and the caller frees *ret_keyring.  That stays untouched if there is no key file. */
+/*
+ * Reads the URI's key file into *ret_keyring, which the caller frees.  Without a key file, *ret_keyring stays
+ * unchanged.
+ */
 int idem_uri_read_keyring(const struct store_uri *uri, struct idem_keyring **ret_keyring, char *why,
                           size_t cap) IDEM_MUST_CHECK;
 
-/* Checks what the parser left to the store.  It creates nothing, and connects to nothing. */
+/*
+ * Checks the parts of the URI that idem_uri_parse() does not.  It creates nothing, and connects to nothing.
+ */
 int idem_uri_check(const struct store_uri *uri, const struct store_host *host, char *why,
                    size_t cap) IDEM_MUST_CHECK;
 

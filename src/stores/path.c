@@ -1,4 +1,7 @@
-/* A path that is used again later, when the process may have another working directory. */
+/*
+ * Makes a path absolute, so that it still works after the working directory has changed.  Also detects
+ * network file systems.
+ */
 #include "path.h"
 
 #include <fcntl.h>

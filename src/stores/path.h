@@ -6,8 +6,9 @@
 #include <stdbool.h>
 
 /*
- * Returns buf, with the working directory before a relative path.  Returns path itself if that is absolute,
- * or if only the relative form can work: the directory is too deep, or the process may not pass its parents.
+ * Writes the absolute form of a relative path into buf, and returns buf.  Returns path itself if it is
+ * absolute already, or if the absolute form would not work: it would be too long, or the process may not
+ * search the parent directories.
  */
 const char *idem_path_absolute(const char *path, char buf[PATH_MAX]);
 

@@ -5,9 +5,10 @@
 #include "../engine/guard_submit.h"
 #include "server/store.h"
 
-#define DOUBTS_MIN 8 /* fewer cost no more than asking for news */
+/* With fewer doubts, always count again: that costs no more than asking whether they have changed. */
+#define DOUBTS_MIN 8
 #define PER_DOUBT_MS 2000
-#define LIMIT_MS 1800000 /* no count stands for longer than half an hour */
+#define LIMIT_MS 1800000 /* count again after half an hour at the latest */
 
 void
 idem_recount_begin(struct idem_recount *recount, struct idem_store *store)
@@ -31,9 +32,11 @@ idem_recount_add(struct idem_recount *recount, const struct idem_cell *cell)
 		return;
 	if (idem_cell_is_in_doubt(cell)) {
 		recount->doubts++;
-		limit_ms = cell->retain_ms / 4; /* so abandoned work is seen before it expires */
+		/* Count again soon enough to see abandoned work before it expires. */
+		limit_ms = cell->retain_ms / 4;
 	} else {
-		limit_ms = cell->lease_ms - cell->age_ms; /* its process may be dead */
+		/* count again when the lease ends: its owner may be dead */
+		limit_ms = cell->lease_ms - cell->age_ms;
 	}
 	if (limit_ms < recount->limit_ms)
 		recount->limit_ms = limit_ms;

@@ -1,9 +1,9 @@
 /*
- * Tells a census whether it must count the keys in doubt again.  Not part of the library's interface.
+ * Decides whether the keys in doubt must be counted again.  Not part of the library's interface.
  *
- * On Redis, a count costs two commands for each doubt.  So a count of many doubts stands until the index has
- * news, or for two seconds per doubt.  Until then it misses only what time changes, and what versions up to
- * 0.8 do: they report no news.
+ * On Redis, a count costs two commands for each doubt.  So a count of many doubts is reused until the index
+ * of doubts reports a change ("news"), but at most for two seconds per doubt.  A reused count misses only two
+ * kinds of change: those caused by time passing, and those made by Idem 0.8 or older, which reports no news.
  */
 #ifndef IDEM_STORES_RECOUNT_H
 #define IDEM_STORES_RECOUNT_H
@@ -13,7 +13,7 @@
 /* What is known of the last count.  With all zeros, the next one is due. */
 struct idem_recount {
 	uint64_t began_ms, news, doubts;
-	uint64_t limit_ms; /* the count stands at most so long */
+	uint64_t limit_ms; /* the count may be reused for at most this long */
 };
 
 /* Call these when a count begins, and for each cell that it finds. */
@@ -23,7 +23,10 @@ void idem_recount_add(struct idem_recount *recount, const struct idem_cell *cell
 /* Call it only if the last count was exact. */
 bool idem_recount_is_due(const struct idem_recount *recount, struct idem_store *store);
 
-/* Takes the place of a count that is not due: it asks the server for news, which the next turn will see. */
+/*
+ * Call this instead of a count that is not due.  It asks the server whether the doubts have changed, and a
+ * later idem_recount_is_due() uses the answer.
+ */
 void idem_recount_skip(struct idem_store *store);
 
 #endif

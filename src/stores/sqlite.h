@@ -1,4 +1,7 @@
-/* The SQLite store.  Only the packages' engine has it, in wasm/sqlite/, because they bring SQLite itself. */
+/*
+ * The SQLite store.  It is implemented in wasm/sqlite/, and only the packages have it, because they provide
+ * the SQLite library.
+ */
 #ifndef IDEM_STORES_SQLITE_H
 #define IDEM_STORES_SQLITE_H
 

@@ -1,7 +1,7 @@
 /*
- * Lists the options of other clients.  One is dropped only if it tunes that client's own pool, statements or
- * session.  One that asks for a check of the server, or that separates keys, is translated, or else is not
- * listed, and so is refused.
+ * Lists the URI options of other PostgreSQL and Redis clients.  Idem drops an option only if it tunes that
+ * client's own pool, statements or session.  An option that asks to verify the server, or that separates
+ * keys, is translated.  If it is not listed here, the URI is refused.
  */
 #include "synonyms.h"
 
@@ -10,7 +10,7 @@
 #define STRICT "sslaccept=strict"
 
 const struct uri_synonym idem_postgres_synonyms[] = {
-	/* Prisma's TLS.  Its sslcert is the server's authority. */
+	/* Prisma's TLS options.  For Prisma, sslcert is the certificate authority of the server. */
 	{.from = STRICT, .beside = "sslmode=disable"},
 	{.from = STRICT, .to = "sslmode=verify-full"},
 	{.from = "sslmode=disable", .to = "sslmode=disable"},

@@ -4,7 +4,10 @@
 
 #include <idem/types.h>
 
-/* from and beside are "NAME=VALUE", or "NAME=" for any value.  The first row that fits applies. */
+/*
+ * A rule that translates one URI option of another client.  The members "from" and "beside" have the form
+ * "NAME=VALUE", or "NAME=" for any value.  The first matching row of a list applies.
+ */
 struct uri_synonym {
 	const char *from;   /* NULL ends the list */
 	const char *to;     /* "NAME=" keeps the value; NULL drops the option */

@@ -160,7 +160,10 @@ pass_on(struct store_uri *uri, const char *text, size_t len)
 	               : URI_FAULT_NO_MEMORY;
 }
 
-/* Sets an option from the NAME=VALUE in the first len bytes.  The rest of the URI, if any, follows these. */
+/*
+ * Sets an option from the NAME=VALUE in the first len bytes of text.  The rest of the URI, if any, starts at
+ * text + len.
+ */
 static enum uri_fault_type
 set_option(struct store_uri *uri, const struct uri_option *option, const char *text, size_t len)
 {

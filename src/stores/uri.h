@@ -21,17 +21,18 @@ struct store_uri {
 	const struct store_kind *kind;
 
 	/*
-	 * The directory, "" for a region, or a server's URI with its password but without the common options.
+	 * Where the store is: a directory, "" for a memory store, or a server's URI.  That URI includes the
+	 * password, but not the options that all kinds of store have.
 	 */
 	char *address;
 
 	char *key_file;      /* NULL: not given */
 	uint64_t timeout_ms; /* 0: not given */
-	bool is_hurried;     /* the timeout also limits the opening, unless the URI has connect_timeout */
+	bool is_hurried;     /* connecting counts against the timeout, unless the URI has connect_timeout */
 	size_t size;         /* in bytes; 0 if it is not given, but see idem_uri_size() */
 	enum idem_lmdb_sync sync;
 
-	unsigned given;                    /* a bit for each enum uri_option_type */
+	unsigned given;                    /* the options that were set, as bits 1 << uri_option_type */
 	const struct uri_option *repeated; /* an option whose earlier value was overridden, or NULL */
 	size_t address_at, key_file_at;    /* where a directory and the key file begin in the URI's text */
 };
@@ -65,8 +66,9 @@ struct uri_fault {
 int idem_uri_parse(const char *text, struct store_uri *ret_uri, struct uri_fault *ret_fault) IDEM_MUST_CHECK;
 
 /*
- * Adds a NAME=VALUE that follows the URI as a word of its own, as in nginx.conf.  It cannot override an
- * option.  Returns as idem_uri_parse(), and the caller frees the URI in any case.
+ * Adds an option NAME=VALUE that is written as a separate word after the URI, as in nginx.conf.  The word
+ * cannot override an option of the URI.  Returns the same as idem_uri_parse(), but the caller must free the
+ * URI even after an error.
  */
 int idem_uri_add_word(struct store_uri *uri, const char *word, struct uri_fault *ret_fault) IDEM_MUST_CHECK;
 

@@ -1,4 +1,6 @@
-/* Reads each page of a gateway's scan on its own thread, so that neither loop nor writer waits for the disk.
+/*
+ * Reads each page of a gateway's scan on a separate thread, so that neither the event loop nor the writer
+ * thread waits for the disk.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /*
- * Repairs the list of unfinished cells with what scans have found: see unfinished.h.
+ * Repairs the list of unfinished cells with the findings of scans: see unfinished.h.
  *
- * Dropping a finding never makes a scan wrong.  The next scan reads those cells again.
+ * It is safe to drop a finding, because the next scan reads the same cells again.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -10,9 +10,12 @@
 
 /* Bounds the queue to 16 MB while the writer is blocked. */
 #define QUEUED_MAX 4096
-/* A transaction takes no further finding after so many places, because requests need the writer too. */
+/*
+ * A transaction stops applying findings after this many list entries, because requests need the writer thread
+ * too.
+ */
 #define PLACES_PER_COMMIT 2048
-/* An entry's share of a page that is half full. */
+/* The disk space of one entry in the list of unfinished cells, assuming half-full pages. */
 #define ENTRY_BYTES 56
 
 int
@@ -71,7 +74,10 @@ remove_if_stale(const struct lmdb_env *env, MDB_txn *txn, struct place place)
 static bool
 is_useful(const struct lmdb_env *env, const struct finding *finding, const struct coverage *coverage)
 {
-	/* The files were reopened, or an older version has written since the scan. */
+	/*
+	 * Skip an outdated finding: after its scan, the files were reopened, or an older Idem wrote to the
+	 * store.
+	 */
 	if (finding->generation != env->generation || finding->commit < coverage->since_commit)
 		return false;
 	if (finding->is_stale)
@@ -80,7 +86,10 @@ is_useful(const struct lmdb_env *env, const struct finding *finding, const struc
 	       place_is_before(coverage->last, finding->last);
 }
 
-/* The list must leave at least half of a full store's reserve to the responses of running requests. */
+/*
+ * Deducts the space for the finding's entries from room.  Returns false if too little would be left: half of
+ * a full store's reserve must remain for the responses of running requests.
+ */
 static bool
 take_room(struct room *room, const struct finding *finding)
 {

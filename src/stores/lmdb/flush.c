@@ -1,11 +1,12 @@
 /*
- * Chooses whether a commit gets a flush of its own.
+ * Chooses whether to flush a commit to disk at once.
  *
- * The next commit would make it durable for free, which pays on a slow disk.  On a fast disk, waiting for a
- * whole commit costs the answers more than one flush does.
+ * The next commit would make this one durable without an extra flush, which is better on a slow disk.  On a
+ * fast disk, waiting for the next commit delays the answers more than a flush does.
  *
- * The average of recent flushes decides, because one quick flush says little about the next.  Busy
- * processors lengthen flushes and commits alike, so a flush also counts as quick if commits take much longer.
+ * The average time of recent flushes decides, because one quick flush says little about the next.  Busy
+ * processors slow down flushes and commits alike, so a flush also counts as quick if commits take much
+ * longer.
  */
 #include <sys/param.h>
 
@@ -17,7 +18,10 @@
 #define AVERAGED_FLUSHES 16
 /* One stall must not make a fast disk count as slow. */
 #define SAMPLE_MAX_US 3000
-/* Without flushes the average falls slowly, so the disk is tried again after some hundred commits. */
+/*
+ * Each commit lowers the average flush time a little, so that flushing is tried again after some hundred
+ * commits.
+ */
 #define DECAY_PER_COMMIT 0.9997
 
 void

@@ -1,11 +1,13 @@
 /*
- * A short pause between two commits.
+ * Pauses briefly between two commits, so that more operations join the second one.
  *
- * With a fast backend, a completion comes right after its claim is answered, and the client's next claim may
- * follow as quickly.  Each would just miss the next commit, and so wait for three flushes instead of two.
+ * With a fast backend, the response is ready for recording right after its claim is answered, and the
+ * client's next claim may follow as quickly.  Without a pause, each would just miss the next commit, and wait
+ * for three flushes instead of two.
  *
  * With a slow backend or busy processors, a pause only delays the other operations.  So pauses have a budget.
- * It gets their estimated savings and 2% of the writer's time, and pays for the time that they waste.
+ * The budget gains the time that pauses are estimated to save, plus 2% of the writer's time.  It loses the
+ * time that they waste.
  */
 #include <sys/param.h>
 #include <time.h>
@@ -31,8 +33,9 @@ idem_lmdb_count_waiting(struct lmdb_env *env)
 }
 
 /*
- * Returns the time saved, which is negative if the operations did not come or this thread woke too late.
- * It polls, so that those who add operations need not wake the writer for each.
+ * Pauses until the expected number of operations is queued, but at most for limit_us.  Returns the time
+ * saved, which is negative if too few came or this thread woke too late.  It polls, so that other threads
+ * need not wake the writer for each operation that they add.
  */
 static int64_t
 pause_for(struct lmdb_env *env, size_t expected, int64_t limit_us)
@@ -53,7 +56,10 @@ pause_for(struct lmdb_env *env, size_t expected, int64_t limit_us)
 void
 idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us)
 {
-	/* An operation sees two pauses, so longer ones would cost more than the flush that they save. */
+	/*
+	 * Each operation waits for two pauses, so a pause that is longer than half a commit costs more than
+	 * it saves.
+	 */
 	int64_t limit_us = (int64_t)MIN(commit_us / 2, PAUSE_MAX_US);
 	int64_t budget_us = env->pause_budget_us + (int64_t)commit_us * ALLOWANCE_PERCENT / 100;
 

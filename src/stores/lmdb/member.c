@@ -1,11 +1,13 @@
 /*
- * Finds or creates the memory of a team.
+ * Finds or creates the shared memory of a team: the processes that share their commits (team.h).
  *
- * It is a System V segment that is marked as removed at once, which Linux still lets others attach.  Unlike a
- * file it needs no disk, puts no responses there, and ends with its last user, so it is never stale.
+ * The memory is a System V segment.  It is marked as removed at once, but Linux still lets other processes
+ * attach it.  Unlike a file, it needs no disk and writes no responses to disk.  It disappears with its last
+ * user, so it is never stale.
  *
- * Members announce the segment's id by a lock on a byte of idem.run, in a range that the team's name selects.
- * A second lock shows that a member lives.  Process ids could not, because namespaces repeat them.
+ * The team's name selects a range of bytes in idem.run.  Each member locks the byte whose offset in that
+ * range is the segment's id, so that new members find the segment.  It locks a second byte to show that it is
+ * alive.  A process id could not show that, because ids repeat across PID namespaces.
  */
 #include <errno.h>
 #include <string.h>
@@ -17,10 +19,13 @@
 #include "../shared_lock.h"
 #include "team.h"
 
-/* A team's range has so many bytes for the segment's id, and then as many for its members. */
+/* A team's range in idem.run has this many lock bytes for segment ids, and then as many for members. */
 #define IDS ((off_t)1 << 32)
 
-/* Members can reach each other's memory, and would treat an operation alike. */
+/*
+ * Computes the team's name: a hash of what all members must have in common to share memory and to handle
+ * operations in the same way.
+ */
 static bool
 make_name(const struct lmdb_env *env, uint8_t name[IDEM_SHA256_LEN])
 {
@@ -35,7 +40,7 @@ make_name(const struct lmdb_env *env, uint8_t name[IDEM_SHA256_LEN])
 	       idem_sha256_end(&sha, name) == IDEM_OK;
 }
 
-/* Beyond the bytes that run.c locks. */
+/* Returns the start of the team's range in idem.run.  It lies beyond the bytes that run.c locks. */
 static off_t
 range_of(const uint8_t *name)
 {
@@ -50,7 +55,10 @@ attach(int id)
 	return (intptr_t)memory == -1 ? NULL : memory;
 }
 
-/* The last member may just have died, and then the id can be anybody's. */
+/*
+ * Attaches the team's existing segment, or returns NULL.  The last member may just have died, and the id may
+ * then belong to an unrelated segment, so the segment is checked.
+ */
 static struct team *
 find(const struct lmdb_env *env, const uint8_t *name, int *ret_id)
 {

@@ -1,27 +1,32 @@
 /*
  * Keeps processes with different C libraries or architectures out of one directory.
  *
- * idem.run and lock.mdb hold mutexes, and each platform lays those out in its own way.  Two platforms would
- * both take the same lock.  So the first process records its platform, and later ones compare it with theirs.
+ * idem.run and lock.mdb hold mutexes, and each platform lays those out in its own way.  Processes of two
+ * platforms could hold the same mutex at once.  So the first process records its platform, and later ones
+ * compare it with theirs.
  *
- * Versions up to 0.4.0 need glibc.  They record no platform and check none, so other fields keep them out:
+ * Idem 0.4.0 and older need glibc, and neither record nor check the platform.  Other fields of idem.run make
+ * such a process refuse a directory that another platform is using:
  *
- *   running        arriving 0.4.0   what refuses it
- *   musl           any              the version, which is RUN_VERSION_WITHOUT_GLIBC
+ *   in use by      arriving 0.4.0   why the arriving process refuses the directory
+ *   musl           any              the version is RUN_VERSION_WITHOUT_GLIBC
  *   glibc, arm64   x86-64           it reads the unused end of arm64's longer mutex as index_session: 0
  *   glibc, x86-64  arm64            it reads former_index_commit as index_session: 0
  *
- * The last row does not hold while the newest commit is that of a 0.4.0, which writes that field.
+ * The last row does not hold while the newest commit was made by 0.4.0, which writes former_index_commit.
  */
 #include <elf.h>
 #include <string.h>
 
 #include "layout.h"
 
-/* With a version above theirs, old releases would ignore "unsynced" and "floor" of a closed store. */
+/*
+ * This must be below RUN_VERSION.  If a closed store had a higher version, old releases would ignore
+ * run->unsynced and run->floor.
+ */
 #define RUN_VERSION_WITHOUT_GLIBC 0
 
-/* index_commit is in what was padding, so the other fields are where released versions expect them. */
+/* index_commit only fills former padding, so the later fields stay where released versions expect them. */
 _Static_assert(offsetof(struct run, board) == offsetof(struct run, suspect) + 8, "the board has moved");
 _Static_assert(offsetof(struct run, former_index_commit) == offsetof(struct run, index_session) + 8,
                "the table above needs this distance");
@@ -64,7 +69,10 @@ idem_lmdb_platform_is_own(const struct run *run)
 		return false;
 	if (is_recorded(run))
 		return memcmp(&run->platform, &own, sizeof own) == 0;
-	/* A mutex of another size moves the index's fields, which then make no sense here. */
+	/*
+	 * No platform is recorded.  A mutex of another size would shift the fields of struct run that
+	 * describe the index, so check that their values are plausible.
+	 */
 	return idem_lmdb_index_has_valid_size(run);
 }
 

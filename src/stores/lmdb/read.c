@@ -115,8 +115,8 @@ look_up(struct lmdb_store *store, MDB_txn *txn, void *data)
 }
 
 /*
- * Never waits for the gate or for a larger map, because the writer holds the gate for reading during an
- * fsync, and for writing while it reopens the files.
+ * Never waits for env->gate, and never enlarges the map.  Either could block for long: the writer thread
+ * holds the gate for reading during an fsync, and for writing while it reopens the files.
  */
 int
 idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io)

@@ -75,7 +75,7 @@ idem_lmdb_team_wait(struct lmdb_env *env)
 
 /* ---- a member ---- */
 
-/* Posted and taken slots are left to the leader. */
+/* Frees the slots of dead members, except posted and taken slots, which the leader must still answer. */
 static void
 free_slots_of_the_dead(struct lmdb_env *env)
 {
@@ -206,7 +206,7 @@ hand_back(struct lmdb_env *env, size_t i, enum slot_state state)
 	env->bells_due[owner % TEAM_BELLS] = true;
 }
 
-/* One wake-up for each member: woken at its first answer, it would run again for each of the others. */
+/* Wakes each member once for all its answers, so that it does not have to run once per answer. */
 void
 idem_lmdb_team_wake_answered(struct lmdb_env *env)
 {
@@ -297,7 +297,10 @@ idem_lmdb_team_answer(struct lmdb_env *env, struct op *op)
 	idem_lmdb_op_free(op);
 }
 
-/* Members post first and then look for a leader.  So each of them either finds none, or is woken here. */
+/*
+ * Wakes the members that have posted operations.  Members post first and then look for a leader, so each one
+ * either sees that there is no leader, or is woken here.
+ */
 void
 idem_lmdb_team_resign(struct lmdb_env *env)
 {

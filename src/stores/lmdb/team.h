@@ -1,25 +1,26 @@
 /*
- * A team: processes whose operations share commits.
+ * A team is a group of processes whose operations share commits.
  *
- * A writer thread that has work tries to become the leader.  If there is one already, it posts its operations
- * in slots of shared memory.  While it waits for answers, handles post further operations themselves.
- * The leader commits all posted operations with its own, and answers when they are durable:
+ * A writer thread that has work tries to become the leader.  If another process leads, the thread posts its
+ * operations in slots of shared memory.  While it waits for answers, the store handles of its process post
+ * further operations directly.  The leader commits all posted operations with its own, and answers when they
+ * are durable.  A slot goes through these states:
  *
  *   free -> FILLING -> POSTED -> TAKEN -> ANSWERED or RETURNED -> free
  *
  * The leader makes the steps to and from TAKEN, and the slot's owner all others.  Each is one atomic write.
  *
- *  - The team protects no data.  The leader takes the turn like any writer (txn.c), so other teams and older
- *    versions can write beside it.  So does a member whose operation fits no slot.
- *  - An operation that the leader cannot do is returned, unwritten.  Its owner then tries it, and so meets
- *    and reports only its own errors.
- *  - If the leader dies, the next one answers IDEM_E_INDOUBT to all that was taken.  Guards repeat such
- *    operations under their tags.  A suspended leader blocks its team.
- *  - Nobody waits for other members.  What a dead one has posted is written within a second, as if it had
- *    died just after a commit.
- *  - A cancelled operation is never written after a later one of its process, such as its release.  It is
- *    withdrawn unless it is taken, and dropped if it is returned.  A member writes by itself only while no
- *    other leader has an operation of its.
+ *  - The team protects no data.  The leader takes the write lock like any writer (txn.c), so other teams and
+ *    older versions can write beside it.  A member takes that lock too if its operation fits no slot.
+ *  - The leader returns an operation that it cannot do, unwritten.  The owner then tries the operation
+ *    itself, so each process reports only its own errors.
+ *  - If the leader dies, the next one answers all taken operations with IDEM_E_INDOUBT.  Guards repeat such
+ *    operations with the same tags.  A suspended leader blocks its team.
+ *  - No process waits for other members.  The operations that a dead member has posted are written within a
+ *    second, as if it had died just after a commit.
+ *  - A cancelled operation is never written after a later operation of its process, such as the release of
+ *    its key.  It is withdrawn unless it is taken, and dropped if it is returned.  A member writes by itself
+ *    only while no other leader holds any of its operations.
  */
 #ifndef IDEM_LMDB_TEAM_H
 #define IDEM_LMDB_TEAM_H
@@ -56,27 +57,33 @@ struct team {
 
 /* member.c */
 
-/* The opening lock is held.  Returns 0, or an errno, and then the process works without a team. */
+/*
+ * Joins or creates a team.  The caller holds the opening lock of idem.run.  Returns 0 or an errno.  After an
+ * error, the process works without a team.
+ */
 int idem_lmdb_team_join(struct lmdb_env *env) IDEM_MUST_CHECK;
-/* After idem_lmdb_run_close().  Nothing is posted. */
+/* Detaches the team's memory.  Call it after idem_lmdb_run_close(), when no operation is posted. */
 void idem_lmdb_team_leave(struct lmdb_env *env);
-/* For any member but this process. */
+/* Tells whether another member has left or died.  Do not pass this process's own member number. */
 bool idem_lmdb_team_has_left(const struct lmdb_env *env, uint64_t member);
 
 /* team.c: any thread, while env->lock is held */
 
 /* Posts the queued operations.  False: it stopped at one that cannot be posted now. */
 bool idem_lmdb_team_post_queue(struct lmdb_env *env);
-/* Ends idem_lmdb_team_wait().  Something must be posted, or env->handles_post be set. */
+/*
+ * Wakes this process's writer thread from idem_lmdb_team_wait().  Call it only while an operation is posted,
+ * or env->handles_post is set.
+ */
 void idem_lmdb_team_wake(struct lmdb_env *env);
-/* False: it is not posted, or the leader has taken it. */
+/* Takes a posted operation back.  Returns false if it is not posted, or the leader has taken it. */
 bool idem_lmdb_team_withdraw(struct lmdb_env *env, const struct op *op);
 
 /* team.c: the writer's thread */
 
 /* Like idem_lmdb_team_post_queue(), but takes the lock.  If slots run out, frees those of dead members. */
 bool idem_lmdb_team_post(struct lmdb_env *env);
-/* Returns our operations that no leader has taken. */
+/* Marks our posted operations that no leader has taken as SLOT_RETURNED. */
 void idem_lmdb_team_recall(struct lmdb_env *env);
 /* Sleeps until there is news, or it is time to check whether the leader lives. */
 void idem_lmdb_team_wait(struct lmdb_env *env);
@@ -88,13 +95,13 @@ bool idem_lmdb_team_lead(struct lmdb_env *env);
 /* team.c: the leader */
 
 size_t idem_lmdb_team_count_posted(const struct lmdb_env *env);
-/* Takes all posted operations, and counts them.  They have no store. */
+/* Copies all posted operations into ops, marks them as taken, and returns their number. op->store is NULL. */
 size_t idem_lmdb_team_take(struct lmdb_env *env, struct op **ops);
 /* Answers a taken operation, and frees it.  It does not wake the owner. */
 void idem_lmdb_team_answer(struct lmdb_env *env, struct op *op);
 /* Wakes each member that has new answers. */
 void idem_lmdb_team_wake_answered(struct lmdb_env *env);
-/* All that was taken has been answered. */
+/* Gives up the lead.  Answer all taken operations first. */
 void idem_lmdb_team_resign(struct lmdb_env *env);
 
 #endif

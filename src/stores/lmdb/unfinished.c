@@ -2,8 +2,9 @@
 #include "unfinished.h"
 
 /*
- * A key of the main table.  The zero sorts the newest entries next to the records that each commit writes.
- * It also tells LMDB's tools that the key is not the name of a table.
+ * An entry of the list, as a key of the main table.  The leading zero puts the newest entries next to the
+ * meta and coverage records, which each commit writes anyway.  The zero also keeps LMDB's tools from reading
+ * the key as a table's name.
  */
 struct entry {
 	uint8_t zero;
@@ -71,7 +72,9 @@ idem_lmdb_unfinished_next(const struct lmdb_env *env, MDB_txn *txn, const struct
 	return 0;
 }
 
-/* It does not depend on the sweep of the cells, because an older version may have removed those. */
+/*
+ * The list needs its own sweep, because an older Idem may have removed a cell and left its entry in the list.
+ */
 int
 idem_lmdb_unfinished_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsigned max)
 {

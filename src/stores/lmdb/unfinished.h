@@ -1,12 +1,14 @@
 /*
- * The list of unfinished cells: the places of all locks and doubts, so that a scan finds them quickly.
+ * The list of unfinished cells holds the places (see layout.h) of all locks and doubts, so that a scan finds
+ * them quickly.
  *
- * It is part of data.mdb and changes in the same transaction as the cells, so it survives whatever they do.
- * It is in the main table, whose last page every commit writes anyway.
+ * The list is part of data.mdb and changes in the same transaction as the cells, so it is as durable as they
+ * are.  It is in the main table, whose last page every commit writes anyway.
  *
- * Versions up to 0.4.0 write cells without listing them.  They do not update the list's coverage either, so
- * after any commit of theirs the list covers nothing.  A scan reads the cells themselves where the list does
- * not cover them, and passes its findings to the writer, which lists them and extends the coverage.
+ * The list's coverage is the range of places in which it is known to be complete.  Idem 0.4.0 and older write
+ * cells without updating the list or its coverage, so after any commit of theirs the list covers nothing.
+ * Outside the coverage, a scan reads the cells themselves.  It passes its findings to the writer thread,
+ * which adds them to the list and extends the coverage.
  *
  * The list may hold places whose cells are finished or gone.  All functions return LMDB's errors.
  */
@@ -19,7 +21,7 @@
 
 /* On disk. */
 struct coverage {
-	uint64_t commit;       /* that wrote this record */
+	uint64_t commit;       /* the commit that wrote this record */
 	uint64_t since_commit; /* all later commits have maintained the list */
 	struct place last;     /* all unfinished cells up to here are listed */
 };
@@ -29,7 +31,7 @@ _Static_assert(sizeof(struct coverage) == 32, "the coverage has no holes");
 /* What one page of a scan has learned about the list. */
 struct finding {
 	STAILQ_ENTRY(finding) link;
-	uint64_t generation, commit; /* of the environment and the data that it read */
+	uint64_t generation, commit; /* env->generation and the last commit when the page was read */
 	struct place after, last;    /* the range that it read */
 	bool is_stale;               /* the places should leave the list; otherwise they should enter it */
 	size_t count;
@@ -82,7 +84,10 @@ int idem_lmdb_unfinished_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_
 
 /* meta.c */
 
-/* Reads the coverage as the last commit left it.  A writer must not have put its meta record yet. */
+/*
+ * Reads the coverage as the last commit left it.  In a write transaction, call it before
+ * idem_lmdb_meta_put().
+ */
 int idem_lmdb_coverage_get(const struct lmdb_env *env, MDB_txn *txn,
                            struct coverage *ret_coverage) IDEM_MUST_CHECK;
 int idem_lmdb_coverage_put(const struct lmdb_env *env, MDB_txn *txn,

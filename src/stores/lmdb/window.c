@@ -1,8 +1,8 @@
 /*
- * Keeps what a scan has read out of the process's resident memory.
+ * Keeps the pages that a scan has read out of the process's resident memory.
  *
- * The scan has a window on LMDB's map, whose pages are unmapped when it moves on.  They stay in the page
- * cache, so other threads can use them at any time.
+ * A scan reads through a window: a small range of LMDB's memory map.  When the window moves on, the pages of
+ * the old range are unmapped.  They stay in the page cache, so other threads can use them at any time.
  */
 #include <string.h>
 #include <sys/mman.h>
@@ -18,7 +18,10 @@
 #define LMDB_MAGIC 0xbeefc0de
 #define LMDB_MAGIC_AT 16
 
-/* LMDB does not tell where its map is, but each of its pages begins with its number. */
+/*
+ * LMDB does not reveal the address of its map.  So compute it from one page, which begins with its page
+ * number.
+ */
 int
 idem_lmdb_window_open(const struct lmdb_env *env, MDB_txn *txn, struct window *ret_window)
 {

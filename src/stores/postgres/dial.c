@@ -1,8 +1,9 @@
 /*
- * Does the work of PQconnectdbParams() in steps, so that exit(3) can stop the thread between them.
+ * Connects like PQconnectdbParams(), but in non-blocking steps, so that exit(3) can stop the thread between
+ * two steps.
  *
- * In this mode libpq ignores connect_timeout, and cannot be told to try a host's next address.  So after a
- * timeout a new connection is started, with a list of the other addresses.
+ * In non-blocking mode, libpq ignores connect_timeout, and cannot be told to try a host's next address.  So
+ * after a timeout, this file starts a new connection with a list of the other addresses.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -107,7 +108,10 @@ add_host(struct others *others, const char *host, const char *address, const cha
 	char text[NI_MAXHOST];
 
 	if (name[0] == '\0' || name[0] == '/' || name[0] == '@') {
-		/* libpq ignores an empty setting, so an empty element must not be a list's only one. */
+		/*
+		 * Add the socket twice.  A list of one empty element would be an empty setting, which libpq
+		 * ignores.
+		 */
 		add_address(others, host, "", port);
 		add_address(others, host, "", port);
 		return;
@@ -147,7 +151,7 @@ list_others(struct others *others)
 
 /* ---- the connection ---- */
 
-/* libpq would write it to our standard error. */
+/* Discards a notice of the server, which libpq would otherwise write to standard error. */
 static void
 hear_nothing(void *data, const PGresult *notice)
 {
@@ -159,7 +163,10 @@ static PGconn *
 start(const struct login *login, const char *session_attrs)
 {
 	char patience_ms[24];
-	/* Later ones win, unless they are NULL or empty: the URI overrides those before it. */
+	/*
+	 * A later setting overrides an earlier one, unless its value is NULL or empty.  So the URI, passed as
+	 * "dbname", overrides the settings above it.
+	 */
 	const char *const settings[][2] = {{"target_session_attrs", "read-write"},
 	                                   {"connect_timeout", "0"}, /* overrides the environment */
 	                                   {"tcp_user_timeout", patience_ms},
@@ -187,7 +194,10 @@ start(const struct login *login, const char *session_attrs)
 	return conn;
 }
 
-/* NULL: there is none. */
+/*
+ * Starts a new connection that skips the address at which the connection "silent" has timed out.  Returns
+ * NULL if there is no other address.
+ */
 static PGconn *
 start_at_other_address(const struct login *login, const char *session_attrs, PGconn *silent)
 {
@@ -247,7 +257,8 @@ idem_postgres_dial(const struct login *login, const char *session_attrs, char *w
 			conn = next;
 			need = PGRES_POLLING_WRITING;
 		} else if (now_ms < login->patient_until_ms) {
-			timeout_ms = login->patient_until_ms - now_ms; /* its server may be waking */
+			/* Wait longer for this address, because its server may be waking up. */
+			timeout_ms = login->patient_until_ms - now_ms;
 		} else {
 			is_late = true;
 		}

@@ -5,11 +5,14 @@
 
 #include "internal.h"
 
-/* Closing a store waits at most 500 ms for the server.  A retired one may have to connect first. */
+/*
+ * Closing a store waits at most 500 ms for the server's answers.  A retired store (../server/retire.h) may
+ * also have to connect first.
+ */
 #define CLOSE_WAITS 50
 #define CLOSE_WAIT_MS 10
 
-/* A conflict with another gateway's message ends by itself. */
+/* Tells whether the statement failed on a conflict with another gateway's statement, which is temporary. */
 static bool
 is_conflict(const PGresult *result)
 {
@@ -86,7 +89,11 @@ drain(struct link *link, int *waits)
 	return PQtransactionStatus(link->conn) == PQTRANS_IDLE;
 }
 
-/* No earlier message may overtake this one, and a pooler drops it if its client has left. */
+/*
+ * Sends the last index message when the store closes.  First waits for the running statements, so that no
+ * earlier message takes effect later.  Then waits for the answer, because a pooler drops the statement of a
+ * client that has left.
+ */
 void
 idem_postgres_index_send_last(struct postgres_store *store)
 {
@@ -109,5 +116,5 @@ idem_postgres_index_send_last(struct postgres_store *store)
 	drained = link->current;
 	send_message(link);
 	(void)drain(link, &waits);
-	link->current = drained; /* closing the link ends it */
+	link->current = drained; /* closing the link calls the earlier statement's callback */
 }

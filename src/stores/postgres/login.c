@@ -14,7 +14,7 @@ struct facts {
 	struct lineage lineage;
 };
 
-/* Each statement has its own column names.  One that failed has none. */
+/* Reads a result into facts.  The column names show which statement it answers.  An error has no columns. */
 static void
 take_result(const PGresult *result, struct facts *facts)
 {
@@ -56,7 +56,10 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 	}
 }
 
-/* Not every server or role can answer this.  Such a server is compared with no other. */
+/*
+ * Asks for the server's system identifier and timeline.  Not every server or role can answer this query.  If
+ * it fails, the server's timeline is not compared with those of other servers.
+ */
 #define ASK_LINEAGE                                                                                          \
 	"SELECT system_identifier, CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN "                       \
 	"pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END AS wal_file "                       \
@@ -64,11 +67,13 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 #define ASK_STARTED "SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) AS started"
 
 /*
- * In one round trip, because a worker's first request waits for it.  False: no answer.
+ * Configures the session and reads the facts.  Returns false if the server does not answer.  It uses one
+ * round trip, because a worker's first request waits for it.
  *
- * It overrides the settings that would end or repeat our statements, except behind a pooler, where others
- * share the session.  They are committed first, so that they outlast an error of the last statements.
- * Such an error ends the query, so the start time may need a round trip of its own.
+ * It overrides the settings that would abort our statements or force us to repeat them.  Behind a pooler it
+ * does not, because other clients share the session.  The new settings are committed first, so that they
+ * survive an error in ASK_LINEAGE or ASK_STARTED.  An error skips the rest of the query, so ASK_STARTED may
+ * need a round trip of its own.
  */
 static bool
 prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
@@ -113,12 +118,15 @@ was_refused(const struct login *login, const PGconn *conn)
 	for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++)
 		if (strstr(message, refusals[i]) != NULL)
 			return true;
-	/* Among several hosts, this is also how an old primary is shut off during a failover. */
+	/*
+	 * With several hosts, this error does not count: pg_hba.conf may block an old primary during a
+	 * failover.
+	 */
 	if (strstr(message, "pg_hba.conf") != NULL)
 		return login->only_host;
 	if (PQconnectionUsedPassword(conn) == 0 || idem_postgres_is_at_limit(message))
 		return false;
-	/* A server that speaks another language still names the role, behind libpq's own words. */
+	/* An error in another language still names the role.  Look for that name after libpq's own prefix. */
 	for (const char *next; (next = strstr(message, "failed: ")) != NULL;)
 		message = next + 1;
 	return strstr(message, PQuser(conn)) != NULL;
@@ -137,9 +145,11 @@ is_set(PGconn *conn, const char *name, const char *value)
 }
 
 /*
- * Dials with the authorities of the host's language, and then with the system's: libpq takes only one source.
- * If neither has the server's, or libpq 15 looks for a file named "system", the first failure is the one to
- * report.
+ * Connects with the certificate authorities of the hosting program's language.  If the server's certificate
+ * is not trusted, tries again with the system's authorities, because libpq takes only one source at a time.
+ *
+ * If the second attempt also fails with a certificate error, the first error is reported.  That also happens
+ * with libpq 15, which treats "system" as a file name.
  */
 static PGconn *
 dial(const struct login *login, const char *session_attrs, char *why, size_t cap)
@@ -172,7 +182,10 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	struct facts facts = {0};
 	uint64_t until_ms;
 
-	/* libpq believes what it is told at login, and a pooler repeats that long after a promotion. */
+	/*
+	 * libpq trusts the read-only status that is sent at login, but a pooler repeats the old status long
+	 * after a promotion.  So connect without libpq's check, and let prepare_session() ask the server.
+	 */
 	if (PQstatus(conn) != CONNECTION_OK && seems_read_only(conn)) {
 		PQfinish(conn);
 		conn = dial(login, "any", why, sizeof why);

@@ -1,15 +1,18 @@
 /*
  * Gives work to the connections of a store.
  *
- * One connection does all the work while it keeps up, because a statement costs the server as much as a dozen
- * requests within it.  Others are opened when calls wait too long, and closed when they are idle.
+ * One connection does all the work while it keeps up, because an extra statement costs the server as much as
+ * a dozen extra requests in one statement.  More connections are opened when calls wait too long, and closed
+ * when they are idle.
  *
- * A retired store closes its last connection too, and opens one whenever it has work.  Otherwise the old
- * workers of several reloads would use up the role's limit.  But a reload may follow a change of the
- * password, so it keeps that connection until a recheck has shown that it can open another.
+ * A retired store (../server/retire.h) closes its last connection too, and opens one whenever it has work.
+ * Otherwise the old workers of several reloads would use up the role's connection limit.  But the password
+ * may have changed before the reload.  So the store keeps its last connection until a recheck (recheck.c) has
+ * shown that it can still log in.
  *
- * A resting store keeps its connection for the same reason, but sends nothing, and does not replace it if the
- * server closes it.  Its next call waits for a ping, as after a freeze, and for a recheck.
+ * A resting store (idem_store_rest()) also keeps its connection in case the password has changed.  It sends
+ * nothing, and does not reconnect if the server closes the connection.  Its next call waits for a ping and a
+ * recheck.
  */
 #include "internal.h"
 
@@ -104,7 +107,10 @@ is_idle(const struct batch *batch)
 
 	if (!idem_postgres_link_is_free(&batch->link))
 		return false;
-	/* A call that pauses before its next try will not open a connection. */
+	/*
+	 * A retired store stays connected while any call is unfinished, because the next try of a call would
+	 * not reopen the connection.
+	 */
 	return core->retired ? TAILQ_EMPTY(&core->calls)
 	                     : read_clock_ms(batch->store) - batch->used_ms >= IDLE_MS;
 }
@@ -142,8 +148,8 @@ handle_up(struct connection *connection)
 }
 
 /*
- * Decides whether a failed connection tries again.  Only the last connection keeps trying.  An extra one
- * tries once, which also cancels its statement.
+ * Decides whether a failed connection tries again.  Only the store's last connection keeps trying.  An extra
+ * connection tries once, which also cancels its interrupted statement.
  */
 static void
 handle_down(struct connection *connection)
@@ -158,7 +164,7 @@ handle_down(struct connection *connection)
 	} else if (connection->user == &pool_user) {
 		if (others_work)
 			connection->user = &extra_user;
-		else /* an extra one may have failed only because this outage had begun */
+		else /* allow extra connections again: they may have failed because of this outage */
 			store->no_extra_until_ms = 0;
 	} else if (connection->tried) {
 		if (others_work)
@@ -169,7 +175,10 @@ handle_down(struct connection *connection)
 
 static const struct connection_user pool_user = {
 	.trouble = TROUBLE_SERVER, .outage = "cannot use the server:", .up = handle_up, .down = handle_down};
-/* A connection has this user while it is being made and another one works.  Its failure is no outage. */
+/*
+ * The callbacks for a connection that is being opened while another one works.  If the new connection fails,
+ * the store has no outage.
+ */
 static const struct connection_user extra_user = {
 	.trouble = TROUBLE_EXTRA,
 	.outage = "cannot open an extra connection, so requests may be slower:",
@@ -281,7 +290,10 @@ give_work(struct link *link)
 		return;
 	if (!store->is_waking)
 		idem_server_store_end_opening(&store->shared.core);
-	/* These come first: they are seldom due, and a busy store would otherwise never send them. */
+	/*
+	 * Send maintenance statements before the waiting calls.  These statements are rare, and a busy store
+	 * would otherwise never send them.
+	 */
 	idem_postgres_recheck_if_suspect(link);
 	if (idem_postgres_link_is_free(link))
 		idem_postgres_hints_poll_if_due(&store->hints, batch);
@@ -311,7 +323,10 @@ idem_postgres_pool_open(struct postgres_store *store)
 	idem_connection_open(&store->batches[0].link.base);
 }
 
-/* The recheck needs a connection, so the others are closed first. */
+/*
+ * Closes idle connections first, and starts the recheck a little later, because the recheck needs a new
+ * connection.
+ */
 void
 idem_postgres_retire(struct server_store *core)
 {

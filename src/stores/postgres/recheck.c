@@ -20,7 +20,10 @@ are_different_servers(const struct lineage *one, const struct lineage *other)
 	       (one->system != other->system || one->timeline != other->timeline);
 }
 
-/* Reports a second primary if the link's server takes writes and is not the new one, and moves the link. */
+/*
+ * Handles the reply to idem_postgres_recheck_if_suspect(), and reconnects the link.  Reports a second primary
+ * if the link's server takes writes, and is not the server that the recheck has reached.
+ */
 static void
 handle_start_time(struct link *link, enum ending ending, const PGresult *result)
 {
@@ -55,11 +58,11 @@ idem_postgres_recheck_if_suspect(struct link *link)
 }
 
 /*
- * Moves a link whose server is not the one that the new connection has reached.
+ * Reconnects a link if the recheck's new connection has reached a different server.
  *
- * A promotion is an orderly failover unless the old primary still takes writes.  Behind a pooler, whose
- * connections outlast their server, the link may reach the new server already.  In these two cases the link
- * asks its server before it moves.
+ * In two cases, the link first asks its server for its start time, and whether it takes writes:
+ *  - After a promotion, the failover is a problem only if the old primary still takes writes.
+ *  - Behind a pooler, the link may already reach the new server without having reconnected.
  */
 static void
 move_if_on_other_server(struct link *link, const struct reached *reached, const char *server)
@@ -69,12 +72,15 @@ move_if_on_other_server(struct link *link, const struct reached *reached, const 
 	if (!idem_connection_predates_recheck(&link->base) ||
 	    !are_different_servers(&link->lineage, &reached->lineage))
 		return;
-	/* Of several hosts, ours may be the one that has not answered, say at its connection limit. */
+	/*
+	 * A host did not answer the recheck.  It may be this link's host, for example at its connection
+	 * limit, so keep the link.
+	 */
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
 	if (!was_promoted && !link->pooled) {
 		idem_server_store_report_other_server(link->base.core, server, false);
-	} else if (link->notified == NULL) { /* the listener does not ask; the pool's links do */
+	} else if (link->notified == NULL) { /* the link that runs LISTEN reconnects without asking */
 		link->is_suspect = true;
 		idem_postgres_recheck_if_suspect(link);
 		return;
@@ -82,7 +88,10 @@ move_if_on_other_server(struct link *link, const struct reached *reached, const 
 	idem_connection_move(&link->base);
 }
 
-/* Also lets the calls go that have waited since a rest.  A link that is not free ends the opening later. */
+/*
+ * Ends the recheck.  If the store is waking from idem_store_rest(), lets the waiting calls proceed.  If no
+ * link is free yet, give_work() in pool.c does that later.
+ */
 static void
 finish(struct postgres_store *store, const char *why)
 {
@@ -131,7 +140,10 @@ handle_connect(void *data, struct reached *reached)
 	finish(store, NULL);
 }
 
-/* Opens the new connection.  If none is up, it does nothing: the next greeting checks the server. */
+/*
+ * Opens the recheck's new connection.  Skips the recheck if no connection is up, because the greeting of the
+ * next connection checks the server anyway.
+ */
 void
 idem_postgres_recheck(struct server_store *core)
 {

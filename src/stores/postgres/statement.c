@@ -33,7 +33,7 @@ idem_postgres_statement_end(struct link *link, enum ending ending)
 
 /* ---- statements out ---- */
 
-/* False: the connection is no more. */
+/* Flushes libpq's output.  Returns false if the connection has failed. */
 static bool
 write_out(struct link *link)
 {
@@ -53,7 +53,7 @@ int
 idem_postgres_send(struct link *link, statement_ended *ended, const char *text, int count,
                    const struct parameter *parameters)
 {
-	char whole[4096]; /* the survey needs over half of it, if the schema's name is long */
+	char whole[4096]; /* with a long schema name, the statement of survey.c fills over half of this */
 	Oid types[COLUMNS + 1];
 	const char *values[COLUMNS + 1];
 	int lengths[COLUMNS + 1], formats[COLUMNS + 1];
@@ -65,7 +65,10 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 		lengths[i] = (int)parameters[i].len;
 		formats[i] = 1;
 	}
-	/* What is not flushed is when the socket is ready: nobody is called from inside this. */
+	/*
+	 * Unsent bytes are flushed later, when the socket is ready, so that no callback runs inside this
+	 * function.
+	 */
 	if (!idem_connection_set_events(&link->base, IDEM_READABLE | IDEM_WRITABLE) ||
 	    PQsendQueryParams(link->conn, whole, count, types, values, lengths, formats, 1) == 0) {
 		/* Half a message may be on its way: this connection is no use any more. */
@@ -82,7 +85,10 @@ idem_postgres_send(struct link *link, statement_ended *ended, const char *text, 
 bool
 idem_postgres_link_is_free(const struct link *link)
 {
-	/* Armed, the timer is about to break it: see above. */
+	/*
+	 * An armed timer without a statement means that idem_postgres_send() has failed, and the link is
+	 * about to fail.
+	 */
 	return link->base.state == CONNECTION_UP && link->current == NULL && !link->base.timer.armed &&
 	       !link->base.leaving;
 }
@@ -90,8 +96,8 @@ idem_postgres_link_is_free(const struct link *link)
 /* ---- results in ---- */
 
 /*
- * An error ends the transaction, and nothing was written; but those that end the connection, or that a pooler
- * makes up (class 08), may come after the commit.
+ * Tells how a statement has ended.  An error normally rolls the transaction back, so nothing was written.
+ * But an error that ends the connection, or that a pooler generates (class 08), may come after the commit.
  */
 static enum ending
 ending_of(const PGresult *result)
@@ -117,7 +123,7 @@ ending_of(const PGresult *result)
 	return ENDED_REFUSED;
 }
 
-/* False: the connection or the link is no more. */
+/* Returns false if a callback has ended the connection. */
 static bool
 read_results(struct link *link)
 {
@@ -132,7 +138,7 @@ read_results(struct link *link)
 			continue;
 		}
 		if (PQstatus(link->conn) != CONNECTION_OK)
-			return true; /* who called sees that too */
+			return true; /* read_in() handles the broken connection */
 		idem_server_store_disarm(link->base.core, &link->base.timer);
 		idem_postgres_statement_end(link, link->warned ? ENDED_LOST : ending_of(link->result));
 		if (link->base.life != life)

@@ -11,7 +11,7 @@
 #include "internal.h"
 
 #define SURVEY_MS 4000
-/* sync_doubts() checks at least twice this much of the index in a millisecond. */
+/* A low estimate of how fast sync_doubts() reads the index.  The real speed is at least twice as high. */
 #define INDEX_BYTES_PER_MS 2048
 #define HALF_ID (IDEM_ID_LEN / 2)
 
@@ -44,19 +44,28 @@ static const char statement[] =
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), 'EXECUTE'), "
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_many'), 'EXECUTE'), "
 	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".claim_one'), 'EXECUTE'), "
-	/* Only if check_index() needs it: this waits for a lock on the table, as during VACUUM FULL. */
+	/*
+         * Read the index's size only if check_index() needs it.  pg_relation_size() blocks while the table is
+         * locked, as during VACUUM FULL.
+         */
 	"CASE WHEN pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), "
 	"'EXECUTE') IS NOT TRUE "
 	"THEN pg_catalog.pg_relation_size(pg_catalog.to_regclass('\"%1$s\".doubt_keys')) END";
 
 /* ---- lost data ---- */
 
-/* Makes a record the newest witness, unless a request may replace it, as it may a refusal or a form's. */
+/*
+ * Remembers a record as the newest "witness": a record that is looked up later to detect lost data.  Skips
+ * records that a later request may replace, such as a refusal or the record of a form without a key.
+ */
 void
 idem_postgres_survey_note_record(struct postgres_shared *shared, const struct idem_id *id,
                                  const struct idem_cell *cell, uint64_t retain_ms)
 {
-	/* The record may be as old as the timeout, and the survey may take as long. */
+	/*
+	 * Stop checking the witness two timeouts before it expires.  The record may be one timeout old
+	 * already, and the health check may take another.
+	 */
 	uint64_t margin_ms = 2 * shared->core.options.timeout_ms;
 
 	if (retain_ms > margin_ms && retain_ms < INT64_MAX && !idem_cell_is_replaceable(cell) &&
@@ -67,8 +76,8 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 }
 
 /*
- * Keeps the newest witness that the server still has, and returns true if one is missing.  A row with another
- * tag belongs to another key or execution, so it does not count.
+ * Returns true if a witness record is missing from the server, and keeps the newest one that was found.  A
+ * row with another tag counts as missing, because it belongs to another key or execution.
  */
 static bool
 check_witnesses(struct link *link, const PGresult *result)
@@ -122,8 +131,8 @@ check_data(struct link *link, const PGresult *result, int64_t started_us)
 /* ---- the answer ---- */
 
 /*
- * The functions of Idem 0.4.0 read the whole index in one statement.  They are not used once that may take
- * long enough to make requests fail.
+ * Decides whether the index of doubts can be used.  The SQL functions of Idem 0.4.0 read the whole index in
+ * one statement, so they are not used once the index is so large that requests could time out.
  */
 static void
 check_index(struct postgres_shared *shared, const PGresult *result)
@@ -171,7 +180,10 @@ apply_answer(struct link *link, const PGresult *result)
 	check_index(link->shared, result);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);
-	/* A pooler has put another server behind the connection, which must pass the checks of a new one. */
+	/*
+	 * A pooler now forwards this connection to another server.  Reconnect, so that this server is checked
+	 * like any new one.
+	 */
 	if (link->base.state == CONNECTION_UP && link->started_us != 0 && link->started_us != started_us) {
 		idem_connection_renew(&link->base);
 		return false;

@@ -10,12 +10,16 @@
 /* PostgreSQL's own limit to a name. */
 #define SCHEMA_MAX 63
 
-/* The default of connect_timeout for an address that is not the last, and its minimum. */
+/*
+ * The default timeout for the login at each address except the last.  It is also the minimum of
+ * connect_timeout.
+ */
 #define CONNECT_TIMEOUT_MS 2000
 
 /*
- * Prisma's URLs have schema=public, for the application's own tables.  It means "idem" unless "public" holds
- * Idem's table, which is the only case in which it worked up to Idem 0.6.  Every role may read the catalog.
+ * Asks which schema to use if the URI has schema=public.  In Prisma's URLs, that option is meant for the
+ * application's own tables.  So Idem uses the schema "idem", unless its table already exists in "public", as
+ * schema=public required up to Idem 0.6.  Every role may read the catalog.
  */
 #define ASK_SCHEMA                                                                                           \
 	"SELECT CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_namespace n "                                    \
@@ -29,18 +33,18 @@
 	"\"/\" as %2F, \"?\" as %3F, \"&\" as %26 and \":\" as %3A within these"
 
 struct postgres_uri {
-	char *conninfo;      /* what is libpq's, with passwords */
-	size_t conninfo_len; /* of its memory: our own options were taken out of it */
+	char *conninfo;      /* the URI for libpq, including any password */
+	size_t conninfo_len; /* the allocated length, from before Idem's own options were cut out */
 	char schema[SCHEMA_MAX + 1];
-	bool names_public; /* so the schema depends on the server: see ASK_SCHEMA */
+	bool names_public; /* the URI has schema=public, so ASK_SCHEMA decides the schema */
 	unsigned connections;
 	struct host_trust trust;
 	uint64_t connect_timeout_ms;  /* 0: not given */
-	bool has_bad_connect_timeout; /* each attempt to connect reports that */
+	bool has_bad_connect_timeout; /* if set, each attempt to connect fails with a message */
 	char password_file[PATH_MAX]; /* "": there is none */
 };
 
-/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+/* Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with the reason in why. */
 int idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why,
                             size_t cap) IDEM_MUST_CHECK;
 void idem_postgres_uri_free(struct postgres_uri *uri);

@@ -1,8 +1,10 @@
 /*
- * The scripts of a batch (ops/batch.c): one for the usual claims, and one for the usual records.
+ * The Lua scripts that run a batch of compare-and-swaps (ops/batch.c): one for claims, and one for records.
+ * A rider is a second cell that is written along with a claim (engine/rider.h).
  *
- * For each of its n swaps, a script does exactly what the step in script.c would do, or it declines the swap
- * and leaves its cell alone.  No command after the first write can fail a script, because all use pcall().
+ * For each of its n swaps, a script does exactly what the script in script.c would do, or it declines the
+ * swap and leaves its cell alone.  No command after the first write can fail a script, because all use
+ * pcall().
  *
  *   claims   KEYS  n cells, then their n riders if the batch has riders
  *            ARGV  a value for each key; the serial; the cells' retention; the deadline by the server's
@@ -10,17 +12,21 @@
  *   records  KEYS  n cells
  *            ARGV  n values; the beginnings of the n expected cells; the serial; the retention
  *
- * The reply is the serial if every cell and rider was written.  Otherwise it is a list of the serial and four
- * values for each exception: the swap's position from 1 on, and then what follows the serial in the step's
- * reply, filled up with zeros.  A claim that is listed as applied was written without its rider.
+ * The serial is a number that identifies the command.  If every cell and rider was written, the reply is just
+ * the serial.  Otherwise it is a list of the serial and four values for each other swap.  The first is the
+ * swap's position, counted from 1.  The rest are what follows the serial in the reply of script.c, padded
+ * with zeros.  A claim that is listed as applied was written without its rider.
  *
- * A call without arguments loads the script, and tells which server has done that.
+ * A call without arguments only loads the script, and returns the run_id of the server.
  */
 #include <stdio.h>
 
 #include "internal.h"
 
-/* A Lua function would be created anew by each call of the script. */
+/*
+ * Lua code that adds a swap's outcome to the reply.  It is a C macro, because a Lua function would be created
+ * again on each run of the script.
+ */
 #define LIST_EXCEPTION                                                                                       \
 	"  if outcome and reply then\n"                                                                      \
 	"    local at = #reply\n"                                                                            \
@@ -30,10 +36,11 @@
 	"  end\n"
 
 /*
- * A single claim reads its cell first.  A replay then needs neither TIME nor SET, which makes up for sending
- * its unused rider.
+ * A batch of one claim reads its cell first.  A replay then needs neither TIME nor SET.  That saving offsets
+ * the cost of sending the claim's rider in vain.
  *
- * After a megabyte of long responses, further ones are declined, because Lua holds them all at once.
+ * Lua holds all responses of a reply in memory at once.  So after a megabyte of long responses, the script
+ * declines further claims that find a long response.
  */
 static const char claims[] =
 	"local KEYS, ARGV, call, sub = KEYS, ARGV, redis.pcall, string.sub\n"
@@ -66,7 +73,10 @@ static const char claims[] =
 	"  end\n" LIST_EXCEPTION "end\n"
 	"return reply or serial\n";
 
-/* As in the step, a record may exceed maxmemory, and only the end of a marked claim is published. */
+/*
+ * As in script.c, a record may exceed maxmemory.  The end of a claim is published only if a waiting duplicate
+ * has marked the claim.
+ */
 static const char records[] =
 	"#!lua flags=allow-oom\n"
 	"local KEYS, ARGV, call, sub, byte = KEYS, ARGV, redis.pcall, string.sub, string.byte\n"

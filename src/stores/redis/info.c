@@ -47,7 +47,7 @@ idem_redis_info_text(const char *info, const char *name, char value[INFO_VALUE_M
 	return value[0] != '\0';
 }
 
-/* Servers of different versions say it in different words. */
+/* The text of a permission error differs between server versions. */
 bool
 idem_redis_is_denied(const char *error)
 {

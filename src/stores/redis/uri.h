@@ -9,12 +9,12 @@
 
 struct address {
 	char host[HOST_MAX + 1];
-	unsigned port; /* 0: host is a path */
+	unsigned port; /* 0: host is the path of a Unix socket */
 };
 
 enum plan { PLAN_SINGLE, PLAN_SENTINEL, PLAN_CLUSTER };
 
-/* What is checked of a server's certificate: its authority and its name; only the first; nothing. */
+/* How to check a server's certificate: FULL checks its authority and its name, and CA only its authority. */
 enum verify { VERIFY_FULL, VERIFY_CA, VERIFY_NONE };
 
 enum batch_option { BATCH_AUTO, BATCH_ON, BATCH_OFF };
@@ -24,7 +24,7 @@ struct login {
 	const char *file_option;                     /* the name of that option, for messages */
 };
 
-/* What a URI says.  Its texts are in one block. */
+/* A parsed URI.  Its strings point into one block of memory, the member "text". */
 struct redis_uri {
 	enum plan plan;
 	bool tls;
@@ -46,7 +46,7 @@ struct redis_uri {
 	size_t text_len;
 };
 
-/* IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+/* Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with the reason in why. */
 int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
 void idem_redis_uri_free(struct redis_uri *uri);
 
@@ -55,7 +55,7 @@ void idem_redis_address_text(const struct address *address, char *buf, size_t ca
 /* Is the host an IPv4 or IPv6 address? */
 bool idem_redis_is_ip(const char *host);
 bool idem_redis_address_same(const struct address *a, const struct address *b);
-/* "HOST[:PORT]", "[V6]:PORT".  False: it is none. */
+/* Parses "HOST[:PORT]" or "[IPV6]:PORT".  Returns false if the text is not such an address. */
 bool idem_redis_address_parse(struct address *address, const char *text, size_t len, unsigned default_port);
 
 /* As servers write it: "HOST:PORT", where HOST may be IPv6 and has no brackets. */

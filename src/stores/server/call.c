@@ -145,7 +145,8 @@ idem_server_store_finish(struct call *call, int status)
 /* ---- deadlines ---- */
 
 /*
- * Returns the call with the first deadline.  A page that was sent has none: its connection's timer ends it.
+ * Returns the call with the earliest deadline.  Skips any page of a scan that was already sent, because the
+ * connection's timer ends such a page.
  */
 static struct call *
 find_next_due(const struct server_store *core)

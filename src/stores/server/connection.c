@@ -92,7 +92,10 @@ report_down(struct connection *connection, const char *why)
 	idem_server_store_schedule_turn(connection->core);
 }
 
-/* Ends the connection or the attempt, and dials again after pause_ms.  Unless that is 0, it is an outage. */
+/*
+ * Ends the connection or the attempt, and connects again after pause_ms.  A pause above 0 counts as an
+ * outage.
+ */
 static void
 end_and_retry(struct connection *connection, uint64_t pause_ms, const char *why)
 {
@@ -115,7 +118,10 @@ idem_connection_fail(struct connection *connection, const char *why)
 	uint64_t now_ms = idem_server_store_read_clock_ms(connection->core);
 	uint64_t took_ms = now_ms - connection->dialed_ms;
 
-	/* A connection that has worked for a while is reopened at once, which is no outage yet. */
+	/*
+	 * If the connection has worked for RETRY_MS, reopen it at once.  That does not count as an outage
+	 * yet.
+	 */
 	if (connection->state == CONNECTION_UP)
 		end_and_retry(connection, now_ms - connection->up_ms >= RETRY_MS ? 0 : RETRY_MS, why);
 	else
@@ -168,7 +174,7 @@ handle_timer(struct idem_timer *timer)
 
 	idem_server_store_notice_thaw(connection->core);
 	if (timer->armed)
-		return; /* the thaw has given it new time */
+		return; /* the process was frozen, and the thaw has restarted the timer */
 	if (connection->state != CONNECTION_WAITING) {
 		connection->ops->time_is_over(connection);
 		return;
@@ -207,8 +213,9 @@ idem_connection_close(struct connection *connection)
 }
 
 /*
- * A server that was down before the freeze gets a new attempt, but no opening: each thaw would make a request
- * wait for it again.  The pause after a refused login goes on.
+ * If the server was down before the process was frozen, this reconnects, but begins no opening (opening.c).
+ * Otherwise a request would wait for the whole opening after every freeze.  The pause after a refused login
+ * is not cut short.
  */
 void
 idem_connection_thaw(struct connection *connection)

@@ -10,21 +10,26 @@
 #include "store.h"
 
 #define BEAT_MS 4000
-/* Between the messages of an idle maintainer.  update_doubts() needs one every 50 seconds. */
+/*
+ * An idle process that maintains the index sends a message this often.  The SQL function update_doubts()
+ * needs one at least every 50 seconds.
+ */
 #define KEEP_MS 45000
 #define AGAIN_MS 1000
 #define DRAIN_MS 100
-#define PATROL_MS 10000 /* from the next heartbeat on */
+#define PATROL_MS 10000 /* the pause before a patrol's next page, counted from the next heartbeat */
 #define QUEUE_MAX 65536
-/* A new store is searched after so many claims, while that is still cheap. */
+/* A gateway searches a new store for doubts after this many claims, while the search is still cheap. */
 #define BUSY_CLAIMS 100
-/* A process that may exit at any time counts as short-lived up to so many claims. */
+/* A process that may exit without closing the store counts as short-lived for up to this many claims. */
 #define FEW_CLAIMS 8
-/* A search ends when one page has failed so often, or when it had to begin again so often. */
+/* A search gives up when one page has failed this many times, or when it has restarted this many times. */
 #define FAILURES_MAX 5
 /*
- * A program's workers may end all the time without closing the store.  So after KEEPER_BURST searches in a
- * row, a keeper pauses KEEPER_PAGE_MS for each page of a search, up to KEEPER_PAGES_MAX: five minutes.
+ * A program's workers may often exit without closing the store, and each such exit can cause a search for
+ * doubts.  So after KEEPER_BURST searches in a row, a store with the role INDEX_KEEPER pauses between
+ * searches.  It pauses KEEPER_PAGE_MS for each page of the last search.  At most KEEPER_PAGES_MAX pages
+ * count, which makes five minutes.
  */
 #define KEEPER_BURST 4
 #define KEEPER_PAGE_MS 10000
@@ -41,7 +46,7 @@ sync_soon(struct server_store *core)
 
 /* ---- the heartbeat ---- */
 
-/* Returns random bytes of the tag's owner. */
+/* Returns the last 8 bytes of the tag's owner, which are random. */
 static uint64_t
 get_owner(const struct idem_tag *tag)
 {
@@ -52,8 +57,9 @@ get_owner(const struct idem_tag *tag)
 }
 
 /*
- * Notes a lock that was taken, renewed or ended.  Answers can be lost, so a count of locks could reach zero
- * too early.  A sum of random owners does not, and the heartbeat then lasts as long as the leases.
+ * Notes that a lock was taken, renewed or ended.  Answers can be lost, so a plain count of locks could reach
+ * zero too early.  So this sums the random owner ids in the locks' tags instead.  After a lost answer the sum
+ * stays nonzero, and the heartbeat continues until the leases end.
  */
 static void
 track_locks(struct server_store *core, const struct idem_io *io)
@@ -89,7 +95,7 @@ needs_heartbeat(const struct server_store *core)
 	        (index->owners != 0 && now_ms < index->leases_until_ms));
 }
 
-/* The heartbeat resumes along with a claim, because the process may die as soon as it has the lock. */
+/* Resumes the heartbeat when a claim starts, because the process may die as soon as it has the lock. */
 void
 idem_index_note_start(struct server_store *core, const struct idem_io *io)
 {
@@ -101,7 +107,10 @@ idem_index_note_start(struct server_store *core, const struct idem_io *io)
 		sync_soon(core);
 }
 
-/* A fork that runs one job exits without closing the store, and its heartbeat would look like a death. */
+/*
+ * Removes the heartbeat of a short-lived process that holds no lock.  A fork that runs one job exits without
+ * closing the store, and its expired heartbeat would look like a crash.
+ */
 static void
 prepare_for_exit(struct server_store *core)
 {
@@ -144,7 +153,10 @@ idem_index_add(struct server_store *core, const struct idem_id *id)
 	sync_soon(core);
 }
 
-/* The index probably has this doubt.  So it waits for the next heartbeat, and retries cause no writes. */
+/*
+ * Queues a doubt that a call has found.  The index probably has it already, so the id waits for the next
+ * heartbeat, and a client's retries cause no extra writes.
+ */
 static void
 add_met_doubt(struct server_store *core, const struct idem_id *id)
 {
@@ -160,7 +172,10 @@ add_met_doubt(struct server_store *core, const struct idem_id *id)
 		idem_server_store_arm(core, &index->timer, BEAT_MS);
 }
 
-/* A doubt is replaced by a call that follows its reading, by the end of a later attempt, or by a purge. */
+/*
+ * Sets has_news if the swap may have replaced a doubt.  A swap may do so if it follows a read of the doubt,
+ * ends a second or later attempt, or is part of a purge.
+ */
 static void
 track_news(struct server_store *core, const struct idem_io *io)
 {
@@ -196,7 +211,10 @@ idem_index_note_swap(struct server_store *core, const struct idem_io *io, int st
 			track_news(core, io);
 	}
 	if (status != IDEM_OK) {
-		/* The lock may stay behind although this process lives.  A read has no tag. */
+		/*
+		 * After a failed write, the lock may remain although this process lives, so add its id to the
+		 * index.  Skip reads, which have no tag.
+		 */
 		if (!idem_tag_is_zero(&io->write.tag) &&
 		    (status == IDEM_E_INDOUBT || !idem_rule_is_claim(io)))
 			idem_index_add(core, &io->id);
@@ -204,9 +222,12 @@ idem_index_note_swap(struct server_store *core, const struct idem_io *io, int st
 		if (io->write.state == IDEM_DOUBT && io->applied)
 			idem_index_add(core, &io->id);
 	} else if (io->applied) {
-		bool is_claim = idem_rule_is_claim(io); /* and no renewal */
+		bool is_claim = idem_rule_is_claim(io); /* false for a renewal */
 
-		/* After a lost answer, a renewal can be the first sign of a claim. */
+		/*
+		 * If no claim is counted yet, count a renewal too: the answer to its claim may have been
+		 * lost.
+		 */
 		if (is_claim || index->claims == 0)
 			index->claims++;
 		if ((is_claim && index->claims == BUSY_CLAIMS) || !index->beats)
@@ -243,7 +264,11 @@ finish_page(struct idem_scan *scan)
 	index->failures = scan->status == IDEM_OK ? 0 : index->failures + 1;
 	index->restarts += scan->status == IDEM_OK && memcmp(scan->cursor, start, sizeof start) == 0;
 	if (scan->end) {
-		/* The patrol is enough for a store of one page.  No package is older than the index. */
+		/*
+		 * "repeat" plans another search, in case an old Idem still writes without updating the index.
+		 * A store of one page needs no repeat, because the patrol (index.h) soon reads that page.
+		 * INDEX_KEEPER needs none either, because all versions of the packages update the index.
+		 */
 		index->last_step = index->pages > 1 && index->role != INDEX_KEEPER ? "repeat" : "finish";
 		sync_soon(core);
 	} else if (index->failures == FAILURES_MAX || index->restarts == FAILURES_MAX) {
@@ -408,8 +433,9 @@ idem_index_fail_sync(struct server_store *core, const char *why)
 	if (why != NULL)
 		idem_report(&core->reporter, TROUBLE_INDEX, "cannot update the index of doubts: %s", why);
 	core->index.syncing = false;
-	core->index.has_news = core->protocol->counts_news; /* the message may have had some */
-	core->index.urgent = true;                          /* so that new ids do not shorten the pause */
+	/* send has_news again, in case the failed message had it */
+	core->index.has_news = core->protocol->counts_news;
+	core->index.urgent = true; /* so that new ids do not shorten the pause */
 	idem_server_store_arm(core, &core->index.timer, AGAIN_MS);
 }
 
@@ -418,7 +444,7 @@ idem_index_note_state(struct server_store *core, int64_t state)
 {
 	if (state < INDEX_ABSENT || state > INDEX_DENIED)
 		return IDEM_E_CORRUPT;
-	/* This is how an idle maintainer learns that a search is needed. */
+	/* The new state may call for a search.  Send a message soon, even if this process is idle. */
 	if (idem_index_is_maintained(&core->index) && (state != core->index.state || core->index.missed))
 		sync_soon(core);
 	core->index.state = (enum index_state)state;

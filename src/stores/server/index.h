@@ -1,24 +1,26 @@
 /*
  * The index of doubts: a set of ids on the server, which lets every gateway find the keys in doubt.
  *
- * It is only a hint.  Readers check each id against its cell, and an id leaves when its cell is finished or
- * gone.  No request waits for it, and one that ends well does not touch it.  Ids get there in three ways:
+ * The index is only a hint.  Readers check each id against its cell, and an id is removed when its cell is
+ * finished or gone.  No request waits for the index, and a request that ends well does not touch it.  Ids
+ * enter the index in three ways:
  *
- *  - A process adds the doubts that it writes or meets, and the cells of writes that have failed.
- *  - A process renews a heartbeat, which lasts 15 seconds, while it claims keys or may hold a lock.  If one
- *    ends, or the index is new, one gateway searches all cells at full speed, and adds those that are locked
- *    or in doubt.
- *  - Versions before 0.4 do neither.  So each gateway also patrols: it searches one page every 12 seconds, or
- *    45 when idle.  Gateways with traffic repeat a large store's first search at growing intervals, because
- *    an upgrade may be under way.  With traffic, a patrol takes 14 hours per million keys in Redis, or 100
- *    minutes per GB in PostgreSQL.
+ *  - A process adds the doubts that it writes or finds, and the cells of its failed writes.
+ *  - While a process claims keys or may hold a lock, it renews a heartbeat, which lasts 15 seconds.  If a
+ *    heartbeat expires, or the index is new, one gateway runs a "search": it reads all cells at full speed,
+ *    and adds those that are locked or in doubt.
+ *  - Idem before 0.4 adds no ids and has no heartbeat.  So each gateway also runs a "patrol": it reads one
+ *    page of cells every 12 seconds, or every 45 when idle.  With traffic, a patrol takes 14 hours per
+ *    million keys in Redis, or 100 minutes per GB in PostgreSQL.  Gateways with traffic also repeat a large
+ *    store's first search at growing intervals, because an upgrade may be under way.
  *
  * An idle process removes its heartbeat, and then sends nothing unless it maintains the index.
  *
- * The index expires when no gateway or keeper has maintained it for 10 minutes.  No other creates it.
+ * Only gateways and stores with INDEX_KEEPER create and maintain the index.  It expires when none of them has
+ * maintained it for 10 minutes.
  *
- * Claims are not indexed.  That would add two writes to each first request, and end PostgreSQL's HOT updates.
- * Each process has a heartbeat instead, and a rare death costs one search.
+ * Claims are not indexed.  That would add two writes to each first request, and prevent PostgreSQL's HOT
+ * updates.  Each process has a heartbeat instead, and a rare crash costs one search.
  *
  * Closing a PostgreSQL store waits up to half a second to remove its heartbeat.
  */
@@ -32,7 +34,7 @@
 /* The most ids in one message. */
 #define INDEX_BATCH 256
 
-/* Servers answer with the first four numbers. */
+/* The Lua scripts and the SQL functions return these states as numbers. */
 enum index_state {
 	INDEX_ABSENT,
 	INDEX_UNBUILT,
@@ -41,19 +43,23 @@ enum index_state {
 	INDEX_DENIED, /* the user lacks rights, or the schema lacks the functions */
 };
 
-/* The server carries out a message in one piece, and answers with the state and the search that it grants. */
+/*
+ * An update of the index, which the server applies atomically.  The server answers with the state of the
+ * index, and with the search that the sender may run, if any.
+ */
 struct index_message {
 	char sender[17];
 	bool beats;    /* renews the sender's heartbeat; false removes it */
 	bool missed;   /* ids were lost, so a search is needed */
-	bool has_news; /* the sender has changed or ended a doubt */
+	bool has_news; /* the sender has changed or resolved a key in doubt */
 	/*
-	 * "none"
+	 * What the sender asks for:
+	 * "none"      nothing
 	 * "keep"      only keeps the index from expiring
 	 * "offer"     creates the index, and grants a search if one is needed and none is running
 	 * "continue"  grants the search for 15 seconds more
-	 * "finish"    removes the heartbeats that had ended when the search began
-	 * "repeat"    does that too, and plans another search
+	 * "finish"    ends the search, and removes the heartbeats that had expired when it began
+	 * "repeat"    is like "finish", but also plans another search
 	 * "release"   gives up the search, so that another can begin at once
 	 * "fail"      lets the index be used as it is, and grants no search for a minute
 	 */
@@ -68,32 +74,38 @@ struct doubt_index {
 	enum index_state state; /* as the server last said */
 	uint64_t name, claims;
 	struct idem_timer timer; /* for the next message */
-	struct idem_id *ids;     /* that the server has not confirmed */
+	struct idem_id *ids;     /* the ids to add, until the server has confirmed them */
 	size_t count, capacity, sent;
 	bool missed, sent_missed, syncing, urgent, closing;
 
 	/* For ../recount.h, if the protocol has counts_news. */
-	uint64_t news; /* as the server last said; it rises with each new id, search, or message with news */
+	/*
+	 * The server's counter of changes, as last received.  It rises with each new id, finished search, or
+	 * message with has_news.
+	 */
+	uint64_t news;
 	bool has_news;
 	struct idem_tag met_tag; /* of the last doubt or expired lock that a call has found */
 
 	/* The heartbeat. */
 	bool beats;          /* as the last message said */
 	uint64_t claimed_ms; /* when the last claim began */
-	uint64_t owners;     /* the sum of the owners of the locks taken, minus that of the locks ended */
+	/* The sum of the random owner ids of this process's locks: see track_locks() in index.c. */
+	uint64_t owners;
 	uint64_t leases_until_ms; /* when the last lease ends */
 	bool may_exit_abruptly;   /* see idem_doubt_index_expect_exit() */
-	bool is_between_jobs;     /* such a process is young, and holds no lock */
+	bool is_between_jobs;     /* may_exit_abruptly is set, claims are few, and no lock is held */
 
-	/* The search, or else the patrol. */
+	/* The state of the running search, or of the patrol if no search runs. */
 	struct idem_scan scan;
 	struct idem_timer next_page;
 	bool scanning;
 	uint64_t search;
-	uint64_t claims_at_patrol; /* claims, at the patrol's last page */
+	uint64_t claims_at_patrol; /* the value of "claims" at the patrol's last page */
 	const char *last_step;     /* of a search that has ended, or NULL */
 	unsigned pages, failures, restarts;
-	uint64_t paid_ms;        /* when a keeper's searches would all be paid with pauses */
+	/* For INDEX_KEEPER: when it would end all the pauses that its searches have cost. */
+	uint64_t paid_ms;
 	uint64_t next_search_ms; /* a keeper offers no search before this time */
 };
 
@@ -107,7 +119,9 @@ struct server_store;
 
 /* Returns the message to send now.  Its ids are valid until the next call on the store. */
 struct index_message idem_index_compose(struct server_store *core);
-/* One of these two ends the protocol's sync_index().  why may be NULL if the failure is reported elsewhere.
+/*
+ * The protocol's sync_index() must end by calling one of these two.  Pass NULL as why if the failure is
+ * reported elsewhere.
  */
 void idem_index_finish_sync(struct server_store *core, enum index_state state, uint64_t search);
 void idem_index_fail_sync(struct server_store *core, const char *why);

@@ -1,4 +1,7 @@
-/* Gives a store's first connection its own time.  Calls wait for it, and their timeout begins afterwards. */
+/*
+ * Manages the "opening": the time that a store gets to make its first connection.  Calls wait until the
+ * opening ends, and only then does their timeout begin.
+ */
 #include "store.h"
 
 void

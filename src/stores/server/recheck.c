@@ -1,9 +1,10 @@
 /*
  * Checks each minute that a new connection reaches the same server as the open ones.
  *
- * A proxy can send new connections to another server and leave the old ones open.  A gateway that stayed on
- * those would execute the keys that newer gateways have executed already.  An idle store checks too, because
- * its next request must find the right server.  The protocol makes one connection, compares, and closes it.
+ * A proxy can send new connections to another server and leave the old ones open.  A gateway that kept its
+ * old connections would execute keys again that newer gateways have executed already.  An idle store checks
+ * too, because its next request must find the right server.  The Redis or PostgreSQL code opens one
+ * connection, compares the servers, and closes it.
  */
 #include <sys/random.h>
 #include <time.h>

@@ -1,15 +1,15 @@
 /*
- * The server store does what every store on a server needs, whatever protocol the server speaks.  Its
- * files follow from the bottom up, and each uses only those before it.
+ * The "server store" is the code that all stores on a server share, whatever protocol the server speaks.
+ * Each of its files uses only those that are listed before it:
  *
  *   password.c    reads a password from a file
- *   trust.c       holds the certificate authorities of the host's language
+ *   trust.c       holds the certificate authorities of the hosting program's language
  *   resolve.c     resolves a host's name without blocking
  *   watch.c       finds the watches that wait for a cell
  *   condition.c   tells the hosting program of lost keys
  *   recheck.c     checks each minute that a new connection reaches the same server
  *   index.c       keeps the index of doubts up to date
- *   opening.c     gives the first connection its own time
+ *   opening.c     lets calls wait for the first connection
  *   thaw.c        notices that the process was frozen
  *   call.c        takes a compare-and-swap, or a page of a scan, from its start to its one answer
  *   connection.c  keeps the state of a connection, and tries again when it fails
@@ -17,8 +17,9 @@
  *   store.c       opens and closes the store
  *
  * To write such a store, fill in a struct protocol and a struct connection_ops, and call
- * idem_server_store_open().  "The protocol" below means that code of yours.  It can extend a struct
- * server_store, call, connection or watchers by making it the first member of a struct of its own.
+ * idem_server_store_open().  Below, "the protocol" means the code behind those two structs.  The protocol can
+ * extend struct server_store, call, connection or watchers, by embedding it as the first member of its own
+ * struct.
  * Everything runs on the loop's thread.
  */
 #ifndef IDEM_STORES_SERVER_STORE_H
@@ -54,9 +55,9 @@
 #define SERVER_NAME_MAX 272
 #define WATCHERS_BUCKETS 256
 /*
- * A store is opening for at most this long, unless its URI sets connect_timeout.  A program waits for a
- * server that wakes from zero.  A gateway would meanwhile fill its connections with waiting clients, after
- * every reload.
+ * Calls wait at most this long for a store's first connection, unless the URI sets connect_timeout.  An
+ * application waits long enough for a serverless database to wake up.  A gateway waits less, because waiting
+ * clients would use up its connections after every reload.
  */
 #define PROGRAM_OPENING_MS 10000
 #define GATEWAY_OPENING_MS 2000
@@ -124,16 +125,18 @@ struct server_store {
 	void *observe_data;
 };
 
-/* Describes one kind of store.  The server store calls these functions. */
+/* Describes one kind of store, such as Redis.  The shared code in this folder calls these functions. */
 struct protocol {
 	struct idem_store_ops ops;                              /* SERVER_STORE_OPS(name) */
 	const char *title;                                      /* for messages: "Redis" */
 	size_t store_size, call_size, page_size, watchers_size; /* the server store allocates these, zeroed */
 	size_t payload_max;
-	/* If true, calls are ended after timeout_ms.  If false, the connections' timers must end them. */
+	/*
+	 * If true, call.c ends each call after timeout_ms.  If false, the connections' timers must do that.
+	 */
 	bool has_deadlines;
 	const char *index_cure; /* the advice for INDEX_DENIED */
-	bool counts_news;       /* its sync_index() sends has_news, and sets index.news */
+	bool counts_news;       /* sync_index() sends has_news, and sets index.news: see ../recount.h */
 
 	/* Parses the URI and opens connections.  Returns the same as idem_server_store_open(). */
 	int (*open)(struct server_store *core, char *why, size_t cap);
@@ -177,7 +180,7 @@ struct protocol {
 int idem_server_store_open(const struct protocol *protocol, const struct server_store_options *options,
                            struct idem_store **ret_store, char *why, size_t cap) IDEM_MUST_CHECK;
 
-/* These implement the operations of idem/store.h. */
+/* These implement struct idem_store_ops (idem/store.h) for every store on a server. */
 int idem_server_store_cas(struct idem_store *store, struct idem_io *io);
 void idem_server_store_cancel(struct idem_store *store, struct idem_io *io);
 int idem_server_store_watch(struct idem_store *store, struct idem_watch *watch);
@@ -234,7 +237,11 @@ idem_server_store_is_opening(const struct server_store *core)
 	return idem_server_store_read_clock_ms(core) < idem_server_store_get_opening_end_ms(core);
 }
 
-/* An opening must end before a call is sent.  A connection that comes up ends it, or else the protocol. */
+/*
+ * These begin and end the "opening": the time in which calls wait for a working connection.  The opening must
+ * end before a call is sent.  It ends by itself when a connection comes up.  In other cases, the protocol
+ * must end it.
+ */
 void idem_server_store_begin_opening(struct server_store *core);
 void idem_server_store_end_opening(struct server_store *core);
 /* Moves the deadlines of the calls that have waited for the opening.  Only this folder uses it. */
@@ -252,8 +259,8 @@ void idem_server_store_notice_thaw(struct server_store *core);
 void idem_server_store_signal_condition(const struct server_store *core, enum idem_condition condition,
                                         uint64_t value);
 /*
- * These pass on the condition, and also report a message.  It ends in evidence, which says what was seen and
- * what to do.  Call them once per event.
+ * These signal the condition, and also report a message.  The message ends with the text "evidence", which
+ * says what was seen and what to do.  Call them once per event.
  */
 void idem_server_store_report_data_lost(struct server_store *core, const char *server, const char *evidence);
 void idem_server_store_report_server_changed(struct server_store *core, const char *server,
@@ -276,10 +283,10 @@ uint64_t idem_server_store_get_random(void);
 /*
  * A call is a compare-and-swap, or one page of a scan.
  *
- * A call in the queue has had no effect, and belongs to the server store.  Any other call counts as sent, and
- * the protocol must finish it or queue it again.  Unless the protocol knows that the server wrote nothing,
- * the only error that it may give is IDEM_E_INDOUBT.  The caller can cancel during any callback, so test io
- * or scan before each use.
+ * A call in the queue has had no effect, and the shared code in this folder owns it.  Any other call counts
+ * as sent, and the protocol must finish it or queue it again.  A sent call may fail only with IDEM_E_INDOUBT,
+ * unless the protocol knows that the server wrote nothing.  The caller can cancel during any callback, so
+ * check io or scan for NULL before each use.
  */
 struct call {
 	struct server_store *core;
@@ -308,15 +315,16 @@ void idem_server_store_leave_queue(struct call *call);
 /* Makes the loop call the protocol's take_turn(), if calls are waiting. */
 void idem_server_store_schedule_turn(struct server_store *core);
 /*
- * Copies the payload into io->seen, if the caller may see it.  Pass NULL as data if the server sent none.
- * Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_CORRUPT if the caller's payload is missing.
+ * Copies the payload into io->seen, if the caller may see it.  Pass NULL as data if the server sent no
+ * payload.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_CORRUPT if the caller may see the payload but data is
+ * NULL.
  */
 int idem_server_store_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
 /* Calls the caller's done(), unless the call was answered or cancelled before.  Does not free the call. */
 void idem_server_store_answer(struct call *call, int status);
 /* Answers the call as above, and frees it. */
 void idem_server_store_finish(struct call *call, int status);
-/* These set up the lists of calls, and cancel all calls.  Only store.c uses them. */
+/* The first sets up the lists of calls, and the second cancels all calls.  Only store.c uses them. */
 void idem_server_store_calls_init(struct server_store *core);
 void idem_server_store_calls_close(struct server_store *core);
 
@@ -371,15 +379,19 @@ struct connection_ops {
 	/* Returns true if drop() would lose a call.  A leaving connection waits until it is false. */
 	bool (*is_busy)(const struct connection *connection);
 	/*
-	 * Asks a connection that is up for a sign of life, which ends the opening.  No call may be sent
-	 * before that. It calls no callback.
+	 * Sends a ping on a connection that is up, and calls no callback.  The ping's reply ends the store's
+	 * opening.  Until then, the protocol must send no call.
 	 */
 	void (*ping)(struct connection *connection);
 };
 
 /* Describes what a connection is used for.  The callbacks may close the connection. */
 struct connection_user {
-	unsigned trouble;   /* the kind of an outage; with TROUBLE_RECHECK, a failure ends the recheck */
+	/*
+	 * The TROUBLE_ kind under which outages are reported.  With TROUBLE_RECHECK, a failure ends the
+	 * recheck instead.
+	 */
+	unsigned trouble;
 	const char *outage; /* the report of an outage begins with these words */
 	void (*up)(struct connection *connection);
 	void (*down)(struct connection *connection); /* optional */
@@ -413,8 +425,8 @@ void idem_connection_follow(struct connection *connection, const char *host);
 /* Sets leaving, and renews the connection as soon as it is not busy.  Does nothing unless it is up. */
 void idem_connection_move(struct connection *connection);
 /*
- * Returns true if it has been up since before the recheck began, and is not leaving.  A later connection may
- * be more recent than the recheck's result.
+ * Returns true if the connection has been up since before the recheck began, and is not leaving.  A later
+ * connection may have reached a newer server than the recheck did.
  */
 bool idem_connection_predates_recheck(const struct connection *connection);
 /* Stops following the host's name, and cancels a move.  Only this folder uses it. */
@@ -423,7 +435,10 @@ void idem_connection_unfollow(struct connection *connection);
 void idem_connection_mark_overdue(struct connection *connection, const char *why);
 /* Returns how much longer an attempt may take because the store is opening.  It is 0 in an outage. */
 uint64_t idem_connection_get_patience_ms(const struct connection *connection);
-/* Returns the limit for one step of an attempt: usual_ms, or that patience if it is longer. */
+/*
+ * Returns the time limit for one step of an attempt to connect: usual_ms, or
+ * idem_connection_get_patience_ms() if that is longer.
+ */
 uint64_t idem_connection_get_step_ms(const struct connection *connection, uint64_t usual_ms);
 /* Sets the timer for time_is_over().  Call it only between dial() and drop(). */
 void idem_connection_arm(struct connection *connection, uint64_t after_ms);

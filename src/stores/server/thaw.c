@@ -1,9 +1,10 @@
 /*
- * Notices that the process was frozen, as a serverless platform does between requests.  The network may have
- * dropped its connections meanwhile, without telling either side.  A call on such a connection would end in
- * doubt, so the store opens again: calls wait until a connection has answered a ping, or was replaced.
+ * Notices that the process was frozen, as happens between requests on a serverless platform.  The network may
+ * have dropped the connections meanwhile, without telling either side.  A call on such a connection would end
+ * in doubt.  So after a freeze, calls wait until a connection has answered a ping, or was replaced.
  *
- * A freeze is a gap in either clock.  The monotonic one stands still while a whole machine is paused.
+ * A jump of the monotonic clock or the wall clock counts as a freeze.  Both are needed, because the monotonic
+ * clock stands still while a whole machine is paused.
  */
 #include "../../base/clock.h"
 #include "store.h"

@@ -1,4 +1,7 @@
-/* The certificate authorities that a host's language trusts.  They count if the URI names no file. */
+/*
+ * The certificate authorities that the hosting program's runtime, such as Node, trusts.  They apply if the
+ * URI names no CA file.
+ */
 #ifndef IDEM_STORES_SERVER_TRUST_H
 #define IDEM_STORES_SERVER_TRUST_H
 
@@ -9,7 +12,10 @@ struct host_trust {
 	bool has_libpq_file; /* the user has ~/.postgresql/root.crt, which stays libpq's default */
 };
 
-/* A store takes this from the thread that opens it.  The public options of a store cannot grow. */
+/*
+ * Set this on the thread that opens a store.  It is not a store option, because the public structs of options
+ * cannot grow.
+ */
 extern _Thread_local struct host_trust idem_host_trust;
 
 #endif

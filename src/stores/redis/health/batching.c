@@ -1,12 +1,15 @@
 /*
- * Decides whether a connection may send batches (../ops/batch.c).  In any doubt, it may not.
+ * Decides whether a connection may send batches (../ops/batch.c).  Unless batches are known to be safe, it
+ * may not.
  *
- * A sharding proxy routes a script by its first key, and would write the other cells where no retry looks.
- * So the connection first sends samples: scripts with made-up names of cells, which only tell which server
- * runs them.  All must reach the server of the greeting.  They write nothing, so a full server passes too.
+ * A sharding proxy routes a script by its first key, so a batch would write its other cells to a shard where
+ * no retry finds them.  So the connection first sends samples: scripts with made-up cell names, which only
+ * tell which server runs them.  All samples must reach the server that answered the connection's greeting.
+ * They write nothing, so a full server passes too.
  *
- * A proxy can gain a shard later.  So the scripts of a batch contain the server's run_id, and only a check
- * that has passed loads them.  Any other server answers NOSCRIPT, which stops batches until the next check.
+ * A proxy can gain a shard later.  So the text of a batch script contains the server's run_id, and the script
+ * is loaded only after the samples have passed.  Any other server answers NOSCRIPT, which stops batches until
+ * the next check.
  */
 #include <stdlib.h>
 
@@ -22,10 +25,11 @@
 /* ---- what rules batches out ---- */
 
 /*
- * A script with several writes becomes a transaction in the append-only file.  Older servers load that with
- * the permissions of the user "default", and drop its writes if that user may not make them
- * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  What counts are the
- * permissions at the next start, which no client can know.  Valkey's redis_version is always 7.2.
+ * A script with several writes becomes a transaction in the append-only file.  Older servers replay that
+ * transaction with the permissions of the user "default", and drop the writes that this user may not make
+ * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  The permissions at the
+ * server's next start decide, and no client can know them.  So only Redis 8.6 or newer passes.  Valkey never
+ * does, because its redis_version is always 7.2.
  */
 bool
 idem_redis_loads_all_transactions(const char *info)
@@ -64,7 +68,10 @@ idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info)
 void
 idem_redis_batching_reset(struct link *link, const char *info)
 {
-	/* A proxy may close the connection because of a check.  So only success shortens the wait again. */
+	/*
+	 * A check for batching may have made a proxy close the connection.  So unless the last check
+	 * succeeded, keep the count of checks: a higher count delays the next check.
+	 */
 	unsigned checks = link->batching.state == BATCHING_ON ? 0 : link->batching.checks;
 
 	link->batching = (struct batching){.state = BATCHING_NEVER, .checks = checks};
@@ -74,7 +81,7 @@ idem_redis_batching_reset(struct link *link, const char *info)
 
 /* ---- the check ---- */
 
-/* A proxy may hash only a part of a name, so these have the form of real ones. */
+/* The made-up names have the form of real ones, because a proxy may hash only a part of a name. */
 void
 idem_redis_sample_name(const char *prefix, uint64_t number, char name[NAME_MAX_LEN + 1])
 {
@@ -94,7 +101,10 @@ struct question {
 
 static void handle_reply(struct command *command, const redisReply *reply);
 
-/* The second key makes a server that forbids keys of different slots say so now. */
+/*
+ * Sends a script with two made-up keys.  A server that forbids keys of different slots then rejects the
+ * check, instead of a later batch.
+ */
 static bool
 ask(struct link *link, const char *script, unsigned sample)
 {
@@ -127,7 +137,10 @@ send_samples(struct link *link)
 	return true;
 }
 
-/* They have the keys of the first sample, which are known to reach the right server. */
+/*
+ * Loads the batch scripts.  Sends them with the first sample's keys, because those keys are known to reach
+ * the right server.
+ */
 static bool
 load_scripts(struct link *link)
 {
@@ -150,7 +163,10 @@ give_up(struct link *link, const char *why)
 		            "%s: keys are no longer sent in batches: %s", link->base.server, why);
 }
 
-/* Other errors, such as BUSY and NOREPLICAS, are about the server's state. */
+/*
+ * Tells whether an error rules batches out on this connection.  Other errors, such as BUSY and NOREPLICAS,
+ * are temporary.
+ */
 static bool
 is_lasting(const char *error)
 {
@@ -202,8 +218,8 @@ is_check_due(const struct link *link)
 }
 
 /*
- * A check's commands are only sent ahead of a swap.  So an idle store sends none, and none is left to time
- * out if the host stops its loop between two calls.
+ * Sends the commands that check for batching only just before a swap.  So an idle store sends none of them.
+ * And none can time out while the hosting program stops its event loop between two calls.
  */
 bool
 idem_redis_batching_admit(struct link *link)

@@ -17,7 +17,7 @@
 
 /* What INFO last said of a server's memory. */
 struct capacity {
-	bool surveyed; /* eviction is set */
+	bool surveyed; /* the member "eviction" is valid */
 	enum idem_eviction eviction;
 	bool known;             /* used and limit are set */
 	uint64_t used, limit;   /* in bytes; limit 0: it has none */
@@ -31,9 +31,10 @@ struct identity {
 	char run_id[INFO_VALUE_MAX];
 	char replid[INFO_VALUE_MAX], replid2[INFO_VALUE_MAX];
 	uint64_t seen_ms;
-	bool is_unreplicated;   /* it keeps no backlog for replicas */
-	bool lacks_replicas;    /* this process was never seen with wait_replicas replicas */
-	bool has_keys, emptied; /* of its database; emptied: since the previous INFO */
+	bool is_unreplicated; /* it keeps no backlog for replicas */
+	/* this server process was never seen with as many replicas as wait_replicas demands */
+	bool lacks_replicas;
+	bool has_keys, emptied; /* its database has keys; it became empty since the previous INFO */
 };
 
 #define WITNESSES 4
@@ -45,7 +46,7 @@ struct witness {
 	struct idem_id id;
 	struct idem_tag tag;
 	uint64_t until_ms; /* it must exist until then; afterwards the entry is free */
-	const char *doubt; /* NULL, or the event since which it has not been seen: "after a flush" */
+	const char *doubt; /* NULL, or the event that may have lost this record, such as "after a flush" */
 	bool gone;         /* it is missing, and the cause is not known yet */
 	bool asked, asked_in_doubt;
 };
@@ -74,7 +75,10 @@ int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
 
 /* ---- batching ---- */
 
-/* A check misses a shard with half of the keys once in 2^64 times, and one with a tenth once in 850. */
+/*
+ * The number of samples per check.  A check overlooks a shard with half of the keys once in 2^64 times, and a
+ * shard with a tenth of the keys once in 850 times.
+ */
 #define SHARD_SAMPLES 64
 
 /* Makes up a cell's name from a number. */
@@ -87,7 +91,7 @@ const char *idem_redis_batching_find_obstacle(const struct redis_uri *uri, const
 void idem_redis_batching_reset(struct link *link, const char *info);
 /* Tells whether a swap that suits a batch may join one.  It also sends what a check needs next. */
 bool idem_redis_batching_admit(struct link *link);
-/* Stops batches on each of the node's links, until it has passed another check. */
+/* Stops batches on all links of the node.  Each link resumes them when it has passed another check. */
 void idem_redis_batching_suspend(struct node *node);
 
 /* ---- survey, identity ---- */
@@ -107,7 +111,10 @@ void idem_redis_survey_resume(struct survey *survey);
 bool idem_redis_survey_add_node(struct node *node);
 /* Forgets what no longer holds after the node was closed. */
 void idem_redis_survey_reset_node(struct node *node);
-/* Checks all witnesses in doubt, and reads the node's count of flushes if it is unknown. */
+/*
+ * Call it when a node's link comes up.  Checks the possibly lost witnesses of all nodes.  Also reads this
+ * node's count of flushes if that is unknown.
+ */
 void idem_redis_survey_handle_node_up(struct node *node, struct link *link);
 /* These read the answer to an INFO that was sent at asked_ms.  info is empty if it was refused. */
 void idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms);
@@ -123,19 +130,20 @@ void idem_redis_witness_add(struct node *node, const struct call *call);
 void idem_redis_witness_remove(struct node *node, const struct idem_tag *tag);
 bool idem_redis_has_witness(const struct node *node);
 /*
- * Puts the witnesses in doubt after an event that can lose data.  when: a constant text, as in "after a
- * flush".
+ * Marks the node's witnesses as possibly lost, after an event that can lose data.  "when" is a static text
+ * that names the event, such as "after a flush".
  */
 void idem_redis_witnesses_doubt(struct node *node, const char *when);
-/* Drops all witnesses but the last, and those in doubt. */
+/* Keeps only the last valid witness and those that may have been lost, and drops the others. */
 void idem_redis_witnesses_keep_last(struct node *node);
 /* Tells whether a witness is missing for an unknown cause. */
 bool idem_redis_misses_witness(const struct node *node);
 /* Checks all witnesses, or only those in doubt. */
 void idem_redis_witnesses_check(struct node *node, bool all);
 /*
- * Ends a survey.  sees_flushes: the server counts flushes, so missing witnesses were removed on purpose.
- * Otherwise a loss is reported if all but the latest are gone at once.
+ * Ends a health check, and drops the missing witnesses.  If sees_flushes is set, a flush would have been
+ * noticed, so they count as deleted on purpose.  Otherwise, reports lost data if all witnesses except the
+ * latest are missing at once.
  */
 void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 
@@ -155,16 +163,20 @@ const struct capacity *idem_redis_capacity_find_fullest(struct topology *topolog
 struct recheck {
 	struct link link;
 	struct command slots, set, del;
-	size_t address;    /* of a cluster: which one of the URI is asked */
-	struct node *node; /* at the link's address; NULL: there is none */
+	size_t address;    /* in a cluster: the index of the URI's address to connect to */
+	struct node *node; /* the node that has the link's address, or NULL */
 	size_t at;         /* the node's link that is being compared */
 	bool is_successor; /* as the greeting found */
 	bool is_reversed;  /* the new connection writes the key, and the open one deletes it */
-	bool awaits_reply; /* on an open connection, it may outlast its check */
+	/*
+	 * A SET or DEL is pending.  If it was sent on an old connection, its reply may come after the recheck
+	 * has ended.
+	 */
+	bool awaits_reply;
 	char key[NAME_MAX_LEN + 1];
 };
 
-/* Begins a check, as recheck() of the protocol. */
+/* Begins a recheck.  This implements recheck() of struct protocol. */
 void idem_redis_recheck_start(struct recheck *recheck, struct topology *topology);
 /* Finds the node to compare with, when the new connection has answered INFO. */
 void idem_redis_recheck_read_info(struct link *link, const char *info);

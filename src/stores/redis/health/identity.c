@@ -1,4 +1,4 @@
-/* Tells a restart or a failover from another server that has taken over the name. */
+/* Distinguishes a restart or a failover from an unrelated server that now answers at the same address. */
 #include <stdio.h>
 
 #include "health.h"
@@ -15,9 +15,10 @@ may_be_related(const struct identity *a, const struct identity *b)
 }
 
 /*
- * Tells whether the server may be a promoted replica although the ids differ.  A master takes a new id, which
- * its successor does not know, in two cases: when its first replica connects, which may take over before the
- * next survey, and when it restarts while a replica takes over.
+ * Tells whether the server may be a promoted replica although the replication ids differ.  The old master may
+ * have taken a new id in two ways:
+ *  - It took one when its first replica connected.  That replica then took over before the next health check.
+ *  - It took one at a restart, while a replica took over.  The replica does not know that id.
  */
 static bool
 may_be_successor(struct node *node, const struct identity *now)
@@ -30,8 +31,8 @@ may_be_successor(struct node *node, const struct identity *now)
 }
 
 /*
- * Tells whether this process was running when the earlier one was last seen.  Its uptime may be rounded up by
- * a second.
+ * Tells whether the new server process was already running when the previous one was last seen.  INFO may
+ * round the uptime up by a second.
  */
 static bool
 ran_side_by_side(const struct node *node, const char *info)
@@ -103,7 +104,10 @@ idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms)
 	                     replicas < node->shared->uri.wait_replicas &&
 	                     (before->lacks_replicas || strcmp(now.run_id, before->run_id) != 0);
 	(void)snprintf(database, sizeof database, "db%u", node->shared->uri.database);
-	/* One key does not count: gateways create the index of doubts even in an empty database. */
+	/*
+	 * A database with one key counts as empty.  That key may be the index of doubts, which gateways
+	 * create even in an empty database.
+	 */
 	now.has_keys = idem_redis_info_field(info, database) != NULL &&
 	               !idem_redis_info_is(info, database, "keys=1,");
 	now.emptied = before->has_keys && !now.has_keys && strstr(info, "# Keyspace") != NULL &&

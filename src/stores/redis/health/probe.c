@@ -1,9 +1,10 @@
 /*
- * Checks on each new connection that the server can record responses.  One that takes claims but no records
- * would have every request executed, and every key end in doubt.
+ * Checks on each new connection that the server can record responses.  If a server accepted claims but no
+ * records, every request would be executed, and every key would end in doubt.
  *
- * Both scripts of the step are run with a deadline that has passed, so they only read the clock.  A
- * connection is refused only on proof that a claim would work and its record would not.
+ * The check runs the claim script and the record script (../script.c) with a deadline in the past, so they
+ * only read the clock.  A connection is refused only on proof that a claim would work and its record would
+ * not.
  */
 #include "health.h"
 
@@ -13,7 +14,10 @@ is_error(const redisReply *reply, const char *kind)
 	return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, kind, strlen(kind)) == 0;
 }
 
-/* Tells whether the server accepted the script.  One that is denied the clock has been compiled, too. */
+/*
+ * Tells whether the server accepted the script.  A permission error for TIME also counts as accepted, because
+ * the script was compiled before it called TIME.
+ */
 static bool
 has_run(const redisReply *reply)
 {
@@ -72,8 +76,8 @@ handle_record_reply(struct command *command, const redisReply *reply)
 }
 
 /*
- * Checks the user's permissions, and brings the link up.  A missing SET is left to the first claim, which
- * fails and reports it.
+ * Checks the user's permissions, and brings the link up.  If the user may not run SET, nothing is reported
+ * here: the first claim fails and reports that.
  */
 static void
 handle_rights_reply(struct command *command, const redisReply *reply)
@@ -104,8 +108,8 @@ handle_rights_reply(struct command *command, const redisReply *reply)
 }
 
 /*
- * Sends a script with a key, because some proxies demand one.  A cluster gets none: it might belong to
- * another node.
+ * Sends a script with a key, because some proxies demand one.  In a cluster, it sends no key, because the key
+ * might belong to another node.
  */
 static int
 send_script(struct link *link, size_t number, void (*replied)(struct command *, const redisReply *),
@@ -119,7 +123,7 @@ send_script(struct link *link, size_t number, void (*replied)(struct command *, 
 		{"EVAL", 4}, idem_redis_make_word(script), {has_key ? "1" : "0", 1}, key};
 	size_t count = has_key ? 4 : 3;
 
-	words[count++] = key; /* the step's serial */
+	words[count++] = key; /* ARGV[1], the serial in ../script.c */
 	words[count++] = idem_redis_make_word("");
 	words[count++] = idem_redis_make_word("");
 	words[count++] = idem_redis_make_word("1"); /* its deadline */

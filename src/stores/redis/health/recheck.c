@@ -1,14 +1,16 @@
 /*
- * Compares the server of a new connection with that of each open one (../../server/recheck.c).
+ * Checks that a new connection reaches the same server as each open one (../../server/recheck.c).
  *
- * The same run_id proves that they are one server.  Another run_id proves nothing, because a sharding proxy
- * may show any of its servers, and a managed one none.  Then the open connection writes a key, and the new
- * one deletes it: if it is not there, they have different data.  Both commands write, so no proxy sends them
- * to a replica that lags.  If the open connection cannot write and there are no run_ids, the two swap roles.
+ * The same run_id proves that both reach one server.  A different run_id proves nothing, because a sharding
+ * proxy may show the run_id of any of its servers, and a managed server may show none.  Without that proof,
+ * the open connection writes a key, and the new one deletes it.  If the key is not there, the servers have
+ * different data.  Both commands are writes, so no proxy sends them to a lagging replica.  If the open
+ * connection cannot write and a run_id is missing, the two connections swap roles.
  *
  * A promoted replica is reported only if its old master still takes writes.
  *
- * A cluster is asked for its map, at an address of the URI.  A Sentinel is asked again for the master.
+ * In a cluster, the check also requests the slot map, at an address of the URI.  With Sentinels, it asks
+ * again for the master.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -197,7 +199,8 @@ handle_up(struct connection *connection)
 static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, .up = handle_up};
 
 /*
- * Returns a connection that is up.  If there is none, no check is needed: the greeting checks the next one.
+ * Returns a connection that is up, or NULL.  With NULL, no recheck is needed, because the greeting of the
+ * next connection checks the server.
  */
 static const struct link *
 find_any_link(struct topology *topology)

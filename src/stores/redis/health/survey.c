@@ -5,8 +5,8 @@
 
 #define SURVEY_MS 5000
 /*
- * Some providers charge for each command.  So an idle gateway's first worker uses only one turn in
- * IDLE_TURNS.  Its other workers rest, and use one in RESTING_TURNS.
+ * Some providers charge for each command.  So an idle gateway's first worker runs only one of every
+ * IDLE_TURNS health checks, and its other workers only one of every RESTING_TURNS.
  */
 #define IDLE_TURNS 3
 #define RESTING_TURNS 12
@@ -18,7 +18,10 @@ idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms)
 {
 	struct health *health = node->health;
 
-	/* Each connection to the name in a cluster's URI may reach another node, so nothing is compared. */
+	/*
+	 * A cluster's host name may lead each connection to a different node.  So for a node outside the slot
+	 * map, do not compare this INFO with the previous one.
+	 */
 	if (node->shared->uri.plan == PLAN_CLUSTER && !node->wanted) {
 		health->identity = (struct identity){0};
 		health->capacity.has_evicted_count = false;
@@ -124,8 +127,9 @@ survey_node(struct node *node)
 }
 
 /*
- * One command shows that the connection works, and that the server has this worker's last response.  An idle
- * worker can wrongly report a loss if that response is deleted, and a connection breaks in the same minute.
+ * Checks only that the server still has this worker's last response.  That one command also shows that the
+ * connection works.  This can wrongly report a loss if the response is deleted on purpose and a connection
+ * breaks in the same minute.
  */
 static void
 survey_briefly(struct node *node)
@@ -187,8 +191,9 @@ idem_redis_survey_reset_node(struct node *node)
 
 	health->has_flushes = false;
 	/*
-	 * In a cluster, the node will be reused for another server.  With Sentinels it stays the master, and
-	 * the next server is compared with this one.
+	 * In a cluster, forget the server, because this node will be reused for another server.  With
+	 * Sentinels, the node always stands for the master, so keep the old master's data to compare it with
+	 * the next master's.
 	 */
 	if (node->shared->uri.plan == PLAN_CLUSTER) {
 		health->identity = (struct identity){0};

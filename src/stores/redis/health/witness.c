@@ -1,11 +1,13 @@
 /*
- * Notices lost data by remembering a few recorded responses of each server, and asking whether they are still
- * there.  This needs no key of its own and no further right.
+ * Notices lost data.  It remembers a few recorded responses of each server, the witnesses, and asks whether
+ * they are still there.  This needs no extra key and no extra permission.
  *
- * An operator may remove a record.  So a missing witness proves a loss only if it is in doubt: since it was
- * last seen, a connection has ended, the server has changed, or a database was flushed.  The first witnesses
- * stay until they expire, and show a server that was emptied.  The last one is the latest response, and shows
- * a server that has gone back in time.
+ * An operator may delete a record on purpose.  So a missing witness proves a loss only if, since it was last
+ * seen, a connection has ended, the server has changed, or a database was flushed.  Such a witness is "in
+ * doubt".
+ *
+ * All witnesses but the last stay until they expire, and reveal a server that was emptied.  The last witness
+ * is the latest response, and reveals a server that has lost recent writes.
  */
 #include <stdio.h>
 

@@ -35,7 +35,7 @@ explain_refusal(const struct link *link, const char *error)
 	return "the server rejected AUTH: check that the command is not renamed";
 }
 
-/* A link that rotates through the URI's addresses backs off only after a full round of refusals. */
+/* A link that tries the URI's addresses in turn backs off only after all of them have refused the login. */
 void
 idem_redis_login_fail(struct link *link, const char *error)
 {

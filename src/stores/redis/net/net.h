@@ -26,7 +26,10 @@ struct tls {
 	const struct redis_uri *uri;
 };
 
-/* Loads the certificates.  uri must outlive tls.  IDEM_OK, IDEM_E_INVALID (why), IDEM_E_NOMEM. */
+/*
+ * Loads the certificates. uri must outlive tls.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with the
+ * reason in why.
+ */
 int idem_redis_tls_init(struct tls *tls, const struct redis_uri *uri, char *why, size_t cap) IDEM_MUST_CHECK;
 void idem_redis_tls_deinit(struct tls *tls);
 
@@ -42,10 +45,10 @@ enum {
 	STREAM_WANTS_WRITE = -2,
 	STREAM_BROKEN = -3,
 	STREAM_ENDED = -4,
-	STREAM_SHUT = -5, /* writing has ended; what can still be read may say why */
+	STREAM_SHUT = -5, /* no more can be written; the unread input may give the reason */
 };
 
-/* These follow the reason why a certificate is not trusted. */
+/* Advice that is appended to the error message for an untrusted certificate. */
 #define CURE_WRONG_NAME ": set server_name=NAME to the name in it"
 #define CURE_UNKNOWN_AUTHORITY                                                                               \
 	": set ca=FILE to its authority, and reload or restart Idem, which reads that file only once; as a " \
@@ -79,7 +82,10 @@ struct command {
 
 enum link_kind { LINK_FOR_DATA, LINK_FOR_HINTS, LINK_FOR_SENTINEL, LINK_FOR_SEED, LINK_FOR_RECHECK };
 
-/* The size of a link's table of claims that duplicates can follow.  A collision displaces the older claim. */
+/*
+ * The size of link->leaders, the table of unsent claims whose reply a duplicate can share (../ops/share.c).
+ * On a collision, the newer claim replaces the older one.
+ */
 #define LEADERS 64
 
 enum batching_state { BATCHING_NEVER, BATCHING_UNCHECKED, BATCHING_SAMPLING, BATCHING_LOADING, BATCHING_ON };
@@ -88,9 +94,9 @@ enum batching_state { BATCHING_NEVER, BATCHING_UNCHECKED, BATCHING_SAMPLING, BAT
 struct batching {
 	enum batching_state state;
 	bool was_on;
-	unsigned checks;  /* that have begun */
+	unsigned checks;  /* the number of checks that have begun */
 	unsigned pending; /* replies to the latest check that are still to come */
-	uint64_t swaps;   /* that suited a batch, since that check began */
+	uint64_t swaps;   /* the number of swaps that suited a batch since the latest check began */
 	char shas[BATCH_KINDS][SHA_LEN + 1];
 };
 
@@ -109,7 +115,7 @@ struct link {
 	redisReplyObjectFunctions functions; /* hiredis' own, with a limit for arrays */
 	void *(*create_array)(const redisReadTask *task, int count);
 #endif
-	struct resolution *resolution; /* under way */
+	struct resolution *resolution; /* the running lookup of the host name, or NULL */
 	struct addrinfo *found, *next; /* its result, and the next address to try */
 	char *out;
 	size_t out_len, out_sent, out_cap;
@@ -121,11 +127,11 @@ struct link {
 	struct draft *drafts; /* the open batches, in the order in which they will be sent */
 	uint64_t received_ms;
 	struct command ping;
-	bool awaits_pong; /* after a freeze: it takes no swap meanwhile */
+	bool awaits_pong; /* pinged after a freeze of the process; takes no swap until the reply */
 	bool listens;     /* all input goes to pushed() */
 	bool clock_known;
 	int64_t clock_ms;             /* the server's clock minus the loop's */
-	struct idem_offload *reading; /* of the password file, under way */
+	struct idem_offload *reading; /* the running read of the password file, or NULL */
 	unsigned refusals;            /* refused logins in a row */
 	/* The rest, except for auth, belongs to health/. */
 	bool is_replica, takes_claims; /* as the greeting and the probe found */
@@ -190,7 +196,10 @@ int idem_redis_listen(struct link *link, size_t count, const struct idem_bytes *
 void idem_redis_log_in(struct link *link);
 /* Fails the connection because the server has refused the login with this error. */
 void idem_redis_login_fail(struct link *link, const char *error);
-/* Checks that the password file can be read, and blocks meanwhile.  IDEM_OK, or IDEM_E_INVALID (why). */
+/*
+ * Checks that the password file can be read.  It blocks.  Returns IDEM_OK, or IDEM_E_INVALID with the reason
+ * in why.
+ */
 int idem_redis_login_check(const struct login *login, char *why, size_t cap) IDEM_MUST_CHECK;
 
 #endif

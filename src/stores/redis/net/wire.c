@@ -21,8 +21,8 @@
 /* ---- opening and closing ---- */
 
 /*
- * Redis sends no longer array.  For another kind of server, hiredis would allocate any length that it
- * announces.
+ * The longest array that is accepted in a reply.  Redis sends us none that is longer.  Without a limit, a
+ * server that is not Redis could make hiredis allocate any amount of memory.
  */
 #define ELEMENTS_MAX 100000
 
@@ -88,7 +88,10 @@ idem_redis_wire_close(struct link *link)
 
 /* ---- commands out ---- */
 
-/* One of several Sentinels gets no more time, because the next one may answer. */
+/*
+ * If the URI has several Sentinels, a link to a Sentinel gets only usual_ms, because the next Sentinel may
+ * answer.
+ */
 uint64_t
 idem_redis_get_step_ms(const struct link *link, uint64_t usual_ms)
 {
@@ -104,7 +107,7 @@ update_timeout(struct link *link)
 	uint64_t now, until;
 
 	if (link->listens)
-		return; /* its timer sends PING */
+		return; /* a listening link uses its timer to send PING */
 	if (link->first == NULL) {
 		idem_server_store_disarm(link->base.core, &link->base.timer);
 		return;

@@ -1,21 +1,29 @@
 /*
- * Sends the usual claims of one turn as one script, with their riders, and the usual records as another.
+ * Collects the ordinary claims of one event loop turn into one script call, with their riders
+ * (engine/rider.h), and the ordinary records into another.
  *
- * A batch is open until its link writes, so no swap waits longer than it would alone.  Its cells are copied
- * at once, as they are for a single swap, because the caller may cancel.  ../batch_script.c has the command.
+ * A batch takes more swaps only until its link next writes to the socket, so no swap waits longer than it
+ * would alone.  A swap's cell is copied at once, as without a batch, because the caller may cancel.  The
+ * scripts are in ../batch_script.c.
  */
 #include <stdlib.h>
 
 #include "../../../engine/rider.h"
 #include "ops.h"
 
-/* A longer payload is sent alone: it costs the server more to copy it than to start a script. */
+/*
+ * A swap with a longer payload is not batched: copying the payload would cost the server more than starting a
+ * script.
+ */
 #define PAYLOAD_MAX 4096
 #define TEXT_BYTES ((size_t)32 << 10)
-/* The most text of one swap, with a final NUL.  A rider is longer than an expected tag. */
+/*
+ * The most bytes that one swap adds to a draft's text, with a final NUL.  The worst case is a claim with a
+ * rider, because a rider is longer than the expected tag that comes with a record.
+ */
 #define SWAP_TEXT_MAX (HEAD_LEN + PAYLOAD_MAX + NAME_MAX_LEN + HEAD_LEN + IDEM_RIDER_PAYLOAD_MAX + 1)
 
-/* What the swaps of a batch have in common, so that it is sent only once. */
+/* The values that all swaps of a batch must share, because the command carries them only once. */
 struct shape {
 	enum batch_kind kind;
 	uint64_t retain_ms;

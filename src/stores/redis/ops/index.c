@@ -1,10 +1,11 @@
 /*
- * The index of doubts (../../server/index.h) as one sorted set, PREFIXdoubts.  One key is lost as a whole,
- * and works in a cluster and behind a sharding proxy.  The score tells a member's kind:
+ * Stores the index of doubts (../../server/index.h) in one sorted set, PREFIXdoubts.  As a single key, the
+ * index can only be lost as a whole, and works in a cluster and behind a sharding proxy.  A member's score
+ * shows its kind:
  *
  *   below 0       an id in hexadecimal.  The score is a hash of it, so pages neither skip nor repeat ids.
- *   below 2^50    a heartbeat, and when it ends
- *   from 2^50 on  a variable, and its value
+ *   below 2^50    a heartbeat.  The score is the time at which it ends.
+ *   from 2^50 on  a variable.  The score is 2^50 plus its value.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +15,10 @@
 #define REDIRECTS_MAX 4
 #define ARGUMENTS_MAX 7
 
-/* Asking for the rights first avoids half a change, and entries in the server's ACL LOG. */
+/*
+ * The start of each script.  It checks the user's permissions first, so that a script neither fails halfway
+ * nor causes entries in the server's ACL LOG.
+ */
 #define PRELUDE                                                                                              \
 	"local key, base = KEYS[1], 2 ^ 50\n"                                                                \
 	"if redis.acl_check_cmd then\n"                                                                      \
@@ -78,7 +82,10 @@ static const char read_script[] =
 	"local ids = redis.call('ZRANGEBYSCORE', key, from, -1, 'LIMIT', 0, ARGV[2])\n"
 	"return {state(), #ids > 0 and get('changes') or 0, ids}\n";
 
-/* If anything was added since the ids were read, one of them may be in doubt again. */
+/*
+ * Removes the given ids.  Does nothing if any id was added to the index since they were read, because a given
+ * id may be in doubt again.
+ */
 static const char remove_script[] =
 	"#!lua flags=allow-oom\n" PRELUDE "if get('changes') ~= tonumber(ARGV[1]) then return end\n"
 	"for id in string.gmatch(ARGV[2], '%x+') do redis.call('ZREM', key, id) end\n";

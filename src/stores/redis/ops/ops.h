@@ -15,7 +15,10 @@
 
 #include "../health/health.h"
 
-/* Counts the leaders of one cell that await their reply.  While there are none, any cell may take it. */
+/*
+ * Counts the sent claims of one cell that await their reply (the "leaders" of share.c).  While the count is
+ * 0, this entry is free for another cell.
+ */
 struct burst {
 	struct idem_id id;
 	unsigned leaders;
@@ -26,7 +29,7 @@ struct redis_store {
 	struct topology topology;
 	struct survey survey;
 	struct recheck recheck;
-	struct address index_master;        /* that last had the index of doubts */
+	struct address index_master;        /* the server that last had the index of doubts */
 	uint64_t serial;                    /* of the latest swap */
 	struct burst bursts[UINT8_MAX + 1]; /* by the last byte of the id */
 	struct idem_timer deferral;         /* limits the wait of deferred claims */
@@ -35,9 +38,9 @@ struct redis_store {
 /* ---- swap, share, reply, replicas ---- */
 
 enum swap_end {
-	SWAP_UNSENT,   /* or sent, and no reply came yet */
+	SWAP_UNSENT,   /* not sent yet, or still without a reply */
 	SWAP_ANSWERED, /* the caller needs nothing more */
-	SWAP_HELD,     /* until the replicas have it */
+	SWAP_HELD,     /* the answer waits until the replicas have the cell */
 	SWAP_AGAIN,    /* it must be sent again */
 };
 
@@ -48,20 +51,23 @@ struct swap {
 	struct redis_store *store;
 	struct swap *next_unwaited;
 	struct swap **leads;        /* its entry in the link's leaders, or NULL */
-	struct swap *next_follower; /* of this swap, or of its leader */
-	struct burst *burst;        /* that counts it, or NULL */
-	void *label; /* a leader's copy of its lock's payload, freed after its last follower has the reply */
+	struct swap *next_follower; /* links a leader's followers into a list */
+	struct burst *burst;        /* the entry that counts this leader, or NULL */
+	/*
+	 * In a leader: a copy of the payload of its lock.  It is freed when the last follower has its reply.
+	 */
+	void *label;
 	struct idem_bytes leaders_label;
 	struct idem_tag leaders_tag;
 	struct link *sent_on;
 	struct node *ask; /* the target of an ASK, for the next try only */
 	enum swap_end end;
-	bool was_subscribed; /* to the cell's channel, when it was sent */
+	bool was_subscribed; /* the cell's channel was subscribed when this swap was sent */
 	bool waits;          /* the cell was watched when it was sent */
 	bool attached;       /* to a WAIT, or to the link's unwaited swaps */
 	bool follows;        /* it was not sent, and gets its leader's reply */
-	bool was_deferred;   /* it has waited for a burst once */
-	bool by_text;        /* the server does not know the script */
+	bool was_deferred;   /* idem_redis_share_defer() has deferred it once */
+	bool by_text;        /* send the script's text, because the server has answered NOSCRIPT */
 	uint64_t serial;
 	char name[NAME_MAX_LEN + 1];
 	size_t name_len;
@@ -76,7 +82,10 @@ void idem_redis_swap_drop_redirects(const struct node *node);
 void idem_redis_share_lead(struct swap *swap, struct link *link);
 /* Attaches the swap to an equal one, if possible.  True: it gets that one's reply, and must not be sent. */
 bool idem_redis_share_follow(struct swap *swap, struct link *link);
-/* Defers a claim whose cell has too many leaders.  True: the caller must queue it, and a turn will come. */
+/*
+ * Defers a claim if too many claims of its cell await their reply.  If it returns true, the caller must queue
+ * the swap, and take_turn() sends it later.
+ */
 bool idem_redis_share_defer(struct swap *swap);
 /* Accepts no more followers for the swaps in the link's buffer, which is about to be written. */
 void idem_redis_share_close(struct link *link);
@@ -85,7 +94,10 @@ void idem_redis_share_end(struct swap *swap);
 void idem_redis_swap_handle_reply(struct command *command, const redisReply *reply);
 /* Answers the caller now.  A swap that is attached to a WAIT is freed after that one's reply. */
 void idem_redis_swap_finish(struct swap *swap, int status);
-/* Carries out end for a swap whose own reply has come: now, or after its WAIT. */
+/*
+ * Call it when the swap's reply has come.  Sets swap->end, and acts on that value.  If the swap is attached
+ * to a WAIT, the action follows the WAIT's reply.
+ */
 void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
 /* Sends one WAIT for the link's unwaited swaps.  False: out of memory. */
 bool idem_redis_replicas_await(struct link *link);
@@ -107,11 +119,17 @@ struct batch {
 	struct swap *swaps[BATCH_SWAPS];
 };
 
-/* Adds a swap that needs none of the step's options to an open batch.  False: it must be sent alone. */
+/*
+ * Adds a swap to an open batch.  The swap must need no argument of ../script.c after ARGV[5].  Returns false
+ * if it must be sent alone.
+ */
 bool idem_redis_batch_add(struct swap *swap, struct link *link);
 /* Sends the link's open batches, or dissolves them if it cannot.  It answers no caller. */
 void idem_redis_batches_close(struct link *link);
-/* Does that if one of them has the swap's cell, so that a release does not overtake its cancelled claim. */
+/*
+ * Sends the link's open batches if one of them contains the swap's cell.  Otherwise a release could reach the
+ * server before the cancelled claim that it releases.
+ */
 void idem_redis_batches_close_before(const struct swap *swap, struct link *link);
 /* Frees the batch, and queues its swaps to be sent alone. */
 void idem_redis_batch_dissolve(struct batch *batch);
@@ -119,7 +137,7 @@ void idem_redis_batch_handle_reply(struct command *command, const redisReply *re
 
 /* ---- mark ---- */
 
-/* Marks a cell that the replicas have, if it is a response.  The reply is ignored. */
+/* Marks a recorded response as replicated.  It skips other cells, and ignores the server's reply. */
 void idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cell *cell);
 /* Removes the mark from a cell that was read, and tells whether it was there. */
 bool idem_redis_take_mark(struct idem_cell *cell);
@@ -129,14 +147,17 @@ bool idem_redis_take_mark(struct idem_cell *cell);
 /* Implements sync_index() of the protocol. */
 void idem_redis_index_sync(struct server_store *core);
 /*
- * Reads up to INDEX_BATCH ids that follow after, which is NULL at first.  Unless this returns false, then()
- * gets NULL or the reply: the state, the number of changes, and the ids.
+ * Reads up to INDEX_BATCH ids that follow the id "after", or the first ids if that is NULL.  If this returns
+ * true, then() is called later.  Its reply is NULL, or holds the index's state, the index's count of changes,
+ * and the ids.
  */
 bool idem_redis_index_read(struct redis_store *store, const struct idem_id *after,
                            void (*then)(void *data, const redisReply *reply), void *data);
 /* Reads the state and the number at the start of a reply.  Returns false if it has none. */
 bool idem_redis_index_parse(const redisReply *reply, enum index_state *ret_state, uint64_t *ret_number);
-/* Removes ids, unless the index has changed since they were read.  After a failure, the next reader does it.
+/*
+ * Removes ids from the index, unless it has changed since they were read.  If this fails, the next reader
+ * removes them.
  */
 void idem_redis_index_remove(struct redis_store *store, uint64_t changes, const struct idem_id *ids,
                              size_t count);
@@ -157,7 +178,7 @@ struct lookup {
 /* One page of a scan.  It lives until its last reply has come or is lost. */
 struct page {
 	struct call base;
-	struct command command; /* SCAN, or the question which process answers */
+	struct command command; /* SCAN, or the script that identifies the server process */
 	bool has_scanned;
 	struct link *sent_on; /* the link that carries SCAN */
 	size_t owed;          /* replies that are still to come */
@@ -170,8 +191,8 @@ struct page {
 		uint16_t slot;
 		uint64_t process; /* identifies the server process that gave the cursor */
 	} at;
-	uint8_t mode;     /* SCAN_ALL or its like */
-	uint64_t changes; /* of the index, when it was read */
+	uint8_t mode;     /* SCAN_ALL, SCAN_DOUBTS or SCAN_SEARCH */
+	uint64_t changes; /* the index's count of changes when the ids were read */
 	bool end;
 	int status;
 };

@@ -113,8 +113,9 @@ idem_redis_replicas_await(struct link *link)
 	char count[16], ms[24];
 	struct idem_bytes words[] = {{"WAIT", 4}, {count, 0}, {ms, 0}};
 	/*
-	 * A WAIT blocks its connection.  While replicas are missing, only one WAIT of the node is patient,
-	 * which means that it takes the full time.  Replays can then use the other connections.
+	 * A WAIT blocks its connection.  So while replicas are missing, only one WAIT per node is "patient"
+	 * and waits the full time.  The other WAITs last 1 ms, which keeps their connections free for
+	 * replays.
 	 */
 	bool patient = !node->lacks_replicas || node->patient_waits == 0;
 	struct await *await;
@@ -125,7 +126,7 @@ idem_redis_replicas_await(struct link *link)
 	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, patient ? uri->wait_ms : 1);
 	await = calloc(1, sizeof *await);
 	if (await == NULL)
-		return false; /* no other turn may come, and the swaps must not be held forever */
+		return false; /* fails the link, so that its swaps do not wait forever */
 	await->node = node;
 	await->patient = patient;
 	await->command.replied = handle_wait_reply;

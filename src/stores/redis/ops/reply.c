@@ -89,9 +89,11 @@ read_cell(struct swap *swap, const redisReply *reply)
 }
 
 /*
- * Tells whether the caller relies on the result: the end of a claim, its own claim, or that the cell it
- * removes is gone.  That cell is also gone if another claim has replaced it.  A removal without a tag is only
- * a read.
+ * Tells whether the result must reach the replicas, because the caller relies on it.  Such results are:
+ *  - a write;
+ *  - a record, a doubt or the caller's own lock that was found;
+ *  - for a removal, a cell that is gone already, or was replaced by another claim.
+ * A removal without a tag is only a read.
  */
 static bool
 must_be_replicated(const struct idem_io *io)
@@ -191,8 +193,9 @@ handle_foreign_key(struct swap *swap, const redisReply *reply)
 }
 
 /*
- * Handles a deadline that has passed on the server.  If it has not passed here, the server's clock was set.
- * Nothing was written, so the swap is sent again with the new offset.
+ * Handles the server's reply that the swap came after its deadline, and wrote nothing.  If the deadline has
+ * not passed by our clock, the server's clock was changed.  In that case, sends the swap again with the new
+ * clock offset.
  */
 static void
 handle_too_late(struct swap *swap, struct link *link, const redisReply *reply)

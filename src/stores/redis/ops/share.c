@@ -1,13 +1,15 @@
 /*
- * Simultaneous duplicates share one call to the server.
+ * Lets simultaneous duplicates share one call to the server.
  *
- * A claim may follow an equal one, its leader, of which no byte has been written yet.  The server then reads
- * the cell after both began, so no answer is older than its request.  A follower takes its leader's reply,
- * or the loss of it, as its own, except that it finds the lock that its leader has won.  So it needs no more
- * round trips than it would alone, and fails in no other way.
+ * A claim may follow an equal claim, its leader, as long as no byte of the leader has been sent.  The server
+ * then reads the cell after both claims began, so no answer is older than its request.  A follower is not
+ * sent.  It gets the leader's reply, or fails with the leader if that reply is lost.  If the leader wins the
+ * lock, the follower finds that lock.  So a follower needs no more round trips than it would alone, and has
+ * no extra way to fail.
  *
- * Duplicates that arrive one by one would each lead, and each fetch the response.  So while a cell has
- * BURST_LEADERS, further claims are deferred until one has its reply, and are then sent as one.
+ * Duplicates that arrive one by one would each become a leader, and each fetch the response.  So while
+ * BURST_LEADERS leaders of a cell await their reply, further claims are deferred.  They are sent as one claim
+ * when a leader has its reply.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -19,9 +21,9 @@
 #define DEFERRAL_DIVISOR 10
 
 /*
- * Tells whether the swap may lead or follow.  Only a claim's first try may: a later one may be redirected, or
- * be near its deadline.  With wait_replicas none may, because the script's handling of an existing cell
- * depends on the claim's owner.
+ * Tells whether the swap may share a reply with an equal claim.  Only a claim's first try may do so, because
+ * a later try may be redirected, or be near its deadline.  With wait_replicas, nothing is shared, because the
+ * script then treats an existing cell differently for each owner.
  */
 static bool
 may_share(const struct swap *swap)
@@ -62,7 +64,10 @@ idem_redis_share_lead(struct swap *swap, struct link *link)
 	}
 }
 
-/* The tags differ, and so may the payloads: they hold a request's id, or are encrypted. */
+/*
+ * Ignores the tags, which always differ.  Also ignores the payloads, because they hold a request's id or are
+ * encrypted.
+ */
 static bool
 is_equal_claim(const struct idem_io *one, const struct idem_io *other)
 {

@@ -16,10 +16,13 @@ awaits_replicas(const struct swap *swap)
 }
 
 /*
- * Tells whether the swap adds a new key, which a full server may refuse.  idem_step() asks for the payload
- * with a claim and with a completion, but not with a renewal.  That distinguishes a claim from a lock that
- * its owner restores after the store has lost it, and a completion that restores its cell from a copy out of
- * another store.
+ * Tells whether the swap adds a new key, which a full server may refuse.  Restoring a cell that the store has
+ * lost does not count.  idem_step() sets want_payload for a claim and a completion, but not for a renewal,
+ * so:
+ *
+ *                with want_payload         without want_payload
+ *   a lock       a claim (new)             a renewal (restores)
+ *   other cells  a completion (restores)   a copy from another store (new)
  */
 static bool
 is_new_key(const struct idem_io *io)

@@ -29,8 +29,8 @@ struct node {
 	struct health *health;  /* only the layers above know its contents */
 	bool known;             /* it is open, and has an address */
 	bool wanted;            /* in the cluster's newest map */
-	bool lacks_replicas;    /* for ops/replicas.c: the last patient WAIT fell short */
-	unsigned patient_waits; /* and how many of those are under way */
+	bool lacks_replicas;    /* for ops/replicas.c: the last full-length WAIT found too few replicas */
+	unsigned patient_waits; /* the number of full-length WAITs that are running */
 };
 
 /* How the layers above learn what happens to a node. */
@@ -43,7 +43,10 @@ struct node_user {
 	/* The node is being closed: first each of its links, then the node itself. */
 	void (*link_closed)(struct link *link);
 	void (*closed)(struct node *node);
-	/* Another server has its cells from now on.  when: a constant text, as in "after a failover". */
+	/*
+	 * Another server has taken over the node's cells.  "when" is a static text that names the event, such
+	 * as "after a failover".
+	 */
 	void (*replaced)(struct node *node, const char *when);
 };
 
@@ -67,7 +70,7 @@ struct link *idem_redis_node_pick_link(struct node *node, bool *ret_may_wait);
 struct subscription {
 	struct watchers watchers;
 	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
-	bool owed;       /* it gets a hint when it becomes active */
+	bool owed;       /* its watchers must be woken when the subscription becomes active */
 };
 
 struct hints {
@@ -84,8 +87,8 @@ void idem_redis_hints_unsubscribe(struct hints *hints, struct watchers *watchers
 /* Tells whether a change of the cell would be noticed from now on. */
 bool idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *id);
 /*
- * Ensures a hint at the end of a lock that a caller has just seen.  was_subscribed: what
- * idem_redis_hints_is_subscribed() returned before that command was sent.
+ * Call it when a command has found a lock.  Ensures that the cell's watchers are woken when that lock ends.
+ * Pass as was_subscribed what idem_redis_hints_is_subscribed() returned before the command was sent.
  */
 void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed);
 /* Connects to a suitable server if any cell is watched.  Called whenever that server may have changed. */
@@ -110,7 +113,7 @@ void idem_redis_sentinel_reconnect(struct topology *topology);
 
 /* ---- cluster ---- */
 
-/* The connection that stays with a host name in the URI. */
+/* An extra connection that requests the slot map from a host name in the URI: see cluster.c. */
 struct seed {
 	struct link link;
 	struct command command;
