@@ -49,9 +49,9 @@ export interface SavedRequestOptions {
   /** Default: POST. */
   method?: string;
   /** Runs at each press, so that it can return a fresh token. Headers are not saved. */
-  headers?: () => HeadersInit | Promise<HeadersInit>;
+  headers?: () => RequestInit["headers"] | Promise<RequestInit["headers"]>;
   /** As in fetch(). */
-  credentials?: RequestCredentials;
+  credentials?: RequestInit["credentials"];
   /** The limit for one attempt, and for `headers`, in milliseconds. Default: 30000. */
   timeout?: number;
   /** How long a request may be sent again, in milliseconds. Keep this below the route's ttl. Default: 23 hours. */

@@ -8,6 +8,7 @@ import tarfile
 
 import pytest
 
+from harness.gateway import ROOT
 from harness.idem import idem
 from harness.node import APP, find_modules, run_node
 from harness.redis import redis
@@ -213,6 +214,13 @@ def test_the_types_fit_what_users_write(project):
     for name in ("@types", "fastify", "prom-client", "@opentelemetry"):
         (project / "node_modules" / name).symlink_to(f"{modules}/{name}")
     run(project, f"{modules}/.bin/tsc", "--strict", "--noEmit", "--skipLibCheck", "--module", "nodenext", shutil.copy(APP / "types.mts", project))
+
+
+@pytest.mark.release
+def test_the_clients_types_need_no_types_of_a_browser(tmp_path):
+    (tmp_path / "node_modules").symlink_to(find_modules()["NODE_PATH"])
+    types = shutil.copy(f"{ROOT}/node/client.d.mts", tmp_path)
+    run(tmp_path, "node_modules/.bin/tsc", "--strict", "--noEmit", "--module", "nodenext", "--lib", "es2022", "--types", "node", types)
 
 
 @pytest.mark.sweep
