@@ -213,6 +213,7 @@ function startTimer(ms, signal, callback) {
  * @typedef {{ key: string, url: string, method: string, body: string, savedAt: number }} Saved
  * @typedef {{ request?: Saved, confirmedAt?: number }} Entry what a slot holds: a request, or the last one's receipt
  * @typedef {{ state: "done" | "rejected" | "pending", response?: Response, value?: any, error?: unknown }} Answer
+ * @typedef {Entry & { isSending: boolean, answer?: Answer }} Snapshot a slot at the time of a change
  */
 
 /** @type {any} The window, if this runs in a page. */
@@ -269,33 +270,33 @@ export function savedRequest(options) {
   return {
     subscribe(listener) {
       let showsRequest = false;
-      return slot.listen((answer) => {
-        const { request, confirmedAt } = slot.load();
-        const locked = slot.isSending || Boolean(request);
+      return slot.listen(({ request, confirmedAt, isSending, answer }) => {
+        const locked = isSending || Boolean(request);
         const reset = showsRequest && !request && answer?.state !== "rejected";
         showsRequest = Boolean(request);
         /** @type {any} */
         const view = { state: "ready", locked, reset, expired: false, confirmedAt };
         if (request)
           Object.assign(view, { state: "pending", data: readJson(request.body), expired: isExpired(request) });
-        if (slot.isSending) view.state = "sending";
+        if (isSending) view.state = "sending";
         listener({ ...view, ...answer });
       });
     },
     send(data) {
       if (slot.listeners.size === 0) throw new TypeError("call subscribe() first, so that the page shows the answer");
-      if (slot.isSending || slot.load().request) return slot.notify();
+      if (slot.isSending || slot.load().request) return slot.refresh();
       if (!data || typeof data !== "object") throw new TypeError("savedRequest() needs an object to send, such as {}");
       const body = JSON.stringify(data, refuseLostContent);
       void run({ key: newKey(), url: new Request(url).url, method, body, savedAt: Date.now() }, true);
     },
     retry() {
       const { request } = slot.load();
-      if (slot.isSending || !request || isExpired(request)) slot.notify();
+      if (slot.isSending || !request || isExpired(request)) slot.refresh();
       else void run(request, false);
     },
     discard() {
-      if (!slot.isSending && slot.load().request) slot.save({});
+      if (slot.isSending || !slot.load().request) return slot.refresh();
+      slot.save({});
       slot.notify();
     },
   };
@@ -411,8 +412,10 @@ class Slot {
   constructor(name) {
     this.name = name;
     this.isSending = false;
-    /** @type {Set<(answer?: Answer) => void>} */
+    /** @type {Set<(snapshot: Snapshot) => void>} */
     this.listeners = new Set();
+    /** @type {[(snapshot: Snapshot) => void, Snapshot][]} The calls of listeners. It is empty unless one is running. */
+    this.calls = [];
     /** @type {Entry | undefined} The entry, if the storage is blocked or full. It then lasts as long as the page. */
     this.unsaved = undefined;
   }
@@ -440,13 +443,32 @@ class Slot {
 
   /**
    * Calls back now, at each notify(), and when Back restores the page. Returns a function that ends this.
-   * @param {(answer?: Answer) => void} callback
+   * @param {(snapshot: Snapshot) => void} listener
    */
-  listen(callback) {
-    /** @param {Answer} [answer] */
-    function listener(answer) {
+  listen(listener) {
+    const show = () => this.notify(undefined, [listener]);
+    const restore = (/** @type {{ persisted: boolean }} */ event) => event.persisted && show();
+    this.listeners.add(listener);
+    page.addEventListener("pageshow", restore);
+    show();
+    return () => {
+      this.listeners.delete(listener);
+      page.removeEventListener("pageshow", restore);
+    };
+  }
+
+  /**
+   * Tells the listeners of a change. If a listener makes another change, as with retry(), that one is told afterwards.
+   * @param {Answer} [answer]
+   */
+  notify(answer, listeners = [...this.listeners]) {
+    const isWithinListener = this.calls.length > 0;
+    const current = { ...this.load(), isSending: this.isSending, answer };
+    for (const listener of listeners) this.calls.push([listener, current]);
+    if (isWithinListener) return;
+    for (const [listener, snapshot] of this.calls) {
       try {
-        callback(answer);
+        if (this.listeners.has(listener)) listener(snapshot);
       } catch (error) {
         // Report the error later, so that it stops neither the request nor the other listeners.
         setTimeout(() => {
@@ -454,21 +476,11 @@ class Slot {
         });
       }
     }
-    /** @param {{ persisted: boolean }} event */
-    function restore({ persisted }) {
-      if (persisted) listener();
-    }
-    this.listeners.add(listener);
-    page.addEventListener("pageshow", restore);
-    listener();
-    return () => {
-      this.listeners.delete(listener);
-      page.removeEventListener("pageshow", restore);
-    };
+    this.calls = [];
   }
 
-  /** @param {Answer} [answer] */
-  notify(answer) {
-    for (const listener of [...this.listeners]) if (this.listeners.has(listener)) listener(answer);
+  /** Answers a press that has changed nothing. A listener's own press gets no answer, because it would press again. */
+  refresh() {
+    if (this.calls.length === 0) this.notify();
   }
 }

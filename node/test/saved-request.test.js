@@ -315,6 +315,33 @@ test("a listener's error is reported, and stops neither the order nor another li
   assert.deepEqual(form.views.map(see), ["ready", "sending locked 2", "done reset"]);
 });
 
+test("a press in a listener shows each listener its views in order", async (t) => {
+  const tab = new Tab(t);
+  await tab.openPending();
+  const show = await tab.load();
+  const form = show();
+  const views = [];
+  form.subscribe((view) => {
+    if (view.state === "pending") form.retry();
+    if (view.value?.id === 1) form.send({ bags: 3 });
+    views.push(see(view));
+  });
+  const other = show();
+  tab.answers = [answer(201, { id: 1 }), answer(201, { id: 2 })];
+  await tab.pass();
+  const later = ["sending locked 2", "done reset", "sending locked 3", "done reset"];
+  assert.deepEqual([views, other.views.map(see)], [["pending locked 2", ...later], later]);
+});
+
+test("a press in a listener that changes nothing does not call that listener again", async (t) => {
+  const tab = new Tab(t);
+  const form = await tab.openPending();
+  await tab.pass(23 * HOUR);
+  const listener = t.mock.fn(form.retry);
+  form.subscribe(listener);
+  assert.equal(listener.mock.callCount(), 1);
+});
+
 test("a server renders a locked form, and neither reads nor keeps an order", async (t) => {
   const tab = new Tab(t);
   await tab.openPending(); // Newer versions of Node have a sessionStorage, which all users would share.
