@@ -70,11 +70,12 @@ def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching,
 
 @contextlib.contextmanager
 def serve_form(framework, caching):
-    """The form stands between two others, which also see the key that was posted."""
+    """The form stands between two others, which also see the key that was posted. Each render has a new CSRF token."""
     sent = SENT_IN_DJANGO if framework == "django" else find_text(r"In Flask, write `(\{\{ request\.form.*?)`")
+    token = "{% csrf_token %}" if framework == "django" else '<input type="hidden" name="csrf_token" value="{{ key }}">'
     before, own, after = (make_field(item, item + "{{ key }}", sent) for item in ("17", "", "18"))
     template = f"""{EMPTY_PAGE}<form>{before}</form>
-        <form method="post">{own}<input id="amount" name="amount"><button>Pay</button></form><form>{after}</form>
+        <form method="post">{token}{own}<input id="amount" name="amount"><button>Pay</button></form><form>{after}</form>
         <p id="errors">{{% if errors %}}invalid{{% endif %}}</p>{SHOWN}"""
     environment = {**os.environ, "PYTHONPATH": find_package(), "TEMPLATE": template, "CACHING": caching,
                    "ANSWERS": find_recipe("json", "form-answers")}

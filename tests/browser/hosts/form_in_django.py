@@ -26,7 +26,7 @@ class Bill(forms.Form):
     amount = forms.IntegerField()
 
 
-@idempotent(contract="double-submit", answers=json.loads(os.environ["ANSWERS"]))
+@idempotent(contract="double-submit", ignore=["/csrfmiddlewaretoken"], answers=json.loads(os.environ["ANSWERS"]))
 def pay(request):
     form = Bill(request.POST or None)
     if form.is_valid():

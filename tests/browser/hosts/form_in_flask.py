@@ -15,7 +15,7 @@ install(app, Idem("memory:"))
 
 
 @app.route("/bills", methods=["GET", "POST"])
-@idempotent(contract="double-submit", answers=json.loads(os.environ["ANSWERS"]))
+@idempotent(contract="double-submit", ignore=["/csrf_token"], answers=json.loads(os.environ["ANSWERS"]))
 def pay():
     if request.form.get("amount", "").isdigit():
         return redirect(f"/thanks?done={request.form['idempotency_key']}&run={next(runs)}")
