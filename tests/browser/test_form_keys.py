@@ -96,7 +96,8 @@ class Payer:
     def leave(self, act):
         self.browser.value("window.isShown = false; window.isLeft = true; addEventListener('pageshow', () => window.isLeft = false)")
         act()
-        self.browser.wait("!window.isLeft && document.readyState === 'complete' && (window.isShown || !document.forms.length)", PATIENCE)
+        is_loaded = "!window.isLeft && location.protocol === 'http:' && document.readyState === 'complete'"
+        self.browser.wait(f"{is_loaded} && (window.isShown || !document.forms.length)", PATIENCE)
 
     def pay(self, amount):
         """Returns the number of the confirmed run, the form's errors, or else the page's text."""
