@@ -41,18 +41,19 @@ find_user(const char *role, uid_t *ret_user, gid_t *ret_group)
 static bool
 make_directory(const char *path, const char *role)
 {
-	bool made = mkdir(path, 0700) == 0;
+	bool made;
 	uid_t user;
 	gid_t group;
 
+	if (!find_user(role, &user, &group))
+		return false;
+	made = mkdir(path, 0700) == 0;
 	if (!made && errno != EEXIST) {
 		say("%s: %s: %s", path, strerror(errno),
 		    errno == ENOENT ? "create its parent directory first"
 		                    : "choose a path where this user can create a directory");
 		return false;
 	}
-	if (!find_user(role, &user, &group))
-		return false;
 	if (user == geteuid())
 		return true;
 	if ((!made || chown(path, user, group) == 0) && setegid(group) == 0 && seteuid(user) == 0)

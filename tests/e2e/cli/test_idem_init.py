@@ -184,7 +184,7 @@ def test_a_directory_is_made_for_its_owner_alone(guarded, tmp_path):
     idem("init", f"lmdb:{tmp_path}/no/parent", code=3)
     assert f"{tmp_path}/no/parent: No such file or directory: create its parent directory" in idem.said
     idem("init", f"lmdb:{tmp_path}/more", "--role", "nobody-at-all", code=3)
-    assert "no such user" in idem.said
+    assert "no such user" in idem.said and not (tmp_path / "more").exists()
 
 
 @pytest.fixture
