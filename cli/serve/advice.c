@@ -1,4 +1,7 @@
-/* Notes on settings that reach more or fewer paths than they seem to.  Each cure names the exact paths. */
+/*
+ * Warns about settings that apply to more or fewer paths than they seem to.  Each warning's advice names the
+ * exact paths.
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +12,10 @@
 
 #define OWN_PREFIX_LEN (sizeof "idempotency_" - 1)
 
-/* Appends the line or the option that sets this for the contract.  False, said why. */
+/*
+ * Appends to *cure the line or the flag that sets name to value for the contract.  Returns false after
+ * logging the reason.
+ */
 static bool
 add_cure(const struct serve *serve, char **cure, const struct directive *contract, const char *name,
          const char *value)
@@ -29,7 +35,9 @@ add_cure(const struct serve *serve, char **cure, const struct directive *contrac
 	return good;
 }
 
-/* What the route gets from a shorter path, or else from the option.  NULL: nothing, "off", or it has its own.
+/*
+ * Returns the value that the route inherits from above its contract's path, or else "option".  Returns NULL
+ * if there is no value, if the value is "off", or if the route has its own.
  */
 static const char *
 inherited(const struct block *route, const char *name, const char *option)
@@ -50,7 +58,10 @@ describe_refusal(bool needs_token)
 	return "are refused if their scope is empty\nno credentials";
 }
 
-/* Senders sign their deliveries, and seldom have the credentials of the API's callers. */
+/*
+ * Warns if a contract for webhooks inherits the API's login.  Senders of webhooks sign their deliveries, and
+ * seldom have the credentials of the API's callers.
+ */
 static bool
 note_inherited_callers(struct serve *serve, const struct block *route)
 {
@@ -63,8 +74,10 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	if (!serve_is_for_webhooks(contract) || serve->caller != NULL ||
 	    (!token && !user && (scope == NULL || !serve_split_scope(scope).required)))
 		return true;
-	/* Without the token, nginx refuses a fallback scope, and any (former) scope that uses the token's
-	 * claims. */
+	/*
+	 * The advice also replaces the inherited scopes.  With "token=off", nginx refuses a fallback scope,
+	 * and any scope that uses the token's claims.
+	 */
 	good = (!token || add_cure(serve, &cure, contract, "token", "off")) &&
 	       (inherited(route, "idempotency_whoami", NULL) == NULL ||
 	        add_cure(serve, &cure, contract, "whoami", "off")) &&
@@ -79,7 +92,7 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	return good;
 }
 
-/* The same for a line "route". */
+/* Warns if a "route" line for webhooks inherits the API's login. */
 static bool
 note_route_callers(struct serve *serve, const struct plan *plan, const struct block *route)
 {
@@ -106,7 +119,7 @@ has_guarded_post(const struct plan *plan)
 	return false;
 }
 
-/* Notes a line "route" that asks for the guard against double submits, and does not get it. */
+/* Notes a "route" line that asks for protection against double submits, but does not get it. */
 static bool
 note_double_submits(struct serve *serve, const struct plan *plan, const struct block *route)
 {
@@ -117,13 +130,19 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 		return window == NULL || !window->of_route ||
 		       words_add(&serve->notes, "window= has no effect on %s: add contract=double-submit",
 		                 line->name);
-	/* A general caller may be meant for other routes, so only the summary mentions it. */
+	/*
+	 * This note is only for a caller= on the route's own line.  A general "caller" setting may be meant
+	 * for other routes, so only the start-up summary mentions it.
+	 */
 	if (route->caller == CALLER_OF_ROUTE && plan_shares_submits(plan, route))
 		return words_add(&serve->notes,
 		                 "on %s, " SHARED_SUBMITS
 		                 ": remove it, or name each client, as with caller=\"header X-Device-Id\"",
 		                 line->name);
-	/* Another method only ends the window of a POST. */
+	/*
+	 * Only a POST can be a double submit.  Any other method merely ends the time window of an earlier
+	 * POST.
+	 */
 	return route->contract == NULL || !route->contract->of_route ||
 	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan) ||
 	       words_add(&serve->notes,
@@ -131,7 +150,10 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 	                 line->name);
 }
 
-/* On a command line, a general setting looks as if it stood beside the contract. */
+/*
+ * Notes a setting that the route's contract overrides.  On a command line, a general setting looks as if it
+ * applied to the contract's paths too.
+ */
 static bool
 note_overridden(struct serve *serve, const struct block *route, const struct directive *directive)
 {
@@ -143,7 +165,10 @@ note_overridden(struct serve *serve, const struct block *route, const struct dir
 	if (!plan_contract_overrides(route, directive) || plan_is_overridden(route, directive))
 		return true;
 	name = directive->name + OWN_PREFIX_LEN;
-	/* Webhooks need no scope only because of their contract's namespace. */
+	/*
+	 * Does not advise overriding the namespace of webhooks.  They need no scope only because their
+	 * contract sets the namespace.
+	 */
 	if (serve_is_for_webhooks(contract) && strcmp(name, "namespace") == 0)
 		return words_add(&serve->notes,
 		                 "%s namespace does not apply under %.*s, because the contract sets it",
@@ -156,7 +181,10 @@ note_overridden(struct serve *serve, const struct block *route, const struct dir
 	return good;
 }
 
-/* The routes of contracts that have a path: one for each. */
+/*
+ * Tells whether the route is the location at its contract's own path.  Each contract with a path has one such
+ * location.
+ */
 static bool
 is_start_of_contract(const struct block *route)
 {
@@ -169,14 +197,14 @@ note_contract(struct serve *serve, struct block route)
 {
 	bool good;
 
-	route.guarded = true; /* a guard may begin below the contract's path */
+	route.guarded = true; /* a --guard may begin below the contract's path */
 	good = note_inherited_callers(serve, &route);
 	for (const struct directive *each = route.first; good && each != NULL; each = each->next)
 		good = !plan_applies(each, &route) || note_overridden(serve, &route, each);
 	return good;
 }
 
-/* Whether it lets in callers who do not say who they are, or whose token is not verified. */
+/* Tells whether the directive lets in anonymous callers, or callers whose token is not verified. */
 static bool
 admits_anybody(const struct directive *directive)
 {
@@ -185,7 +213,10 @@ admits_anybody(const struct directive *directive)
 	return !serve_split_scope(directive->value).required || strstr(directive->value, "$host") != NULL;
 }
 
-/* The --set for a path that gives the route this directive, if it lets anybody in.  Otherwise NULL. */
+/*
+ * Returns the route's directive of this name, if it comes from a --set for a path and admits_anybody() is
+ * true for it.  Otherwise returns NULL.
+ */
 static const struct directive *
 find_permissive(const struct block *route, const char *name)
 {
@@ -195,7 +226,7 @@ find_permissive(const struct block *route, const char *name)
 	                                                                                            : NULL;
 }
 
-/* exposed: a path outside the contracts for webhooks that the directive reaches too. */
+/* "exposed" is a path without a contract for webhooks, to which the directive also applies. */
 static bool
 warn_of_escape(struct serve *serve, const struct directive *contract, const struct directive *directive,
                const char *exposed)
@@ -204,7 +235,10 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 	char *cure = NULL;
 	bool good;
 
-	/* A header's name on a shorter path is meant for the API. */
+	/*
+	 * A setting that names a header, and is for a shorter path than the contract's, is meant for the API.
+	 * It gets no warning.
+	 */
 	if (directive->path_len < contract->path_len && strstr(directive->value, "$http_") != NULL)
 		return true;
 	good = add_cure(serve, &cure, contract, name, directive->value) &&
@@ -214,7 +248,10 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 	return good;
 }
 
-/* A --set for the path of webhooks also reaches the API beside and below it.  Version 0.3 advised one. */
+/*
+ * Warns if a --set that lifts the login for a webhook path also lifts it for other paths of the API.  Version
+ * 0.3 advised such a --set.
+ */
 static bool
 note_escaped(struct serve *serve, const struct plan *plan, const char *name)
 {
@@ -242,7 +279,10 @@ note_escaped(struct serve *serve, const struct plan *plan, const char *name)
 	return good;
 }
 
-/* A guard for "/orders/" covers "/orders" too, unless a --set has given that a location of its own. */
+/*
+ * Warns if "/orders/" is guarded but "/orders" is not.  The guard normally covers both, unless a --set gives
+ * "/orders" a location of its own.
+ */
 static bool
 note_unguarded_twin(struct serve *serve, const struct plan *plan, const struct block *longer)
 {
@@ -290,7 +330,10 @@ is_used(const struct plan *plan, const struct directive *directive)
 	return false;
 }
 
-/* Notes the general settings that the contract of a line "route" changes, if no other route uses them. */
+/*
+ * Notes each general setting that has no effect: this route's contract overrides the setting, and no other
+ * route uses it.
+ */
 static bool
 note_unused(struct serve *serve, const struct plan *plan, const struct block *route, bool *is_judged)
 {

@@ -9,7 +9,10 @@
 
 #define ERROR_MARK "[emerg] "
 
-/* The options that give a directive its value.  Any other is found by the value that nginx quotes. */
+/*
+ * Maps directives to the options that set them.  For a directive that is not listed, the option is found by
+ * the value that nginx quotes in its error.
+ */
 static const struct {
 	const char *directive, *options;
 } written_by[] = {
@@ -25,7 +28,7 @@ static const struct {
 	{"user", "user"},
 };
 
-/* Returns that line without its end, from malloc(3), or NULL. */
+/* Returns the line with this number, without its newline, or NULL.  The caller frees it. */
 static char *
 read_line(const char *path, unsigned long number)
 {
@@ -82,8 +85,10 @@ find_by_line(const struct serve *serve, const char *line)
 	return NULL;
 }
 
-/* Tells whether the word is the setting's value, a path in it, its directive or its
- * variable. */
+/*
+ * Tells whether the word is the setting's value, a path or a variable in that value, or the name of the
+ * setting's directive.
+ */
 static bool
 is_named_by(const struct origin *origin, const char *word, size_t len)
 {
@@ -126,7 +131,10 @@ find_by_quoted_word(const struct serve *serve, const char *message)
 	return NULL;
 }
 
-/* Logs the message with "in-doubt" in the place of its directive.  Tells whether it names one. */
+/*
+ * If the message names one of Idem's directives, logs the message with the setting's name instead, such as
+ * "in-doubt", and returns true.
+ */
 static bool
 say_as_setting(const char *message, const char *hint)
 {
@@ -143,7 +151,10 @@ say_as_setting(const char *message, const char *hint)
 	return true;
 }
 
-/* The first quoted word is the wrong one.  The module quotes the right ones after "it must be". */
+/*
+ * Logs nginx's error, with a spelling hint.  The first quoted word in the message is the invalid one, and the
+ * module quotes the valid choices after "it must be".
+ */
 static void
 say_error(const struct serve *serve, const char *message)
 {

@@ -17,7 +17,10 @@
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-/* An option that was given is no default: nginx refuses a --set that contradicts it. */
+/*
+ * Adds "given" as an option, or else "otherwise" as a default.  A --set overrides a default, but nginx
+ * refuses a --set that contradicts an option.
+ */
 static bool
 add_option(struct plan *plan, const char *directive, const char *given, const char *otherwise)
 {
@@ -39,7 +42,10 @@ add_workers(struct plan *plan)
 	                  given != NULL && strcmp(given, "auto") != 0 ? given : NULL, number);
 }
 
-/* The number that a --set gives the directive, or the other one.  nginx refuses a malformed value. */
+/*
+ * Returns the number that a --set gives the directive, or else "otherwise".  A malformed value is left for
+ * nginx to refuse.
+ */
 static uint64_t
 number_or(const struct serve *serve, const char *name, uint64_t otherwise)
 {
@@ -69,8 +75,8 @@ smaller(uint64_t one, uint64_t other)
 }
 
 /*
- * A worker gets as many connections as it may open files.  But it allocates about 420 bytes for each at its
- * start, and a container may allow a billion files, so the workers share a total.
+ * Sets worker_connections to the limit on open files, but at most to one worker's share of TOTAL.  A
+ * container may allow a billion files, and a worker allocates about 420 bytes per connection at start-up.
  */
 static bool
 add_connections(struct plan *plan)
@@ -86,16 +92,21 @@ add_connections(struct plan *plan)
 	}
 	connections = number_or(serve, "worker_connections",
 	                        smaller(share, number_or(serve, "worker_rlimit_nofile", limit.rlim_max)));
-	files = smaller(2 * connections, limit.rlim_max); /* each may have a temporary file */
-	/* A request takes two connections.  Each one to the API that is not kept blocks a local port for a
-	 * minute. */
+	files = smaller(2 * connections, limit.rlim_max); /* each connection may also have a temporary file */
+	/*
+	 * "keepalive" is half of worker_connections, because a request takes two connections.  A connection
+	 * to the API that is not kept alive blocks a local port for a minute.
+	 */
 	return (files <= limit.rlim_cur ||
 	        words_add(&plan->defaults, "main worker_rlimit_nofile=%" PRIu64, files)) &&
 	       words_add(&plan->defaults, "events worker_connections=%" PRIu64, connections) &&
 	       words_add(&plan->defaults, "upstream keepalive=%" PRIu64, (connections + 1) / 2);
 }
 
-/* What libpq, OpenSSL, Kerberos and the resolver read.  Workers of another user find their own home. */
+/*
+ * Tells whether libpq, OpenSSL, Kerberos or the resolver reads this environment variable.  HOME counts only
+ * if the workers run as our user, since otherwise they find their own home.
+ */
 static bool
 is_for_workers(const char *entry, bool same_user)
 {
@@ -135,7 +146,10 @@ add_all(struct plan *plan, const char *const *texts, size_t count)
 
 #define TIME_TEXT_LEN 32
 
-/* Spells a time, or NULL, for nginx's own directives.  They take no years, and units only in their order. */
+/*
+ * Converts a time to milliseconds if nginx's own directives might refuse it.  Those directives take no years,
+ * and need the units in descending order.  "time" may be NULL.
+ */
 static const char *
 spell_for_nginx(const char *time, char text[TIME_TEXT_LEN])
 {
@@ -178,7 +192,7 @@ add_general(struct plan *plan)
 	};
 	const struct serve *serve = plan->serve;
 
-	/* What worker_shutdown_timeout cuts off is in doubt, so by default nginx waits. */
+	/* worker_shutdown_timeout has no default, because a request that it cuts off is in doubt. */
 	return add_workers(plan) && add_option(plan, "http idempotency_defaults", serve->defaults, NULL) &&
 	       add_option(plan, "main worker_shutdown_timeout",
 	                  spell_for_nginx(serve->shutdown_timeout, (char[TIME_TEXT_LEN]){0}), NULL) &&
@@ -210,7 +224,10 @@ is_hidden(const struct serve *serve, const char *header)
 static bool
 add_headers(struct plan *plan)
 {
-	/* Not Server: records leave it out, so a replay would differ from the first response. */
+	/*
+	 * The Server header is not passed on.  Records leave it out, so a replay would differ from the first
+	 * response.
+	 */
 	static const char *const passed[] = {"Date", "X-Pad", "X-Accel-Buffering", "X-Accel-Expires",
 	                                     "X-Accel-Redirect"};
 	const struct serve *serve = plan->serve;
@@ -236,7 +253,7 @@ static bool
 add_proxy(struct plan *plan)
 {
 	static const char *const for_http[] = {
-		"http proxy_http_version=1.1", /* half an answer of HTTP/1.0 ends like a whole one */
+		"http proxy_http_version=1.1", /* in HTTP/1.0, a truncated response looks complete */
 		"http proxy_set_header=Connection $api_connection",
 		"http proxy_set_header=Upgrade $api_upgrade",
 		"http proxy_redirect=off",
@@ -284,7 +301,7 @@ plan_put_maps(FILE *out, const struct plan *plan)
 
 	for (size_t i = 0; i < plan->serve->maps.count; i++)
 		(void)fprintf(out, "    %s\n", plan->serve->maps.all[i]);
-	/* No other upgrade: requests inside h2c would pass the guard unseen. */
+	/* Only upgrades to WebSocket pass.  After an upgrade to h2c, requests would bypass the guard. */
 	if (!plan->upstream.grpc)
 		(void)fputs(
 			"    map $request_method:$http_upgrade $api_upgrade { GET:websocket websocket; }\n"
@@ -293,7 +310,10 @@ plan_put_maps(FILE *out, const struct plan *plan)
 	/* A client of HTTP/1.0 need not send Host, but the gateway must. */
 	(void)fprintf(out, "    map $http_host $api_host { \"\" \"%s\"; default $http_host; }\n",
 	              first.port[0] != '\0' ? first.text : "localhost");
-	/* The module has removed the headers of other peers.  $remote_addr is the client's by now. */
+	/*
+	 * The module has already removed the X-Forwarded-* headers, unless the peer is a trusted proxy.  By
+	 * now, $remote_addr is the client's address, and $realip_remote_addr is the peer's.
+	 */
 	if (plan->serve->trusted.count > 0)
 		(void)fputs("    map $http_x_forwarded_proto $api_forwarded_proto { \"\" $scheme; default "
 		            "$http_x_forwarded_proto; }\n"
@@ -306,7 +326,10 @@ plan_put_maps(FILE *out, const struct plan *plan)
 
 /* ---- buffers: large enough for an API's headers, and in line with the operator's sizes ---- */
 
-/* The directives that need buffering.  nginx checks the first SIZES of them against proxy_buffer_size. */
+/*
+ * The directives that need buffering.  The first SIZES entries are sizes, which nginx checks against
+ * proxy_buffer_size.
+ */
 static const char *const need_buffering[] = {"proxy_buffers",
                                              "proxy_busy_buffers_size",
                                              "proxy_temp_file_write_size",
@@ -354,7 +377,7 @@ header_buffer_size(const struct block *block)
 static bool
 sets_a_size(const char *path)
 {
-	FILE *file = fopen(path, "re"); /* nginx reports one that cannot be read */
+	FILE *file = fopen(path, "re"); /* nginx itself reports an unreadable file */
 	char word[64];
 	bool found = false;
 

@@ -49,7 +49,7 @@ caller_find(const struct caller *caller, const char *name)
 	return NULL;
 }
 
-/* No message here quotes a word, because people paste their credential by mistake. */
+/* No message here quotes the user's input, because people paste their credential by mistake. */
 static bool
 refuse(const struct caller *caller, const char *why)
 {
@@ -140,8 +140,9 @@ read_claim(struct caller *caller, const char *name, char **variable)
 }
 
 /*
- * Appends to *prefix, which precedes the user in the scope.  Only a host cannot hold a space.  After any
- * other tenant comes a tab, or the user "Smith" could send the tenant "acme Mary" to pose as "Mary Smith".
+ * Appends the tenant and a separator to *prefix, which precedes the user in the scope.  The separator is a
+ * space after a host name, which cannot contain one.  After any other tenant it is a tab, or the user "Smith"
+ * could send the tenant "acme Mary" to pose as "Mary Smith".
  */
 static bool
 add_tenant(struct caller *caller, const char *tenant, char **prefix)
@@ -176,8 +177,8 @@ read_tenants(struct caller *caller, char **prefix)
 }
 
 /*
- * Completes caller->map, which holds its rules, and takes it as the scope.  The module notices a changed
- * scope by its text, so the variable's name depends on the rules.
+ * Wraps the rules in caller->map in a "map" block, and makes the map's variable the scope.  The variable's
+ * name has a hash of the rules, because the module detects a changed scope by its text.
  */
 static bool
 use_map(struct caller *caller, const char *source)
@@ -196,7 +197,7 @@ read_header(struct caller *caller, const char *tenant)
 
 	if (good && tenant[0] == '\0')
 		good = set_text(&caller->scope, "%s required", header);
-	else if (good) /* a tenant alone is no caller */
+	else if (good) /* without the header, the scope is empty even if there is a tenant */
 		good = set_text(&caller->map, "\"\" \"\"; default \"%s%s\";", tenant, header) &&
 		       use_map(caller, header);
 	free(header);

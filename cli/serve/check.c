@@ -27,11 +27,14 @@ check_below(const struct serve *serve, const char *dir)
 	int code = EXIT_NO;
 
 	(void)snprintf(config, sizeof config, "%s/nginx.conf", dir);
-	/* nginx would create it, perhaps for another user than the gateway's. */
+	/*
+	 * Leaves out a log file that does not exist yet.  nginx would create it, perhaps with another owner
+	 * than the gateway's user.
+	 */
 	if (serve->log_file != NULL && can_be_created(serve->log_file))
 		tried.log_file = NULL;
 	tried.store = serve_store_to_try(serve, dir);
-	/* nginx tells of each new store, and names this one. */
+	/* Tells the user why the store is a temporary one, because nginx logs the name of each new store. */
 	if (tried.store != NULL && strcmp(tried.store, serve->store) != 0)
 		say("%s does not exist yet, so a temporary store is checked instead",
 		    PUBLIC_ADDRESS(serve->store));

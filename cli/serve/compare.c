@@ -1,4 +1,4 @@
-/* Lists the lines in which two settings differ. */
+/* Lists the lines in which two configurations differ. */
 #include "serve/compare.h"
 
 #include <stdlib.h>
@@ -24,7 +24,10 @@ add_line(struct words *lines, const char *option)
 	return good;
 }
 
-/* The path of the file is no setting, and changes with each update in Kubernetes. */
+/*
+ * Lists the options that "all" has and "others" lacks.  It skips the path of the configuration file, which is
+ * not a setting, and changes with each update in Kubernetes.
+ */
 static bool
 list_missing(const struct serve *all, const struct serve *others, struct words *lines)
 {

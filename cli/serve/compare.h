@@ -5,22 +5,28 @@
 
 #include "serve/serve.h"
 
-/* It begins as {0}.  No text has a secret. */
+/* Initialize it with {0}. None of its texts contains a secret. */
 struct comparison {
 	struct words removed, added; /* lines of idem.conf */
-	struct words risks, cures;   /* each change that does harm, and at the same index what to do */
-	bool changes_ids; /* a caller or a key is different, even if a former value keeps its records */
+	struct words risks, cures;   /* each harmful change, and at the same index its remedy */
+	/*
+	 * true if a route's scope or key has changed, even if a "former-" setting still finds the old records
+	 */
+	bool changes_ids;
 };
 
 /*
- * Both settings must be complete.  changed_ago_ms says how long ago the running gateway has changed a caller
- * or a key, and is UINT64_MAX if that is unknown.  Call comparison_free() in either case.
+ * Both configurations must have passed serve_complete(). changed_ago_ms is the time since a reload last
+ * changed a scope or a key, or UINT64_MAX if that is unknown.  Call comparison_free() after a failure too.
  */
 bool serve_compare(const struct serve *running, const struct serve *next, uint64_t changed_ago_ms,
                    struct comparison *ret_comparison);
 void comparison_free(struct comparison *comparison);
 
-/* Stores in *text how the gateway differs, as in: it still has "observe on", and lacks "observe off". */
+/*
+ * Describes in *text how the running gateway differs from the file.  Example: it still has "observe on", and
+ * lacks "observe off".
+ */
 bool comparison_sum_up(const struct comparison *comparison, char **text);
 
 /* samples.c */

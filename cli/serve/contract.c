@@ -1,4 +1,6 @@
-/* --contract: a short form of "--set contract=NAME", and what a contract changes in the gateway's defaults.
+/*
+ * Handles --contract, a short form of "--set contract=NAME", and looks up which of the gateway's defaults a
+ * contract changes.
  */
 #include <string.h>
 
@@ -47,7 +49,10 @@ serve_contract_sets(const struct directive *contract, const struct directive *di
 {
 	struct contract_directive line;
 
-	/* A contract's rules for outcomes replace neither the user's rules nor an expression. */
+	/*
+	 * A contract never overrides idempotency_outcome, because its outcome rules do not replace the user's
+	 * rules or expression.
+	 */
 	return strcmp(directive->name, "idempotency_outcome") != 0 &&
 	       find_line(contract_of(contract), directive->name, directive, &line);
 }

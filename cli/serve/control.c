@@ -19,7 +19,10 @@
 /* A reload may wait for an issuer's keys, for the upstream's name, and for nginx. */
 #define GATEWAY_PATIENCE_S 120
 
-/* The first bytes of the lines, in the order of list_parts(). */
+/*
+ * The first byte of each line of an answer says which part the line belongs to.  These are the bytes, in the
+ * order of list_parts().
+ */
 #define KINDS "-+!?#"
 #define RESULT_KIND '='
 
@@ -73,7 +76,7 @@ is_owner(int client)
 	       (peer.uid == 0 || peer.uid == geteuid());
 }
 
-/* Sends standard error to a file in memory.  Returns the descriptor that it was, or -1. */
+/* Redirects standard error to a file in memory.  Returns a duplicate of the original descriptor, or -1. */
 static int
 divert_messages(void)
 {

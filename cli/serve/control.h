@@ -1,8 +1,9 @@
 /*
- * The socket through which "idem reload" and the doctor speak to a running "idem serve".
+ * The socket through which "idem reload" and "idem doctor" talk to a running "idem serve".
  *
- * The gateway itself reads the files, because only it knows its flags, its environment and its working
- * directory.  A request is one byte.  Each line of the answer begins with a byte that says what it is.
+ * The gateway itself reads the configuration files, because only the gateway knows its flags, its environment
+ * and its working directory.  A request is one byte.  Each line of the answer begins with a byte that gives
+ * the line's kind.
  */
 #ifndef IDEM_CLI_SERVE_CONTROL_H
 #define IDEM_CLI_SERVE_CONTROL_H
@@ -13,11 +14,16 @@
 
 enum control_request {
 	CONTROL_COMPARE = 'c',
-	CONTROL_TRY = 't',    /* nginx checks the files too */
-	CONTROL_RELOAD = 'r', /* unless retries would run again, or requests would fail */
+	CONTROL_TRY = 't',    /* compares, and also has nginx check the configuration */
+	CONTROL_RELOAD = 'r', /* reloads, unless retries would run again or requests would fail */
 	CONTROL_FORCE = 'f',
-	CONTROL_CONFIRM = 'y', /* likewise, if nothing has changed since the last refusal */
-	CONTROL_SIGNAL = 's',  /* SIGHUP, and never sent: like CONTROL_FORCE, but no server is tried */
+	/* reloads despite the risks, if the settings are unchanged since the last refusal */
+	CONTROL_CONFIRM = 'y',
+	/*
+	 * used for SIGHUP, and never sent over the socket; like CONTROL_FORCE, but does not test the servers
+	 * first
+	 */
+	CONTROL_SIGNAL = 's',
 };
 
 static inline bool
@@ -28,14 +34,15 @@ control_only_looks(enum control_request request)
 
 enum control_result {
 	CONTROL_DONE = '0',
-	CONTROL_RISKY = '1',   /* nothing was changed */
-	CONTROL_INVALID = '2', /* likewise, unless a message says that nginx has not confirmed the reload */
+	CONTROL_RISKY = '1', /* nothing was changed */
+	/* nothing was changed, unless a message says that nginx has not confirmed the reload */
+	CONTROL_INVALID = '2',
 };
 
-/* It begins as {0}. */
+/* Initialize it with {0}. */
 struct control_answer {
 	struct comparison comparison;
-	struct words messages; /* that the gateway has logged meanwhile */
+	struct words messages; /* what the gateway logged while it handled the request */
 	enum control_result result;
 };
 
@@ -46,7 +53,7 @@ void control_free_answer(struct control_answer *answer);
 /* Returns the socket, or logs why there is none and returns -1. */
 int control_listen(const char *dir);
 
-/* Answers one waiting client with what obey() makes of its request. */
+/* Accepts one waiting client, passes its request to obey(), and sends back the result. */
 void control_serve(int listener,
                    enum control_result (*obey)(void *data, enum control_request request,
                                                struct comparison *comparison),
@@ -61,8 +68,8 @@ void control_serve(int listener,
 bool control_ask(const char *dir, enum control_request request, struct control_answer *ret_answer);
 
 /*
- * Calls tell() with each way in which a gateway that runs this file differs from it, and with what to do.
- * Returns how many gateways have answered.
+ * Asks each running gateway that uses this file how its loaded settings differ from the file.  Calls tell()
+ * with each difference and its remedy.  Returns how many gateways have answered.
  */
 size_t control_tell_differences(const char *config,
                                 void (*tell)(void *data, const char *text, const char *cure), void *data);

@@ -33,7 +33,7 @@ add_contracts(struct serve *serve)
 	return good;
 }
 
-/* The key first, for a long label is cut. */
+/* The default label begins with the key, because a long label is truncated. */
 static bool
 set_default_label(struct serve *serve)
 {
@@ -42,7 +42,7 @@ set_default_label(struct serve *serve)
 	       words_add(&serve->sets, "label=\"$idempotency_client_key $request_method $uri\"");
 }
 
-/* On systems that lack Debian's file, the bundle's launcher sets the variable. */
+/* On systems that lack Debian's file of CA certificates, the bundle's launcher sets SSL_CERT_FILE. */
 static const char *
 default_ca(void)
 {
@@ -72,7 +72,10 @@ set_defaults(struct serve *serve)
 	       serve_choose_nginx(serve);
 }
 
-/* Where we are, and where one's home is, is in them now. */
+/*
+ * Checks the values for control characters again, because the name of the working or home directory may have
+ * been inserted into them.
+ */
 static bool
 are_clean(struct serve *serve)
 {
@@ -107,7 +110,7 @@ note_without_effect(struct serve *serve, const struct serve_upstream *upstream)
 		if (strncmp(directive.name, other, strlen(other)) != 0)
 			continue;
 		if (strcmp(directive.name + strlen(other), "pass") == 0)
-			return true; /* a route has a backend of the other kind */
+			return true; /* a route has its own backend with the other protocol */
 		memcpy(unused, directive.name, sizeof unused);
 	}
 	return unused[0] == '\0' ||
@@ -170,7 +173,10 @@ note_hidden_status(struct serve *serve)
 	                         : "--status has no effect, because --listen has the same address");
 }
 
-/* On a shared port, nginx could give one server's requests to the other. */
+/*
+ * The admin API needs a token and its own port.  On a shared port, nginx could pass a request to the wrong
+ * "server" block.
+ */
 static bool
 check_admin(const struct serve *serve)
 {
@@ -194,7 +200,10 @@ check_admin(const struct serve *serve)
 	return !shared || serve_blame(serve, "admin", NULL);
 }
 
-/* Leaves the files of the certificate and the key, or NULL for both. */
+/*
+ * Sets admin_tls and admin_tls_key to the files of the certificate and its key.  Without TLS, both end up
+ * NULL.
+ */
 static bool
 choose_admin_tls(struct serve *serve)
 {

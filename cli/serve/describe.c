@@ -13,7 +13,10 @@ is_variable_or_empty(const char *word)
 	       strcmp(word, "\"\"") == 0 || strcmp(word, "''") == 0;
 }
 
-/* A key for the backend can be in many of nginx's directives, so this lists those that cannot hold one. */
+/*
+ * Tells whether the directive's value is safe to show.  Many of nginx's directives can hold an API key for
+ * the backend, so this lists the ones that cannot.
+ */
 static bool
 has_public_value(const struct directive *directive)
 {
@@ -36,7 +39,7 @@ has_public_value(const struct directive *directive)
 	       strcmp(directive->value, "off") == 0;
 }
 
-/* Adds the option to serve->given, and without its secrets to serve->shown. */
+/* Adds the option to serve->given, and a copy without secrets to serve->shown. */
 static bool
 add_option(struct serve *serve, const char *name, const char *value)
 {
@@ -47,7 +50,10 @@ add_option(struct serve *serve, const char *name, const char *value)
 
 	if (!words_add(&serve->given, "%s=%s", name, value))
 		return false;
-	/* A store's options are known, but any other query may have a key. */
+	/*
+	 * A value with a query string is withheld, because the query may hold an API key.  A store's URI is
+	 * exempt from that rule, because its options are known.
+	 */
 	if (file != NULL)
 		value = file;
 	else
@@ -87,7 +93,10 @@ join_options(struct serve *serve)
 	return (fclose(out) == 0 && good) || out_of_memory();
 }
 
-/* A path that was found beside the file has no origin under its new value. */
+/*
+ * A value without a recorded origin counts as coming from the configuration file.  A path loses its origin
+ * when it is resolved against that file's directory.
+ */
 static bool
 is_from_file(const struct serve *serve, const char *name, const char *value)
 {
@@ -117,7 +126,10 @@ add_options(struct serve *serve, enum source source)
 	return good;
 }
 
-/* The file's options follow "config".  Version 0.6.0 wrote "config" last, and reads any order. */
+/*
+ * The options from the configuration file are listed after the option "config".  Version 0.6.0 listed
+ * "config" last, but can read this order too.
+ */
 bool
 serve_describe(struct serve *serve)
 {

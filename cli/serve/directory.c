@@ -29,7 +29,7 @@ serve_make_directory(char ret[PATH_MAX])
 
 	for (size_t i = 0; (place = serve_temporary_place(i)) != NULL; i++) {
 		(void)snprintf(ret, PATH_MAX, "%s/" DIRECTORY_PREFIX "XXXXXX", place);
-		/* Workers that are somebody else reach what is theirs below it. */
+		/* Mode 0711 lets workers that run as another user reach their files in this directory. */
 		if (mkdtemp(ret) != NULL && chmod(ret, 0711) == 0) {
 			if (i > 0)
 				say("%s: %s; large request bodies are kept in %s instead, which is memory. "

@@ -30,7 +30,10 @@ variable_of(const char *prefix, const struct setting *setting, const char *suffi
 	return variable;
 }
 
-/* Gets the options, and after them the plain settings.  Returns false after the last. */
+/*
+ * Gets the setting with this number, counting first the options and then the plain settings of grammar.h.
+ * Returns false after the last.
+ */
 static bool
 get_setting(size_t number, struct setting *ret_setting)
 {
@@ -46,7 +49,10 @@ get_setting(size_t number, struct setting *ret_setting)
 	return ret_setting->name != NULL;
 }
 
-/* --store-file and --set-file: their variables are read as IDEM_SERVE_STORE and so on with "_FILE". */
+/*
+ * Tells whether the setting is --store-file or --set-file.  Their environment variables are handled as
+ * IDEM_SERVE_STORE and IDEM_SERVE_SET with the suffix "_FILE".
+ */
 static bool
 is_file_option(const struct setting *setting)
 {
@@ -75,7 +81,9 @@ set_values(struct serve *said, const struct setting *setting, const char *text)
 	return good;
 }
 
-/* Templates often leave a variable empty.  But replicas that fell back to private stores would execute twice.
+/*
+ * Ignores an empty variable, because templates often leave one empty.  An empty store is an error, because
+ * replicas that fell back to private stores would execute requests twice.
  */
 static bool
 take_empty(struct serve *serve, const struct setting *setting, const char *name)
@@ -98,7 +106,10 @@ read_variable(struct serve *serve, struct serve *said, const struct setting *set
 	if (value[strspn(value, " \t\r\n")] == '\0')
 		return take_empty(serve, setting, variable.name);
 	said->place = variable.name;
-	/* IDEM_SERVE_TLS_KEY_FILE is the key's file, and not a file with the name of that file. */
+	/*
+	 * If the option's value is already a path, the "_FILE" variable is simply that path.  So
+	 * IDEM_SERVE_TLS_KEY_FILE names the key file itself.
+	 */
 	if (file && strstr(setting->value, "FILE") == NULL)
 		good = secrets_remember(value) && serve_set_from_file(said, setting->name, value);
 	else
@@ -169,7 +180,10 @@ note_store_uri(struct serve *serve)
 	return serve_warn(serve, IDEM_WARN_STORE_PRIVATE, "\n");
 }
 
-/* They are not refused: scripts have variables of their own, and Kubernetes adds some for each Service. */
+/*
+ * Unknown variables are only noted, and not refused.  Scripts have variables of their own, and Kubernetes
+ * adds some for each Service.
+ */
 bool
 serve_note_environment(struct serve *serve)
 {

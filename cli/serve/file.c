@@ -11,8 +11,10 @@
 #include "io/text.h"
 #include "serve/serve.h"
 
-/* Behind its last word; a comment is cut off: "#" begins one where a word could begin.  False: a quote is
- * open. */
+/*
+ * Cuts a comment off the line.  "#" begins a comment wherever a word could begin.  Returns false if a quote
+ * is not closed.
+ */
 static bool
 cut_comment(char *line)
 {
@@ -47,7 +49,10 @@ trim(char *text)
 	return text;
 }
 
-/* What nginx would not take without quotes, and would be part of a path here. */
+/*
+ * Refuses an unquoted value that ends with ";", and an unquoted "guard", "policy" or "store" with spaces.
+ * nginx would need quotes for these too.  Here the ";" or the extra words would become part of a path.
+ */
 static bool
 is_one_word(const char *name, const char *value)
 {
@@ -92,7 +97,7 @@ read_line(char *line, struct serve *serve)
 			value += 1 + strspn(value + 1, " ");
 	}
 	serve->has_api_words |= serve_is_plain_setting(name) || is_listed("caller route", name, strlen(name));
-	/* The quotes of a plain setting are for nginx. */
+	/* A plain setting, such as "ttl", keeps its quotes, because nginx parses its value. */
 	quoted = serve_is_plain_setting(name) || idem_word_take_quotes(value);
 	return secrets_remember(name) && secrets_remember(value) && serve_set_once(serve, name, value) &&
 	       (quoted || is_one_word(name, value));
@@ -105,7 +110,10 @@ cannot_read(const char *name)
 	    strerror(errno));
 }
 
-/* Outside of a comment, a lone carriage return is refused as a control character. */
+/*
+ * Tells whether a comment hides more text behind a lone carriage return.  Outside a comment, a carriage
+ * return is refused as a control character.
+ */
 static bool
 has_lines_in_comment(const char *line)
 {
@@ -114,7 +122,10 @@ has_lines_in_comment(const char *line)
 	return end != NULL && end[strspn(end, " \t\r\n")] != '\0';
 }
 
-/* *route_indent is that of the line before if that was a route, and else SIZE_MAX. */
+/*
+ * Refuses a line that is indented under a route.  If the previous line was a route, *route_indent is its
+ * indentation.  Otherwise *route_indent is SIZE_MAX.
+ */
 static bool
 check_indent(const char *line, size_t *route_indent)
 {
@@ -133,7 +144,9 @@ check_indent(const char *line, size_t *route_indent)
 	return true;
 }
 
-/* Windows begins a file with a mark, and may save it in an encoding of two bytes for each character. */
+/*
+ * A file from Windows may begin with a byte order mark, which is skipped, or be in UTF-16, which is refused.
+ */
 static bool
 read_lines(FILE *file, const char *name, struct serve *serve)
 {
@@ -172,7 +185,10 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 	return good;
 }
 
-/* A path in the working directory comes first, because versions up to 0.5 looked only there. */
+/*
+ * Prefixes a relative *path with "directory", if "always" is set or the file exists only there.  The working
+ * directory is tried first, because versions up to 0.5 looked nowhere else.
+ */
 static bool
 look_beside(const char *directory, char **path, bool always)
 {
@@ -188,7 +204,10 @@ look_beside(const char *directory, char **path, bool always)
 	return good;
 }
 
-/* A store never moves, because its records would be hidden. */
+/*
+ * Notes that an LMDB path is relative to the working directory.  Resolving it against the configuration
+ * file's directory would hide the existing records.
+ */
 static bool
 note_relative_store(struct serve *serve, const char *store, const char *directory)
 {
@@ -205,7 +224,7 @@ note_relative_store(struct serve *serve, const char *store, const char *director
 		serve->config);
 }
 
-/* Finds the files that the lines name beside the configuration file. */
+/* Looks beside the configuration file for the files that it names by a relative path. */
 static bool
 resolve_paths(struct serve *serve, struct serve *said)
 {
@@ -255,7 +274,10 @@ serve_read_file(const char *name, struct serve *serve)
 	return good;
 }
 
-/* It goes by how most lines end, so that a mistake in one of them is reported by the right parser. */
+/*
+ * Distinguishes idem.conf from nginx.conf by how most lines end.  So a file with one wrong line still goes to
+ * the right parser, which reports the mistake.
+ */
 bool
 serve_is_config(const char *name)
 {

@@ -26,12 +26,12 @@ has_private_group(const struct stat *file)
 	const struct passwd *owner = getpwuid(file->st_uid);
 	const struct group *group = getgrgid(file->st_gid);
 
-	/* Containers run any user in the group root. */
+	/* The group "root" is never private, because containers run any user in that group. */
 	return owner != NULL && group != NULL && file->st_gid != 0 && owner->pw_gid == file->st_gid &&
 	       strcmp(owner->pw_name, group->gr_name) == 0 && group->gr_mem[0] == NULL;
 }
 
-/* With an access control list, the group's bits stand for all whom the list names. */
+/* With an access control list, the group's permission bits also cover all users and groups on that list. */
 static bool
 others_can_write(const char *path, const struct stat *file)
 {

@@ -104,8 +104,10 @@ serve_argp(char *const *argv, const char *shown)
 	for (size_t i = 0; i < sizeof abbreviations / sizeof *abbreviations; i++)
 		*next++ =
 			describe(serve_find_setting(abbreviations[i][1]), abbreviations[i][0], OPTION_HIDDEN);
-	/* A plain setting is a flag only where it is spelled out, so a new one makes no abbreviation
-	 * ambiguous. */
+	/*
+	 * A plain setting, such as --ttl, is registered as a flag only if argv spells it out in full.  So
+	 * adding a setting never makes an abbreviation ambiguous.
+	 */
 	for (int i = 0; plain[i] != NULL; i++)
 		if (is_given(plain[i], argv))
 			*next++ = (struct argp_option){plain[i],      PLAIN_KEY + i, "VALUE",

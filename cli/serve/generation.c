@@ -1,9 +1,10 @@
 /*
- * Learns what has become of a reload, because nginx answers no signal.  nginx/gateway/generation.c is the
- * other end.
+ * Finds out how a reload has ended.  It uses files, because nginx does not answer signals.  nginx's side is
+ * in nginx/gateway/generation.c.
  *
- * nginx's master removes the file "reloading" when it has taken the configuration, or renames it to
- * "refused".  And each configuration locks the file "generation" until its last worker has stopped accepting.
+ * nginx's master removes the file "reloading" if it accepts the new configuration, and otherwise renames that
+ * file to "refused".  Each configuration also holds a lock on the file "generation" until its last worker has
+ * stopped accepting connections.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +20,7 @@
 #define PATIENCE_MS 30000
 #define POLL_MS 5
 
-/* Returns the descriptor of a new, empty file; or -1, said why. */
+/* Returns the descriptor of a new, empty file, or -1 after logging the reason. */
 static int
 replace_file(const char *path)
 {
@@ -39,7 +40,10 @@ serve_new_generation(const char *dir)
 	return replace_file(path);
 }
 
-/* A stop must not wait, and neither must the end of nginx. */
+/*
+ * Sleeps briefly, and tells whether to go on waiting.  The wait ends at until_ms, at a stop signal, or when
+ * nginx exits.
+ */
 static bool
 can_wait(pid_t nginx, uint64_t until_ms)
 {

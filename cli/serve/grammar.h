@@ -1,6 +1,7 @@
 /*
- * The lines that describe an API without nginx's words: plain settings, "caller" and "route".  Each is
- * translated into values of --set.  A function that returns false has logged why, unless it "tells whether".
+ * The lines of idem.conf that describe an API without nginx's syntax: plain settings such as "ttl 7d",
+ * "caller" and "route".  Each is translated into values of --set.  A function that returns false has logged
+ * why, unless its comment begins with "Tells whether".
  */
 #ifndef IDEM_CLI_SERVE_GRAMMAR_H
 #define IDEM_CLI_SERVE_GRAMMAR_H
@@ -14,7 +15,7 @@
 
 /* Returns the names of the plain settings, such as "ttl" and "in-doubt", with NULL after the last. */
 const char *const *serve_plain_settings(void);
-/* Tells whether it is one of those names, with "-" or "_". */
+/* Tells whether name is a plain setting, spelled with "-" or "_". */
 bool serve_is_plain_setting(const char *name);
 void plain_offer_names(struct nearest *nearest);
 /* Sets *set to "NAME=VALUE", as --set takes it. */
@@ -26,7 +27,10 @@ bool plain_split(const char *text, struct words *words);
 
 /* spell.c */
 
-/* Sets *line to "NAME VALUE" for a value of --set, or leaves it if only a line "set" can say that. */
+/*
+ * Converts a value of --set to the plain line "NAME VALUE" in *line.  Leaves *line unchanged if the value has
+ * no plain form.
+ */
 bool plain_spell(const char *set, char **line);
 /* Sets *text to the value, with "header NAME" in the place of each variable for a header. */
 bool plain_spell_headers(const char *value, char **text);
@@ -35,26 +39,26 @@ bool plain_spell_headers(const char *value, char **text);
 
 enum caller_kind { CALLER_HEADER, CALLER_COOKIE, CALLER_OIDC, CALLER_WHOAMI, CALLER_SHARED };
 
-/* A text that does not apply is NULL. */
+/* A parsed "caller" setting.  A string that does not apply to its kind is NULL. */
 struct caller {
 	enum caller_kind kind;
 	struct words words; /* the kind, its arguments, and then its parameters */
 	const char *issuer; /* points into words */
 	char *keys;         /* the URL or the file of the issuer's keys */
 
-	/* The translation. */
-	char *scope, *token, *whoami; /* as the options of these names take them */
+	/* What the words translate into. */
+	char *scope, *token, *whoami; /* values for --scope, --token and --whoami */
 	struct words claims;          /* each --set that the scope needs */
-	char *map;                    /* a block that the scope needs */
-	bool has_underscores;         /* in the name of a header */
+	char *map;                    /* the nginx "map" block that the scope needs */
+	bool has_underscores;         /* the name of a header contains "_" */
 };
 
-/* Call caller_free() in either case. */
+/* Call caller_free() after a failure too. */
 bool caller_read(const char *text, struct caller *ret_caller);
 void caller_free(struct caller *caller);
 /* Returns the value of the first parameter that begins with this "NAME=", or NULL. */
 const char *caller_find(const struct caller *caller, const char *name);
-/* Returns its scope, also if that is the default of its token or whoami. */
+/* Returns caller->scope, or else the default scope of the caller's token or whoami. */
 const char *caller_get_scope(const struct caller *caller);
 
 /* route.c */
@@ -62,13 +66,13 @@ const char *caller_get_scope(const struct caller *caller);
 struct route {
 	const char *text;
 	char *methods, *pattern; /* "POST,PUT" and "/users/{id}" */
-	char *name;              /* both, with a space */
+	char *name;              /* the methods, a space, and the pattern */
 	char *caller, *former_caller;
 	struct words sets; /* NAME=VALUE */
 	bool off;
 };
 
-/* The text must outlive the route.  Call route_free() in either case. */
+/* The text must outlive the route.  Call route_free() after a failure too. */
 bool route_read(const char *text, struct route *ret_route);
 void route_free(struct route *route);
 /* For qsort(3): the most specific first.  Routes are equal if their patterns match the same paths. */

@@ -1,9 +1,12 @@
 /*
- * The format of the JSON log.
+ * Writes the format of the JSON log.
  *
- * nginx's escape=json passes bytes that are not UTF-8, and $status can be 000, so the module repairs both.  A
- * pipe mixes the lines of two workers if they exceed PIPE_BUF, 4096 bytes, so there the texts are cut.  The
- * names and the other members take under 970 bytes.  If several texts are long, the URI gets less room.
+ * The module repairs two things for JSON: nginx's escape=json passes bytes that are not UTF-8, and $status
+ * can be 000.
+ *
+ * On a pipe, lines from two workers can mix if they exceed PIPE_BUF (4096 bytes), so the members of type TEXT
+ * are truncated there.  The rest of a line takes under 970 bytes.  If several TEXT members are long, the URI
+ * gets less room.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -12,7 +15,7 @@
 #include "base/bytes.h"
 #include "serve/serve.h"
 
-#define TEXTS_LEN 3120 /* all texts of a line, with the options */
+#define TEXTS_LEN 3120 /* the room for all TEXT members of a line, including "options" */
 #define PIECE_LEN 600
 /* nginx refuses a word of 4096 bytes. */
 #define WORD_LEN 2000
@@ -20,7 +23,7 @@
 static const struct member {
 	const char *name, *variable;
 	enum { ASCII, NUMBER, TEXT } type;
-	int max_len; /* of a text, on a pipe */
+	int max_len; /* the limit for a TEXT member, if the log is a pipe */
 } members[] = {
 	{"time", "time_iso8601", ASCII, 0},
 	{"client", "remote_addr", TEXT, 128},
@@ -58,7 +61,10 @@ static const struct member {
 	{0},
 };
 
-/* syslog limits a line too. */
+/*
+ * On a pipe or a socket, the options are logged in pieces.  If standard output is a socket, the log goes to
+ * syslog, which also limits the length of a line.
+ */
 static void
 put_options(FILE *out, const char *description, mode_t output)
 {

@@ -219,7 +219,10 @@ add(struct serve_jwks **all, const char *url, const char *dir)
 	return set_text(&one->url, "%s", url) && name_file(dir, url, &one->path);
 }
 
-/* All run at once, so that slow issuers do not add up.  A set that has a file gets only a moment. */
+/*
+ * Runs all downloads at once, so that the delays of slow issuers do not add up.  Unless "patient" is set, it
+ * waits only MOMENT_MS for a key set that already has a file.
+ */
 static void
 download_all(struct serve_jwks *all, const struct serve *serve, bool patient)
 {

@@ -32,11 +32,14 @@ serve_write_config_file(const struct serve *serve, const char *dir, const char *
 	return false;
 }
 
-/* As a shell has it; why was said. */
+/* The exit code if nginx cannot be started.  Shells use the same code. */
 #define NO_NGINX 127
 
-/* test: NULL, or the option that only looks at the configuration.  In a group of its own: what a terminal
- * sends to ours, we hand on in our own way. */
+/*
+ * Replaces this process with nginx.  "test" is NULL, or nginx's option that only checks the configuration.
+ * nginx gets its own process group, so that a terminal's signals reach only us, and we decide how to pass
+ * them on.
+ */
 static void
 become_nginx(const struct serve *serve, const char *dir, const char *config, const char *test)
 {
@@ -46,16 +49,22 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 	sigset_t early;
 
 	for (size_t i = 0; words[i] != NULL; i++) {
-		argv[i] = strdup(words[i]); /* execvp() wants them to be its own */
+		argv[i] = strdup(words[i]); /* execvp() takes strings that are not const */
 		if (argv[i] == NULL)
 			_exit(NO_NGINX);
 	}
-	/* Each start and reload follows a test, which prints the module's warnings with the user's lines. */
+	/*
+	 * Tells the module not to repeat its warnings.  The test before each start and reload has already
+	 * printed them, with the lines of the user's file.
+	 */
 	if (test == NULL && setenv("IDEM_CONFIG_TESTED", "1", 1) == -1)
 		say("warnings will be printed twice: %s", strerror(errno));
-	serve_get_early_signals(&early); /* nginx unblocks them once it has handlers */
-	/* nginx would lose an early SIGQUIT: a shell's "&" makes it ignore that signal at first, and its
-	 * master then waits for a new signal before it looks at those that it has caught. */
+	serve_get_early_signals(&early); /* nginx unblocks these signals once it has handlers */
+	/*
+	 * Blocks SIGQUIT too, or nginx would lose it during start-up.  If started with a shell's "&", nginx
+	 * ignores SIGQUIT at first.  Later, its master handles a signal that it has already caught only when
+	 * another signal arrives.
+	 */
 	if (test == NULL)
 		(void)sigaddset(&early, SIGQUIT);
 	(void)sigprocmask(SIG_SETMASK, &early, NULL);
@@ -79,7 +88,9 @@ serve_start_nginx(const struct serve *serve, const char *dir, const char *config
 		say("fork: %s", strerror(errno));
 	if (child != 0)
 		return child;
-	/* Nobody would tell an orphan to end. */
+	/*
+	 * Has the kernel send SIGQUIT if the parent dies, because nothing else would stop an orphaned nginx.
+	 */
 	if (prctl(PR_SET_PDEATHSIG, SIGQUIT) == -1 || getppid() != parent ||
 	    (errors != STDERR_FILENO && dup2(errors, STDERR_FILENO) == -1))
 		_exit(NO_NGINX);
@@ -87,7 +98,7 @@ serve_start_nginx(const struct serve *serve, const char *dir, const char *config
 	return -1;
 }
 
-/* Its exit code; -1: it did not end by itself. */
+/* Returns the child's exit code, or -1 if it did not exit normally. */
 static int
 wait_for(pid_t child)
 {
@@ -127,7 +138,7 @@ test_config(const struct serve *serve, const char *dir, const char *path, const 
 	return code == 0;
 }
 
-/* nginx would speak of dlopen(), and not of what helps. */
+/* Checks for the module's file first, because nginx would only report an unhelpful error of dlopen(). */
 static bool
 has_module(const struct serve *serve)
 {

@@ -20,7 +20,7 @@ put_scope(FILE *out, const char *text)
 	(void)fprintf(out, "%s%s;\n", scope.required ? " required" : "", scope.trust);
 }
 
-/* Ends a directive with the words of this text. */
+/* Writes each word of the text as a quoted argument, and then the directive's final ";". */
 static void
 put_words(FILE *out, const char *text)
 {
@@ -59,7 +59,7 @@ unless_off(const struct directive *directive, const char *option)
 	return strcmp(directive->value, "off") != 0 ? directive->value : NULL;
 }
 
-/* Returns the options that identify callers, unless the route has replaced them. */
+/* Returns --scope, --token and --whoami.  All three are NULL if the route does not inherit its caller. */
 static struct callers
 get_options(const struct serve *serve, const struct block *route)
 {
@@ -79,7 +79,10 @@ plan_get_callers(const struct plan *plan, const struct block *route)
 	struct callers callers = {.scope = scope != NULL ? scope->value : options.scope,
 	                          .token = unless_off(token, options.token)};
 
-	/* --whoami leaves out webhooks, and paths that identify their callers in another way. */
+	/*
+	 * --whoami applies if the scope or the former scope uses $idempotency_user.  Otherwise it applies
+	 * everywhere except to webhooks, and to a path with its own scope or token.
+	 */
 	asks = (callers.scope != NULL && strstr(callers.scope, "idempotency_user") != NULL) ||
 	       (former != NULL && strstr(former->value, "idempotency_user") != NULL) ||
 	       (!webhooks && (scope == NULL || scope->path_len == 0) &&
@@ -102,7 +105,10 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	if (guard == NULL)
 		(void)fprintf(out, "            idempotency keys%s;\n",
 		              strcmp(serve->observe, "on") == 0 ? " observe" : "");
-	/* An option and a --set without a path are equals, and nginx refuses to have both. */
+	/*
+	 * An option and a --set without a path have the same precedence.  If both are given, both are
+	 * written, and nginx refuses the duplicate.
+	 */
 	if (options.token != NULL && (token == NULL || token->path_len == 0))
 		put_token(out, options.token);
 	if (options.scope != NULL && (scope == NULL || scope->path_len == 0))
@@ -167,12 +173,18 @@ finish_location(FILE *out, const struct plan *plan, struct block route)
 		route.silenced = find_expected_warning(plan, &route);
 	}
 	plan_put(out, plan, &route);
-	/* A path of the upstream's comes before the request's, whatever the location. */
+	/*
+	 * If the upstream's URL has a path, that path is put before the request's whole URI, in every
+	 * location.
+	 */
 	if (!plan_has_own_backend(&route)) {
 		(void)fprintf(out, "            %s_pass %s://api%.*s%s;\n", plan->module, upstream->scheme,
 		              (int)upstream->path_len, upstream->path,
 		              upstream->path_len > 0 ? "$request_uri" : "");
-		/* The messages of a stream add up to one body, and nothing stores it. */
+		/*
+		 * The messages of a gRPC stream add up to one body.  An unguarded route does not store that
+		 * body, so it gets no size limit.
+		 */
 		if (upstream->grpc && !route.guarded && plan_find(&route, "client_max_body_size")->is_default)
 			(void)fputs("            client_max_body_size 0;\n", out);
 	}
@@ -186,7 +198,7 @@ put_location(FILE *out, const struct plan *plan, const char *path, bool exact, s
 	finish_location(out, plan, route);
 }
 
-/* nginx/gateway/route.c sends requests there. */
+/* Writes the named location of a "route" line.  nginx/gateway/route.c sends the matching requests there. */
 static bool
 put_route_location(FILE *out, const struct plan *plan, size_t number)
 {
@@ -221,8 +233,9 @@ plan_differs_from_prefix(const struct plan *plan, const struct block *exact)
 }
 
 /*
- * Beside a location "/orders/", nginx would redirect a request for "/orders" instead of passing it on.  Most
- * frameworks route both to one handler, so it takes the longer path's rules if only those guard it.
+ * Adds an exact location "/orders" beside "/orders/".  Without it, nginx would answer "/orders" with a
+ * redirect.  If only "/orders/" is guarded, "/orders" gets the same rules, because most frameworks route both
+ * paths to one handler.
  */
 static bool
 put_without_slash(FILE *out, const struct plan *plan, const struct block *longer)
@@ -261,7 +274,7 @@ put_policy(FILE *out, const char *page, const char *path)
 	(void)fputs("        }\n", out);
 }
 
-/* Lists the paths and patterns that have a page below that of --policy. */
+/* Lists the paths and route patterns that get their own policy page, below the path of --policy. */
 static bool
 list_policies(const struct plan *plan, struct words *paths)
 {
@@ -317,7 +330,7 @@ put_policies(FILE *out, const struct plan *plan)
 	return good;
 }
 
-/* Returns a route to which the directive would apply without the route's caller=, or NULL. */
+/* Finds a route that ignores the directive only because of its own caller=. Returns NULL if there is none. */
 static const struct route *
 find_route_with_own_caller(const struct plan *plan, const struct directive *directive)
 {
@@ -331,7 +344,7 @@ find_route_with_own_caller(const struct plan *plan, const struct directive *dire
 	return NULL;
 }
 
-/* The directive is for a path, and applies to no location. */
+/* Logs an error about a directive that is set for a path, but applies to no location. */
 static void
 refuse_unused(const struct plan *plan, const struct directive *directive)
 {
@@ -340,7 +353,10 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 	char *path = NULL, *word = NULL;
 	struct block route;
 
-	/* With the slash, a guard has the paths of the contract and no others. */
+	/*
+	 * Appends a slash to a contract's path, so that the --guard in the advice covers no paths outside the
+	 * contract.
+	 */
 	if (!set_text(&path, "%.*s%s", len, directive->path, plan_needs_boundary(directive) ? "/" : ""))
 		return;
 	route = plan_get_route(plan, path, false);
@@ -355,7 +371,10 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 	else if (!route.guarded && plan_find(&route, "idempotency") != NULL)
 		say("%s is set for %.*s, which is not guarded because of idempotency=off: remove one of them",
 		    directive->name, len, directive->path);
-	/* The guards of one source replace those of another. */
+	/*
+	 * The message says where to add the guard, because guards from different sources are not merged.  For
+	 * example, guards on the command line replace those in the file.
+	 */
 	else if (set_shell_word(&word, "%s", path))
 		say("%s is set for %.*s, which is not guarded: add --guard %s where you give the other "
 		    "guards",
@@ -373,7 +392,10 @@ mark_used(const struct block *route, bool *used)
 			used[each->number] |= plan_applies(each, route);
 }
 
-/* False, said why: the operator would believe that a path is guarded. */
+/*
+ * Returns false after logging the reason if a --set for a path has no effect.  Such a --set would make the
+ * operator believe that the path is guarded.
+ */
 static bool
 all_have_effect(const struct plan *plan)
 {
@@ -397,7 +419,7 @@ all_have_effect(const struct plan *plan)
 	return good;
 }
 
-/* False, said why: "idempotency off" of a shorter path would be inherited. */
+/* Returns false after logging the reason if the path of this --guard has or inherits "idempotency=off". */
 static bool
 stays_guarded(const struct plan *plan, const char *guard)
 {
@@ -408,7 +430,10 @@ stays_guarded(const struct plan *plan, const char *guard)
 
 	if (own == NULL || strcmp(own->value, "off") != 0)
 		return true;
-	/* A place has one value of a directive, and no space in its path. */
+	/*
+	 * Another --set cannot help in these two cases: a path has only one value of a directive, and the
+	 * path in a --set cannot contain a space.
+	 */
 	if (own->path_len == strlen(guard) || strchr(guard, ' ') != NULL)
 		say("--guard %s contradicts --set '%.*s idempotency=off': remove one", guard,
 		    (int)own->path_len, own->path);
@@ -419,7 +444,10 @@ stays_guarded(const struct plan *plan, const char *guard)
 	return serve_blame(plan->serve, "guard", guard);
 }
 
-/* False, said why: nginx puts the path of a proxy_pass in place of the location's, which is longer here. */
+/*
+ * Returns false after logging the reason if the route inherits a proxy_pass whose URL has a path.  nginx
+ * would replace the route's whole path with the URL's path.
+ */
 static bool
 keeps_its_path(const struct block *route)
 {
@@ -436,7 +464,9 @@ keeps_its_path(const struct block *route)
 	return false;
 }
 
-/* A route with a parameter or "*" may also cover a harmless path, so only a fixed one counts. */
+/*
+ * Only a route with a fixed path counts.  A pattern with a parameter or "*" may also match a harmless path.
+ */
 bool
 plan_names_a_route(const struct serve *serve, const char *probe)
 {

@@ -3,7 +3,10 @@
 #include "io/secrets.h"
 #include "serve/serve.h"
 
-/* The names of files, and the public URLs of key sets, often look random too. */
+/*
+ * Tells whether the option's value has a URL path that may contain a secret.  File names and the public URLs
+ * of key sets are not searched for secrets, although they often look random.
+ */
 static bool
 has_url_path(const char *name, const char *value)
 {
@@ -41,7 +44,7 @@ serve_remember_paths(const char *name, const char *value)
 	if (strcmp(name, "set") != 0)
 		return remember_url_path(name, value);
 	set = serve_parse_directive(value);
-	if (set.name[0] == '\0') /* so a message will quote it */
+	if (set.name[0] == '\0') /* not a directive, so an error message will quote it */
 		return secrets_remember_path(idem_bytes_of(value));
 	return secrets_remember_path((struct idem_bytes){set.path, set.path_len}) &&
 	       remember_url_path(set.name, set.value);

@@ -65,7 +65,7 @@ plain_offer_names(struct nearest *nearest)
 bool
 plain_name_header(const char *header, char **variable)
 {
-	/* The text is not quoted, because it may have the header's value. */
+	/* The message does not quote the input, which may include the header's value. */
 	if (header[0] == '\0' || header[strspn(header, VARIABLE_LETTERS "-")] != '\0') {
 		say("give only the name of a header, such as X-Api-Key: letters, digits, \"-\" and \"_\"");
 		return false;

@@ -118,7 +118,7 @@ add_route_location(struct plan *plan, const struct route *line, const char *path
 	return true;
 }
 
-/* Tells whether some requests of the route, but not all, may begin with the path. */
+/* Tells whether some, but not all, of the requests that match the pattern may begin with the path. */
 static bool
 is_partly_below(const char *pattern, const char *path)
 {
@@ -183,7 +183,11 @@ plan_stops_double_submits(const struct block *block)
 	return winner != NULL && (winner == block->contract || strcmp(winner->value, on.value) == 0);
 }
 
-/* After an edit of its path, the same POST is a new request.  So its route takes those that no other has. */
+/*
+ * Adds a location for PUT, PATCH and DELETE to each POST route that stops double submits.  After one of these
+ * methods on the same path, a repeated POST counts as a new request.  These locations come last, so they get
+ * only requests that no other route matches.
+ */
 static bool
 add_edits(struct plan *plan)
 {
@@ -250,7 +254,7 @@ plan_contract_overrides(const struct block *block, const struct directive *direc
 	       serve_contract_sets(contract, directive);
 }
 
-/* Keeps two directives that are equally specific.  nginx refuses them if they conflict. */
+/* Two equally specific directives do not override each other.  nginx refuses them if they conflict. */
 bool
 plan_is_overridden(const struct block *block, const struct directive *directive)
 {
@@ -287,7 +291,11 @@ put_one(FILE *out, const struct block *block, const struct directive *directive,
 	(void)fputs(";\n", out);
 }
 
-/* A location repeats the general settings, so the module cannot see that an only= was not meant for forms. */
+/*
+ * Tells whether a block that stops double submits inherits a fingerprint rule with "only=".  An inherited
+ * rule was not meant for forms.  The module cannot see that the rule is inherited, because each location
+ * repeats the general settings.
+ */
 static bool
 has_general_only(const struct block *block)
 {

@@ -1,4 +1,7 @@
-/* idem serve --print-config: scripts get the passwords, terminals and logs do not. */
+/*
+ * Implements "idem serve --print-config".  Passwords are masked on a terminal or in a log, but not for a
+ * script.
+ */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -28,7 +31,7 @@ is_terminal_or_log(const struct stat *out)
 	       (fstat(STDERR_FILENO, &err) == 0 && err.st_dev == out->st_dev && err.st_ino == out->st_ino);
 }
 
-/* The first line is no directive, so that nginx cannot start with this copy. */
+/* Begins with an invalid directive, so that nginx cannot start with the masked copy. */
 static bool
 print_masked(const struct serve *serve)
 {

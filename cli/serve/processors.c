@@ -25,7 +25,10 @@ read_line(const char *dir, const char *name, char ret[64])
 	return ret;
 }
 
-/* Rounded up.  Version 2 has "QUOTA PERIOD" in one file.  "max" and -1 are no limit, and give LONG_MAX. */
+/*
+ * Returns the cgroup's CPU quota in processors, rounded up.  In cgroup v2, one file holds "QUOTA PERIOD".
+ * Returns LONG_MAX if there is no limit (a quota of "max" or -1).
+ */
 static long
 quota_of(const char *dir, bool v2)
 {
@@ -37,8 +40,9 @@ quota_of(const char *dir, bool v2)
 }
 
 /*
- * The limits of the groups above apply, too.  A container may be told the host's path of its group, which is
- * mounted at the root there; the walk ends at that root.
+ * Returns the lowest quota of the cgroup and its ancestors, whose limits apply too.  In a container, "group"
+ * may be the host's path, while the cgroup is mounted at the root.  The loop ends at the root, so it finds
+ * that quota too.
  */
 static long
 lowest_quota(const char *group, bool v2)

@@ -1,4 +1,6 @@
-/* Says how a value was read, if other programs would read it in another way.  Its meaning stays. */
+/*
+ * Adds a note about each value that Idem reads differently than other programs would.  It changes no value.
+ */
 #include <string.h>
 
 #include "base/units.h"
@@ -8,7 +10,7 @@
 #define DAY_MS ((uint64_t)24 * 3600 * 1000)
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 
-/* No other time can be as long as a month. */
+/* Notes a ttl with the unit "M", which means months.  No other setting can be as long as a month. */
 static bool
 note_months(struct serve *serve, const struct words *sets)
 {
@@ -60,7 +62,10 @@ note_variable(struct serve *serve, const char *name, const char *value)
 					   : "write the value itself");
 }
 
-/* In three options, "$" begins a variable of nginx, which refuses an unknown one. */
+/*
+ * Skips the settings "route", "scope" and "set".  In their values, "$" begins an nginx variable, and nginx
+ * itself refuses unknown variables.
+ */
 static bool
 note_variables(struct serve *serve)
 {
@@ -87,7 +92,10 @@ find_literal_colon(const char *pattern)
 	return NULL;
 }
 
-/* Google's APIs have paths such as /jobs:cancel, which are meant as text. */
+/*
+ * Tells whether the colon begins a custom method, as in Google's /jobs:cancel.  Such a colon is meant
+ * literally.
+ */
 static bool
 is_custom_method(const char *colon)
 {

@@ -94,7 +94,7 @@ is_same(const char *one, const char *other)
 	return strcmp(one, other) == 0;
 }
 
-/* Of the routes that have the same cure, only the first is named. */
+/* Adds a risk and its remedy.  If several routes have the same remedy, only the first route is named. */
 static bool
 add_risk(struct search *search, const char *what, const char *cure)
 {
@@ -147,7 +147,7 @@ is_same_scope(const char *one_text, const char *other_text)
 	       is_same(one.trust, " unverified") == is_same(other.trust, " unverified");
 }
 
-/* Tells whether both texts have the same word that begins like this, or both have none. */
+/* Tells whether both texts have the same word right after "start", or neither contains "start". */
 static bool
 have_same_word(const char *one, const char *other, const char *start)
 {
@@ -160,7 +160,10 @@ have_same_word(const char *one, const char *other, const char *start)
 	return strcspn(first, " ") == strcspn(second, " ") && memcmp(first, second, strcspn(first, " ")) == 0;
 }
 
-/* Tells whether the variables of the old scope still get their values from the same issuer or route. */
+/*
+ * Tells whether the variables of the old scope still get their values from the same token issuer or whoami
+ * endpoint.
+ */
 static bool
 keeps_lookup(const struct handling *old, const struct handling *new)
 {
@@ -208,7 +211,10 @@ knows_scope(const struct handling *handling, const char *scope)
 	       is_same_scope(scope, handling->values[FORMER_SCOPE]);
 }
 
-/* Returns the route's scope as a value of the line "caller".  NULL: only nginx's variables express it. */
+/*
+ * Returns the route's scope as the value of a "caller" line, or NULL if only nginx's variables can express
+ * the scope.
+ */
 static const char *
 find_caller(const struct handling *handling)
 {
@@ -249,8 +255,10 @@ compare_callers(struct search *search, const struct handling *old, const struct 
 
 /* ---- keys ---- */
 
-/* The first alternative that a request has is its key.  So only those after the old ones change no request's
- * key. */
+/*
+ * Tells whether "key" begins with the old list of alternatives ("A or B").  The first alternative that a
+ * request has gives its key, so it is safe to add alternatives only at the end.
+ */
 static bool
 has_alternatives(const char *key, const char *old)
 {

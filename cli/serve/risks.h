@@ -1,4 +1,4 @@
-/* What the files behind serve_find_risks() share. */
+/* Declarations shared by the files that implement serve_find_risks(). */
 #ifndef IDEM_CLI_SERVE_RISKS_H
 #define IDEM_CLI_SERVE_RISKS_H
 
@@ -9,12 +9,15 @@ struct search {
 	struct plan running, next;
 	uint64_t changed_ago_ms;
 	struct comparison *comparison;
-	struct lookup cures;             /* that were given */
-	char method[sizeof "PROPPATCH"]; /* of the sample */
-	const char *pattern;             /* likewise */
+	struct lookup cures;             /* the remedies that were already reported */
+	char method[sizeof "PROPPATCH"]; /* the method of the sample request */
+	const char *pattern;             /* the pattern that the sample request stands for */
 };
 
-/* risks.c: adds the risks for a request with the search's method and this path.  False, said why. */
+/*
+ * risks.c: adds the risks for a request with search->method and this path.  Returns false after logging the
+ * reason.
+ */
 bool serve_compare_request(struct search *search, const char *path);
 
 /* same_store.c */

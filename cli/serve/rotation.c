@@ -1,4 +1,4 @@
-/* Notices that the log file was moved away, so that a tool which rotates it need not know the process. */
+/* Notices that the log file was moved away, so that a tool for log rotation need not signal the gateway. */
 #include <sys/stat.h>
 
 #include "serve/serve.h"

@@ -32,7 +32,7 @@ serve_open_socket(const char *dir, const char *name, bool listens)
 	    error;
 	bool good = fd != -1;
 
-	/* An address has room for only a short path. */
+	/* sun_path has room for only a short path, so a long one is reached through /proc/self/fd. */
 	if (good && snprintf(address.sun_path, sizeof address.sun_path, "%s/%s", dir, name) >=
 	                    (int)sizeof address.sun_path) {
 		place = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -110,7 +110,10 @@ serve_list_running(const char *socket_name, const char *config, struct words *di
 			return false;
 	if (config == NULL)
 		return true;
-	/* The gateway of a file need not have this process's TMPDIR. */
+	/*
+	 * Looks in more places, because the gateway that uses this file may have a different TMPDIR than this
+	 * process.
+	 */
 	return (dirs->count > 0 || list_in("/tmp", false, socket_name, config, dirs)) &&
 	       list_in(PRIVATE_PLACES, true, socket_name, config, dirs);
 }

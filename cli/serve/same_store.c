@@ -18,7 +18,10 @@ have_same_option(const char *one, const char *other, const char *name)
 	       memcmp(values[0], values[1], strcspn(values[0], "&")) == 0;
 }
 
-/* Copies the address without what cannot move the keys: a password, options, a final slash and database 0. */
+/*
+ * Copies the address without its password, its options, a final slash and Redis' database 0.  The caller
+ * compares the options that decide where the keys are.
+ */
 static void
 name_place(const char *uri, char place[ADDRESS_MAX])
 {

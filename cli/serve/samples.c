@@ -9,7 +9,7 @@
 #include "io/text.h"
 #include "serve/risks.h"
 
-/* No pattern has this text in a segment. */
+/* Fills a parameter in a sample path.  No route's pattern contains this text. */
 #define SAMPLE "<>"
 /* Stands for the rest of a path.  It is deeper than any route, so only a wildcard or a prefix matches it. */
 #define REST_SAMPLE "<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>/<>"
@@ -28,8 +28,10 @@ compare_methods(struct search *search, const char *methods, const char *path, co
 	return good;
 }
 
-/* Makes a path that the pattern matches.  If both can match one, it also matches the other, whose text fills
- * the parameters. */
+/*
+ * Makes a path that "pattern" matches.  Fills the parameters from the pattern "other", so that the path
+ * matches both patterns if possible.
+ */
 static bool
 make_sample(const char *pattern, const char *other, char **path)
 {
@@ -55,7 +57,10 @@ make_sample(const char *pattern, const char *other, char **path)
 	return good && (**path != '\0' || set_text(path, "/"));
 }
 
-/* A route that only one plan has can also take a part of a route that both have. */
+/*
+ * Compares the running plan with the next one, for a sample request of the route.  A new or removed route can
+ * overlap with an unchanged route, so each overlap gets a sample too.
+ */
 static bool
 compare_route(struct search *search, const struct route *route, const struct plan *other, bool is_changed)
 {

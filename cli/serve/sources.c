@@ -1,4 +1,6 @@
-/* Combines the sources of settings.  What one source overrides in another is noted, and logged at the start.
+/*
+ * Combines the sources of settings: the command line, the environment and files.  Each value that another
+ * source overrides is noted, and logged at start-up.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -33,7 +35,7 @@ serve_find_value_file(const char *value)
 	return lookup_get(&files_of_values, value, strlen(value));
 }
 
-/* What a file puts into a header is taken for a secret, whatever it looks like. */
+/* A header value that is read from a file counts as a secret, whatever it looks like. */
 static bool
 remember_secrets(const char *name, const char *line)
 {
@@ -48,7 +50,7 @@ remember_secrets(const char *name, const char *line)
 	return secrets_remember(line);
 }
 
-/* An unknown scheme counts too, because the URI's parser has a better message for it. */
+/* Accepts an unknown scheme too, because the URI parser gives a better error message for that mistake. */
 static bool
 has_scheme(const char *line)
 {
@@ -57,7 +59,10 @@ has_scheme(const char *line)
 	return idem_kind_find(line) != NULL || (len > 0 && line[len] == ':');
 }
 
-/* A secret store often has the bare password beside the URI, and no message may quote it. */
+/*
+ * No message may quote the line.  It could be a bare password, which secret managers often keep beside the
+ * URI.
+ */
 bool
 serve_has_form(const char *name, const char *line)
 {
@@ -140,7 +145,7 @@ serve_read_value_files(struct serve *serve)
 
 /* ---- precedence ---- */
 
-/* It names no value, which might be secret. */
+/* The note leaves out the value, which might be secret. */
 static bool
 note_overridden(struct serve *serve, const char *name, const char *source)
 {
@@ -148,7 +153,10 @@ note_overridden(struct serve *serve, const char *name, const char *source)
 	                 source, strcmp(source, ENVIRONMENT) == 0 ? "" : " or the environment");
 }
 
-/* Its place and its full name, which the directives that compete with it have too. */
+/*
+ * Sets *place to a lookup key: the directive's path and full name.  Directives that override each other get
+ * the same key.
+ */
 static bool
 name_setting(const struct directive *directive, char **place)
 {
@@ -164,7 +172,10 @@ is_set_by_option(const struct serve *serve, const struct directive *said)
 	        (serve->token != NULL && strcmp(said->name, "idempotency_token") == 0));
 }
 
-/* Idem's directives have one value in each place.  nginx's are joined, and nginx refuses a duplicate. */
+/*
+ * Adds each --set from a source with lower precedence.  For most of Idem's directives, a value that is
+ * already set for the same path wins.  nginx's directives are all kept, and nginx itself refuses a duplicate.
+ */
 static bool
 join_sets(struct serve *serve, const struct words *said, const char *source)
 {
@@ -182,7 +193,10 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 	for (size_t i = 0; good && i < said->count; i++) {
 		struct directive directive = serve_parse_directive(said->all[i]);
 
-		/* The command of "idem report" repeats what may still be in the environment. */
+		/*
+		 * Skips an exact duplicate.  The command that "idem report" prints repeats settings that may
+		 * still be in the environment.
+		 */
 		if (lookup_get(&texts, said->all[i], strlen(said->all[i])) != NULL)
 			continue;
 		if (!name_setting(&directive, &setting))
@@ -201,7 +215,9 @@ join_sets(struct serve *serve, const struct words *said, const char *source)
 	return good;
 }
 
-/* For --scope and --token, which can also be given with --set. */
+/*
+ * Drops a --scope or --token in *said if a source with higher precedence gives the same directive with --set.
+ */
 static bool
 drop_if_set(struct serve *serve, char **said, const char *directive, const char *source)
 {
@@ -212,7 +228,10 @@ drop_if_set(struct serve *serve, char **said, const char *directive, const char 
 	return note_overridden(serve, directive, source);
 }
 
-/* False: a value is lost. */
+/*
+ * Moves the values of *from to *to, if *to is empty.  Otherwise returns false if *to lacks one of those
+ * values.
+ */
 static bool
 move_words(struct words *to, struct words *from)
 {
@@ -230,7 +249,7 @@ move_words(struct words *to, struct words *from)
 	return whole;
 }
 
-/* False: the value is lost. */
+/* Moves the value if *to has none.  Returns false if the value is lost, because *to has a different one. */
 static bool
 move_text(char **to, char **from)
 {

@@ -28,9 +28,12 @@ struct followed {
 	struct followed *next;
 	struct serve_server server;
 	struct words addresses; /* ADDRESS:PORT, sorted */
-	bool resolved;          /* it has had addresses */
-	bool current; /* false: a reload has dropped it, but old workers may still use it; nothing is logged
-	               */
+	bool resolved;          /* a lookup has succeeded at least once */
+	/*
+	 * false once a reload has removed the server.  Old workers may still use the server, but its DNS
+	 * lookups are no longer logged.
+	 */
+	bool current;
 	bool was_current; /* before the last serve_follow() */
 	int error;        /* of the last lookup */
 	bool answered, pending;
@@ -148,8 +151,10 @@ log_answer(const struct followed *one, int error, bool changed)
 		            : "check the name; a gateway without any address is not ready, and keeps trying");
 }
 
-/* A name that is gone loses its addresses, which another service may get.  A resolver that fails changes
- * nothing. */
+/*
+ * If the name no longer exists, its addresses are dropped, because another service may get them.  If the
+ * resolver fails, the addresses stay.
+ */
 static void
 take_answer(struct serve_state *state, struct followed *one, int error)
 {

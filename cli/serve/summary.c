@@ -65,7 +65,7 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 	return good;
 }
 
-/* Leaves out a route that is like the one around it. */
+/* Logs how the route is guarded, unless the enclosing route has the same description. */
 static bool
 say_route(struct summary *summary, const struct block *route)
 {

@@ -24,7 +24,10 @@ add_issuer(struct serve *serve, const struct caller *caller)
 	                  issuers->all[issuers->count - 1]);
 }
 
-/* Adds what the caller's scope depends on.  sets: those of the place that has the caller. */
+/*
+ * Adds the claims, the map and the directive that the caller's scope depends on.  "sets" is the list of --set
+ * values, of the caller's route or of the whole gateway.
+ */
 static bool
 add_needs(struct serve *serve, const struct caller *caller, struct words *sets)
 {
@@ -35,7 +38,10 @@ add_needs(struct serve *serve, const struct caller *caller, struct words *sets)
 	       (!caller->has_underscores || add_once(&serve->sets, "server underscores_in_headers=on"));
 }
 
-/* A location has one whoami and one issuer, which name both the caller and the former one. */
+/*
+ * Copies the former caller's whoami or token setting to the current caller.  A location has only one whoami
+ * and one issuer, so the two callers must share them.
+ */
 static bool
 share_lookup(struct caller *caller, const struct caller *former)
 {
@@ -69,7 +75,7 @@ read_one(struct serve *serve, const char *text, struct words *sets, struct calle
 	return caller_read(text, caller) && add_needs(serve, caller, sets) && add_issuer(serve, caller);
 }
 
-/* Reads the caller and the former caller of one place.  Either text may be NULL. */
+/* Reads "caller" and "former-caller", of one route or of the whole gateway.  Either text may be NULL. */
 static bool
 read_both(struct serve *serve, const char *text, const char *former_text, struct words *sets,
           struct caller *caller)
@@ -84,7 +90,10 @@ read_both(struct serve *serve, const char *text, const char *former_text, struct
 	return good;
 }
 
-/* It refuses to let one source override another here, because a changed scope hides the records. */
+/*
+ * Sets the option from "caller", and fails if the user has set that option too.  Neither may override the
+ * other, because a changed scope hides the existing records.
+ */
 static bool
 set_from_caller(struct serve *serve, const char *name, char **option, const char *value)
 {

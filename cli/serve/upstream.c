@@ -1,4 +1,4 @@
-/* Where the API of a ready gateway is, and which names its certificates must have. */
+/* Reads the URLs of the gateway's upstreams, and chooses the names that their certificates must have. */
 #define _GNU_SOURCE /* memrchr() */
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -42,7 +42,10 @@ serve_read_upstream(const char *url, struct serve_upstream *ret)
 	return false;
 }
 
-/* False, said why.  nginx never sees the port of a server that is followed, so it cannot refuse it. */
+/*
+ * Returns false after logging the reason.  nginx cannot check the port of a server whose addresses it gets
+ * from the state file.
+ */
 static bool
 has_valid_port(const char *url)
 {
@@ -87,7 +90,7 @@ serve_server_of(const char *url)
 	struct in6_addr address;
 
 	if (!serve_read_upstream(url, &upstream))
-		return server; /* it was read before */
+		return server; /* cannot happen: the URL was checked before */
 	server.tls = upstream.tls;
 	host = upstream.server;
 	end = host + upstream.server_len;
@@ -117,7 +120,11 @@ serve_server_of(const char *url)
 	return server;
 }
 
-/* The module also spares several addresses nginx's pause after each has failed, but only in round robin. */
+/*
+ * An upstream with a host name always needs the state file.  Several upstreams with fixed addresses use the
+ * file too, so that the module can skip nginx's pause after all have failed.  Skipping that pause works only
+ * with round robin.
+ */
 bool
 serve_is_followed(const struct serve *serve)
 {
@@ -133,7 +140,9 @@ serve_is_followed(const struct serve *serve)
 	return serve->upstreams.count > 1;
 }
 
-/* Its host is the name for the certificates of servers that are given by address. */
+/*
+ * Returns a server whose "host" is the certificate name to expect from upstreams that have only an address.
+ */
 static struct serve_server
 first_named(const struct serve *serve)
 {

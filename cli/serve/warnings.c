@@ -1,4 +1,7 @@
-/* Keeps the warnings about the options until "silence" is known, and then passes them on. */
+/*
+ * Collects the warnings about the options until the setting "silence" is known, and then reports those that
+ * are not silenced.
+ */
 #define _GNU_SOURCE /* vasprintf() */
 #include "serve/warnings.h"
 
@@ -62,7 +65,10 @@ serve_is_silenced(const struct serve *serve, enum idem_warning warning)
 	return silences(&serve->sets, idem_warning_code(warning));
 }
 
-/* A gateway refuses "caller" beside the options that it replaces, so their users keep the older advice. */
+/*
+ * If the user has set "scope", "token" or "whoami", the advice names flags.  The advice for idem.conf would
+ * suggest "caller", which cannot be combined with those options.
+ */
 enum idem_host
 serve_choose_words(const struct serve *serve)
 {
@@ -84,7 +90,10 @@ make_line(enum idem_host host, struct warning *warning)
 	struct idem_wording words;
 
 	idem_warning_word_at(warning->kind, host, &warning->about, &words);
-	/* A cure that ends with options to copy must end the line. */
+	/*
+	 * If the advice ends with options for the user to copy, the warning's code is put before the advice.
+	 * Then the options end the line.
+	 */
 	if (strchr(row->gateway, '{') != NULL)
 		(void)snprintf(warning->line, sizeof warning->line, "%s%s [%s]%s%s", prefix, words.cause,
 		               words.code, words.joint, words.cure);
@@ -93,13 +102,19 @@ make_line(enum idem_host host, struct warning *warning)
 		               words.joint, words.cure, words.code);
 }
 
-/* It starts zeroed.  Each kind is looked up only once, because that reads all routes. */
+/*
+ * Initialize the cursor with {0}. It caches whether each kind of warning is silenced, because that check
+ * reads all routes.
+ */
 struct cursor {
 	size_t next;
 	bool is_known[IDEM_WARN_COUNT], is_silenced[IDEM_WARN_COUNT];
 };
 
-/* Finds the next that is not silenced.  Each note is the warning option-ignored. */
+/*
+ * Finds the next warning that is not silenced.  Each entry of serve->notes counts as the warning
+ * "option-ignored".
+ */
 static bool
 find_next(const struct serve *serve, struct cursor *cursor, struct warning *warning)
 {
@@ -146,7 +161,10 @@ serve_put_warning_comments(FILE *out, const struct serve *serve)
 		(void)fprintf(out, "# %.*s\n", (int)strcspn(warning.line, "\r\n"), warning.line);
 }
 
-/* A detail can quote a secret value, and the status page has no login.  So the module gets none. */
+/*
+ * Passes no details to the module, because a detail can quote a secret value, and the status page has no
+ * login.
+ */
 void
 serve_put_warnings(FILE *out, const struct serve *serve)
 {

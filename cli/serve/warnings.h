@@ -5,11 +5,17 @@
 #include "serve/serve.h"
 #include "warnings/catalog.h"
 
-/* The format gives the subject, and in further lines the detail.  False, said why. */
+/*
+ * Adds a warning.  The first line of the formatted text is its subject, and further lines are its detail.
+ * Returns false after logging the reason.
+ */
 bool serve_warn(struct serve *serve, enum idem_warning warning, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* Returns the host in whose words the user gets advice. */
+/*
+ * Returns IDEM_HOST_FILE if advice should name lines of idem.conf, or IDEM_HOST_SERVE if it should name
+ * flags.
+ */
 enum idem_host serve_choose_words(const struct serve *serve);
 
 /* Tells whether a message should name lines of idem.conf, and not flags. */
@@ -19,13 +25,16 @@ serve_advises_lines(const struct serve *serve)
 	return serve->config != NULL && serve_choose_words(serve) == IDEM_HOST_FILE;
 }
 
-/* Tells whether any "silence" has the code, also that of one path or route. */
+/* Tells whether any "silence" setting lists the warning's code, even a setting for only one path or route. */
 bool serve_is_silenced(const struct serve *serve, enum idem_warning warning);
 
 /* Writes the warnings as comments, for a printed configuration. */
 void serve_put_warning_comments(FILE *out, const struct serve *serve);
 
-/* Writes them as directives, so that the module shows them beside its own, and in the same words. */
+/*
+ * Writes the warnings as directives, so that the module shows them beside its own warnings, in the same
+ * wording.
+ */
 void serve_put_warnings(FILE *out, const struct serve *serve);
 
 #endif
