@@ -6,11 +6,11 @@
 #include "serve/grammar.h"
 #include "setup/setup.h"
 
-/* The gateway may wait for a probe before each request. */
+/* A probe must be cheap, because the gateway may wait for one before each request. */
 #define CHEAP_MS 100
 #define CHEAP_BYTES 262144
 
-/* The root comes last, because a proxy may answer that. */
+/* "/" comes last, because a proxy may answer that path itself. */
 static const char *const usual_paths[] = {
 	"/health",
 	"/healthz",
@@ -19,7 +19,7 @@ static const char *const usual_paths[] = {
 	"/ping",
 	"/livez",
 	"/actuator/health/liveness", /* Spring Boot */
-	"/actuator/health",          /* which also fails if, say, the mail server does */
+	"/actuator/health",          /* also fails if, say, the mail server is down */
 	"/q/health/live",            /* Quarkus */
 	"/health/live",              /* MicroProfile, ASP.NET */
 	"/alive",                    /* .NET Aspire */
@@ -39,7 +39,7 @@ is_mount(const char *segment, size_t len)
 	       (len > 1 && segment[0] == 'v' && strspn(segment + 1, "0123456789") == len - 1);
 }
 
-/* Returns where the first guarded path is mounted, such as "/api/v1". */
+/* Returns the leading "api" and version segments of the first route or guard, such as "/api/v1". */
 static char *
 find_mount(const struct serve *serve)
 {
@@ -76,7 +76,7 @@ is_below(const char *path, const char *prefix)
 	return strncmp(path, prefix, len) == 0 && (path[len] == '/' || path[len] == '\0');
 }
 
-/* Returns the part of that prefix which all guarded routes have, or "". */
+/* Returns the common leading segments of all guarded routes' prefixes (see find_prefix()), or "". */
 static const char *
 find_common_prefix(const struct serve *serve)
 {
@@ -98,7 +98,10 @@ find_common_prefix(const struct serve *serve)
 	return common != NULL ? common : "";
 }
 
-/* A success such as 201 suggests a handler that ignores the method.  The first request may be slow. */
+/*
+ * Accepts only 200 and 204, because another status, such as 201, suggests a handler that treats GET like
+ * POST.  A slow path gets three tries, because the first request may be slow.
+ */
 static bool
 is_usable(struct setup *setup, const char *path)
 {
@@ -119,7 +122,10 @@ is_usable(struct setup *setup, const char *path)
 	return false;
 }
 
-/* A guarded handler may ignore the method.  Without routes, a root such as "/api/" is likely to be one. */
+/*
+ * Tells whether the path may reach a guarded handler, which might run even for a GET.  A root such as "/api/"
+ * is assumed to reach one, unless "route" lines define all guarded paths.
+ */
 static bool
 may_be_guarded(const struct serve *serve, const char *path, bool is_root)
 {
@@ -150,7 +156,7 @@ find_below(struct setup *setup, const char *prefix, bool tries_root)
 	return NULL;
 }
 
-/* A proxy may send other paths to another server, so the prefixes of the guarded paths come first. */
+/* Tries the prefixes of the guarded paths first, because a proxy may send other paths to another server. */
 static const char *
 find_path(struct setup *setup)
 {
@@ -162,7 +168,10 @@ find_path(struct setup *setup)
 		path = find_below(setup, setup->dropped_prefix, true);
 	for (; path == NULL && mount[0] != '\0'; *strrchr(mount, '/') = '\0')
 		path = find_below(setup, mount, true);
-	/* These prefixes are only guesses, so the prefix itself may be a handler that ignores the method. */
+	/*
+	 * These prefixes are only guesses, so only paths below them are tried.  The prefix itself may reach a
+	 * handler that runs even for a GET.
+	 */
 	while (path == NULL && len < strlen(common)) {
 		len += 1 + strcspn(common + len + 1, "/");
 		path = find_below(setup, pool_copy(common, len), false);

@@ -1,4 +1,4 @@
-/* Shows whom Idem takes one real credential for. */
+/* Shows which caller Idem would identify from one real credential. */
 #include <string.h>
 #include <time.h>
 

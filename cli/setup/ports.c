@@ -1,4 +1,4 @@
-/* Chooses the ports that no flag has named. */
+/* Chooses the "listen" and "status" ports, unless flags have set them. */
 #include <errno.h>
 #include <netdb.h>
 #include <string.h>
@@ -29,8 +29,9 @@ is_bound(const struct addrinfo *address)
 }
 
 /*
- * Tells whether a program listens on [ADDRESS:]PORT.  The check of the written file reports an address's
- * other faults.  With --no-check, the file may be for another machine.
+ * Tells whether a program listens on [ADDRESS:]PORT.  Other faults of the address are reported later, when
+ * the written file is checked.  With --no-check it returns false, because the file may be for another
+ * machine.
  */
 static bool
 is_taken(const struct setup *setup, const char *listener)
@@ -92,8 +93,11 @@ setup_choose_ports(struct setup *setup)
 	if (serve->status != NULL)
 		return true;
 
-	/* The file may replace that of a running gateway, whose clients and health checks need both its
-	 * ports. */
+	/*
+	 * If the listen port is taken, this configuration may be meant to replace a running gateway.  Clients
+	 * and health checks then need the same two ports, so the usual status port is chosen even if it is
+	 * taken.
+	 */
 	if (is_taken(setup, serve->listens.all[0]))
 		status_port = find_unnamed_port(serve, STATUS_PORT);
 	else

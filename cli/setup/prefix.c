@@ -1,6 +1,6 @@
 /*
- * Keeps a pasted URL's path from being sent twice.  The gateway puts the upstream's path before each
- * request's, but live clients already send it.
+ * Keeps the path in a pasted upstream URL from reaching the API twice.  The gateway puts that path before the
+ * path of each request, but existing clients already send it.
  */
 #include <string.h>
 
@@ -38,7 +38,10 @@ find_doubled(const struct serve *serve)
 	return doubled;
 }
 
-/* A whoami without the prefix has relied on the upstream's, and must still reach the same URL. */
+/*
+ * Adds the prefix to the path of "whoami", unless it is already there.  The prefix is about to be removed
+ * from the upstream's URL, and "whoami" must still reach the same URL.
+ */
 static bool
 move_to_whoami(struct serve *serve, const char *prefix)
 {

@@ -11,7 +11,7 @@
 #include "io/libcurl.h"
 #include "io/text.h"
 
-#define BODY_MAX ((size_t)1024 * 1024) /* as for the module's whoami */
+#define BODY_MAX ((size_t)1024 * 1024) /* the same limit as for the module's whoami */
 #define SHOWN_MAX 300
 #define MADE_UP_PATH "/idem-probe/no/such/path"
 
@@ -76,7 +76,10 @@ add_headers(struct transfer *transfer, const struct serve *serve, const struct p
 		append(&transfer->headers, request->headers->all[i]);
 }
 
-/* libcurl verifies the name in the URL, so that has the certificate's name and not the server's address. */
+/*
+ * libcurl verifies the certificate against the host in the URL.  So the URL gets the certificate's name, and
+ * the server's address is set separately.
+ */
 static bool
 set_address(struct transfer *transfer, const struct serve *serve, const struct probe_request *request)
 {
@@ -206,7 +209,10 @@ probe_send(struct findings *findings, const struct serve *serve, const struct pr
 	add_headers(&transfer, serve, request);
 	if (transfer.curl != NULL && set_address(&transfer, serve, request) && configure(&transfer, request))
 		code = curl_easy_perform(transfer.curl);
-	/* A probe's body may have any size. */
+	/*
+	 * The response to a health probe may have any size, so a body larger than BODY_MAX is not a failure
+	 * there.
+	 */
 	if (code == CURLE_OK || (code == CURLE_WRITE_ERROR && request->is_trial))
 		code = read_response(&transfer, request->wanted_header, ret_response);
 	if (code == CURLE_OK && request->tries_reuse && !announces_close(transfer.curl))
@@ -253,7 +259,10 @@ probe_is_catch_all(const struct serve *serve, const char *host, const struct pro
 		return false;
 	if (is_same(first.body, second.body))
 		return is_same(first.body, response->body);
-	/* That page has its path or a token in it, so only its size can be compared. */
+	/*
+	 * Two made-up paths got different bodies, perhaps because the page contains its path or a token.  So
+	 * only the sizes can be compared.
+	 */
 	return response->body.len < 2 * first.body.len && first.body.len < 2 * response->body.len;
 }
 
@@ -276,7 +285,10 @@ probe_try_reuse(const struct serve *serve, const char *host, uint64_t timeout_ms
 		request.path = NULL;
 		if (probe_send(NULL, serve, &request, &response) && !response.has_reconnected)
 			continue;
-		/* A body after HEAD spoils a connection too, so only GET can tell. */
+		/*
+		 * Tries again with GET.  The HEAD may have spoiled the connection, because some servers
+		 * wrongly answer it with a body.
+		 */
 		request.path = MADE_UP_PATH;
 		if (!probe_send(NULL, serve, &request, &response))
 			reuse = REUSE_IS_UNKNOWN;
@@ -286,7 +298,10 @@ probe_try_reuse(const struct serve *serve, const char *host, uint64_t timeout_ms
 	return reuse;
 }
 
-/* A redirect to a login or to the docs comes with either scheme. */
+/*
+ * Tells whether the API redirects plain HTTP to HTTPS.  A redirect that an HTTPS request gets too, such as
+ * one to a login page, does not count.
+ */
 static bool
 demands_https(struct findings *findings, const struct serve *serve, struct probe_request request,
               const struct probe_response *plain)

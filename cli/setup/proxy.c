@@ -1,4 +1,6 @@
-/* Leads to the manual's recipe for a proxy between Idem and the API, which prevents more doubts than a probe.
+/*
+ * Points to the manual's recipes for a proxy between Idem and the API.  A recipe keeps more keys from being
+ * in doubt than a health probe does.
  */
 #define _GNU_SOURCE /* strcasestr() */
 #include <string.h>
@@ -16,7 +18,10 @@ static const struct recipe {
 	{"Traefik", OF_GO},
 };
 
-/* All recipes are shown, because HAProxy and Traefik pass on the headers of the server behind them. */
+/*
+ * Shows all recipes, because the response headers may not reveal the proxy.  HAProxy and Traefik pass on the
+ * headers of the server behind them.
+ */
 void
 setup_show_recipes(const struct setup *setup)
 {

@@ -1,4 +1,4 @@
-/* The five questions of idem setup.  One is asked again until its answer works. */
+/* The five questions of "idem setup".  Each question is repeated until its answer works. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,7 +36,7 @@ has_keys(struct setup *setup, const char *issuer)
 	return good;
 }
 
-/* Returns NULL if the user goes back to the choice. */
+/* Returns NULL if the user goes back to the menu of sign-in methods. */
 static const char *
 ask_oidc(struct setup *setup)
 {
@@ -71,7 +71,7 @@ ask_whoami(void)
 	                   strchr(place, '=') != NULL ? place : begin_with_slash(place));
 }
 
-/* It also takes the line itself. */
+/* Accepts a number from the menu, or the value of a "caller" line, such as "header X-Api-Key". */
 static bool
 ask_caller(struct setup *setup)
 {
@@ -129,7 +129,10 @@ ask_store(struct setup *setup)
 	return secrets_remember(uri) && serve_set_once(serve, "store", uri);
 }
 
-/* Without a caller, only double submits are stopped, and never on all routes. */
+/*
+ * If the user has chosen no "caller", the new file only stops double submits.  "idem setup" never enables
+ * that for all routes, so the user must name a route.
+ */
 static const char *
 ask_route(const struct serve *serve)
 {
@@ -155,7 +158,7 @@ ask_routes(struct setup *setup)
 		    !is_listed(route, "off", strlen("off")))
 			route = pool_printf("%s " DOUBLE_SUBMIT, route);
 		if (!words_have(&serve->routes, route))
-			(void)serve_set_once(serve, "route", route); /* it says what to type instead */
+			(void)serve_set_once(serve, "route", route); /* it explains a bad route itself */
 	}
 }
 
@@ -182,7 +185,11 @@ check_api(struct setup *setup)
 	return probe_api_as(&setup->findings, &setup->serve, setup->host, SETUP_TIMEOUT_MS);
 }
 
-/* The gateway creates a local store itself.  A server's other problems are not those of this file. */
+/*
+ * Checks the store's URI and its server.  A local store is not opened, because the gateway creates it.  A
+ * server fails the check only if it is unusable, since its other problems are not faults of the configuration
+ * file.
+ */
 static bool
 check_store(struct setup *setup)
 {
@@ -250,7 +257,10 @@ passes(struct setup *setup, const struct question *question)
 	       (setup->no_check || question->check == NULL || question->check(setup));
 }
 
-/* That contract finds the caller by itself. */
+/*
+ * Routes with the contract "double-submit" need no "caller" setting, because that contract identifies the
+ * caller by itself.
+ */
 static bool
 has_only_double_submits(const struct serve *serve)
 {

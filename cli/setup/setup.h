@@ -1,4 +1,6 @@
-/* The parts of idem setup.  A function that returns false has printed why.  Returned texts are in the pool.
+/*
+ * The parts of "idem setup".  A function that returns false has printed why.  Returned strings are allocated
+ * with io/pool.h, so do not free them.
  */
 #ifndef IDEM_CLI_SETUP_H
 #define IDEM_CLI_SETUP_H
@@ -13,10 +15,11 @@ struct setup {
 	const char *file;   /* to be written */
 	const char *credential_file;
 	const char *host;           /* the API's public name, for the checks; or NULL */
-	const char *probe;          /* the value that was found for that setting; or NULL */
+	const char *probe;          /* the value that was found for the setting "probe"; or NULL */
 	const char *dropped_prefix; /* what was removed from the upstream's path; or NULL */
-	const char *proxy;          /* what the API's headers say of its servers; or NULL */
-	bool has_catch_all;         /* a usual path was no probe, because any path gets its answer */
+	const char *proxy;          /* the Server and Via headers of the API's response; or NULL */
+	/* a common health path was rejected, because a made-up path got the same response */
+	bool has_catch_all;
 	bool yes, no_check;
 	struct findings findings;
 };
@@ -32,7 +35,7 @@ const char *terminal_ask_secret(const char *prompt);
 
 /* credential.c */
 
-/* Turns what somebody has pasted into headers, as the caller's request would have them. */
+/* Turns a pasted credential into the headers that the caller's request would have. */
 bool credential_parse(const struct caller *caller, const char *text, struct words *headers);
 /* Returns the text of the file, or NULL. */
 const char *credential_read(const char *path);
@@ -42,27 +45,30 @@ const char *credential_find_cookie(const struct words *headers, const char *name
 /* Returns the value without "Bearer". */
 const char *credential_skip_scheme(const char *value);
 
-/* token.c, whoami.c: without headers, they check what they can */
+/* token.c, whoami.c: if the list of headers is empty, these check only what needs no credential */
 
 bool setup_check_token(struct setup *setup, const struct caller *caller, const struct words *headers);
-/* It may ask for more headers, and adds them. */
+/* May ask the user for more headers, and adds those to *headers. */
 bool setup_check_whoami(struct setup *setup, const struct caller *caller, struct words *headers);
 
 /* health.c */
 
-/* False if a flag has named a probe, or the upstream can have none. */
+/* Returns false if a flag has already set a probe, or the upstream is gRPC, which cannot be probed. */
 bool setup_needs_probe(const struct setup *setup);
-/* Sets probe, or says that it has found none. */
+/* Sets setup->probe, or prints that it has found no usable path. */
 void setup_find_probe(struct setup *setup);
 
 /* identify.c */
 
-/* Shows whom this value of "caller" takes the user's credential for, or why it cannot. */
+/*
+ * Shows which caller the user's credential identifies, or why it identifies none.  "text" is the value of the
+ * "caller" setting.
+ */
 bool setup_check_caller(struct setup *setup, const char *text);
 
 /* ports.c */
 
-/* Sets "listen" and "status", unless flags have. */
+/* Sets "listen" and "status", unless flags have set them. */
 bool setup_choose_ports(struct setup *setup);
 /* Warns if the gateway's port is taken, and names free ones. */
 void setup_warn_of_ports(struct setup *setup);
@@ -81,12 +87,12 @@ void setup_show_recipes(const struct setup *setup);
 
 /* questions.c */
 
-/* Asks for what the flags leave open, and checks each setting. */
+/* Asks the questions that the flags have not answered, and checks each setting. */
 bool setup_ask(struct setup *setup);
 
 /* write.c */
 
-/* Writes the file and those that it names, and replaces none. */
+/* Writes the configuration file, and the secret files beside it.  Never replaces an existing file. */
 bool setup_write(struct setup *setup);
 
 #endif

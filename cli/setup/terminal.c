@@ -43,7 +43,10 @@ has_more_input(void)
 	return poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 0) == 1;
 }
 
-/* Without is_edited, the terminal passes on the keys for editing.  Returns NULL at the end of the input. */
+/*
+ * "is_edited" tells whether the terminal does the line editing.  If not, this function handles the erase,
+ * kill and EOF keys.  Returns NULL at the end of the input.
+ */
 static char *
 read_answer(const char *prompt, bool is_edited)
 {

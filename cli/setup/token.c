@@ -95,7 +95,9 @@ show_caller(struct setup *setup, const struct idem_jwt *jwt)
 	return NULL;
 }
 
-/* Returns as show_caller(). */
+/*
+ * Prints the caller and returns NULL if the token is valid.  Otherwise returns what is wrong with the token.
+ */
 static const char *
 verify(struct setup *setup, const struct caller *caller, const struct idem_keyset *keys, const char *token)
 {

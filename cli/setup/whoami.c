@@ -8,7 +8,7 @@
 
 struct answer {
 	struct probe_response response;
-	const char *user; /* NULL: it names nobody */
+	const char *user; /* NULL if the response names no user */
 };
 
 /* Returns the string or integer at the pointer, or NULL. */
@@ -109,7 +109,10 @@ add_header(const struct setup *setup, const struct caller *caller, const struct 
 	       headers->count > count;
 }
 
-/* A short id may be in a cookie by chance, or on purpose. */
+/*
+ * Tells whether the user's id is part of the credential.  Only a long id counts, because a short one may be
+ * in a cookie by chance, or on purpose.
+ */
 static bool
 repeats_credential(const char *user, const struct words *headers)
 {

@@ -11,7 +11,10 @@
 #include "io/text.h"
 #include "setup/setup.h"
 
-/* The paragraphs of the file, with the comments for when they have lines and when they have none. */
+/*
+ * The sections of idem.conf.  "comment" precedes a section's lines, and "otherwise" is written if it has
+ * none.
+ */
 static const struct section {
 	const char *options, *comment, *otherwise;
 } sections[] = {
@@ -58,7 +61,7 @@ name_beside(const struct setup *setup, const char *extension)
 	return pool_printf("%.*s%s", (int)len, setup->file, extension);
 }
 
-/* Lists the path in *created, also if it then cannot be written. */
+/* Adds the path to *created as soon as the file is created, even if writing then fails. */
 static bool
 create_file(const char *path, mode_t mode, const char *text, struct words *created)
 {
@@ -73,7 +76,7 @@ create_file(const char *path, mode_t mode, const char *text, struct words *creat
 	return good;
 }
 
-/* Without it, the report could not match a retry with a request from before a restart. */
+/* Without a log secret, "idem report" could not match a retry with a request from before a restart. */
 static bool
 add_log_secret(struct setup *setup, struct words *created)
 {
@@ -106,7 +109,10 @@ prepare_observing(struct setup *setup, struct words *created)
 	       (serve->log_secret_file != NULL || add_log_secret(setup, created));
 }
 
-/* Two APIs on one store could replay each other's responses.  A second setup of one API finds its keys. */
+/*
+ * Names the local store after the API's URL.  So two APIs get separate stores, and cannot replay each other's
+ * responses, while a second setup of the same API finds its keys.
+ */
 static bool
 name_store(struct setup *setup)
 {
@@ -205,7 +211,10 @@ put_line(FILE *out, const char *name, const char *value)
 	(void)fputc('\n', out);
 }
 
-/* Returns SECTIONS for an option that only a flag can have given. */
+/*
+ * Returns the index of the option's section, or SECTIONS if it has none.  An option without a section can
+ * only come from a flag.
+ */
 static size_t
 find_section(const char *name)
 {
