@@ -1,4 +1,4 @@
-/* The addresses of hosts and sockets, which the host has as text. */
+/* Name lookups and socket addresses.  The host program passes addresses as text. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <poll.h>
@@ -64,7 +64,10 @@ hear_addresses(struct descriptor *lookup, uint32_t type, struct idem_bytes rest)
 	lookup->hear = NULL;
 }
 
-/* Returns why the list is empty, if it is. */
+/*
+ * Has the host program look up the name, and appends the addresses to *list.  Returns an EAI_ error if the
+ * list stays empty.
+ */
 static int
 ask_host(struct addrinfo **list, const char *host, const char *port, bool only_configured)
 {
@@ -133,7 +136,7 @@ getnameinfo(const struct sockaddr *address, socklen_t len, char *host, socklen_t
 	return inet_ntop(address->sa_family, bytes, host, host_cap) != NULL ? 0 : EAI_MEMORY;
 }
 
-/* It leaves out the port. */
+/* The port in the result is always 0. */
 int
 getpeername(int fd, struct sockaddr *ret_address, socklen_t *len)
 {

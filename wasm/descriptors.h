@@ -12,15 +12,15 @@ struct descriptor {
 	char peer[INET6_ADDRSTRLEN];
 	uint32_t mode; /* of a file */
 
-	/* What can be read, and how much of it has been. */
+	/* The bytes that have arrived, and how many of them have been read. */
 	struct idem_writer received;
 	size_t taken;
 
-	/* Unless hear is NULL, it gets the host's messages with this number. */
+	/* The host's messages that carry this number are passed to hear(), if hear is not NULL. */
 	uint32_t number;
 	void (*hear)(struct descriptor *descriptor, uint32_t type, struct idem_bytes rest);
 
-	unsigned users; /* its entries in the table */
+	unsigned users; /* how many file descriptor numbers refer to this structure */
 };
 
 /*
@@ -32,7 +32,7 @@ int descriptor_open(size_t size);
 /* NULL: fd is not open. */
 struct descriptor *descriptor_find(int fd);
 
-/* Gives the descriptor a number that no other has had, and returns it. */
+/* Gives the descriptor a new, unique number for the host's messages, and returns that number. */
 uint32_t descriptor_renumber(struct descriptor *descriptor);
 
 /* Moves up to cap of the received bytes to buf, and returns their number. */

@@ -1,19 +1,21 @@
 /*
- * The interface of the closed engine: the driver and its stores as a WebAssembly module that takes messages,
- * returns messages, and never waits.  Its host, the package of a language, has the sockets, TLS, a driver
- * for PostgreSQL, SQLite and the cryptography.  The interface is private: a package and its engine are built
- * together.
+ * The interface of the engine, a WebAssembly module that contains the driver (src/host/) and its stores.  The
+ * engine takes messages, returns messages, and never waits.  Its host is Idem's package for a language.  The
+ * host provides sockets, TLS, cryptography, SQLite, and a PostgreSQL driver.  The interface is private: a
+ * package and its engine are built together.
  *
  *   host --- reserve(), step() ---> engine        engine --- digest(), read_file(), aes_gcm() ---> host
  *
  * An instance serves one store, and one thread at a time.  Call its export _initialize() first.
  *
- * A message is its type, a number, and its rest as bytes.  src/host/wire.h describes numbers, bytes and
- * fields, and a text is bytes in UTF-8.  The types below 32 are the driver's: see src/host/channel.h.  The
- * engine ignores a message that does not fit its state, such as one about a socket that it has shut.
+ * A message consists of a type, a number, and a payload of bytes, which is called its "rest".
+ * src/host/wire.h describes how numbers, bytes and fields are encoded.  A text is bytes in UTF-8.
+ * src/host/channel.h defines the types below 32.  The engine ignores a message that does not fit its state,
+ * such as one about a socket that it has shut.
  *
- * A host never connects again by itself, and never repeats a write or a statement.  If an instance traps, or
- * returns NULL, the host closes its connections, fails its exchanges, and drops it.
+ * A host never reconnects by itself, and never repeats a write or a statement.  If an instance traps, or
+ * returns NULL, the host closes its connections, fails the instance's pending exchanges, and drops the
+ * instance.
  */
 #ifndef IDEM_WASM_ENGINE_H
 #define IDEM_WASM_ENGINE_H
@@ -31,7 +33,10 @@
 
 /* ---- steps ---- */
 
-/* Precedes the messages of an input.  The clocks stand still in a step, so limit an input to a few MB. */
+/*
+ * Precedes the messages of an input.  The engine's clocks do not advance during a step, so keep the step
+ * short: limit an input to a few MB.
+ */
 struct input_head {
 	double monotonic_ms; /* from any origin */
 	double unix_ms;
@@ -40,23 +45,24 @@ struct input_head {
 /* Precedes the messages of an output. */
 struct output_head {
 	uint32_t len;     /* of those messages */
-	uint32_t wait_ms; /* step again by then, even without messages */
+	uint32_t wait_ms; /* call step() again within this time, even without messages */
 };
 
 /* Returns room for the next input, which has len bytes with its head.  NULL: out of memory. */
 void *EXPORTED(reserve)(size_t len);
 
 /*
- * Acts on the input, and returns the output, which lasts until the next call.  NULL: out of memory.  Read all
- * sockets before a step that is late, or their replies count as overdue.
+ * Processes the input, and returns the output, which is valid until the next call.  Returns NULL if memory
+ * runs out.  Before a late call, the host must read all sockets.  Otherwise the engine counts the unread
+ * replies as overdue.
  */
 const struct output_head *EXPORTED(step)(void);
 
 /* ---- messages ---- */
 
 /*
- * A fault is two texts: a code, and the host's own words.  The code is the name of an errno such as
- * "ECONNREFUSED", an SQLSTATE, one of these three, or empty.
+ * A fault reports a failure in two texts: a code, and the host's error message.  The code is the name of an
+ * errno such as "ECONNREFUSED", an SQLSTATE, one of the three codes below, or empty.
  */
 #define FAULT_UNKNOWN_AUTHORITY "unknown-authority"
 #define FAULT_WRONG_NAME "wrong-name"
@@ -65,46 +71,56 @@ const struct output_head *EXPORTED(step)(void);
 /* The types of the messages to the engine. */
 enum input_type {
 	/* The engine answers each of these with OUT_DONE or OUT_FAILED, under the same number. */
-	IN_COMPUTE = 32, /* the input of idem_channel_compute(); it needs no store, and ends in that step */
-	IN_OPEN,         /* a process, and the store's URI; OUT_DONE has the ms that IN_STOP adds */
-	IN_INIT,         /* a process, and the inputs of struct schema_task; OUT_DONE has a report */
+	/* the input of idem_channel_compute(); needs no store, and is answered in the same step */
+	IN_COMPUTE = 32,
+	/*
+	 * a "process" (see below), and the store's URI; OUT_DONE has the margin, in milliseconds, that the
+	 * engine adds to the grace time of IN_STOP
+	 */
+	IN_OPEN,
+	/* a "process" (see below), and the inputs of struct schema_task; OUT_DONE has the task's output */
+	IN_INIT,
 
 	/*
-	 * Gives up all exchanges without a reply, and closes the store.  The message has the milliseconds for
-	 * which records may still be written, to which the engine adds some.  A second IN_STOP changes that
-	 * time, and only the last IN_STOP is answered.
+	 * Abandons all exchanges without replying to them, and closes the store.  The message has a grace
+	 * time in milliseconds, during which records may still be written.  The engine adds a margin to it.
+	 * A second IN_STOP replaces the grace time, and only the last IN_STOP is answered.
 	 */
 	IN_STOP,
 
 	/*
-	 * A piece of the body with that number: is_last, its Content-Type, and bytes up to the end.  It needs
-	 * no store.  Only the last piece is answered, in its step: OUT_DONE has a struct idem_body_summary.
-	 * A body that breaks off needs a last piece too, which frees it.
+	 * One piece of an HTTP body: is_last, the Content-Type, and then the piece's bytes.  The message's
+	 * number identifies the body.  No store is needed.  Only the last piece is answered, in the same
+	 * step: OUT_DONE has a struct idem_body_summary.  Send a last piece for an aborted body too, so that
+	 * the engine frees its state.
 	 */
 	IN_SUMMARIZE,
 
 	/*
-	 * About sockets, by their numbers.  The engine sends no more after IN_FULL, so that little can reach
-	 * a server late.  IN_FULL needs no step of its own.
+	 * Messages about sockets.  The message's number identifies the socket.  IN_READY follows OUT_CONNECT,
+	 * OUT_SECURE, OUT_TRUST and IN_FULL.  After IN_FULL, the engine stops sending, which limits how much
+	 * data can reach a server late.  The host need not call step() just to deliver IN_FULL.
 	 */
-	IN_READY = 40, /* the peer's address as the whole rest; it follows CONNECT, SECURE, TRUST and FULL */
-	IN_FULL,       /* a part of what was sent has not reached the system yet */
+	IN_READY = 40, /* the socket is ready; the whole payload is the peer's address */
+	IN_FULL,       /* some of the sent bytes still wait in the host's buffer */
 	IN_RECEIVED,   /* bytes, as the whole rest */
 	IN_ENDED,      /* a fault, or nothing if the peer has closed the socket */
 	IN_FOUND,      /* the addresses of OUT_LOOKUP as texts, the best first; none if it has failed */
 
 	/* About PostgreSQL's connections, by their numbers. */
-	IN_LOGIN = 48,   /* the role, used_password, and the server's process */
-	IN_NO_LOGIN,     /* the role, used_password, and a fault */
-	IN_ANSWER,       /* the transaction's status ('I', 'T' or 'E'), and results; see below */
-	IN_NOTICE,       /* a report; it precedes the answer of its statement */
-	IN_NOTIFICATION, /* its payload, as the whole rest; so read idle connections too */
-	IN_LOST,         /* why, as the whole rest; also while no statement runs */
+	IN_LOGIN = 48, /* success: the role, used_password, and the id of the server's process */
+	IN_NO_LOGIN,   /* failure: the role, used_password, and a fault */
+	IN_ANSWER,     /* the transaction's status ('I', 'T' or 'E'), and results; see below */
+	/* a server's notice, as a "report" (see below); sent before the IN_ANSWER of its statement */
+	IN_NOTICE,
+	/* the whole payload is the text of a NOTIFY; the host must read idle connections for these too */
+	IN_NOTIFICATION,
+	IN_LOST, /* the whole payload says why the connection broke; sent for idle connections too */
 
 	/* The answers to the messages about SQLite; see below. */
-	IN_SQL_DONE = 56, /* the query's one text, if any, as the whole rest */
+	IN_SQL_DONE = 56, /* the whole payload is the text that the query returned, if any */
 	IN_SQL_FAILED,    /* the error's words, as the whole rest */
-	IN_SQL_UNREAD,    /* the same, if the statement has succeeded and the query has failed */
+	IN_SQL_UNREAD,    /* like IN_SQL_FAILED, but the statement succeeded and only the query failed */
 	IN_SQL_REPLACED,  /* nothing was done, because the path no longer names the file that was last opened
 	                   */
 };
@@ -112,52 +128,64 @@ enum input_type {
 /* The types of the messages to the host.  A number that names a connection is never used again. */
 enum output_type {
 	OUT_DONE = 32,
-	OUT_FAILED, /* why, as the whole rest; after IN_OPEN, drop the instance */
+	OUT_FAILED, /* the whole payload is the reason; if IN_OPEN has failed, drop the instance */
 	OUT_REPORT, /* a sentence about a trouble of the store, as the whole rest */
 
 	OUT_CONNECT = 40, /* an address and a port, or the path of a Unix socket and 0 */
-	OUT_TRUST,        /* verifies, and the paths or empty texts of ca, cert and key; see below */
-	OUT_SECURE,       /* the name to send or an empty text, and then the names to accept; see below */
-	OUT_SEND,         /* bytes, as the whole rest */
+	/*
+	 * whether to verify the server, and the paths of the files "ca", "cert" and "key" (each may be
+	 * empty); see "TLS" below
+	 */
+	OUT_TRUST,
+	/*
+	 * the server name for SNI (may be empty), and then the names to accept in the certificate; see "TLS"
+	 * below
+	 */
+	OUT_SECURE,
+	OUT_SEND, /* bytes, as the whole rest */
 	OUT_SHUT,
-	OUT_LOOKUP, /* only_configured, which is AI_ADDRCONFIG, and a name */
+	OUT_LOOKUP, /* only_configured (the flag AI_ADDRCONFIG), and the name to resolve */
 
-	OUT_LOGIN = 48, /* reach_ms, and fields with libpq's options; see below */
+	OUT_LOGIN = 48, /* reach_ms (a time limit for connecting), and libpq's options as fields; see below */
 	OUT_SCRIPT,     /* statements for the simple protocol, as the whole rest */
-	OUT_STATEMENT,  /* its text, has_binary_results, and each parameter's type, is_binary and bytes */
+	OUT_STATEMENT,  /* the SQL text, has_binary_results, and each parameter's type, is_binary and bytes */
 	OUT_CANCEL, /* ends the running statement, if the driver can without waiting; OUT_LOGOUT follows */
 	OUT_LOGOUT, /* also ends a login that is under way or has failed */
 
 	OUT_SQL_OPEN = 56, /* the file's path, as the whole rest */
-	OUT_SQL_RUN,       /* a statement, a query or an empty text, and each blob to bind to the statement */
+	/* a statement, a query to run after it (may be empty), and the blobs to bind to the statement */
+	OUT_SQL_RUN,
 	OUT_SQL_CLOSE,
 };
 
 /*
- * A process is the machine's name, the process's id, the user's id, the working directory, fields with the
- * environment's variables, and three texts about the PostgreSQL driver: its default host, the names of
- * libpq's options that it honours with a space between them, and why it refuses others ("needs the addon").
- * A value that is not empty is given as "1", unless its name is IDEM_CENSUS or begins with "PG".
+ * A "process" in a message consists of the machine's name, the process id, the user id, the working
+ * directory, the environment variables as fields, and three texts about the PostgreSQL driver.  Those texts
+ * are the driver's default host, the libpq options that it supports (separated by spaces), and its reason for
+ * refusing other options ("needs the addon").  Only IDEM_CENSUS and the PG* variables have their real values.
+ * Any other value that is not empty is sent as "1".
  *
  * SQLite.  The host has one connection, in autocommit mode, and answers each message before it gets the next.
- * It creates a missing file with the mode 0600, and as root gives it to the directory's owner.  Only SQLite
- * may open an existing file, because closing any descriptor drops the process's locks.  The host checks for
- * IN_SQL_REPLACED before it opens or runs, or the connection would use another file's journal.
+ * The host creates a missing file with the mode 0600.  A host that runs as root gives that file to the
+ * directory's owner.  Only SQLite may open an existing file, because closing any descriptor of that file
+ * drops the process's locks.  Before OUT_SQL_OPEN and OUT_SQL_RUN, the host checks whether the file was
+ * replaced (IN_SQL_REPLACED).  Otherwise the connection would use another file's journal.
  *
- * TLS.  OUT_TRUST comes while a Redis store opens.  The host loads those files, or without ca the authorities
- * that its language trusts, and answers with IN_READY or IN_ENDED.  OUT_SECURE then shakes hands on a socket.
- * If there are names, the certificate must have one of them, each of which may be an address.
+ * TLS.  OUT_TRUST comes while a Redis store opens.  The host loads the named files, and answers with IN_READY
+ * or IN_ENDED.  Without "ca", it loads the certificate authorities that its language trusts.  OUT_SECURE then
+ * starts the TLS handshake on a socket.  If that message lists names to accept, the certificate must have one
+ * of them.  Such a name may be an IP address.
  *
- * A login has at most one host and port.  Unless that is a Unix socket, "hostaddr" has the address.  The
- * engine has read the variables, tries other addresses, limits the time, and asks whether the server can be
- * written to.  If reach_ms is not 0, other addresses wait: fail with "ETIMEDOUT" unless TCP has connected by
- * then.
+ * PostgreSQL.  An OUT_LOGIN names at most one server and port.  Unless the server is a Unix socket,
+ * "hostaddr" has its address.  The engine itself reads the environment variables, tries other addresses,
+ * enforces the timeout, and checks that the server accepts writes.  If reach_ms is not 0, other addresses
+ * remain to be tried: fail with "ETIMEDOUT" unless TCP connects within that time.
  *
- * Send IN_ANSWER only when the server is ready for the next statement, because it commits after the rows.
- * Anything less is IN_LOST.  Each result is its kind, and then a report for RESULT_ERROR, or a table for
- * RESULT_ROWS.  A report is the untranslated severity, the SQLSTATE, the primary message and the whole.  A
- * table is the numbers of its columns and rows, the columns' names, and each cell as bytes.  SQL's NULL is
- * IDEM_WIRE_NONE, also in parameters.
+ * Send IN_ANSWER only when the server is ready for the next statement, because the server commits after it
+ * has sent the rows.  Report an incomplete answer as IN_LOST.  Each result begins with its kind.
+ * RESULT_ERROR is followed by a report, and RESULT_ROWS by a table.  A report has the untranslated severity,
+ * the SQLSTATE, the primary message and the whole message.  A table has the number of columns, the number of
+ * rows, the columns' names, and each cell as bytes.  SQL's NULL is IDEM_WIRE_NONE, also in parameters.
  */
 enum result_kind { RESULT_ERROR, RESULT_COMMAND, RESULT_ROWS };
 
@@ -165,20 +193,28 @@ enum result_kind { RESULT_ERROR, RESULT_COMMAND, RESULT_ROWS };
 
 enum digest_kind {
 	DIGEST_SHA256,
-	DIGEST_SHA1,   /* only for the names of Redis' scripts */
-	DIGEST_HMAC,   /* with SHA-256; context points to its key of 32 bytes */
-	DIGEST_BEGIN,  /* SHA-256 of a long input: keep its state by context, in the place of any other */
-	DIGEST_ADD,    /* this and DIGEST_BEGIN take data, and write nothing */
-	DIGEST_END,    /* it takes no data */
+	DIGEST_SHA1, /* only for the names of Redis' scripts */
+	DIGEST_HMAC, /* HMAC-SHA-256; context points to the key of 32 bytes */
+	/*
+	 * starts a SHA-256 of a long input; the host keeps the hash's state under "context", and discards any
+	 * earlier state there
+	 */
+	DIGEST_BEGIN,
+	DIGEST_ADD,    /* adds data to the hash of "context"; like DIGEST_BEGIN, it writes nothing to "out" */
+	DIGEST_END,    /* writes the finished hash to out, and takes no data */
 	DIGEST_RANDOM, /* writes len bytes from the system's generator */
 };
 
-/* Returns 1.  Anything else traps, because a wrong digest could name another caller's record. */
+/*
+ * Must return 1.  The engine traps on any other result, because a wrong digest could identify another
+ * caller's record.
+ */
 int IMPORTED(digest)(enum digest_kind kind, const void *context, const void *data, size_t len, void *out);
 
 /*
- * Reads up to cap bytes of a file that the URI names, without waiting for a pipe's writer.  Returns their
- * number, and sets *ret_mode to its st_mode.  Or it returns -1, with an errno's name and a NUL in buf.
+ * Reads up to cap bytes of a file that the store's URI names.  It must not wait for a writer if the file is a
+ * pipe.  Returns the number of bytes, and sets *ret_mode to the file's st_mode.  On failure it returns -1,
+ * and writes the errno's name and a NUL to buf.
  */
 int IMPORTED(read_file)(const char *path, size_t path_len, void *buf, size_t cap, uint32_t *ret_mode);
 

@@ -31,8 +31,9 @@ static char name[IDEM_GATEWAY_SIZE];
 static struct idem_driver driver;
 static struct idem_operator self;
 static struct schema_task schema_task;
-static uint32_t first_number, stop_number; /* of IN_OPEN or IN_INIT, and of IN_STOP */
-static size_t stop_extra_ms;               /* how long a stop waits for the store after its grace time */
+/* first_number is the message number of IN_OPEN or IN_INIT, and stop_number that of the last IN_STOP. */
+static uint32_t first_number, stop_number;
+static size_t stop_extra_ms; /* how long a stop waits for the store after its grace time */
 static double stop_at_ms;
 
 static void
@@ -81,7 +82,10 @@ make_region(struct store_host *host)
 	return idem_memory_format(host->region, host->region_len, (struct idem_bytes){"idem", 4});
 }
 
-/* A store's longer default does not apply to a stop, because a platform kills a process that stops slowly. */
+/*
+ * Some kinds of store have a longer default timeout.  That does not increase stop_extra_ms, because hosting
+ * platforms kill a process that stops slowly.
+ */
 static void
 choose_timeouts(void)
 {
@@ -160,7 +164,8 @@ drain_and_close(void *store)
 {
 	while (env.busy > 0 && now_ms() < stop_at_ms)
 		await_turn(now_ms() + DRAIN_POLL_MS);
-	env.store = NULL; /* the loop must not run while closing waits for the server */
+	/* Stops the store's loop, which must not run while idem_store_close() waits for the server. */
+	env.store = NULL;
 	idem_store_close(store);
 	state = ENDED;
 	output_post(OUT_DONE, stop_number, (struct idem_bytes){0});

@@ -1,4 +1,4 @@
-/* In the place of stores/offload.c, for threads that take turns. */
+/* Replaces stores/offload.c, for the engine's cooperative threads. */
 #include "../src/stores/offload.h"
 
 #include <pthread.h>

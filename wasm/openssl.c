@@ -15,7 +15,7 @@
 #define HMAC_KEY_LEN 32
 #define SHA1_LEN 20
 
-/* Gathers an input of HMAC or AES-GCM for one call of the host. */
+/* Collects the input of HMAC or AES-GCM, so that the host can process it in one call. */
 struct context {
 	struct gcm_secrets secrets; /* HMAC uses the key */
 	struct idem_writer text;    /* HMAC's input, or the associated data */
@@ -85,7 +85,10 @@ EVP_Digest(const void *data, size_t len, unsigned char *out, unsigned *ret_len, 
 	return 1;
 }
 
-/* Each request needs a few bytes, and a call of the host costs more than many bytes do. */
+/*
+ * Fetches random bytes from the host in bulk.  Each request needs only a few, and a call to the host costs
+ * more than generating many bytes.
+ */
 int
 RAND_bytes(void *buf, int count)
 {
@@ -231,7 +234,7 @@ EVP_CIPHER_CTX_ctrl(EVP_CIPHER_CTX *context, int command, int len, void *tag)
 
 /* ---- secrets ---- */
 
-/* It reads all bytes, so that its time does not tell where they differ. */
+/* Always reads all bytes, so that its running time does not reveal where the inputs differ. */
 int
 CRYPTO_memcmp(const void *a, const void *b, size_t len)
 {

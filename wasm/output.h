@@ -6,16 +6,19 @@
 #include "../src/host/wire.h"
 #include "engine.h"
 
-/* It begins with room for its head.  Once it has failed, every step does. */
+/*
+ * The output buffer, which begins with room for a struct output_head.  Once output.failed is set, every later
+ * step fails.
+ */
 extern struct idem_writer output;
 
 /* Adds a message whose rest is these bytes. */
 void output_post(enum output_type type, uint32_t number, struct idem_bytes rest);
 
-/* Empties it for a new step. */
+/* Empties the output for a new step. */
 void output_begin(void);
 
-/* Returns NULL if it has failed. */
+/* Fills in the output's head and returns it.  Returns NULL if output.failed is set. */
 const struct output_head *output_end(uint32_t wait_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* poll(2), made of the turns that turns.h describes. */
+/* Implements poll(2) without blocking, by the cooperative scheduling that turns.h describes. */
 #include <math.h>
 #include <poll.h>
 
@@ -39,7 +39,10 @@ count_ready(struct pollfd *fds, nfds_t count)
 	return ready;
 }
 
-/* Where the loop would sleep, it stops instead.  A thread is suspended. */
+/*
+ * Instead of sleeping, this makes the store's loop return, if that loop is the caller.  If a thread is the
+ * caller, it is suspended while it waits.
+ */
 int
 poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 {

@@ -1,4 +1,7 @@
-/* What the host has told of its process, and the system's calls that ask for that. */
+/*
+ * Keeps what the host has reported about its process, and implements the system calls that return that
+ * information.
+ */
 #include "process.h"
 
 #include <math.h>
@@ -10,9 +13,12 @@
 #include "../src/base/bytes.h"
 #include "../src/stores/path.h"
 
-/* To the stores, a time of 0 means "never", and they subtract durations from the clock. */
+/*
+ * The monotonic clock starts far from 0, because the stores treat a time of 0 as "never", and subtract
+ * durations from the clock.
+ */
 #define FIRST_MS 1e12
-/* Its microseconds still fit into 63 bits. */
+/* The upper limit of the monotonic clock and the Unix clock.  In microseconds, it still fits into 63 bits. */
 #define LAST_MS 1e15
 
 struct process process = {
@@ -43,7 +49,7 @@ process_read_text(struct idem_bytes *in)
 void
 process_read(struct idem_bytes *in)
 {
-	in->data = keep(*in); /* the variables point into it */
+	in->data = keep(*in); /* process.variables will point into this copy */
 	process.machine = process_read_text(in);
 	process.id = idem_wire_read_number(in);
 	process.user = idem_wire_read_number(in);

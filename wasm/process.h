@@ -1,4 +1,7 @@
-/* What the host has told of its process: the clocks, its identity, and its driver for PostgreSQL. */
+/*
+ * What the host has reported about its process: the clocks, the process's identity, and its PostgreSQL
+ * driver.
+ */
 #ifndef IDEM_WASM_PROCESS_H
 #define IDEM_WASM_PROCESS_H
 

@@ -1,4 +1,7 @@
-/* The two exports.  A step hands each message to its reader, and runs the threads and the store's loop. */
+/*
+ * The engine's two exports, reserve() and step().  A step passes each message to its handler, and runs the
+ * threads and the store's loop.
+ */
 #include <math.h>
 #include <stdlib.h>
 

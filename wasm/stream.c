@@ -1,4 +1,4 @@
-/* In the place of stores/redis/net/stream.c: a socket of the host, plain or with TLS. */
+/* Replaces stores/redis/net/stream.c.  A stream is one of the host's sockets, plain or with TLS. */
 #include "stream.h"
 
 #include <errno.h>
@@ -11,14 +11,17 @@
 #include "fault.h"
 #include "output.h"
 
-/* The stream's member tls points to it, once it has TLS. */
+/* Once a stream uses TLS, stream->tls points to this structure. */
 struct socket {
 	struct descriptor base;
 	enum { CONNECTING, SECURING, FULL, READY, ENDED } state;
-	struct fault fault; /* without words if the peer has closed it */
+	struct fault fault; /* fault.words is empty if the peer has closed the socket */
 };
 
-/* The host's loading of certificates, which is ready or ends as a socket does.  -1: there are none. */
+/*
+ * The descriptor for OUT_TRUST, or -1 without TLS.  Like a socket, it becomes READY or ENDED, when the host
+ * has tried to load the certificates.
+ */
 static int trust_fd = -1;
 
 static struct socket *
@@ -48,7 +51,10 @@ end(struct socket *socket, const struct fault *fault)
 	update_readiness(socket);
 }
 
-/* Anybody on the way could have sent those bytes, and they would pass for the server's. */
+/*
+ * Ends a socket that has received bytes before the TLS handshake.  Anybody on the network could have sent
+ * those bytes, and they would be mistaken for the server's.
+ */
 static void
 refuse_early_bytes(struct socket *socket)
 {
@@ -126,14 +132,18 @@ stream_await_trust(void)
 	return find_socket(trust_fd)->state == ENDED ? find_socket(trust_fd)->fault.words : NULL;
 }
 
-/* The certificates go with the instance, which has only this store. */
+/* Frees nothing.  The certificates last as long as the instance, which has only this store. */
 void
 idem_redis_tls_deinit(struct tls *tls)
 {
 	*tls = (struct tls){0};
 }
 
-/* Clusters and Sentinels announce servers by address, while their certificates have a name of the URI. */
+/*
+ * If "name" is an IP address, the URI's host names are accepted too, unless uri->server_name is set.  Redis
+ * clusters and Sentinels announce servers by address, but the servers' certificates have host names from the
+ * URI.
+ */
 static void
 write_accepted_names(const struct redis_uri *uri, const char *name)
 {
@@ -159,7 +169,7 @@ idem_redis_stream_secure(struct stream *stream, const struct tls *tls, const cha
 	if (socket->base.received.len > 0)
 		refuse_early_bytes(socket);
 	if (socket->state == ENDED)
-		return IDEM_OK; /* the handshake reports it */
+		return IDEM_OK; /* idem_redis_stream_handshake() reports the failure */
 	socket->state = SECURING;
 	update_readiness(socket);
 	start = idem_wire_begin_message(&output, OUT_SECURE, socket->base.number);
@@ -212,7 +222,10 @@ idem_redis_stream_read(struct stream *stream, void *buf, size_t len, char *why, 
 	return socket->state == ENDED ? report_end(socket, why, cap) : STREAM_WANTS_READ;
 }
 
-/* The next read reports a failure, after the replies that came before it. */
+/*
+ * Does not fill in "why" if the socket has ended.  A later read reports the reason, after the replies that
+ * arrived before the failure.
+ */
 ssize_t
 idem_redis_stream_write(struct stream *stream, const void *buf, size_t len, char *why, size_t cap)
 {

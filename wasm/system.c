@@ -1,4 +1,4 @@
-/* What the engine is linked against and WebAssembly lacks, where no macro can supply it. */
+/* Stubs for functions that the engine needs, but that WebAssembly lacks and no macro can replace. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -34,7 +34,7 @@ idem_shared_lock_repaired(pthread_mutex_t *lock)
 	return IDEM_OK;
 }
 
-/* There are no sockets for hints, so a request that waits polls the store. */
+/* There are no sockets to wake a waiting request, so the request polls the store instead. */
 
 int
 idem_wake_watch(struct wake *wake, struct idem_watch *watch)

@@ -1,6 +1,6 @@
 /*
- * Threads that take turns.  Binaryen's Asyncify saves the calls of one that waits, and later restores them.
- * It replaces the four imports below, so no host knows of them.
+ * Cooperative threads.  Binaryen's Asyncify saves the call stack of a waiting thread, and later restores it.
+ * Asyncify also replaces the four imports below, so no host needs to provide them.
  */
 #include <errno.h>
 #include <math.h>
@@ -14,7 +14,7 @@
 
 #define ASYNCIFY(name) __attribute__((import_module("asyncify"), import_name(#name))) asyncify_##name
 
-/* The free part of a thread's saved calls. */
+/* The unused part of the buffer in which Asyncify saves a thread's call stack. */
 struct saved_calls {
 	char *next, *end;
 };
@@ -63,7 +63,10 @@ thread_start(void *(*run)(void *), void *data)
 	return true;
 }
 
-/* It is called twice for each wait: to suspend the thread, and when its calls are restored. */
+/*
+ * This runs twice for each wait: once to suspend the thread, and again when Asyncify restores the thread's
+ * call stack.
+ */
 __attribute__((noinline)) void
 await_turn(double until_ms)
 {
@@ -80,7 +83,7 @@ await_turn(double until_ms)
 	asyncify_start_unwind(&current->saved);
 }
 
-/* Asyncify leaves this function as it is, so it must not become a part of another. */
+/* Must not be inlined, because this function has to stay outside the code that Asyncify transforms. */
 __attribute__((noinline)) static void
 resume(struct thread *thread)
 {
@@ -138,7 +141,7 @@ pthread_cond_broadcast(pthread_cond_t *condition)
 	return 0;
 }
 
-/* It returns in every turn, since POSIX allows spurious wakeups. */
+/* Returns as soon as the thread is resumed, even without a broadcast.  POSIX allows such spurious wakeups. */
 int
 pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *until)
 {

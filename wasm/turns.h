@@ -1,6 +1,7 @@
 /*
- * The engine never waits, so it runs in turns, at least one in each step.  In a turn, each thread runs until
- * it would wait, and then the store's loop does.  Times are those of now_ms(), and HUGE_VAL means never.
+ * The engine never blocks, so it runs in turns, at least one in each step.  In a turn, each thread runs until
+ * it would have to wait.  Then the store's loop runs until it would have to wait.  Times are on the clock of
+ * now_ms(), and HUGE_VAL means never.
  */
 #ifndef IDEM_WASM_TURNS_H
 #define IDEM_WASM_TURNS_H
@@ -22,7 +23,7 @@ void await_turn(double until_ms);
 /* Runs each thread until it waits or ends.  Returns the time by which they need another turn. */
 double threads_take_turn(void);
 
-/* Tells whether a thread was started or signalled since that turn began. */
+/* Tells whether a thread was started or signalled since the last call of threads_take_turn() began. */
 bool threads_want_turn(void);
 
 /* ---- poll.c ---- */
