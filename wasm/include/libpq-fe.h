@@ -11,7 +11,7 @@ typedef struct {
 	char *keyword, *compiled, *val;
 } PQconninfoOption;
 typedef struct {
-	char extra[1]; /* goes on to its NUL */
+	char extra[1]; /* the payload, which continues past the array up to its NUL */
 } PGnotify;
 
 typedef enum { CONNECTION_OK, CONNECTION_BAD, CONNECTION_STARTED } ConnStatusType;
@@ -31,7 +31,7 @@ enum {
 };
 enum { PG_DIAG_SEVERITY_NONLOCALIZED = 'V', PG_DIAG_SQLSTATE = 'C', PG_DIAG_MESSAGE_PRIMARY = 'M' };
 
-/* The host writes in the background. */
+/* Flushing and non-blocking mode need no work, because the host writes in the background. */
 #define PQsetnonblocking(conn, on) 0
 #define PQflush(conn) 0
 #define PQgetCancel(conn) (conn)
@@ -42,7 +42,7 @@ PQconninfoOption *PQconninfoParse(const char *uri, char **ret_error);
 PQconninfoOption *PQconninfo(PGconn *conn);
 void PQconninfoFree(PQconninfoOption *options);
 
-/* It waits for the lookup of names, so call it on a thread. */
+/* Waits for DNS lookups, so call it on a thread. */
 PGconn *PQconnectStartParams(const char *const *names, const char *const *values, int expands);
 PostgresPollingStatusType PQconnectPoll(PGconn *conn);
 int PQsocket(const PGconn *conn);
@@ -82,6 +82,6 @@ int PQgetlength(const PGresult *result, int row, int field);
 int PQgetisnull(const PGresult *result, int row, int field);
 PGresult *PQmakeEmptyPGresult(PGconn *conn, ExecStatusType status);
 int PQsetResultAttrs(PGresult *result, int count, PGresAttDesc *fields);
-/* Set the cells in their order. */
+/* The cells must be set in order, row by row. */
 int PQsetvalue(PGresult *result, int row, int field, char *value, int len);
 void PQclear(PGresult *result);

@@ -19,6 +19,6 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
                 struct addrinfo **ret_found);
 void freeaddrinfo(struct addrinfo *found);
 const char *gai_strerror(int error);
-/* Always writes numbers. */
+/* Always writes the address and the port in numeric form. */
 int getnameinfo(const struct sockaddr *address, socklen_t len, char *host, socklen_t host_cap, char *port,
                 socklen_t port_cap, int flags);

@@ -1,4 +1,4 @@
-/* Threads take turns, and switch only where they wait (threads.c).  So every lock is free. */
+/* Threads are cooperative: a thread runs until it waits (threads.c).  So locking does nothing. */
 #pragma once
 #include <sys/types.h>
 #include <time.h>

@@ -1,4 +1,4 @@
-/* Adds what identifies the process, which process.c has. */
+/* Adds the functions that identify the process.  They are implemented in process.c. */
 #pragma once
 #include_next <unistd.h>
 

@@ -28,7 +28,7 @@ typedef struct redisReader {
 	long long maxelements;
 	char *buf;
 	size_t pos, len, cap;
-	size_t needed; /* bytes from pos, before which the next reply cannot be whole */
+	size_t needed; /* the next reply needs at least this many bytes after pos */
 } redisReader;
 
 redisReader *redisReaderCreate(void);

@@ -35,7 +35,7 @@ enum { EVP_CTRL_AEAD_GET_TAG, EVP_CTRL_AEAD_SET_TAG };
 
 int EVP_CipherInit_ex2(EVP_CIPHER_CTX *context, const char *algorithm, const void *key, const void *nonce,
                        int encrypts, const OSSL_PARAM *none);
-/* The pieces of one output must be adjacent, and are complete only after EVP_CipherFinal_ex(). */
+/* Successive calls must write to adjacent memory.  The output is valid only after EVP_CipherFinal_ex(). */
 int EVP_CipherUpdate(EVP_CIPHER_CTX *context, void *out, int *ret_len, const void *in, int len);
 int EVP_CipherFinal_ex(EVP_CIPHER_CTX *context, void *out, int *ret_len);
 int EVP_CIPHER_CTX_ctrl(EVP_CIPHER_CTX *context, int command, int len, void *tag);

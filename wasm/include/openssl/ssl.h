@@ -1,4 +1,7 @@
-/* The types in the Redis store's structures.  stream.c keeps its own in them. */
+/*
+ * Stands in for the OpenSSL types in the Redis store's structures.  Members of these types point to the
+ * struct socket of stream.c.
+ */
 #pragma once
 #include <openssl/crypto.h>
 

@@ -1,4 +1,4 @@
-/* Adds what the stores ask about a socket. */
+/* Adds SO_ERROR and getpeername(), which the stores use. */
 #pragma once
 #include_next <sys/socket.h>
 
