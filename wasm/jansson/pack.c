@@ -32,7 +32,7 @@ expect(struct format *format, char c)
 
 static json_t *pack_value(struct format *format, bool *ret_is_left_out);
 
-/* It goes on after a failure, because it must release the values among the later arguments. */
+/* Continues after a failure, because the JSON values among the remaining arguments must still be released. */
 static json_t *
 pack_members(struct format *format, json_t *into, char end)
 {
@@ -133,7 +133,10 @@ unpack_integer(const json_t *value, json_int_t *ret_number)
 	return value->type == IDEM_JSON_INTEGER && errno == 0;
 }
 
-/* A value that is NULL only takes its arguments.  False: it has the wrong type. */
+/*
+ * Returns false if the value has the wrong type.  If value is NULL, it consumes the format's arguments, but
+ * stores nothing.
+ */
 static bool
 unpack_value(struct format *format, json_t *value)
 {

@@ -3,7 +3,7 @@
 #include "../../src/host/wire.h"
 #include "value.h"
 
-/* The admin API takes objects of five members, with lists of pairs. */
+/* Limits for parsed JSON.  The admin API needs only objects of up to six members, with lists of pairs. */
 #define DEPTH_MAX 16
 #define MEMBERS_MAX 64
 
@@ -57,7 +57,7 @@ load_value(const struct idem_json *json, struct idem_json_value *value, size_t f
 	return NULL;
 }
 
-/* It does not tell where an error is. */
+/* Unlike jansson, this does not report the position of an error. */
 json_t *
 json_loadb(const char *text, size_t len, size_t flags, json_error_t *error)
 {

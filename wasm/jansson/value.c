@@ -1,4 +1,6 @@
-/* Makes and reads values.  As in jansson, each function takes NULL, and a value of the wrong type. */
+/*
+ * Creates and reads JSON values.  As in jansson, each function tolerates NULL, and a value of the wrong type.
+ */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* vasprintf() */
 #endif

@@ -10,11 +10,11 @@ struct json {
 	enum idem_json_type type;
 	size_t references;
 
-	/* Of an array.  In an object, names and values take turns. */
+	/* The elements of an array.  For an object, its names and values alternate here. */
 	json_t **members;
 	size_t count, capacity;
 
-	/* Of any other value: a string's bytes, or the value as JSON has it.  A NUL follows. */
+	/* For a string, its bytes.  For any other scalar, its JSON text.  A NUL follows. */
 	size_t len;
 	char text[];
 };
@@ -22,7 +22,7 @@ struct json {
 /* NULL: out of memory. */
 json_t *json_make(enum idem_json_type type, struct idem_bytes text);
 
-/* Takes the references of a name and its value, also after a failure.  Returns 0, or -1. */
+/* Takes over the references to name and value, even if it fails.  Returns 0, or -1. */
 int json_add_member(json_t *object, json_t *name, json_t *value);
 
 /* NULL: there is none. */
