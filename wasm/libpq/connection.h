@@ -13,7 +13,7 @@ struct target {
 	char host[];
 };
 
-/* It is freed with its descriptor. */
+/* close() frees this structure together with its descriptor. */
 struct pg_conn {
 	struct descriptor base;
 	int fd;
@@ -28,10 +28,10 @@ struct pg_conn {
 	bool used_password;
 	int process;
 
-	/* Queries.  The received bytes of the descriptor are the results that were not taken. */
-	bool is_active; /* from sending a query until PQgetResult() has found no more */
-	bool is_busy;   /* its answer has not come */
-	bool has_news;  /* since PQconsumeInput() */
+	/* The state of queries.  The results that PQgetResult() has not returned yet are in base.received. */
+	bool is_active; /* true from sending a query until PQgetResult() returns NULL */
+	bool is_busy;   /* the query's answer has not arrived yet */
+	bool has_news;  /* an answer or a notification has arrived since the last PQconsumeInput() */
 	bool is_lost;
 	char why_lost[512];
 	int transaction;

@@ -1,6 +1,6 @@
 /*
- * Has the host's driver log in, at one address after the other.  The store's login.c and why.c recognize some
- * of libpq's messages, so these repeat their words.
+ * Has the host's driver log in to PostgreSQL, trying one address after another.  The error messages here use
+ * libpq's wording, because the store's login.c and why.c recognize some of libpq's messages.
  */
 #include <netdb.h>
 #include <unistd.h>
@@ -11,10 +11,10 @@
 #include "connection.h"
 #include "options.h"
 
-/* How long an address may take to accept a connection, if there is another. */
+/* How long an address may take to accept a connection, if another address remains to be tried. */
 #define REACH_MS 1000
 
-/* The host's driver is given a value for each of these that it has. */
+/* The most options that one login passes to the host's driver. */
 #define FIELDS_MAX 48
 
 #define INVALID_PASSWORD "28P01"
@@ -91,7 +91,8 @@ take_failure(PGconn *conn, struct idem_bytes in)
 	struct fault fault;
 
 	fault_read(&in, &fault);
-	conn->used_password |= strcmp(fault.code, INVALID_PASSWORD) == 0; /* not every driver can tell */
+	/* Not every driver can tell whether a password was used. */
+	conn->used_password |= strcmp(fault.code, INVALID_PASSWORD) == 0;
 	if (fault_is_distrust(&fault))
 		connection_add_error(conn, "certificate verify failed (%s)\n", fault.words);
 	else
@@ -132,11 +133,15 @@ choose_value(const PGconn *conn, const PQconninfoOption *option)
 		return conn->target->host;
 	if (strcmp(option->keyword, "hostaddr") == 0)
 		return conn->target->address;
-	if (strcmp(option->keyword, "port") == 0 && option->val != NULL) /* or a service file may have it */
+	/* If no port is set, the driver chooses it, because a PostgreSQL service file may set one. */
+	if (strcmp(option->keyword, "port") == 0 && option->val != NULL)
 		return conn->target->port;
 	if (option->val == NULL || !options_suit_driver(option->keyword))
 		return "";
-	/* The store asks the server itself, and so depends on no driver's words for a standby. */
+	/*
+	 * For target_session_attrs, the driver always gets "any".  The store checks by itself whether the
+	 * server is a standby, so that it does not depend on a driver's error message.
+	 */
 	return strcmp(option->keyword, "target_session_attrs") == 0 ? "any" : option->val;
 }
 
@@ -149,7 +154,7 @@ log_in(PGconn *conn, struct target *target)
 	conn->target = target;
 	conn->base.hear = hear_login;
 	conn->base.is_writable = false;
-	/* The store adds to these words when it gives up. */
+	/* Begins the error message in advance.  The store appends the reason if it gives up waiting. */
 	if (target->address[0] != '\0' && strcmp(target->address, target->host) != 0)
 		connection_add_error(conn,
 		                     "connection to server at \"%s\" (%s), port %s failed: ", target->host,
@@ -171,7 +176,10 @@ log_in(PGconn *conn, struct target *target)
 
 /* ---- as libpq has them ---- */
 
-/* connect.c gives a wrong value to read the options without connecting, and looks for this message. */
+/*
+ * The store's connect.c looks for the error message below.  It passes an invalid target_session_attrs on
+ * purpose, to read the options without connecting.
+ */
 static void
 check_session(PGconn *conn)
 {
@@ -233,7 +241,7 @@ PQfinish(PGconn *conn)
 	}
 	PQconninfoFree(conn->options);
 	free(conn->notifications.bytes);
-	conn->base.hear = NULL; /* a duplicate may outlive it */
+	conn->base.hear = NULL; /* a duplicate of conn->fd may stay open */
 	(void)close(conn->fd);
 }
 

@@ -7,12 +7,13 @@
 #include "../process.h"
 
 /*
- * The options of libpq 17.  If the host's driver lacks one, a URI with it is refused.  So is its variable,
- * because to ignore those listed could mean another server, or fewer checks of it.
+ * The options of libpq 17.  An option that the host's driver lacks is refused in a URI, and also in the
+ * environment variable that is listed here.  Ignoring such a variable could select another server, or weaken
+ * the checks of the server.
  */
 static const struct option {
 	const char *name, *variable;
-	bool is_for_engine; /* so every driver has it */
+	bool is_for_engine; /* the engine handles the option, so it works with every driver */
 } known[] = {
 	{"host", "PGHOST", true},
 	{"hostaddr", "PGHOSTADDR", true},
@@ -59,7 +60,7 @@ static const struct option {
 
 #define KNOWN_COUNT (sizeof known / sizeof *known)
 
-/* Options that are being read.  uri.c decides which of the reasons may be shown. */
+/* The state of option parsing.  The store's uri.c decides which error messages the user may see. */
 struct reading {
 	PQconninfoOption *options;
 	char why[WHY_MAX]; /* the first thing that was wrong */
@@ -144,7 +145,7 @@ options_copy(const PQconninfoOption *options)
 #define REFUSE(reading, ...)                                                                                 \
 	((reading)->why[0] == '\0' ? (void)snprintf((reading)->why, WHY_MAX, __VA_ARGS__) : (void)0)
 
-/* Returns a string that the caller frees, or NULL after a refusal. */
+/* Returns a string that the caller frees, or NULL after noting an error in reading->why. */
 static char *
 copy_value(struct reading *reading, struct idem_bytes text, bool is_encoded)
 {
@@ -180,7 +181,10 @@ contains(struct idem_bytes text, char c)
 	return text.len > 0 && memchr(text.data, c, text.len) != NULL;
 }
 
-/* Splits "host:port" or "[address]:port", and leaves the port.  False: it is neither. */
+/*
+ * Splits "host:port" or "[address]:port", and leaves the port in *text.  Returns false if the text has
+ * neither form.
+ */
 static bool
 split_host(struct idem_bytes *text, struct idem_bytes *ret_host)
 {
@@ -304,7 +308,10 @@ uses_service(const PQconninfoOption *options)
 	       (options_get(options, "service")[0] != '\0' || find_variable("PGSERVICE").len > 0);
 }
 
-/* A service file precedes the variables, and only the driver reads it.  It then reads the variables too. */
+/*
+ * If a PostgreSQL service is named, the environment variables are left to the driver.  The service file takes
+ * precedence over them, and only the driver reads that file.
+ */
 static void
 read_variables(struct reading *reading)
 {

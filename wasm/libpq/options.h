@@ -9,8 +9,8 @@
 #define DEFAULT_PORT "5432"
 
 /*
- * Returns the options of PQconnectStartParams(), completed from the variables, or NULL without memory.  It
- * writes to why if they cannot be used.
+ * Returns the options given to PQconnectStartParams(), completed from the environment variables.  Returns
+ * NULL if memory runs out.  If the options cannot be used, it writes the reason to "why".
  */
 PQconninfoOption *options_gather(const char *const *names, const char *const *values, char *why, size_t cap);
 

@@ -24,7 +24,10 @@ PQerrorMessage(const PGconn *conn)
 	return conn != NULL ? (char *)conn->error : "";
 }
 
-/* The store learns of it at its next call, after what has come before. */
+/*
+ * Records that the connection is lost.  The store first gets any answer that has already arrived, and sees
+ * the loss in a later call.
+ */
 static void
 note_loss(PGconn *conn, struct idem_bytes why)
 {
@@ -51,7 +54,8 @@ take_notice(PGconn *conn, struct idem_bytes in)
 {
 	PGresult *notice = result_read_report(&in);
 
-	if (notice == NULL) /* it may be the warning that makes a write uncertain */
+	/* The unreadable notice might be a WARNING, which makes a write's outcome uncertain. */
+	if (notice == NULL)
 		note_loss(conn, idem_bytes_of("a notice cannot be read"));
 	else if (conn->receive_notice != NULL)
 		conn->receive_notice(conn->notice_data, notice);
@@ -81,7 +85,10 @@ connection_hear(struct descriptor *descriptor, uint32_t type, struct idem_bytes 
 	descriptor->is_readable |= conn->has_news;
 }
 
-/* An answer that came before the end gets a call of its own. */
+/*
+ * If an answer arrived before the connection was lost, this call still succeeds.  The next call reports the
+ * loss.
+ */
 int
 PQconsumeInput(PGconn *conn)
 {

@@ -12,11 +12,14 @@
 enum { SEVERITY, SQLSTATE, PRIMARY, WHOLE, REPORT_TEXTS };
 
 struct value {
-	size_t at; /* in the result's text */
+	size_t at; /* the value's offset in the result's "text" */
 	int len;   /* -1: NULL */
 };
 
-/* Its values are the texts of a report, or the names of its columns and then its cells. */
+/*
+ * For an error or a notice, "values" has the texts of the report.  For rows, it has the names of the columns,
+ * and then the cells.
+ */
 struct pg_result {
 	ExecStatusType status;
 	size_t columns;
@@ -25,7 +28,7 @@ struct pg_result {
 	struct idem_writer text; /* each value, and a NUL */
 };
 
-/* Without data, it is NULL. */
+/* Adds SQL's NULL if bytes.data is NULL. */
 static bool
 add_value(PGresult *result, struct idem_bytes bytes)
 {
@@ -148,7 +151,7 @@ PQresultStatus(const PGresult *result)
 	return result != NULL ? result->status : PGRES_FATAL_ERROR;
 }
 
-/* NULL: there is none, or it is empty. */
+/* Returns NULL if the result has no such text, or the text is empty. */
 static char *
 find_in_report(const PGresult *result, size_t which)
 {
@@ -204,7 +207,7 @@ PQfnumber(const PGresult *result, const char *name)
 	return -1;
 }
 
-/* NULL: there is no such cell, or it is NULL. */
+/* Returns NULL if there is no such cell, or the cell is SQL's NULL. */
 static const struct value *
 find_cell(const PGresult *result, int row, int field)
 {

@@ -6,7 +6,10 @@
 
 #include <idem/types.h>
 
-/* These read what ../engine.h describes.  NULL: it is malformed, or there is no memory. */
+/*
+ * These parse a result or a report, in the format that ../engine.h describes.  They return NULL if the input
+ * is malformed or memory runs out.
+ */
 PGresult *result_read(struct idem_bytes *in);
 PGresult *result_read_report(struct idem_bytes *in);
 
