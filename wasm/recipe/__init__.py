@@ -1,4 +1,6 @@
-"""Builds the engine for pip, npm, Go and Meson. Read engine.py first. It must run on macOS, whose Python is 3.9."""
+"""Builds the engine for pip, npm, Go and Meson. Read engine.py first. This package must run on macOS, whose Python is
+3.9.
+"""
 
 import os
 import sys

@@ -26,7 +26,8 @@ def find_cache() -> pathlib.Path:
         cache = pathlib.Path(chosen or os.path.join(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "idem-build"))
         cache.mkdir(parents=True, exist_ok=True)
         tempfile.TemporaryFile(dir=cache).close()
-    except (OSError, KeyError, RuntimeError) as error:  # The last two mean a user without a home.
+    # Path.home() raises KeyError or RuntimeError for a user without a home.
+    except (OSError, KeyError, RuntimeError) as error:
         if chosen:
             sys.exit(f"idem: IDEM_BUILD_CACHE must name a folder that you can write to: {error}")
         say(f"this build keeps no cache ({error}). To keep one, name a folder in IDEM_BUILD_CACHE.")

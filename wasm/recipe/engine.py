@@ -18,7 +18,7 @@ SOURCES = (
     "src/schema/embed.py",
     "src/stores/postgres/*.sql",
 )
-# The engine leaves out the C files whose paths begin so.
+# The engine leaves out the C files whose paths begin with one of these prefixes.
 ONLY_NATIVE = (
     "src/calls/",
     "src/engine/content.c",
@@ -39,10 +39,11 @@ ONLY_NATIVE = (
     "src/tokens/",
     "src/web/",
 )
-# Zig has these macros for lists only in other C libraries than WASI's.
+# Zig's C library for WASI lacks <sys/queue.h>, so the build takes glibc's.
 QUEUE_HEADER = "lib/libc/include/generic-glibc/sys/queue.h"
 
-# The engine has its own versions of these functions. They get other names, because Zig always links those of its C library.
+# The engine has its own versions of these functions, named engine_NAME. The names must differ, because Zig always links
+# its C library too.
 REPLACED = "access close fcntl fstat getenv getsockopt open poll pthread_cond_broadcast pthread_cond_timedwait pthread_create read time"
 FLAGS = (
     # Zig's defaults would add newer instructions, and NDEBUG.
@@ -52,13 +53,15 @@ FLAGS = (
     # Zig would search its own headers before those of -isystem.
     *("-Iinclude", "-Iwasm/include", "-Itexts"),
     *("-Werror", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Wstrict-prototypes", "-Wmissing-prototypes"),
-    # The memory store counts in 64 bits, and has 1 GB at most here.
+    # These warnings are off because the memory store uses 64-bit sizes, although it holds at most 1 GB in the engine.
     *("-Wno-shorten-64-to-32", "-Wno-tautological-constant-out-of-range-compare"),
-    # Up to 2 GB, a host sees no address as negative. Zig puts the stack first, so that its overflow traps.
+    # Memory is limited to 2 GB, so that no host sees an address as negative. Zig puts the stack at the start of memory,
+    # so a stack overflow traps.
     *("-mexec-model=reactor", "-Wl,-z,stack-size=1048576,--max-memory=2147483648"),
 )
-# Asyncify lets a thread be suspended (turns.h). It follows only direct calls, which keeps requests fast.
-# So the list names the functions whose calls through a pointer may wait: offloaded work, and the closing of a store.
+# Asyncify lets a thread be suspended (turns.h). Here it follows only direct calls, which keeps requests fast.
+# So "asyncify-addlist" names the functions whose indirect calls may wait: those that run offloaded work or close a
+# store.
 ASYNCIFY = (
     "--asyncify",
     "--pass-arg=asyncify-ignore-imports",
@@ -78,8 +81,12 @@ def read_sources() -> Files:
 
 
 def list_sources(*more: str) -> bytes:
-    """Returns the digests by which a package in a clone notices that its engine is out of date. The patterns add its own files."""
-    # A new contract changes no source, but Meson's list.
+    """Returns the digests of the engine's sources, and of the files that match the patterns in "more".
+
+    A package in a git clone compares them to notice that its engine is out of date.
+    """
+    # contracts/meson.build is included, because a new contract changes that file, and no other file that is already
+    # listed.
     return list_digests({**read_recipe(), **read_sources(), **read_matching(ROOT, "contracts/meson.build", *more)})
 
 
@@ -93,10 +100,11 @@ def embed_texts(tree: pathlib.Path) -> None:
 def build_linked() -> pathlib.Path:
     tools.check()
     compiler = tools.find_zig_cc()
-    tools.get_node_modules()  # A download should fail before the long step.
+    tools.get_node_modules()  # Downloads now, so that a failure shows before the long compilation.
 
     def link(into: pathlib.Path) -> None:
-        # It compiles a copy, so that an edit during the build cannot get into the cache under the former digests.
+        # Compiles a copy of the sources. Otherwise a file that is edited during the build could be cached under its old
+        # digest.
         tree = into / "sources"
         write_all(tree, {**read_sources(), "wasm/include/sys/queue.h": (tools.ZIG.get() / QUEUE_HEADER).read_bytes()})
         embed_texts(tree)
@@ -150,7 +158,7 @@ def build_go() -> pathlib.Path:
 
 
 def read_libc_notice() -> bytes:
-    """The engine contains parts of Zig's runtime and of its C library."""
+    """Returns the license notices of Zig's runtime and C library, parts of which are in the engine."""
     notices = read_matching(tools.ZIG.get(), "LICENSE", "lib/libc/musl/COPYRIGHT", "lib/libc/wasi/**/LICENSE*", "lib/libc/wasi/**/COPYRIGHT")
     notices[QUEUE_HEADER] = (tools.ZIG.get() / QUEUE_HEADER).read_bytes().partition(b"#ifndef")[0]
     return b"\n".join(f"==== Zig's {name} ====\n\n".encode() + text for name, text in notices.items())

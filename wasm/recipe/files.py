@@ -19,7 +19,9 @@ def read_matching(directory: pathlib.Path, *patterns: str) -> dict[str, bytes]:
 
 
 def read_version() -> str:
-    """packaging/version checks that all files agree, but needs GNU's tools."""
+    """Reads the version only from package.json. packaging/version would check that all files agree, but needs GNU's
+    tools.
+    """
     return str(json.loads((ROOT / "package.json").read_bytes())["version"])
 
 
@@ -33,7 +35,7 @@ def list_digests(files: Files) -> bytes:
 
 
 def write(path: pathlib.Path, data: bytes) -> None:
-    """Leaves an unchanged file alone, and replaces another at once, since a program may be using it."""
+    """Leaves an unchanged file alone. Replaces a changed file atomically, since a program may be using it."""
     if path.exists() and path.read_bytes() == data:
         return
     path.parent.mkdir(parents=True, exist_ok=True)

@@ -6,7 +6,7 @@ import shlex
 import subprocess
 import sys
 
-# With these, a user's headers would get into the engine, and a user's hooks into Node.
+# These variables are removed, because they would bring a user's headers into the engine, and a user's hooks into Node.
 DISTURBING = "CPATH", "C_INCLUDE_PATH", "LIBRARY_PATH", "ZIG_LIB_DIR", "ZIG_LIBC", "NODE_OPTIONS"
 
 

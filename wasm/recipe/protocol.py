@@ -8,7 +8,9 @@ HEADERS = "src/host/channel.h", "src/host/driver.h", "src/http/settings.h", "src
 
 
 def read_constants() -> dict[str, str]:
-    """Returns the members of the headers' enums, and the codes of faults. Each value is a literal of all three languages."""
+    """Returns the members of the headers' enums, and the FAULT_ codes. Each value is a valid literal in JavaScript,
+    Python and Go.
+    """
     constants = {}
     for header in HEADERS:
         text = re.sub(r"/\*.*?\*/", "", (ROOT / header).read_text("utf-8"), flags=re.S)

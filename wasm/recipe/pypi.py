@@ -1,7 +1,9 @@
 """Gets the tools of wasm/tools/pypi.json.
 
-Under pip and uv, the installer itself downloads them, because only it knows all of the user's settings for indexes.
-A build cannot give it a wheel's hash. So each pin is a hash of the unpacked files, whoever has downloaded them.
+If pip or uv runs the build, that installer downloads the tools, because only it knows all of the user's index settings.
+
+A build cannot pass a wheel's hash to the installer. So pypi.json has a hash of each tool's unpacked files, which is
+checked after any kind of download.
 """
 
 import hashlib
@@ -80,7 +82,8 @@ class Tool:
     def download(self, into: pathlib.Path, *options: str) -> None:
         command = [*find_installer(), "--quiet", "--no-deps", "--only-binary=:all:", f"--target={into}", *options, self.requirement]
         advice = "If you use a mirror of PyPI, name it in pip's settings or in PIP_INDEX_URL. For uv, that is UV_DEFAULT_INDEX."
-        # No environment is changed, and fill() checks the hash.
+        # These pip and uv checks are safe to switch off: --target changes no Python environment, and fill() checks the
+        # hash.
         run(*command, cwd=into, advice=advice, PIP_REQUIRE_VIRTUALENV="0", PIP_REQUIRE_HASHES="0", UV_REQUIRE_HASHES="0")
 
     def fill(self, into: pathlib.Path) -> None:

@@ -32,7 +32,8 @@ class Repository:
             self.git("init", "--quiet", "--bare")
         if self.git("config", "--default=false", "--get", "core.bare") != b"true\n":
             sys.exit(f'idem: {path} is no bare repository. Name a new folder, or one from "git clone --bare".')
-        self.git("symbolic-ref", "HEAD", "refs/heads/main")  # A clone begins on its host's default branch.
+        # In a cloned repository, HEAD is the remote's default branch, which may not be main.
+        self.git("symbolic-ref", "HEAD", "refs/heads/main")
 
     def git(self, *words: str, **variables: str) -> bytes:
         environment = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1", "GIT_DIR": str(self.path), **variables}
@@ -42,7 +43,9 @@ class Repository:
         return done.stdout
 
     def commit(self, files: Files, message: str, time_s: int) -> None:
-        """Adds a commit to main, unless nothing has changed. It replaces the top folders of the files, and keeps everything else."""
+        """Adds a commit to main, unless nothing has changed. The commit replaces each top-level folder that occurs in
+        "files", and keeps everything else.
+        """
         with tempfile.TemporaryDirectory() as work:
             variables = {"GIT_WORK_TREE": f"{work}/tree", "GIT_INDEX_FILE": f"{work}/index"}
             for role in "AUTHOR", "COMMITTER":
