@@ -1,4 +1,4 @@
-/* Opens the instance's SQLite store, unless its place is one where keys would be lost. */
+/* Opens the instance's SQLite store, but refuses a path or a platform on which keys would be lost. */
 #include "open.h"
 
 #include <ctype.h>
@@ -42,7 +42,11 @@ names_file(const char *path)
 	char inside[PATH_MAX + 2];
 
 	(void)snprintf(inside, sizeof inside, "%s/.", path);
-	if (access(inside, F_OK) == 0 || errno == ENOTDIR) /* Windows ignores the "/.", and keeps its locks */
+	/*
+	 * Windows ignores the "/.", and so opens the file itself.  That is safe, because on Windows, closing
+	 * the file does not drop the application's locks.
+	 */
+	if (access(inside, F_OK) == 0 || errno == ENOTDIR)
 		return true;
 	for (size_t i = 0; errno == ENOENT && i < sizeof endings / sizeof *endings; i++)
 		if (idem_text_ends_with(path, path + strlen(path), endings[i]))
@@ -50,7 +54,10 @@ names_file(const char *path)
 	return false;
 }
 
-/* A directory with such a name is rare, but one that exists may hold keys. */
+/*
+ * Tells whether the path ends in white space by mistake.  An existing directory with such a name is not a
+ * mistake, because it may hold keys.
+ */
 static bool
 has_stray_white_space(const char *path)
 {
@@ -75,7 +82,10 @@ find_path_fault(const char *path, bool is_windows)
 	return names_file(path) ? "the path names a file" : NULL;
 }
 
-/* Returns a variable of a platform on which each replica or deployment usually has its own disk, or NULL. */
+/*
+ * Detects a platform on which each replica or deployment usually has its own disk.  Returns the name of the
+ * environment variable that reveals it, or NULL.
+ */
 static const char *
 find_platform(void)
 {

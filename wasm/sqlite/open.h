@@ -4,7 +4,7 @@
 
 #include <idem/types.h>
 
-/* Takes a message from IN_SQL_DONE on. */
+/* Handles one of the host's IN_SQL_ messages. */
 void sqlite_hear(uint32_t type, struct idem_bytes rest);
 
 #endif

@@ -18,14 +18,17 @@
 #define QUOTE(text) #text
 #define TEXT(macro) QUOTE(macro)
 
-/* A column with a default can be added within a format, because all statements name their columns. */
+/*
+ * The version of the file's format.  Adding a column with a default needs no new version, because all
+ * statements name their columns.
+ */
 #define FORMAT "1"
 
-/* Each batch that writes first removes up to so many expired cells, which is more than it can add. */
+/* Before a batch writes, it removes up to SWEEP_ROWS expired rows.  That is more than one batch can add. */
 #define SWEEP_ROWS "100"
 #define SWEEP_BYTES "8388608"
 
-#define INTEGER_MAX (UINT64_C(1) << 62) /* the date can be added to it */
+#define INTEGER_MAX (UINT64_C(1) << 62) /* low enough that adding the current time cannot overflow */
 
 _Static_assert(IDEM_ABSENT == 0 && IDEM_STORED == 2 && IDEM_TAG_LEN == 16, "the SQL has these numbers");
 
@@ -40,7 +43,7 @@ _Static_assert(IDEM_ABSENT == 0 && IDEM_STORED == 2 && IDEM_TAG_LEN == 16, "the 
 
 #define CHECK_FORMAT "UPDATE store SET format = (SELECT ifnull(max(version), 0) FROM idem_format)"
 
-/* "attempt" to "fingerprint" of the table "seen" */
+/* The values for the columns "attempt" to "fingerprint" of the table "seen". */
 #define DETAILS "attempt, lease_ms, expires_ms - written_ms, max(0, " NOW " - written_ms), fingerprint"
 
 #define IS_APPLIED(number) "(SELECT verdict FROM seen WHERE number = " number ") IS " TEXT(SQL_APPLIED)
@@ -56,7 +59,10 @@ _Static_assert(IDEM_ABSENT == 0 && IDEM_STORED == 2 && IDEM_TAG_LEN == 16, "the 
 #define SWAP_ROW \
 	"(" NUMBER "," NUMBER ",?,?," NUMBER ",?," NUMBER "," NUMBER "," NUMBER "," NUMBER ",?,?)"
 
-/* Without WAL, an idle connection has no lock that a fork, or a close() of the file, could lose. */
+/*
+ * Avoids WAL mode.  In that mode, even an idle connection holds a lock, and a fork or a close() of the file
+ * could drop that lock.
+ */
 static const char set_journal[] = "PRAGMA main.journal_mode = PERSIST";
 
 static const char set_limit[] =
@@ -89,7 +95,10 @@ static const char *const opening[] = {
 	("CREATE TEMP TABLE seen(number INTEGER PRIMARY KEY, verdict, id, tag, state,"
 	" attempt, lease_ms, retain_ms, age_ms, fingerprint, payload)"),
 
-	/* Begins each batch.  Another program may have changed the file since the last one. */
+	/*
+	 * Each batch begins with an insert into "start".  Its trigger checks the file's format and journal
+	 * mode again, because another program may have changed them since the last batch.
+	 */
 	"CREATE TEMP VIEW start AS SELECT 0",
 	("CREATE TEMP TRIGGER on_start INSTEAD OF INSERT ON start BEGIN"
 	" DELETE FROM seen;"
@@ -233,7 +242,10 @@ sql_write_swaps(struct idem_writer *out, const struct idem_io *const *ios, size_
 	}
 }
 
-/* After a page, the cursor is its last id and a 1.  Those bytes sort just after that id. */
+/*
+ * After a page, the cursor holds the page's last id, followed by the byte 1.  So the cursor sorts just after
+ * that id.
+ */
 void
 sql_write_scan(struct idem_writer *out, const struct idem_scan *scan)
 {

@@ -6,8 +6,16 @@
 
 #include "../../src/host/wire.h"
 
-#define SQL_SWAPS_MAX 32        /* with their riders, they stay below an old SQLite's 999 parameters */
-#define SQL_BATCH_BYTES 1048576 /* a batch ends with the payload that exceeds this, in each direction */
+/*
+ * The most swaps in a batch.  Even if each has a rider (engine/rider.h), a batch stays below the limit of 999
+ * parameters in old versions of SQLite.
+ */
+#define SQL_SWAPS_MAX 32
+/*
+ * A batch ends once its payloads exceed this many bytes in total.  Written and read payloads are counted
+ * separately.
+ */
+#define SQL_BATCH_BYTES 1048576
 #define SQL_PAGE_ROWS 100
 
 /* The names of constraints.  SQLite's error contains the one that the file does not meet. */
@@ -20,17 +28,20 @@
 #define SQL_APPLIED 1
 #define SQL_NO_ROOM 2
 
-/* A new connection runs so many statements first.  Each may be repeated. */
+/* The number of statements that a new connection runs first.  Each of them is safe to repeat. */
 extern const size_t sql_opening_steps;
 
 void sql_write_opening(struct idem_writer *out, size_t step, uint64_t limit_bytes);
 
-/* Tells whether this step takes the file out of WAL mode, which any other open connection prevents. */
+/*
+ * Tells whether this is the step that takes the file out of WAL mode.  If the file is in that mode, the step
+ * fails while any other connection is open.
+ */
 bool sql_leaves_wal(size_t step);
 
 /*
- * The result has a row for each swap, followed by one for its rider if the swap was applied.  The last swaps
- * have no rows if they were left for another batch.
+ * The result has a row for each swap, except for trailing swaps that were left for another batch.  If a swap
+ * was applied and has a rider (engine/rider.h), the rider's row follows the swap's row.
  */
 void sql_write_swaps(struct idem_writer *out, const struct idem_io *const *ios, size_t count);
 

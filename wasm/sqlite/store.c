@@ -15,13 +15,13 @@
 
 #define FILE_NAME "/idem.sqlite3"
 #define RETRY_MS 1   /* after the file was locked */
-#define REOPEN_MS 20 /* so other workers can close the file too */
+#define REOPEN_MS 20 /* the pause before reopening, so that other workers can close the file too */
 
 /* SQLite's lock has no queue.  So after a slow batch, the store pauses to let other processes take it. */
 #define SLOW_BATCH_MS 10
 #define YIELD_MS 3
 
-/* An operation.  If it is cancelled while its batch runs, it has neither an io nor a scan. */
+/* A queued swap or scan.  If it is cancelled while its batch runs, both "io" and "scan" become NULL. */
 struct call {
 	TAILQ_ENTRY(call) entry;
 	struct idem_io *io;
@@ -29,7 +29,7 @@ struct call {
 	uint64_t due_ms;
 	bool has_rider;
 	bool is_sent;
-	bool goes_alone; /* its batch did not fit on the disk */
+	bool goes_alone; /* run the call in a batch of its own, because its last batch found the disk full */
 };
 
 struct sqlite_store {
@@ -39,12 +39,13 @@ struct sqlite_store {
 	struct idem_timer timer;
 	struct reporter reporter;
 	struct store_usage usage;
-	TAILQ_HEAD(, call) calls; /* the running batch is first */
+	TAILQ_HEAD(, call) calls; /* the calls of the running batch come first */
 	enum { CLOSED, OPENING, OPEN, MUST_CLOSE } state;
 	size_t step; /* of the opening */
 	bool awaits_host;
-	bool was_locked;        /* the last statement did not get the lock */
-	uint64_t locked_due_ms; /* a call that is due by then began before SQLite last reported a lock */
+	bool was_locked; /* the last statement did not get the lock */
+	/* a call with due_ms <= locked_due_ms began before SQLite last reported that the file was locked */
+	uint64_t locked_due_ms;
 	uint64_t sent_ms, resumes_ms, patience_ms;
 	char path[PATH_MAX + sizeof FILE_NAME];
 };
@@ -94,7 +95,10 @@ drop(struct sqlite_store *self, struct call *call)
 	free(call);
 }
 
-/* An io takes over the row's payload. */
+/*
+ * Completes the call.  For a swap, call->io takes ownership of the row's payload.  Otherwise the payload is
+ * freed.
+ */
 static void
 finish(struct sqlite_store *self, struct call *call, int status, const struct sql_row *row)
 {
@@ -145,11 +149,11 @@ static void
 fail_all(struct sqlite_store *self, int status)
 {
 	for (struct call *call = TAILQ_FIRST(&self->calls); call != NULL; call = TAILQ_NEXT(call, entry))
-		call->is_sent = true; /* a callback may add further calls */
+		call->is_sent = true; /* fail_batch() then spares calls that a callback adds later */
 	fail_batch(self, status);
 }
 
-/* Lets the calls that the batch has not run wait for another one. */
+/* Puts the batch's unfinished calls back into the queue, for a later batch. */
 static void
 requeue_batch(struct sqlite_store *self, bool go_alone)
 {
@@ -169,11 +173,18 @@ finish_swap(struct sqlite_store *self, struct call *call, struct idem_bytes *res
 	int status = sql_read_row(result, &row);
 
 	if (call->has_rider && row.verdict == SQL_APPLIED) {
-		(void)sql_read_row(result, &rider); /* the guard reads an unconfirmed one itself */
+		/*
+		 * A read error can be ignored: if the rider (engine/rider.h) is not confirmed, the guard
+		 * writes the pin itself.
+		 */
+		(void)sql_read_row(result, &rider);
 		if (call->io != NULL && rider.verdict == SQL_APPLIED)
 			idem_io_confirm_rider(call->io);
 	}
-	/* No caller may get another's row, even if some SQLite should change their order. */
+	/*
+	 * Checks the id, so that no call gets another call's row, even if some version of SQLite reorders the
+	 * rows.
+	 */
 	if (call->io != NULL && memcmp(&row.id, &call->io->id, sizeof row.id) != 0) {
 		report(self, SQLITE_TROUBLE_OTHER, "its result is out of order");
 		row.verdict = SQL_CONFLICT;
@@ -246,10 +257,11 @@ take_batch_error(struct sqlite_store *self, enum sqlite_trouble trouble)
 		fail_batch(self, IDEM_E_INDOUBT);
 	else if (trouble == SQLITE_TROUBLE_DISK_FULL && first->goes_alone)
 		fail_batch(self, IDEM_E_FULL);
-	else if (trouble == SQLITE_TROUBLE_DISK_FULL) /* its replays and small records may still succeed */
+	/* Retries each call alone, because replays and small records may still work. */
+	else if (trouble == SQLITE_TROUBLE_DISK_FULL)
 		requeue_batch(self, true);
 	else if (trouble != SQLITE_TROUBLE_WAL &&
-	         trouble != SQLITE_TROUBLE_REPLACED) /* reopening cures these */
+	         trouble != SQLITE_TROUBLE_REPLACED) /* reopening the file fixes these two troubles */
 		fail_batch(self, IDEM_E_UNAVAILABLE);
 }
 
@@ -381,7 +393,10 @@ take_turn(struct idem_timer *timer)
 		report_overdue(self, call);
 		fail(self, call, IDEM_E_UNAVAILABLE);
 	}
-	/* If the file was switched to WAL, an idle connection that has not noticed would keep it so. */
+	/*
+	 * Closes an idle connection whose last statement found the file locked.  The file may have been
+	 * switched to WAL mode unnoticed, and this connection would then keep it in that mode.
+	 */
 	if (call == NULL && self->was_locked && self->state != CLOSED)
 		self->state = MUST_CLOSE;
 
@@ -497,7 +512,9 @@ sqlite_store_open(const struct store_uri *uri, const struct store_host *host, st
 	self->reporter = (struct reporter){
 		.loop = host->loop, .report = host->report, .report_data = host->report_data};
 	self->usage.limit_bytes = idem_uri_size(uri);
-	/* A waiting call fails before the guard's own timeout, which would leave open whether it has written.
+	/*
+	 * A queued call fails shortly before the guard's own timeout.  If the guard timed out first, it could
+	 * not know whether the call had written anything.
 	 */
 	self->patience_ms = host->timeout_ms - host->timeout_ms / 10;
 	TAILQ_INIT(&self->calls);

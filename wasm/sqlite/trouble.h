@@ -13,7 +13,7 @@ enum sqlite_trouble {
 	SQLITE_TROUBLE_WAL,
 	SQLITE_TROUBLE_REPLACED,
 	SQLITE_TROUBLE_ACCESS,
-	SQLITE_TROUBLE_OTHER, /* only after this one may the statement have been committed */
+	SQLITE_TROUBLE_OTHER, /* the only trouble after which the statement may have been committed */
 };
 
 enum sqlite_trouble sqlite_find_trouble(const char *error);
