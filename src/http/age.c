@@ -1,4 +1,7 @@
-/* Decides by the time of a request's first sending whether its key may still be new. */
+/*
+ * Decides whether a request is too old for its key to count as new, from the time when the request was first
+ * sent.
+ */
 #include <string.h>
 
 #include "rules.h"
@@ -43,7 +46,9 @@ idem_http_read_uuid7(struct idem_bytes key, uint64_t *ret_ms)
 	return true;
 }
 
-/* A clock that is ahead makes a request look younger than its record, so the skew shortens the ttl. */
+/*
+ * If the client's clock is ahead, a request seems younger than it is.  So skew_ms is subtracted from the ttl.
+ */
 enum idem_http_age
 idem_http_judge_age(uint64_t first_sent_ms, uint64_t now_ms, uint64_t ttl_ms, uint64_t skew_ms)
 {

@@ -26,7 +26,7 @@ idem_http_plan_answer(const struct idem_http_rules *rules, enum idem_problem_cod
 	                         code == IDEM_PROBLEM_CALLER_UNAVAILABLE,
 	};
 
-	/* An outer Idem must not release its key. */
+	/* The request may have run, so an outer Idem must not release the key. */
 	if (may_have_run && answer.outcome == IDEM_JUDGED_NOT_EXECUTED)
 		answer.outcome = IDEM_JUDGED_UNKNOWN;
 	return answer;

@@ -1,4 +1,4 @@
-/* What a backend's answer to a question about a key proves, by the gateway's rule. */
+/* Judges a backend's answer when Idem has asked what became of a key.  This is the gateway's rule. */
 #include "../engine/guard_replace.h"
 #include "rules.h"
 
@@ -29,8 +29,9 @@ idem_http_read_answer_status(unsigned status, size_t lines, struct idem_bytes va
 }
 
 /*
- * A 404 means "never executed", unless the backend contradicts that, or the configuration calls it "unknown".
- * The configuration's "executed" is meant for the guarded route, where that is the default for 404.
+ * Judges a 404 in answer to a lookup of a key.  The 404 means "not executed", with two exceptions that leave
+ * the doubt: the backend states "executed" or "unknown", or the configuration says "unknown".  A configured
+ * "executed" is ignored, because it is meant for the guarded route's own 404s.
  */
 static enum idem_judgement
 judge_not_found(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
@@ -60,7 +61,10 @@ idem_http_judge_answer(const struct idem_http_rules *rules, unsigned status, str
 		return is_explicit ? IDEM_HTTP_FOUND_DENIAL : IDEM_HTTP_FOUND_NOTHING;
 	if (!idem_http_is_kept(outcome))
 		return IDEM_HTTP_FOUND_DOUBT;
-	/* A list or a catch-all route answers 200 for any key. */
+	/*
+	 * A 200 without a stated outcome is no proof, because a list endpoint or a catch-all route answers
+	 * 200 for any key.
+	 */
 	if (idem_http_asks_strictly(rules) && evidence->said == IDEM_JUDGED_NONE)
 		return IDEM_HTTP_FOUND_UNPROVEN;
 	return IDEM_HTTP_FOUND_RESPONSE;
@@ -75,7 +79,10 @@ idem_http_doubt_error(const struct idem_http_rules *rules, struct idem_evidence 
 		evidence->configured = IDEM_JUDGED_UNKNOWN;
 }
 
-/* Any other outcome keeps the earlier doubt, because the first request may still be on its way. */
+/*
+ * Clears the earlier doubt only if the outcome is "refused".  After any other outcome the doubt stays,
+ * because the first request may still be on its way to the backend.
+ */
 void
 idem_http_admit_correction(const struct idem_http_rules *rules, struct idem_guard *guard,
                            struct idem_evidence *evidence)
@@ -89,8 +96,9 @@ idem_http_admit_correction(const struct idem_http_rules *rules, struct idem_guar
 }
 
 /*
- * Clients give up at a 409, although the backend may be back in a moment.  The status is never 503: with
- * Retry-After, that tells an outer gateway that nothing was executed.
+ * Chooses a 5xx if the lookup has failed.  The usual 409 would make clients give up, although the backend may
+ * soon be back.  The status is never 503, because a 503 with Retry-After tells an outer gateway that nothing
+ * was executed.
  */
 unsigned
 idem_http_choose_doubt_status(const struct idem_http_rules *rules, unsigned status)

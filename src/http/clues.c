@@ -7,12 +7,12 @@
 #include "../formats/percent.h"
 #include "fields.h"
 
-/* A shorter text can be part of another by chance. */
+/* A text shorter than this can occur inside another text by chance. */
 #define UNIQUE_MIN 8
-/* So much of a credential is decoded.  A caller has at most 255 bytes. */
+/* At most this many bytes of a credential are decoded.  A caller's name has at most 255 bytes. */
 #define DECODED_MAX 1024
 
-/* A space rules out two fields that a proxy or a framework has joined. */
+/* Spaces are rejected, which rules out a value that a proxy or a framework has joined from two fields. */
 struct idem_bytes
 idem_http_read_request_id(struct idem_bytes value)
 {
@@ -68,7 +68,7 @@ names_credential(struct idem_bytes name)
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (idem_ascii_contains(name, words[i]))
 			return !idem_ascii_contains(name, "idempot");
-	/* X-Auth has one, but X-Auth-User does not. */
+	/* Match "auth" only at the end: X-Auth holds a credential, but X-Auth-User does not. */
 	(void)idem_bytes_take(&name, name.len > 4 ? name.len - 4 : 0);
 	return idem_ascii_is(name, "auth");
 }
@@ -86,7 +86,10 @@ overlaps(struct idem_bytes caller, struct idem_bytes secret)
 	return idem_bytes_equal(caller, secret) || contains(caller, secret) || contains(secret, caller);
 }
 
-/* Without a password, the user of Basic authentication is an API key. */
+/*
+ * Tells whether the caller's name repeats one word of a credential.  In Basic authentication the secret is
+ * the password.  If there is no password, the user name is an API key.
+ */
 static bool
 reveals_word(struct idem_bytes caller, struct idem_bytes word, bool is_basic)
 {
@@ -111,7 +114,7 @@ idem_http_reveals_field(struct idem_bytes caller, struct idem_field field)
 	const char *text = field.value.data;
 	struct idem_bytes rest = field.value;
 	bool is_basic = idem_ascii_is(idem_bytes_split(&rest, ' '), "basic");
-	/* A cookie such as consent=1 is no session. */
+	/* Skip short words in a Cookie field, because a cookie such as consent=1 is not a session. */
 	size_t shortest = idem_ascii_is(field.name, "cookie") ? UNIQUE_MIN : 1;
 
 	if (field.value.len == 0 || !names_credential(field.name))

@@ -41,7 +41,10 @@ idem_http_may_name_user(struct idem_bytes name)
 		"token",     "auth",    "user",   "session",   "key",   "jwt",   "device", "-uid",
 		"guest",     "visitor", "caller", "client-id", "email", "login", "member", "identity",
 		"principal", "subject", "behalf", "consumer",  "cert",  "-dn",   NULL};
-	/* A CSRF token follows its cookie, and a TLS session its connection. */
+	/*
+	 * Names with these parts do not identify a user.  For example, a CSRF token only follows from a
+	 * cookie, and a TLS session belongs to a connection.
+	 */
 	static const char *const others[] = {"srf", "ssl-sess",   "tls-sess", "sec-",
 	                                     ":",   "user-agent", "idempot",  NULL};
 

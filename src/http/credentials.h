@@ -1,4 +1,7 @@
-/* The header fields that tell who sends a request without a key.  Stored ids depend on their lists. */
+/*
+ * Recognizes the header fields that identify who has sent a request that has no key.  Changing the lists of
+ * field names would change stored ids.
+ */
 #ifndef IDEM_HTTP_CREDENTIALS_H
 #define IDEM_HTTP_CREDENTIALS_H
 
@@ -7,20 +10,21 @@
 /* The usual names of credentials.  The list ends with NULL. */
 extern const char *const idem_http_credentials[];
 
-/* Tells whether one of those has a secret. */
+/* Tells whether one of the fields named in idem_http_credentials holds a secret. */
 bool idem_http_has_credential(struct idem_fields fields);
 
 /* Tells whether a field can tell users apart, such as X-User-Token beside an application's key. */
 bool idem_http_may_name_user(struct idem_bytes name);
 
 /*
- * Returns the secret by which a login has verified the request, if that can only be one.  Otherwise the
- * result is empty, because any of them may be a user's.  A cookie can be it too, unless there is a usual
- * credential.
+ * Guesses which of the request's secrets the login has checked.  The result is empty unless there is exactly
+ * one candidate, because each of several secrets may identify a user.  "has_id_cookie" says that a cookie
+ * looks like an id.  Such a cookie makes the result empty too, unless the request has one of
+ * idem_http_credentials.
  */
 struct idem_bytes idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie);
 
-/* Tells whether a field's value is that secret, with or without a scheme such as "Bearer". */
+/* Tells whether a field's value is the secret in proof, with or without a scheme such as "Bearer". */
 bool idem_http_is_proof(struct idem_bytes value, struct idem_bytes proof);
 
 #endif

@@ -16,7 +16,7 @@ enum idem_host {
 	IDEM_HOST_NODE = 8,
 	IDEM_HOST_JOB = 16, /* Node's once() */
 
-	/* A gateway that was configured in the words of idem.conf.  It only selects the words of advice. */
+	/* A gateway that was configured through idem.conf.  This value only selects the wording of advice. */
 	IDEM_HOST_FILE = 32,
 
 	IDEM_HOSTS_GATEWAY = IDEM_HOST_MODULE | IDEM_HOST_SERVE,
@@ -37,7 +37,7 @@ enum idem_level {
 #define IDEM_NEWEST_LEVEL "0.5"
 #define IDEM_LEVEL_LIST "0.4, 0.5" /* for messages */
 
-/* By enum idem_level.  The list ends with NULL. */
+/* Indexed by enum idem_level.  The list ends with NULL. */
 extern const char *const idem_level_names[];
 
 struct idem_default {
@@ -45,7 +45,7 @@ struct idem_default {
 	unsigned hosts;
 	const char *name;   /* a directive without "idempotency_", or a row of settings.def */
 	const char *value;  /* words with one space between them */
-	const char *reason; /* why a level has it; "idem defaults" prints this */
+	const char *reason; /* why the level sets this value; "idem defaults" prints it */
 };
 
 /* The list ends with a NULL name. */

@@ -26,7 +26,10 @@ int
 idem_http_make_key(const struct idem_http_rules *rules, const struct idem_bytes *parts, size_t count,
                    bool last_is_field, struct idem_key *ret_key, char *why, size_t cap)
 {
-	/* With this, an event keeps its record if the route's syntax changes. */
+	/*
+	 * If the route accepts any id, parse it with the lenient rules, so that an event still finds its
+	 * record after the route's key syntax has changed.
+	 */
 	static const struct idem_key_rules lenient = IDEM_KEY_RULES_DEFAULT;
 	enum idem_key_fault fault;
 

@@ -6,7 +6,10 @@
 #include "../formats/jwt_hints.h"
 #include "fields.h"
 
-/* A value of this length is an id or a signed state, whatever its name. */
+/*
+ * A cookie value of at least this length is taken for an id or a signed state, even if the cookie's name is
+ * unknown.
+ */
 #define UNIQUE_MIN 16
 
 static bool
@@ -22,7 +25,10 @@ ends_with(struct idem_bytes text, const char *end)
 	return idem_ascii_is(text, end);
 }
 
-/* Scripts and proxies change these between two clicks, or give many visitors the same value. */
+/*
+ * Tells whether a cookie is useless for identifying a visitor.  Scripts and proxies change these cookies
+ * between two clicks, or give many visitors the same value.
+ */
 static bool
 is_ignored(struct idem_bytes name)
 {
@@ -210,7 +216,10 @@ idem_cookie_rank(struct idem_field cookie)
 
 	if (idem_ascii_contains(cookie.name, "affinity") || idem_ascii_contains(cookie.name, "sticky"))
 		return IDEM_COOKIE_COMMON;
-	/* Rails and Laravel put the application's name first, which can contain any word. */
+	/*
+	 * Check the ending first: Rails and Laravel begin the cookie's name with the application's name,
+	 * which can contain any word.
+	 */
 	if (is_long && ends_with(cookie.name, "session"))
 		return IDEM_COOKIE_SESSION;
 	if (is_preference(cookie.name) || cookie.value.len < 3 || idem_is_placeholder(cookie.value))
@@ -231,7 +240,10 @@ idem_jar_best_rank(const struct idem_jar *jar)
 	return best;
 }
 
-/* The logins of well-known platforms, whose names do not give them the rank of a session. */
+/*
+ * Recognizes the login cookies of well-known platforms, which idem_cookie_rank() does not recognize as
+ * sessions.
+ */
 static bool
 is_platforms_login(struct idem_field cookie)
 {
@@ -277,7 +289,7 @@ has_login_name(struct idem_bytes name)
 		"auth",     "authentication", "authorization", "authcookie", "auth_cookie", "auth-cookie",
 		"auth_key", "auth-token.0",   "jwt",           "tkt",        "ticket",      "bearer",
 		"identity", "credentials",    "remember",      "rememberme", "remember_me", "remember-me"};
-	/* As the end of a name, these would also match last_login and node_uid. */
+	/* These must match the whole name.  As suffixes, they would also match last_login and node_uid. */
 	static const char *const names[] = {"login", "user",   "userid",  "user_id",
 	                                    "uid",   "member", "customer"};
 
@@ -305,7 +317,10 @@ is_users_jwt(struct idem_bytes value)
 	return has_subject;
 }
 
-/* Under a login's name, all guests can have the same URL, JSON or placeholder. */
+/*
+ * Tells whether a value looks like a URL, JSON or a placeholder.  All guests can share such a value, even in
+ * a cookie that is named like a login.
+ */
 static bool
 may_be_of_guest(struct idem_bytes value)
 {
@@ -359,7 +374,10 @@ idem_jar_names_person(const struct idem_jar *jar)
 	       (idem_jar_has_visitor(jar) && idem_jar_best_rank(jar) != IDEM_COOKIE_COMMON);
 }
 
-/* A name on this list can only make two requests differ. */
+/*
+ * Tells whether a cookie's name suggests a user, a cart or a workspace.  A false match is safe, because it
+ * can only make two requests count as different.
+ */
 static bool
 may_name_user(struct idem_bytes name)
 {
@@ -369,7 +387,7 @@ may_name_user(struct idem_bytes name)
 		"org",      "project",         "team",     "company", "shop", "store",    "basket",
 		"currency", IDEM_VISITOR_NAME, NULL};
 
-	/* The scripts of Adobe and Shopify change these. */
+	/* Exclude these cookies, because the scripts of Adobe and Shopify change them. */
 	if (ends_with(name, "adobeorg") || starts_with(name, "_shopify_s"))
 		return false;
 	return contains_any(name, words);

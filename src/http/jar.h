@@ -1,4 +1,4 @@
-/* The cookies of a request, as far as they can tell one visitor from another.  Nothing here allocates. */
+/* Reads those cookies of a request that can distinguish visitors.  The caller has nothing to free. */
 #ifndef IDEM_HTTP_JAR_H
 #define IDEM_HTTP_JAR_H
 
@@ -17,7 +17,10 @@ struct idem_jar {
 /* Reads a request's cookies, but not those of analytics, consent and balancers. */
 void idem_jar_read(struct idem_jar *jar, struct idem_fields request);
 
-/* Changes the jar to what a browser sends to this path after it has got the response. */
+/*
+ * Applies the response's Set-Cookie fields to the jar.  The jar then holds what a browser would send to this
+ * path next.
+ */
 void idem_jar_update(struct idem_jar *jar, struct idem_fields response, struct idem_bytes path);
 
 void idem_jar_remove(struct idem_jar *jar, struct idem_bytes name);
@@ -35,7 +38,10 @@ enum idem_cookie_rank idem_jar_best_rank(const struct idem_jar *jar);
 /* Tells whether a cookie is a login, such as "auth" or a JWT, although its name is not that of a session. */
 bool idem_cookie_is_login(struct idem_field cookie);
 
-/* Idem's own cookie; see visitor.h.  A longer value would have the rank UNIQUE, and enter the ids of keys. */
+/*
+ * Idem's own cookie; see visitor.h.  Do not increase IDEM_VISITOR_LEN: a longer value would be ranked as
+ * IDEM_COOKIE_UNIQUE, and would change the ids of requests that have a key.
+ */
 #define IDEM_VISITOR_NAME "idem_visitor"
 #define IDEM_VISITOR_LEN 15
 
@@ -46,15 +52,16 @@ bool idem_jar_has_session(const struct idem_jar *jar);
 bool idem_jar_has_visitor(const struct idem_jar *jar);
 
 /*
- * Tells whether two equal jars come from one person.  An unknown id can be a balancer's, and a cache can give
- * Idem's own cookie to many.  So that takes a session, a login, or both of those.
+ * Tells whether these cookies identify one person.  The jar must have a session cookie, a login cookie, or
+ * both Idem's own cookie and another cookie with an id.  Neither of the last two is enough alone: an unknown
+ * id can come from a load balancer, and a cache can give Idem's cookie to many people.
  */
 bool idem_jar_names_person(const struct idem_jar *jar);
 
 /* Removes all cookies but those that may be a session, a login, a cart or a workspace, and Idem's own. */
 void idem_jar_keep_sessions(struct idem_jar *jar);
 
-/* Tells whether a value is one that scripts send for nobody, such as "undefined". */
+/* Tells whether a value is a placeholder that scripts send when there is no user, such as "undefined". */
 bool idem_is_placeholder(struct idem_bytes value);
 
 /* Returns the value of a cookie, which has no data if the jar lacks it. */

@@ -5,7 +5,10 @@
 
 #include "../base/ascii.h"
 
-/* Is one of the texts in the name?  They are in lower case, each before a space. */
+/*
+ * Tells whether the name contains one of the words in texts.  The words are in lower case, and each is
+ * followed by a space.
+ */
 static bool
 has_any(const char *name, const char *texts)
 {
@@ -33,7 +36,7 @@ idem_header_key_likeness(struct idem_bytes name)
 		return IDEM_UNLIKE_KEY;
 	if (has_any(text, "idempot dedup delivery$ "))
 		return IDEM_LIKE_KEY;
-	/* Credentials, callers and traces have such names too. */
+	/* Look for a name that suggests an id, but exclude the ids of credentials, callers and traces. */
 	if (!has_any(text, "-id$ uuid$ guid$ -key$ nonce$ eventid$ messageid$ requestid$ ") ||
 	    has_any(text,
 	            "api-key auth access secret session websocket trace span client user account tenant "

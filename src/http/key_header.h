@@ -1,5 +1,7 @@
-/* Guesses from a header's name whether it holds a key or a delivery's id, for the module's and the command's
- * hints. */
+/*
+ * Guesses from a header's name whether it holds a key or the id of a webhook delivery.  The nginx module and
+ * the idem command use this for their hints.
+ */
 #ifndef IDEM_KEY_HEADER_H
 #define IDEM_KEY_HEADER_H
 
@@ -7,7 +9,7 @@
 
 enum idem_key_likeness {
 	IDEM_UNLIKE_KEY,
-	IDEM_MAY_BE_KEY, /* it names something, such as X-Request-Id */
+	IDEM_MAY_BE_KEY, /* some kind of id, such as X-Request-Id */
 	IDEM_LIKE_KEY,   /* such as X-Idempotency-Key or Svix-Id */
 };
 

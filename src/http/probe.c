@@ -1,39 +1,47 @@
 /*
- * The rules for probes and held requests.  Their reasons:
+ * Decides when to probe the backend, and when to hold requests.  The rules, with their reasons:
  *
  *  - A probe has a fixed path, and nothing from a client's request.  Otherwise a handler that ignores the
  *    method would run.
  *  - A probe is a GET.  Some servers send a body after HEAD, which spoils the connection.
- *  - A 404 is a failure once a probe has got a 2xx.  Traefik answers 404 while it has dropped a route, and
- *    that 404 would be recorded and replayed.
+ *  - Once any probe has got a 2xx, a 404 counts as a failure.  Traefik answers 404 while it has dropped a
+ *    route, and that 404 would be recorded and replayed.
  *  - An answer shows that the backend was up when its request was sent, not when the answer came.  A server
- *    that drains still answers older requests.
- *  - A failed request only causes probes.  Otherwise one route's 503s would hold all other routes.
- *  - Three probes in a row must pass.  A balancer that takes turns could send each probe to its live member,
- *    and each request to its dead member.
- *  - Held requests leave at twice their pace of arrival.  All at once, they would overload a server that has
- *    just started.
- *  - After HOLD_MS, a request is sent as a trial.  Otherwise a wrong probe path would cause an outage.
- *  - Once a client has left, the outage's age counts as well, because perhaps no client waits for HOLD_MS.
+ *    that is shutting down still answers older requests.
+ *  - A failed request causes probes, but no outage.  Otherwise one route's 503s would stop the requests of
+ *    all routes.
+ *  - Three probes in a row must pass.  A round-robin balancer could send each probe to its live member, and
+ *    each request to its dead member.
+ *  - Held requests are released twice as fast as they arrived.  All at once, they would overload a server
+ *    that has just started.
+ *  - After HOLD_MS, one held request is sent anyway, as a "trial".  Otherwise a wrong probe path would cause
+ *    an outage.
+ *  - Once the client of a held request has disconnected, a trial is also due when the outage is HOLD_MS old,
+ *    because perhaps no client waits that long.
  *  - Only a trial's answer shows that the probe is wrong.  A slow trial may just be waiting in a proxy.
- *  - A probe that times out may be waiting in the queue of a busy backend.  So while nothing else fails,
- *    requests wait as long as they would there.  That probe is wrong only if a request has overtaken it.
+ *  - A probe that times out may be waiting in the queue of a busy backend.  So while probes only time out,
+ *    requests are held as long as they would wait in that queue.  Such a probe counts as wrong only if a
+ *    later request got an answer.
  *  - Probes go on during an outage, even if no request waits.  Otherwise two short outages would look like a
  *    long one.
  *  - Now and then, an extra probe is sent.  Otherwise probes and requests would alternate, and a
- *    balancer that takes turns would give all requests to one of two members.
+ *    round-robin balancer would give all requests to one of two members.
  *  - A probe has its own connection.  As a subrequest, a probe that hangs would block a client's connection.
  */
 #include "probe.h"
 
 enum {
-	FRESH_MS = 25,  /* for so long, an answer vouches for the backend */
-	HOLD_MS = 5000, /* then a request is refused, or becomes a trial */
+	FRESH_MS = 25,  /* a good answer proves for this long that the backend is up */
+	HOLD_MS = 5000, /* after this, a held request is refused, or sent as a trial */
 	PAUSE_MS = 100, /* after a probe that has failed */
 	IGNORED_PAUSE_MS = 1000,
 	IDLE_PAUSE_MS = 1000,
 	MIXED_MS = 1000,
-	EXTRA_EVERY = 9, /* with their 8 requests that is 17 turns, a prime, so any pool gets them evenly */
+	/*
+	 * Every ninth probe is an extra one, sent without a waiting request.  A cycle then has 9 probes and 8
+	 * requests.  As 17 is prime, a round-robin balancer spreads the requests evenly over its servers.
+	 */
+	EXTRA_EVERY = 9,
 	TRIAL_GAP_MAX_MS = 30000,
 	STREAK = 3, /* a balancer takes turns between its members, and one of them may be dead */
 	STREAK_IF_IGNORED = 10,
@@ -54,7 +62,9 @@ is_failure(const struct idem_probe *probe, unsigned status)
 	       (status == 404 && probe->shared->has_succeeded);
 }
 
-/* Takes the failed probes of all workers into account.  False: there is no new one. */
+/*
+ * Updates this worker's state if a probe of any worker has failed.  Returns false if there is no new failure.
+ */
 static bool
 take_failures(struct idem_probe *probe, uint64_t now_ms)
 {
@@ -70,7 +80,10 @@ take_failures(struct idem_probe *probe, uint64_t now_ms)
 	return true;
 }
 
-/* The new failure makes every worker count its streak again. */
+/*
+ * Stops holding requests, because the probe seems to fail although the backend works.  Incrementing
+ * "failures" makes every worker restart its count of good probes.
+ */
 static void
 ignore(struct idem_probe_shared *shared)
 {
@@ -78,7 +91,11 @@ ignore(struct idem_probe_shared *shared)
 	shared->failures++;
 }
 
-/* Only one worker gets a trial, and then none for 10, 20, and at most 30 seconds. */
+/*
+ * Returns true if this worker may send a held request as a trial, which tests whether the backend works
+ * although probes fail.  Only one worker gets each trial.  The pauses between trials are 10, 20, and then 30
+ * seconds.
+ */
 static bool
 begin_trial(struct idem_probe_shared *shared, uint64_t now_ms)
 {
@@ -95,7 +112,10 @@ begin_trial(struct idem_probe_shared *shared, uint64_t now_ms)
 	return true;
 }
 
-/* An outage ends with three good probes, or if the worker that has watched it dies. */
+/*
+ * An outage ends after three good probes.  It also ends if no probe has failed for HOLD_MS, as when the
+ * probing worker has died.
+ */
 static bool
 is_in_outage(const struct idem_probe_shared *shared, uint64_t now_ms)
 {
@@ -115,7 +135,11 @@ idem_probe_held_ms(const struct idem_probe_shared *shared, uint64_t now_ms)
 	return now_ms > since_ms ? now_ms - since_ms : 1; /* another worker's clock may be ahead */
 }
 
-/* Picks the trial, for whose answer the others wait.  A new request first waits for a probe of its own. */
+/*
+ * Decides about an overdue held request.  One such request is sent to the backend as a trial, and the others
+ * wait for the trial's answer.  A request held for less than HOLD_MS can be the trial only if a probe has
+ * failed since the request arrived.
+ */
 static enum idem_probe_step
 end_hold(const struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms)
 {
@@ -130,7 +154,10 @@ end_hold(const struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms)
 	return now_ms - came_ms < limit_ms ? IDEM_PROBE_HOLD : IDEM_PROBE_REFUSE;
 }
 
-/* Held requests leave at twice their pace of arrival.  All at once, they would overload the backend. */
+/*
+ * Returns the time when a held request may be sent.  Held requests are sent twice as fast as they arrived,
+ * because sending all at once would overload the backend.
+ */
 static uint64_t
 find_turn(struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms)
 {
@@ -214,7 +241,10 @@ note_failure(struct idem_probe_shared *shared, uint64_t sent_ms, uint64_t now_ms
 	shared->unseen = 0;
 }
 
-/* If the backend comes back just before a trial, the probe is ignored but not wrong, and fails no more. */
+/*
+ * Returns IDEM_PROBE_FAILS_WRONGLY only if a probe fails while probes are already being ignored.  A
+ * successful trial request is not proof enough, because the backend may have come back just before the trial.
+ */
 enum idem_probe_fault
 idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsigned status)
 {
@@ -235,13 +265,20 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 			shared->failed_ms = 0;
 			shared->has_client_left = false;
 			shared->is_ignored = false;
-			/* Other workers may still hold overdue requests, whose trial would now succeed. */
+			/*
+			 * Delay the next trial request.  Other workers may still hold overdue requests.  If
+			 * one were sent as a trial now, it would succeed, and the failed probes would look
+			 * like false alarms.
+			 */
 			shared->trial_due_ms = now_ms + HOLD_MS;
 			shared->trial_gap_ms = 0;
 		}
 	}
 	probe->due_ms = now_ms;
-	/* An ignored probe goes in pairs, so that a balancer cannot give all of them to its live member. */
+	/*
+	 * While is_ignored is set, send probes in pairs, so that a round-robin balancer cannot give every
+	 * probe to its one live server.
+	 */
 	if (shared->is_ignored && probe->owed % 2 == 1)
 		probe->is_wanted = true;
 	else if (shared->is_ignored)
@@ -256,14 +293,20 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 	                                                                : IDEM_PROBE_NO_FAULT;
 }
 
-/* A failure only demands probes.  Otherwise one route's 503 would hold the requests of all others. */
+/*
+ * A failed request causes probes, but no outage.  Otherwise one route's 503 would hold the requests of all
+ * other routes.
+ */
 bool
 idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_ms, unsigned status)
 {
 	struct idem_probe_shared *shared = probe->shared;
 
 	if (is_trial) {
-		/* If probes have passed meanwhile, the backend has only just come back. */
+		/*
+		 * A successful trial request shows that the probes fail wrongly.  But if probes have passed
+		 * meanwhile, the backend has simply come back.
+		 */
 		if (!is_failure(probe, status) && probe->owed > 0)
 			ignore(shared);
 		if (is_failure(probe, status) && status != 404)
@@ -272,7 +315,10 @@ idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_m
 		return false;
 	}
 	if (!is_failure(probe, status)) {
-		/* A server that drains still answers older requests, so the time of sending counts. */
+		/*
+		 * Note when the request was sent, not when it was answered: a server that is shutting down
+		 * still answers older requests.
+		 */
 		probe->proven_ms = later(probe->proven_ms, sent_ms);
 		probe->answered_ms = later(probe->answered_ms, sent_ms);
 		if (shared->unseen > 0)

@@ -1,4 +1,6 @@
-/* Reads from a response what became of its execution, and decides what is recorded of it. */
+/*
+ * Reads the outcome of an execution from its response, and decides which parts of the response are recorded.
+ */
 #include <stdio.h>
 #include <string.h>
 
@@ -51,14 +53,20 @@ idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct ide
 	return rules->settings->keeps_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
-/* Services that were written for schema 2 may commit without finish(), so a missing record proves nothing. */
+/*
+ * With version 2 of the PostgreSQL schema, the claim counts as not sent.  Backends written for that version
+ * may commit without calling finish(), so a missing record does not prove a rollback.
+ */
 void
 idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
 {
 	evidence->claim_sent = schema != 2;
 }
 
-/* A handler can pass on a provider's 429 after its first effects. */
+/*
+ * A 429 counts as a failure, because a handler can pass on a provider's 429 after it has done part of its
+ * work.
+ */
 static bool
 is_failure(const struct idem_evidence *evidence)
 {
@@ -81,7 +89,9 @@ void
 idem_http_doubt_unfinished(const struct idem_http_rules *rules, bool is_foreign,
                            struct idem_evidence *evidence)
 {
-	/* A retry's "already refunded", or a router's 404, does not finish what an earlier attempt has begun.
+	/*
+	 * If a retry is rejected, as with "already refunded" or a router's 404, the work that an earlier
+	 * attempt has begun is still unfinished.
 	 */
 	bool would_end_doubt =
 		evidence->earlier_doubt && idem_http_is_kept(idem_judge(&rules->outcomes, evidence));
@@ -91,12 +101,18 @@ idem_http_doubt_unfinished(const struct idem_http_rules *rules, bool is_foreign,
 		evidence->configured = IDEM_JUDGED_UNKNOWN;
 }
 
-/* Follows the order of idem_judge().  NULL: the status is the cause. */
+/*
+ * Returns the cause of a doubt, or NULL if the response's status is the cause.  The checks have the same
+ * order as in idem_judge().
+ */
 static const char *
 find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence *evidence,
                  const char *failure)
 {
-	/* Without an earlier attempt, the host must have failed to record the response. */
+	/*
+	 * The latest try to reach the backend has a known outcome.  So either an earlier attempt caused the
+	 * doubt, or the host failed to record the response.
+	 */
 	if (idem_http_judge_last_try(rules, evidence) != IDEM_JUDGED_UNKNOWN)
 		return idem_judge(&rules->outcomes, evidence) == IDEM_JUDGED_UNKNOWN
 		               ? IDEM_CAUSE_EARLIER_ATTEMPT
@@ -133,7 +149,9 @@ idem_http_is_rolled_back(const struct idem_http_rules *rules, const struct idem_
 	return idem_judge(&rules->outcomes, evidence) == IDEM_JUDGED_UNKNOWN;
 }
 
-/* Of the redirects only 303 counts as a success: the others may lead to a login, with nothing done. */
+/*
+ * 303 is the only redirect that counts as a success.  The others may lead to a login page, with nothing done.
+ */
 bool
 idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence, enum idem_judgement outcome)
 {
@@ -153,7 +171,11 @@ idem_http_status_tells_outcome(const struct idem_judge_rules *usual, const struc
 	       idem_judge(usual, evidence) == outcome;
 }
 
-/* In a record, the trace field and IDEM_OUTCOME_FIELD, which holds the route, come only from the host. */
+/*
+ * If the backend sends rules->trace_field or IDEM_OUTCOME_FIELD, the field is not recorded, because only the
+ * host may put these fields into a record.  In a record, IDEM_OUTCOME_FIELD lists the request's internal
+ * redirects.
+ */
 bool
 idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name)
 {
@@ -175,7 +197,7 @@ idem_http_is_session_cookie(struct idem_bytes set_cookie)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (idem_ascii_contains(name, names[i]))
 			return true;
-	/* A page's script reads its CSRF or XSRF token, which logs nobody in. */
+	/* A CSRF or XSRF token is excluded: the page's script reads it, and it does not log anyone in. */
 	if (idem_ascii_contains(name, "token") && !idem_ascii_contains(name, "srf"))
 		return true;
 	return idem_ascii_contains((struct idem_bytes){text + value_at, set_cookie.len - value_at},
@@ -189,7 +211,10 @@ idem_http_hides_session(const struct idem_http_rules *rules, struct idem_field f
 	       idem_http_is_session_cookie(field.value);
 }
 
-/* That a request was executed can be recorded of every response. */
+/*
+ * If the response does not fit, its fields and its body are dropped.  The record then still shows that the
+ * request was executed.
+ */
 bool
 idem_http_fit_record(struct idem_response *response, size_t *ret_head_len)
 {

@@ -53,7 +53,10 @@ resolve_host(const struct idem_http_redirect *redirect, struct idem_bytes refere
 	return host.len > 0 ? host : redirect->host;
 }
 
-/* The host counts, because a payment can end in a redirect to its provider's /login. */
+/*
+ * Tells whether the redirect leads to this page.  The host must match too, because a payment can end in a
+ * redirect to the payment provider's /login.
+ */
 static bool
 leads_to(const struct idem_http_redirect *redirect, struct idem_bytes page)
 {
@@ -75,8 +78,9 @@ leads_to_login(const struct idem_http_rules *rules, const struct idem_http_redir
 }
 
 /*
- * Most clients follow these with GET, but "curl -L -X POST" keeps its method and drops only the body.  A form
- * on the next page has a body, and must not run under the old key.
+ * Tells whether the redirect leads to a result page.  A client may fetch that page with the same key, but
+ * only without a body, so that a form on the next page cannot run under the old key.  The method may be other
+ * than GET, because "curl -L -X POST" drops only the body.
  */
 static bool
 leads_to_result(const struct idem_http_redirect *redirect, unsigned status)
@@ -84,7 +88,10 @@ leads_to_result(const struct idem_http_redirect *redirect, unsigned status)
 	return status == 303 || (status == 302 && idem_bytes_is(redirect->method, "POST"));
 }
 
-/* As from /save to /save?ok=1, or to /api/save?ok=1 behind a proxy.  The same handler would run again. */
+/*
+ * Recognizes a redirect such as from /save to /save?ok=1, or to /api/save?ok=1 behind a proxy.  Following it
+ * would run the same handler again.
+ */
 static bool
 changes_only_query(const struct idem_http_redirect *redirect)
 {
@@ -99,7 +106,10 @@ changes_only_query(const struct idem_http_redirect *redirect)
 	       idem_target_hash_end(redirect->location) != idem_target_hash_end(redirect->target);
 }
 
-/* A 307 or 308 to another resource may have followed the work. */
+/*
+ * Records a 307 or 308 to another resource as executed, because the backend may have done the work before it
+ * redirected.
+ */
 static void
 keep_redirect(const struct idem_http_rules *rules, struct idem_evidence *evidence)
 {

@@ -4,7 +4,10 @@
 #include "../formats/events.h"
 #include "fields.h"
 
-/* Answers for a record without a body: with its status, and its Location if it has one. */
+/*
+ * Refuses a retry whose record has no body.  The error response carries the record's status, and its Location
+ * if it has one.
+ */
 static enum idem_http_step
 refuse_as_not_kept(const struct idem_response *record, struct idem_problem *ret_problem)
 {
@@ -27,8 +30,9 @@ idem_http_plan_replay(int status, const struct idem_response *record, bool may_a
                       struct idem_problem *ret_problem)
 {
 	/*
-	 * Only the route tells whether a record is this caller's.  So response-not-kept would be wrong: it
-	 * shows parts of the record, and says that this very request was executed.
+	 * The record is unreadable, or it lists internal redirects that the host has not followed.  Only
+	 * those redirects show whether this caller may see the record.  So do not answer response-not-kept,
+	 * which reveals parts of the record, and says that this request was executed.
 	 */
 	if (status != IDEM_OK)
 		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
@@ -52,8 +56,9 @@ idem_http_begin_replay(const struct idem_response *record, struct idem_bytes *re
 }
 
 /*
- * IDEM_OUTCOME_FIELD is part of a route, or was recorded by a service or by version 0.1.  Hidden fields are
- * in the records that backends write themselves, and in those of hosts with other settings.
+ * IDEM_OUTCOME_FIELD is never replayed.  In a record, it lists internal redirects, or was written by a
+ * backend or by version 0.1.  Hidden fields are filtered again here, because a backend or a host with other
+ * settings may have written the record.
  */
 static bool
 is_replayed(const struct idem_http_rules *rules, struct idem_bytes name)
@@ -109,7 +114,10 @@ is_weight_zero(struct idem_bytes parameters)
 	return parameters.len > 0;
 }
 
-/* The RFC allows any coding without the field, but clients that omit it usually decode none. */
+/*
+ * Without Accept-Encoding, only "identity" is accepted.  The RFC allows any coding then, but clients that
+ * omit the field usually decode none.
+ */
 bool
 idem_http_accepts_coding(struct idem_bytes accepted, struct idem_bytes coding)
 {

@@ -1,4 +1,4 @@
-/* The names of results.  Released logs and metrics have them. */
+/* The names of results.  The logs and metrics of released versions use these names. */
 #include "result.h"
 
 const char *const idem_result_names[] = {"none",        "executed", "replayed", "in_progress", "mismatch",

@@ -22,7 +22,7 @@ enum idem_result {
 	IDEM_RESULT_COUNT,
 };
 
-/* By enum idem_result.  The list ends with NULL. */
+/* Indexed by enum idem_result.  The list ends with NULL. */
 extern const char *const idem_result_names[];
 
 /* Returns the result of a request that gets this answer of Idem's own. */

@@ -1,4 +1,7 @@
-/* Writes a route's rules for outcomes in the form that the helpers read. */
+/*
+ * Writes a route's rules for outcomes in the format that the backend's transaction helpers read: see
+ * rollback.h.
+ */
 #include "../base/sha256.h"
 
 #include <stdio.h>
@@ -19,7 +22,7 @@
 struct writer {
 	char *buf;
 	size_t len;
-	size_t useful_len; /* up to the end of the last whole rule that rolls back */
+	size_t useful_len; /* the length up to the last complete rule that causes a rollback */
 	bool is_full;
 };
 
@@ -89,14 +92,20 @@ add_condition(struct writer *out, const struct idem_body_test *condition)
 		add_argument(out, condition->member->tokens[i]);
 }
 
-/* Up to this status a client may believe in the work, so only a certain outcome may roll it back. */
+/*
+ * Returns the highest status that a client may take for a success.  Up to this status, a response is rolled
+ * back only if its outcome is known for certain.
+ */
 static unsigned
 find_last_success(const struct idem_http_rollback *rollback)
 {
 	return rollback->rules->is_for_events ? IDEM_HTTP_EVENT_FAILS_FROM - 1 : 399;
 }
 
-/* A commit ends a doubt, so a success with the outcome "unknown" is committed. */
+/*
+ * If a rule gives a successful response the outcome "unknown", the response is committed as executed, because
+ * the commit removes the doubt.
+ */
 static void
 add_body_rule(struct writer *out, const struct idem_content_rule *rule, unsigned last_success)
 {
@@ -122,7 +131,10 @@ add_body_rule(struct writer *out, const struct idem_content_rule *rule, unsigned
 	end_rule(out, outcome);
 }
 
-/* A committed rejection would end repeatable work that an earlier attempt has left unfinished. */
+/*
+ * Tells whether a rejection must be rolled back because an earlier attempt has left repeatable work
+ * unfinished.  Committing the rejection would prevent any retry from finishing that work.
+ */
 static bool
 must_stay_unfinished(const struct idem_http_rollback *rollback)
 {
@@ -131,8 +143,10 @@ must_stay_unfinished(const struct idem_http_rollback *rollback)
 }
 
 /*
- * A sender repeats a rejected event, and a visitor a rejected form.  Other routes commit every status below
- * 500, because their handlers may have written something that belongs to the rejection.
+ * Tells whether a response is rolled back because of its status alone.  A rejected event or a rejected form
+ * without a key is rolled back, because the same request will be sent again.  So is a rejection that leaves
+ * repeatable work unfinished.  No other status below 500 causes a rollback, because the handler may have
+ * written data about the rejection.
  */
 static bool
 is_rolled_back(const struct idem_http_rollback *rollback, unsigned status)
@@ -174,7 +188,10 @@ add_location(struct writer *out, struct idem_bytes host, struct idem_bytes path,
 	end_rule(out, IDEM_JUDGED_NOT_EXECUTED);
 }
 
-/* The backend may know itself under another host than its clients do, so a page of its own gets two rules. */
+/*
+ * A login page on the request's own host gets two rules, one with the host's name and one without.  The
+ * backend may know itself by a different host name than its clients use.
+ */
 static void
 add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes page)
 {
@@ -189,7 +206,10 @@ add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes
 		add_location(out, host, path, query);
 }
 
-/* A gateway before 0.7 passes a client's field on.  No client knows the claim, so none can forge this. */
+/*
+ * Writes the claim's SHA-256, which proves that the field comes from Idem.  A gateway before 0.7 passes on a
+ * client's Idempotency-Rollback field, but no client knows the claim, so none can forge the digest.
+ */
 static bool
 write_digest(struct idem_bytes claim, char *buf)
 {
@@ -209,7 +229,10 @@ idem_http_write_rollback(const struct idem_http_rollback *rollback, char buf[IDE
 {
 	struct writer out = {.buf = buf, .len = DIGEST_LEN};
 
-	/* A round of MCP that returns a state may have done work, whatever the rules say. */
+	/*
+	 * Always commit an MCP result that has a requestState, because that round of the call may have done
+	 * work.
+	 */
 	if (rollback->is_call)
 		add_text(&out, ", executed status:200:200 string:result:requestState");
 	if (rollback->has_expression)

@@ -1,8 +1,8 @@
 /*
- * Tells a backend's helper after which responses it must roll its transaction back.
+ * Tells the transaction helper in a backend which responses require a rollback.
  *
- * Idem must keep whatever a transaction commits.  So the rules that release a key travel with the claim, in
- * the request's field IDEM_ROLLBACK_FIELD.  The five helpers in helpers/ read it.  Its value is one line:
+ * Idem must keep whatever a transaction commits.  So the rules for releasing a key are sent with the claim,
+ * in the request's field IDEM_ROLLBACK_FIELD.  The five helpers in helpers/ read it.  Its value is one line:
  *
  *   5f70...c6ef, not-executed status:200:299 equals:RETRY:status, not-executed status:300:499
  *
@@ -23,10 +23,10 @@
  *   present:NAME...          The member meets body= of idempotency_outcome.  Likewise, absent:, truthy: and
  *                            string: stand for absent=, truthy= and string=.
  *
- * A sign-up redirects to the login page too.  So if the deciding rule has login: and the transaction has
- * written, the helper commits, and sends the outcome "executed".  Idem 0.7 calls that condition location:,
- * and helpers accept both names.  The helpers of 0.7 would lose the writes, but the new name makes them
- * commit.
+ * A successful sign-up also redirects to the login page.  So if the deciding rule has login: and the
+ * transaction has written data, the helper commits, and sends the outcome "executed".  Idem 0.7 sends
+ * "location:" instead of "login:", and helpers accept both names.  The helpers of 0.7 would roll those writes
+ * back, but they do not know "login:", so they commit.
  */
 #ifndef IDEM_HTTP_ROLLBACK_H
 #define IDEM_HTTP_ROLLBACK_H
@@ -39,7 +39,7 @@
 /* The longest value.  By default, uWSGI allows 4,096 bytes for all of a request's fields. */
 #define IDEM_HTTP_ROLLBACK_MAX 2048
 
-/* An execution whose backend gets the claim. */
+/* Describes an execution whose claim is sent to the backend. */
 struct idem_http_rollback {
 	const struct idem_http_rules *rules;
 	const struct idem_content_rule *body_rules;
@@ -48,8 +48,8 @@ struct idem_http_rollback {
 	struct idem_bytes host;  /* in lower case, without a port */
 	bool is_keyless;         /* see submit.h */
 	bool follows_failure;    /* an earlier attempt has left a doubt */
-	bool is_call;            /* of JSON-RPC */
-	bool has_expression;     /* it overrides the rules, and only the host can evaluate it */
+	bool is_call;            /* the request is a JSON-RPC call */
+	bool has_expression;     /* an expression that only the host can evaluate overrides the rules */
 };
 
 /*

@@ -51,7 +51,7 @@ are_methods(struct idem_bytes list)
 	}
 }
 
-/* It stands between "<" and ">" in a Link field, and gets a fragment. */
+/* The URL is written between "<" and ">" in a Link field, and Idem appends a fragment to it. */
 static bool
 is_docs_url(struct idem_bytes url)
 {
@@ -66,7 +66,10 @@ is_docs_url(struct idem_bytes url)
 	       url.len <= IDEM_PROBLEM_URL_MAX;
 }
 
-/* host/terms.c and host/ignored.c check these texts, because they depend on each other. */
+/*
+ * Accepts any text.  host/terms.c and host/ignored.c check these settings later, because they depend on each
+ * other.
+ */
 static bool
 is_checked_later(struct idem_bytes text)
 {

@@ -31,7 +31,10 @@ has_entry(struct idem_statuses list, uint16_t entry)
 	return false;
 }
 
-/* The list may be in its room already. */
+/*
+ * Returns the list without the entries of "other".  The result is written to "room", which may be the list's
+ * own array.
+ */
 static struct idem_statuses
 subtract(struct idem_statuses list, struct idem_statuses other, uint16_t room[IDEM_USUAL_STATUSES_MAX])
 {

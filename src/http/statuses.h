@@ -8,10 +8,12 @@
 #define IDEM_USUAL_STATUSES_MAX 32
 
 struct idem_status_lists {
-	/* The host sets these.  A list that is not given has no entries, not even an empty array. */
+	/*
+	 * The host sets these lists.  If a list is not given, its "entries" must be NULL, not an empty array.
+	 */
 	struct idem_statuses unknown, retryable, correctable;
 
-	/* Room for a default list without the statuses that the others were given. */
+	/* Space for the default lists, minus the statuses that the user has put on another list. */
 	uint16_t usual_unknown[IDEM_USUAL_STATUSES_MAX], usual_retryable[IDEM_USUAL_STATUSES_MAX];
 };
 

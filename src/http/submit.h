@@ -1,25 +1,26 @@
 /*
- * The rules of the setting double_submit: who sends a form, and which of their requests are duplicates
- * without a key.  engine/guard_submit.h describes what is stored.
+ * The rules of the setting double_submit: who has sent a form, and which requests without a key are
+ * duplicates.  engine/guard_submit.h describes what is stored.
  *
- * Two people must never share a response, so a request without a key is guarded only if it names a person:
+ * Two people must never share a response, so a request without a key is guarded only if it identifies a
+ * person:
  *
  * - If the route names its callers, a duplicate must also repeat fields such as X-User-Id, because one
  *   service can act for many users.  A verified caller may renew the token that verifies it.  If the backend
- *   does the verifying, that holds only for a request with no other secret.  Any other caller must repeat
- *   its session's cookies.
+ *   does the verifying, the token may change only if the request has no other secret.  An unverified caller
+ *   must repeat its session's cookies.
  * - Otherwise the caller is a visitor.  It needs a credential, the cookie of a session or a login, or
  *   Idem's own cookie beside another id (see jar.h).  Its duplicate must have the same credential, cookies,
  *   User-Agent and address: the first in X-Forwarded-For, or else that of the connection.
  * - These cookies may differ between two clicks: those that the first response has set, and those of
  *   analytics and balancers.  If the visitor has a session and Idem's cookie, and the window is at most ten
- *   seconds, so may all that are not named like a session, a login, a cart or a workspace.
- * - A session that lives wholly in its cookie can return to an earlier value.  So an edit from the same
- *   browser that may have changed a session makes a finished request new again.  Without Idem's cookie, that
- *   includes a neighbour with the same User-Agent and address.
+ *   seconds, any cookie may differ unless it is named like a session, a login, a cart or a workspace.
+ * - A session that is stored wholly in its cookie can return to an earlier value.  So a finished request
+ *   counts as new again after the same browser has sent an edit that may have changed a session.  Without
+ *   Idem's cookie, anyone with the same User-Agent and address counts as the same browser.
  *
- * A host calls these in their order, for each guarded request of such a route, with or without a key.  The
- * route's records have no Set-Cookie, so the host adds idem_guard_cookies() to a replay.
+ * A host calls the functions below in order, for each guarded request of such a route, with or without a key.
+ * The route's records have no Set-Cookie, so the host adds idem_guard_cookies() to a replay.
  */
 #ifndef IDEM_HTTP_SUBMIT_H
 #define IDEM_HTTP_SUBMIT_H
@@ -34,9 +35,9 @@ enum idem_http_named {
 	IDEM_HTTP_NAMES_VERIFIED,
 };
 
-/* It must not move.  What it points to must stay valid until the response is judged. */
+/* This struct must not be moved.  The data that it points to must stay valid until the response is judged. */
 struct idem_http_submit {
-	/* The host zeroes it, and sets these. */
+	/* The host zeroes the struct, and sets the following members. */
 	const struct idem_http_rules *rules;
 	struct idem_fields fields;
 	struct idem_bytes method, target;
@@ -45,14 +46,15 @@ struct idem_http_submit {
 	struct idem_bytes scope;
 	enum idem_http_named named;
 	struct idem_bytes
-		proof; /* the token that has verified the scope; empty if none has; no data if unknown */
+		proof;          /* the token that verified the scope; empty if none did; no data if unknown */
 	bool has_default_scope; /* the route configures none */
-	bool is_refused;        /* it has no scope because its token is invalid, or could not be checked */
-	bool has_outer;         /* its client is another Idem */
+	/* the request has no scope, because its token is invalid or could not be checked */
+	bool is_refused;
+	bool has_outer; /* its client is another Idem */
 	bool has_key;
 	struct idem_key key; /* with its namespace */
 
-	/* If this has data, it stands for the scope, and is unverified. */
+	/* If "visitor" has data, it replaces the scope, and counts as unverified. */
 	struct idem_bytes visitor;
 
 	char visitor_text[sizeof "visitor " + 2 * sizeof(struct idem_fingerprint)];
@@ -60,8 +62,8 @@ struct idem_http_submit {
 };
 
 /*
- * Returns max_keyless_response for the settings that the user has given.  Such a record lasts only for the
- * window, and a browser shows its duplicate's response, so the default is larger than for a key.
+ * Returns the value for max_keyless_response.  Its default is larger than the limit for requests with a key,
+ * because the record expires soon, and a browser displays whatever the duplicate gets.
  */
 static inline uint64_t
 idem_http_limit_keyless_response(const struct idem_settings *given)
@@ -70,8 +72,9 @@ idem_http_limit_keyless_response(const struct idem_settings *given)
 }
 
 /*
- * Tells whether a store should take a body of len bytes that only max_keyless_response allows.  It must leave
- * a quarter of the store to other requests.  limit is 0 if the store has none.
+ * Tells whether the store has room for a body of len bytes that exceeds the usual limit but not
+ * max_keyless_response.  A quarter of the store must remain free for other requests.  "limit" is 0 if the
+ * store has no limit.
  */
 static inline bool
 idem_http_has_room_for_export(uint64_t len, uint64_t used, uint64_t limit)
@@ -79,12 +82,12 @@ idem_http_has_room_for_export(uint64_t len, uint64_t used, uint64_t limit)
 	return limit == 0 || used + len <= limit - limit / 4;
 }
 
-/* What stands for the key in the label and the log of a request without one. */
+/* For a request without a key, labels and logs show this text instead of the key. */
 #define IDEM_HTTP_NO_KEY "double-submit"
 
 /*
- * Sets visitor, and for a request without a key, the key.  Returns CLAIM; PASS if such a request names
- * nobody, or another Idem guards it; or FAIL if memory is short.
+ * Sets submit->visitor and, for a request without a key, submit->key.  Returns CLAIM, or FAIL if memory is
+ * short.  Returns PASS for a request without a key that identifies no person, or that another Idem guards.
  */
 enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
 
@@ -95,17 +98,22 @@ enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
 bool idem_http_digest_submit_fields(const struct idem_http_submit *submit,
                                     struct idem_fingerprint *ret_digest) IDEM_MUST_CHECK;
 
-/* For the log: makes a digest of the cookies that no script changes.  False: there is no session, or no
- * memory. */
+/*
+ * For the log: makes a digest of the cookies that scripts do not change.  Returns false if there is no
+ * session cookie, or memory is short.
+ */
 bool idem_http_digest_sessions(struct idem_fields fields,
                                struct idem_fingerprint *ret_digest) IDEM_MUST_CHECK;
 
-/* Changes a setup that is otherwise complete.  False: memory is short. */
+/*
+ * Adapts the guard's setup to double submits.  The setup must be otherwise complete.  Returns false if memory
+ * is short.
+ */
 bool idem_http_set_up_submit(struct idem_http_submit *submit, struct idem_guard_setup *setup) IDEM_MUST_CHECK;
 
 /*
- * Gives the guard the cookies among all the fields of its response.  Without memory, a duplicate gets none.
- * gave_claim tells whether the backend could record the response in its transaction.
+ * Gives the guard the response's Set-Cookie fields, to keep for duplicates.  If memory is short, a duplicate
+ * gets no cookies.  gave_claim tells whether the backend could record the response in its own transaction.
  */
 void idem_http_keep_cookies(const struct idem_http_submit *submit, struct idem_fields response,
                             bool gave_claim, struct idem_guard *guard);

@@ -9,7 +9,7 @@
 #include "fields.h"
 #include "redirect.h"
 
-/* These speak to a CDN, which then ignores Cache-Control. */
+/* Recognizes the header fields that are meant for a CDN, and make it ignore Cache-Control. */
 static bool
 overrides_cache_control(struct idem_bytes name)
 {
@@ -63,7 +63,10 @@ choose_change(const struct idem_http_visit *visit)
 	struct idem_jar jar;
 	bool sent_id;
 
-	/* A cache stores the fields of a 304 with its page, and an outer Idem records a guarded response. */
+	/*
+	 * Set no cookie on a response that may be stored for other clients.  A cache adds the fields of a 304
+	 * to its stored page, and an outer Idem records the response to a request with Idempotency-Attempt.
+	 */
 	if (visit->status < 200 || visit->status == 304 || idem_http_has_credential(visit->request) ||
 	    find_field(visit->request, "Idempotency-Attempt").data != NULL)
 		return NONE;
@@ -71,7 +74,10 @@ choose_change(const struct idem_http_visit *visit)
 	if (jar.is_overfull)
 		return NONE;
 	sent_id = has_id(&jar);
-	/* After a sign-out it guards nobody, and would make Varnish pass every request. */
+	/*
+	 * Remove Idem's cookie at a sign-out.  On its own, the cookie is not enough to guard a request, and
+	 * it would make Varnish bypass its cache for every request.
+	 */
 	if (has_own_cookie(&jar)) {
 		idem_jar_update(&jar, visit->response, path);
 		return sent_id && !has_id(&jar) && has_own_cookie(&jar) ? REMOVE : NONE;
@@ -88,8 +94,9 @@ choose_change(const struct idem_http_visit *visit)
 }
 
 /*
- * Many programs call themselves Mozilla, so only the other fields show a browser.  A request without a
- * User-Agent may come from a browser, through a proxy that removes all of these.
+ * Tells whether the client may be a program instead of a browser.  Many programs call themselves Mozilla, so
+ * only Sec-Fetch-Site and Upgrade-Insecure-Requests show a browser.  A request without a User-Agent may come
+ * from a browser, through a proxy that removes all three fields.
  */
 static bool
 may_be_program(struct idem_fields request)
@@ -107,7 +114,7 @@ find_last_cookie(struct idem_fields response)
 	return idem_bytes_of("");
 }
 
-/* Tells whether a program could take Idem's cookie for the application's. */
+/* Tells whether a client program could mistake Idem's cookie for the application's cookie. */
 static bool
 may_mislead(const struct idem_http_visit *visit)
 {
@@ -115,7 +122,7 @@ may_mislead(const struct idem_http_visit *visit)
 
 	if (!may_be_program(visit->request))
 		return false;
-	/* Over plain HTTP, only its User-Agent shows a browser's fetch(). */
+	/* Over plain HTTP, a browser's fetch() can be recognized only by its User-Agent. */
 	if (last.len == 0)
 		return !idem_ascii_contains(find_field(visit->request, "User-Agent"), "mozilla/");
 	return last.len > IDEM_REPEATED_COOKIE_MAX || idem_ascii_contains(last, "\n");

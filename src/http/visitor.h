@@ -1,11 +1,14 @@
 /*
- * When a browser gets Idem's own cookie, which tells apart the visitors of a route with double_submit.
+ * Decides when a browser gets Idem's own cookie, which distinguishes the visitors of a route with
+ * double_submit.
  *
  * The cookie goes only with responses that a cache does not share anyway, so a site's caching stays as it is.
- * A cache that ignores their headers can still give one value to many.  So the cookie alone guards nobody.
+ * A cache that ignores their headers can still give one value to many visitors.  So this cookie alone is
+ * never enough to guard a request.
  *
  * A program may read just one Set-Cookie: Java's getHeaderField() returns the last, and Go's Header.Get() the
- * first.  So a program gets Idem's cookie only between the application's, of which the last is sent again.
+ * first.  So a program gets Idem's cookie only after the application's cookies, and the application's last
+ * cookie is then repeated.
  */
 #ifndef IDEM_HTTP_VISITOR_H
 #define IDEM_HTTP_VISITOR_H
@@ -22,7 +25,10 @@
 	(sizeof IDEM_VISITOR_NAME "=" IDEM_VISITOR_ATTRIBUTES "; Secure\n" + IDEM_VISITOR_LEN +              \
 	 IDEM_REPEATED_COOKIE_MAX)
 
-/* A response that no guard records, to a request that has no configured caller. */
+/*
+ * A request and its response.  The route's configuration does not identify the caller, and no guard records
+ * the response.
+ */
 struct idem_http_visit {
 	struct idem_fields request, response;
 	struct idem_bytes target;
@@ -31,10 +37,9 @@ struct idem_http_visit {
 };
 
 /*
- * Writes the values of Set-Cookie that the host must append to the response, with a line feed between two.
- * The text is empty if the response gets none.
- * It removes the cookie when the response removes the visitor's last id. Returns IDEM_OK or IDEM_E_RANDOM.
- * Any thread may call it.
+ * Writes the Set-Cookie values that the host must append to the response, separated by a line feed.  The text
+ * is empty if there are none.  If the response deletes the visitor's last cookie with an id, the text deletes
+ * Idem's cookie too.  Returns IDEM_OK or IDEM_E_RANDOM.  Any thread may call this function.
  */
 int idem_http_make_visitor_cookie(const struct idem_http_visit *visit,
                                   char ret_cookie[IDEM_VISITOR_COOKIE_SIZE]) IDEM_MUST_CHECK;
