@@ -11,7 +11,10 @@
 #include "../stores/kinds.h"
 #include "catalog.h"
 
-/* How often a host checks its store, and the fraction of its limit that tells growth from noise. */
+/*
+ * IDEM_CAPACITY_CHECK_MS is how often a host checks its store.  Growth below 1/IDEM_CAPACITY_SAMPLE of the
+ * store's limit counts as noise.
+ */
 #define IDEM_CAPACITY_CHECK_MS 1000
 #define IDEM_CAPACITY_SAMPLE 512
 
@@ -28,7 +31,7 @@ struct idem_growth_window {
 
 /* It starts zeroed, and processes may share it.  Times are on the host's clock, and may wrap around. */
 struct idem_growth {
-	atomic_ulong began_ms; /* of the open window; the next two were read then */
+	atomic_ulong began_ms; /* when the current window began; writes and used_bytes were read then */
 	struct idem_writes writes;
 	uint64_t used_bytes;
 
@@ -41,7 +44,7 @@ struct idem_capacity {
 	enum idem_host host;
 	const struct store_kind *kind;
 	size_t size;              /* as configured */
-	struct store_usage usage; /* with a limit */
+	struct store_usage usage; /* must have a limit */
 
 	/* The prediction. */
 	bool is_filling;
@@ -52,7 +55,7 @@ struct idem_capacity {
 	char advice[128]; /* empty unless it is filling or too small */
 };
 
-/* Returns what a response or a doubt adds to the store, together with its key's pin. */
+/* Returns the space that a stored response or doubt takes, including its key's pin. */
 struct idem_writes idem_capacity_weigh(const struct store_kind *kind, struct idem_store *store,
                                        struct idem_bytes payload, enum idem_pin_kind pin, uint64_t ttl_ms);
 
@@ -64,17 +67,20 @@ void idem_capacity_measure(struct idem_growth *growth, const struct idem_capacit
 void idem_capacity_predict(const struct idem_growth *growth, struct idem_capacity *capacity);
 
 /*
- * Takes the next warning that is due after a prediction, whose advice is the warning's detail.  Each is due
- * once an hour, for one of all processes.  False: there is none.
+ * Gets the next warning that is due after a prediction, or returns false if there is none.  Use
+ * capacity->advice as the warning's detail.  Each warning is due once an hour, in only one of the processes.
  */
 bool idem_capacity_take_warning(struct idem_growth *growth, const struct idem_capacity *capacity,
                                 unsigned long now_ms, enum idem_warning *ret_warning,
                                 char ret_subject[IDEM_SUBJECT_SIZE]);
 
-/* Returns true for one of all processes, once in every_ms.  *last_ms starts as 0. */
+/*
+ * Returns true at most once in every_ms, and in only one of the processes that share *last_ms.  *last_ms
+ * starts as 0.
+ */
 bool idem_is_due(atomic_ulong *last_ms, unsigned long now_ms, long every_ms);
 
-/* Tells whether the store has room for so many bytes of records. */
+/* Tells whether the store is large enough for this many bytes of records. */
 bool idem_capacity_holds(const struct idem_capacity *capacity, uint64_t bytes);
 
 #endif

@@ -1,4 +1,4 @@
-/* Finds and words the rows of warnings.def. */
+/* Looks up the warnings of warnings.def, and builds their texts. */
 #include "catalog.h"
 
 #include <stdio.h>
@@ -108,7 +108,10 @@ struct placeholder {
 	bool is_setting;
 };
 
-/* Copies the text, which may be NULL.  Braces around other words than those of the list stay. */
+/*
+ * Copies the text, which may be NULL, and replaces its placeholders and its directives in braces.  Any other
+ * word in braces is copied unchanged.
+ */
 static void
 fill_in(const char *text, enum idem_host host, const struct placeholder *list, char *buf, size_t size)
 {
@@ -228,7 +231,7 @@ idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_
 static bool
 has_code(const struct idem_warning_row *row, enum idem_host host, struct idem_bytes code)
 {
-	/* idem/web.h has the adapter's settings, so it silences its own warnings as that host. */
+	/* idem/web.h uses the adapter's settings, so its warnings are silenced under IDEM_HOST_ADAPTER. */
 	bool is_given = get_cure(row, host) != NULL || (host == IDEM_HOST_ADAPTER && row->web != NULL);
 
 	return is_given && (idem_bytes_is(code, row->code) || idem_bytes_is(code, get_code(row, host)));

@@ -20,7 +20,7 @@ enum idem_harm {
 	IDEM_HARM_NOTE,     /* perhaps nothing */
 };
 
-/* What a warning is about.  It is given once for each of these. */
+/* What a warning is about.  A warning is given once per route, store, process or request. */
 enum idem_extent {
 	IDEM_OF_ROUTE,
 	IDEM_OF_STORE,
@@ -39,41 +39,46 @@ struct idem_warning_row {
 	const char *cured_by;
 
 	/* The rest is optional. */
-	bool at_start;         /* the configuration shows it, so each start finds it anew */
-	bool recurs;           /* a gateway logs it each time that it is raised */
-	bool is_listed;        /* in the status page's scope_warnings, which gets no new codes */
-	const char *node_code; /* if the Node package was released with another */
+	bool at_start; /* the configuration alone causes the warning, so every start finds it again */
+	bool recurs;   /* a gateway logs it each time that it is raised */
+	/* appears in scope_warnings on the status page; do not set this for new warnings */
+	bool is_listed;
+	const char *node_code; /* the code in the Node package, if it was released with a different one */
 
 	/*
-	 * The cause, the cures and the option can have {subject}, {location}, the newest {level}, and the
-	 * lines of a detail as {detail} and {detail2} to {detail4}.  Only the subject reaches the access log.
-	 * A directive in braces, such as {idempotency_in_doubt}, becomes in-doubt for idem.conf.  So does one
-	 * in the subject or the detail, through {subject_setting} and {detail_setting}.
-	 * {route} and {guarded_route} are the words "location" and "guarded location", or "route" for
-	 * idem.conf.
+	 * The cause, the cures and the option can contain placeholders.  These are {subject}, {location},
+	 * {level} for the newest level, and {detail} and {detail2} to {detail4} for the lines of the detail.
+	 * Only the subject appears in the access log.  A directive in braces, such as {idempotency_in_doubt},
+	 * is spelled in-doubt for idem.conf.  {subject_setting} and {detail_setting} do the same for a
+	 * directive in the subject or the detail.  {route} and {guarded_route} become "location" and "guarded
+	 * location", or both "route" for idem.conf.
 	 */
-	const char *lead; /* what precedes the cause in a host without locations */
+	const char *lead; /* precedes the cause, in hosts that have no nginx locations */
 	const char *cause;
-	const char *subject, *detail; /* for a reader who lacks the real ones */
+	const char *subject, *detail; /* shown when the real subject or detail is not available */
 	const char *option; /* of "idem serve", as "NAME VALUE", with capitals for what the user fills in */
 
 	/*
-	 * A host without a cure never gives the warning.  node is for the packages of all languages, and
-	 * embedded also for the adapter.  Their texts can have the phrases of language.h.
+	 * The cure for each host.  A host that has no cure never gives the warning.  "node" is for the
+	 * packages of all languages, and "embedded" is for the packages and the adapter.  These texts can
+	 * contain the placeholders of language.h.
 	 */
 	const char *gateway, *node, *adapter, *embedded;
 	const char *web; /* the cure for idem/web.h; NULL: it has the adapter's */
 
 	/*
-	 * What replaces the gateway's texts for IDEM_HOST_FILE.  The cure has each line in double quotes, and
-	 * also each NAME=VALUE for a route or a caller.  A test gives those to "idem serve --check".
+	 * The texts that replace the gateway's texts for IDEM_HOST_FILE.  In the cure, put double quotes
+	 * around each line of idem.conf, and around each NAME=VALUE for a route or a caller.  A test passes
+	 * the quoted parts to "idem serve --check".
 	 */
 	struct {
 		const char *cause, *detail, *cure;
 	} file;
 
-	/* These keep released log lines as they are: what precedes the cause, and what replaces "; " after
-	 * it. */
+	/*
+	 * "prefix" precedes the cause, and "joint" replaces the "; " after the cause.  They keep the log
+	 * lines of released versions unchanged.
+	 */
 	const char *prefix, *joint;
 };
 
@@ -97,14 +102,15 @@ struct idem_warning_set {
 struct idem_particulars {
 	struct idem_bytes subject, detail, location;
 	enum idem_language language; /* of a package; other hosts need not set it */
-	bool is_web;                 /* idem/web.h stands in for the adapter */
+	bool is_web;                 /* the host is idem/web.h instead of the adapter */
 };
 
 /* A warning as one host gives it. */
 struct idem_wording {
 	const char *code, *lead;
-	const char *joint;   /* between the cause and the cure, in a gateway's log */
-	bool is_about_scope; /* otherwise a listed warning is about requests that escape the guard */
+	const char *joint; /* between the cause and the cure, in a gateway's log */
+	/* for a warning with is_listed: true if it is about the scope, false if about a second execution */
+	bool is_about_scope;
 	char cause[1024], cure[1024], option[256];
 };
 
@@ -114,13 +120,18 @@ bool idem_warning_find(enum idem_host host, struct idem_bytes code, enum idem_wa
 /* Returns the code that a gateway gives the warning. */
 const char *idem_warning_code(enum idem_warning warning);
 
-/* Both word a warning.  The second is for a host without locations. */
+/*
+ * Both functions build the text of a warning.  idem_warning_word() is for a host that has no nginx locations.
+ */
 void idem_warning_word_at(enum idem_warning warning, enum idem_host host,
                           const struct idem_particulars *about, struct idem_wording *ret_wording);
 void idem_warning_word(enum idem_warning warning, enum idem_host host, struct idem_bytes subject,
                        struct idem_bytes detail, struct idem_wording *ret_wording);
 
-/* Writes a warning as the sentences of a host inside a process.  They leave room for a route's name. */
+/*
+ * Writes a warning as full sentences, for a host that runs inside the user's program.  IDEM_MESSAGE_SIZE
+ * leaves room to add a route's name.
+ */
 #define IDEM_MESSAGE_SIZE 1536
 void idem_warning_compose(const struct idem_wording *wording, char ret_message[IDEM_MESSAGE_SIZE]);
 

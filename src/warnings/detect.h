@@ -13,7 +13,7 @@
 #include "../stores/kinds.h"
 #include "catalog.h"
 
-/* These two start zeroed.  Processes may share them, without a lock. */
+/* struct idem_recent and struct idem_route_signs start zeroed.  Processes may share them without a lock. */
 
 #define IDEM_RECENT_SLOTS 65536
 #define IDEM_RECENT_PATHS 512
@@ -26,10 +26,13 @@ struct idem_recent {
 };
 
 struct idem_route_signs {
-	atomic_long key_balance;                                 /* see keyless.c */
-	atomic_ulong returned_ids;                               /* those that came again with another body */
-	char claim[IDEM_SUBJECT_SIZE];                           /* the first that has suggested a tenant */
-	atomic_bool has_tenant_header;                           /* so every request is examined */
+	atomic_long key_balance; /* see keyless.c */
+	/* counts event ids that came again with a different body */
+	atomic_ulong returned_ids;
+	/* the name of the first JWT claim that suggested a tenant */
+	char claim[IDEM_SUBJECT_SIZE];
+	/* a header suggested a tenant, so every request is examined */
+	atomic_bool has_tenant_header;
 	atomic_ulong replayed_errors, last_answer, same_answers; /* see outcomes.c */
 };
 
@@ -47,15 +50,17 @@ struct idem_detector {
 	struct idem_recent *recent;
 	struct idem_route_signs *signs;
 	enum idem_host host;
-	bool has_former[IDEM_IDENTITY_COUNT]; /* so a change of that setting is prepared for */
+	bool has_former[IDEM_IDENTITY_COUNT]; /* a former value is configured, so a change needs no warning */
 
-	/* Optional digests: of where a scope's function finds its result or of its plainest spelling, and of
-	 * which callers are unverified. */
+	/*
+	 * Optional digests.  "scope_origin" identifies the source of the scope function's result, or the
+	 * scope's normalized text.  "unverified" is a digest of which callers count as unverified.
+	 */
 	uint32_t scope_origin, unverified;
 
 	uint32_t digests[IDEM_IDENTITY_COUNT];
 	size_t executions, empty_scopes;
-	char key_headers[IDEM_SUBJECT_SIZE]; /* the names that look like a key's */
+	char key_headers[IDEM_SUBJECT_SIZE]; /* the names of the headers seen that may hold a key */
 };
 
 /* Tells whether the costlier detectors examine the next execution: the first hundred, and then a few. */
@@ -65,68 +70,83 @@ idem_detector_samples(const struct idem_detector *detector)
 	return detector->executions < 100 || detector->executions % 61 == 0;
 }
 
-/* A request, as far as the function that gets it needs to know. */
+/* The facts about a request.  The host need only set the members that the called detector reads. */
 struct idem_facts {
 	struct idem_detector *detector;
 	void *request; /* the host's own */
 	void (*warn)(void *request, enum idem_warning warning, struct idem_bytes subject);
 	struct idem_fields (*list_fields)(void *request); /* of the request; few detectors need them */
 
-	/* Of a request with a key. */
+	/* For a request with a key. */
 	const struct idem_id *id;       /* NULL: its scope is not to be examined */
 	uintptr_t store;                /* any number that tells stores apart */
 	struct idem_bytes host;         /* in lower case, without a port */
-	struct idem_bytes caller;       /* whom its JWT names; without data if it has none */
+	struct idem_bytes caller;       /* the caller that the JWT names; no data if there is no JWT */
 	struct idem_bytes tenants;      /* from idem_jwt_tenants() */
-	bool has_namespace;             /* which may tell its tenant apart */
-	struct idem_http_sender sender; /* zeroed if it can have no pin */
+	bool has_namespace;             /* the key has a namespace, which may already separate tenants */
+	struct idem_http_sender sender; /* zeroed if the request can have no pin */
 	const struct idem_http_rules *rules;
 	bool id_has_body;
 	const struct idem_fingerprint *fingerprint;
-	const struct idem_guard *guard; /* of a duplicate */
+	const struct idem_guard *guard; /* set for a duplicate */
 
-	/* Of an execution. */
+	/* For an execution. */
 	struct idem_bytes scope;
-	bool names_nobody;                /* the scope lacks its caller */
+	bool names_nobody;                /* the part of the scope that names the caller is empty */
 	int64_t kept_until;               /* when its record will expire, in Unix seconds */
 	bool follows_login;               /* the guard is inside the program, after its login */
 	struct idem_bytes label;          /* if it is stored as plain text */
-	bool has_new_path;                /* it has written its route's pin */
-	struct idem_bytes key, key_space; /* with id_has_body; without data if it is not to be examined */
+	bool has_new_path;                /* the request has written its route's pin */
+	struct idem_bytes key, key_space; /* only with id_has_body; no data if they are not to be examined */
 	enum idem_pin_kind pin;
 	unsigned status;
 	struct idem_fields response_fields; /* at least each Set-Cookie */
 };
 
-/* Only one thread at a time may use a detector for these two. */
+/* Calls of idem_detect_execution() and idem_detect_duplicate() for the same detector must not overlap. */
 void idem_detect_execution(const struct idem_facts *facts);
 void idem_detect_duplicate(const struct idem_facts *facts); /* a replay or a mismatch */
 
-/* Notes a request that has passed for lack of a key.  One thread may do so, beside that of the above. */
+/*
+ * Notes a request that ran unguarded because it had no key.  Only one thread at a time may call this for a
+ * detector, but another thread may be in idem_detect_execution() or idem_detect_duplicate().
+ */
 void idem_detect_keyless(const struct idem_facts *facts);
 
-/* Returns the warning of these two.  A route that stops double submits needs no key, but a caller. */
+/*
+ * Returns the warning that idem_detect_keyless() raises and idem_detect_key() withdraws.  A route that guards
+ * against double submits needs no key, so its warning is about a missing caller instead.
+ */
 static inline enum idem_warning
 idem_keyless_warning(const struct idem_http_rules *rules)
 {
 	return rules->settings->stops_double_submits ? IDEM_WARN_CALLER_NOT_FOUND : IDEM_WARN_KEY_NOT_FOUND;
 }
 
-/* Notes a request with a key, on any thread.  True: key-not-found was given, and no longer holds. */
+/*
+ * Notes a request with a key.  Any thread may call this.  Returns true if the warning key-not-found was given
+ * (has_warned) and should now be withdrawn.
+ */
 bool idem_detect_key(struct idem_detector *detector, bool has_warned);
 
 /* The part of idem_detect_execution() that is in tenants.c. */
 void idem_detect_tenants(const struct idem_facts *facts, bool is_execution);
 
-/* The part that is in labels.c. */
+/* The part of idem_detect_execution() that is in labels.c. */
 void idem_detect_label(const struct idem_facts *facts);
 
-/* Its part in retries.c, for a key without a pin for its caller. */
+/*
+ * The part of idem_detect_execution() that is in retries.c.  It examines a key that is not pinned to its
+ * caller.
+ */
 void idem_detect_unpinned_key(const struct idem_facts *facts);
 
 /* ---- recent.c: about is a hash ---- */
 
-/* Both tell whether another value was noted last.  The second notes this one. */
+/*
+ * Both functions tell whether the value last noted for "about" differs from this value.
+ * idem_recent_replace() also notes this value.
+ */
 bool idem_recent_differs(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 bool idem_recent_replace(struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 
@@ -138,14 +158,19 @@ uint64_t idem_recent_count(struct idem_recent *recent, uint64_t about);
 
 /* ---- outcomes.c ---- */
 
-/* Of an execution, it needs rules, follows_login and all response_fields. */
+/*
+ * Examines the outcome of an execution.  It needs facts->rules, facts->follows_login, and all of the
+ * response's fields in facts->response_fields.
+ */
 void idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *evidence);
 
-/* Of an execution that its backend has recorded, it needs rules and the guard, which has found that record.
+/*
+ * Examines an execution that the backend has recorded itself.  It needs facts->rules, and facts->guard, which
+ * must have found that record.
  */
 void idem_detect_commit(const struct idem_facts *facts, const struct idem_evidence *evidence);
 
-/* Needs the status that was replayed. */
+/* Notes a replay.  facts->status must be the replayed status. */
 void idem_detect_replay(const struct idem_facts *facts);
 
 /* Notes the answer to a question about a key in doubt. */
@@ -157,8 +182,10 @@ void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outc
 void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
                                struct idem_bytes text);
 
-/* Sets which callers' scopes get the mark "unverified": all, or those of a fallback scope, which may be
- * empty. */
+/*
+ * Notes which callers' scopes are marked "unverified": all of them if are_all is set, or those that use the
+ * fallback scope.  "fallback" may be empty.
+ */
 void idem_detector_set_unverified(struct idem_detector *detector, bool are_all, struct idem_bytes fallback);
 
 /* Adds how bodies count in the fingerprint. */
@@ -176,7 +203,10 @@ struct idem_store_facts {
 	uint64_t ttl_ms;
 };
 
-/* Call it at a verdict, if the guard has reached the pin.  With a zeroed pin, it checks only the store. */
+/*
+ * Call this after the guard's verdict, if pin->was_reached is set.  If "pin" is zeroed, only the store is
+ * checked.
+ */
 void idem_detect_changes(const struct idem_facts *facts, const struct idem_route_pin *pin,
                          const struct idem_store_facts *store);
 

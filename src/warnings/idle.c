@@ -1,4 +1,6 @@
-/* The settings that need another to have an effect.  One that only asks for what happens anyway is not idle.
+/*
+ * Finds idle settings, which have no effect without some other setting.  A setting that only asks for what
+ * happens anyway does not count as idle.
  */
 #include "idle.h"
 
@@ -8,7 +10,10 @@ is_on(uint64_t given)
 	return given != IDEM_UNSET && given != 0;
 }
 
-/* RULE(name, member, when the route uses it, what it needs).  A host that lacks a setting is never given it.
+/*
+ * Each row is RULE(name, member, condition, needs).  The setting has an effect only if the condition holds,
+ * and "needs" says so in words.  A rule need not check that the host has the setting, because otherwise the
+ * setting is never given.
  */
 #define RULES                                                                                                \
 	RULE(window, window_ms, use->final->stops_double_submits, "the contract \"double-submit\"")          \
@@ -53,7 +58,10 @@ are_body_rules_idle(const struct idem_setting_use *use)
 	return body->ignore_count + body->only_count > 0;
 }
 
-/* A form's field may be named order[token], but it has no members. */
+/*
+ * A "]" counts as foreign syntax only before a "/", because order[token] is a valid name of a form field.  No
+ * "/" can follow such a name, since a form field has no members.
+ */
 bool
 idem_has_foreign_pointer(struct idem_bytes text)
 {

@@ -12,7 +12,7 @@ struct idem_setting_use {
 	const struct idem_settings *given; /* without defaults */
 	const struct idem_settings *final; /* as the rules read them */
 	bool asks, has_token, has_json_key;
-	const struct idem_body_rules *body; /* the adapter's, or NULL */
+	const struct idem_body_rules *body; /* the adapter's body rules, or NULL */
 };
 
 struct idem_idle_rule {
@@ -33,7 +33,7 @@ bool idem_has_foreign_pointer(struct idem_bytes text);
 /* Returns a bit for each rule whose setting is idle. */
 IDEM_PRIVATE_API uint32_t idem_find_idle_settings(const struct idem_setting_use *use);
 
-/* Returns the first of those rules, or NULL. */
+/* Returns the first rule whose setting is idle, or NULL. */
 const struct idem_idle_rule *idem_find_idle_rule(const struct idem_setting_use *use);
 
 #endif

@@ -16,10 +16,13 @@
 #define KEY_CREDIT 100
 #define CREDIT_MAX 10000
 
-/* So far below zero the balance runs out.  So far above, the warning is withdrawn. */
+/* The warning is raised when the balance falls to -MARGIN, and withdrawn when it reaches +MARGIN. */
 #define MARGIN 300
 
-/* Below zero, a request with a header such as Svix-Id takes so much. */
+/*
+ * What a request without a key subtracts from the route's balance if it has a key-like header, such as
+ * Svix-Id.  This applies only once the balance is zero or less.
+ */
 #define MISSED_KEY_COST 3
 
 bool
@@ -51,7 +54,10 @@ note_header(char list[IDEM_SUBJECT_SIZE], struct idem_bytes name)
 		               (int)name.len, (const char *)name.data);
 }
 
-/* Notes the headers that look like a key, and returns what the request costs. */
+/*
+ * Notes the headers that may hold a key, and returns how much to subtract from the route's balance for this
+ * request.
+ */
 static long
 examine_headers(const struct idem_facts *facts)
 {

@@ -29,7 +29,10 @@ is_version(const char *text, size_t len)
 	return (text[end] == '.' && is_digit(text[end + 1])) || (text[end] == 'x' && text[end + 1] == '.');
 }
 
-/* Looks for a dot and two letters, before anything that no domain has.  "%" may encode its letters. */
+/*
+ * Looks for a dot and two letters before the first character that cannot be in a domain.  "%" is allowed,
+ * because it may encode the domain's letters.
+ */
 static bool
 begins_with_domain(const char *text, size_t len)
 {
@@ -41,7 +44,7 @@ begins_with_domain(const char *text, size_t len)
 	return false;
 }
 
-/* Only the path counts, because a key can be the id of a mail. */
+/* Only the label's path is searched, because its key can be the id of an email message. */
 static bool
 has_mail_address(struct idem_bytes label)
 {

@@ -14,27 +14,33 @@ enum idem_language {
 struct idem_language_row {
 	bool has_camel_case; /* in the names of its options */
 
-	/* What formatting makes of a missing value. */
+	/* The words that appear when the language formats a missing value as a string. */
 	const char *missing_words[3]; /* the list ends with NULL */
-	const char *missing_part;     /* one that is also common in names such as "dev-null", or NULL */
+	/*
+	 * a word for a missing value that counts only between separators such as ":", and so not in
+	 * "dev-null"; may be NULL
+	 */
+	const char *missing_part;
 
-	/* What formatting makes of an object: the start, a word, and the end.  The start may be NULL. */
+	/*
+	 * The language formats an object as object_start, a word, and object_end.  object_start may be NULL.
+	 */
 	const char *object_start, *object_end;
 
-	const char *command; /* that has "init" */
+	const char *command; /* the command that has the subcommand "init" */
 
-	/* A text has each of these as its name in braces. */
+	/* A message includes one of the following phrases by its name in braces, such as {bytes}. */
 	const char *bytes;         /* the type of bytes */
 	const char *helper;        /* what commits a response in the handler's transaction */
 	const char *name_caller;   /* completes "Name the caller with" */
 	const char *return_user;   /* begins a sentence: have the id that a login has checked as the scope */
 	const char *mark_harmless; /* what to do with a job's error that has had no effect */
-	const char *protect_row;   /* what a job needs that writes a row */
-	const char *repeatable;    /* the name of that option */
+	const char *protect_row;   /* what a job should use to write a database row */
+	const char *repeatable;    /* the name of the option "repeatable" */
 	const char *request_id;    /* the call that returns the running request's id */
 	const char *mark_own;      /* what to do with an error whose status is the application's own */
 	const char *replicated;    /* where the package expects several processes */
-	const char *process;       /* what has a memory: store of its own */
+	const char *process;       /* what has a separate "memory:" store, such as "process" */
 	const char *keep_former;   /* a sentence: how retries find their keys after a change of the scope */
 	const char *resolvers;     /* completes "resolve them with" */
 	const char *user_option;   /* the option for the id that a login has checked */
@@ -48,7 +54,7 @@ struct idem_language_row {
 	/* These name the package's command, or Go's admin API. */
 	const char *lister;          /* what lists keys */
 	const char *doubt_lister;    /* what lists the keys in doubt */
-	const char *resolver;        /* what resolves a key, in a sentence that has named the lister */
+	const char *resolver;        /* what resolves a key; used after {lister} in the same sentence */
 	const char *resolve;         /* what to do with a key in doubt */
 	const char *releaser;        /* what releases a key that has a record */
 	const char *replacer;        /* what replaces or releases a record */

@@ -1,4 +1,4 @@
-/* Finds responses whose usual outcome is likely to be wrong for this backend. */
+/* Warns of responses for which the default outcome is probably wrong for this backend. */
 #include <stdio.h>
 
 #include "../http/events.h"
@@ -95,7 +95,7 @@ idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, 
 	last = atomic_exchange(&signs->last_answer, digest);
 	if (!idem_http_is_kept(outcome) || (last != 0 && last != digest))
 		signs->same_answers =
-			SAME_ANSWERS_MIN; /* the route works, so the count never equals this again */
+			SAME_ANSWERS_MIN; /* the lookup works, so skip the count that raises a warning */
 	else if (++signs->same_answers == SAME_ANSWERS_MIN)
 		warn(facts, IDEM_WARN_ASK_CONSTANT);
 }

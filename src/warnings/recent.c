@@ -1,6 +1,7 @@
 /*
- * The table of recent requests.  A slot is one word, with 40 bits of hash for what it is about and 24 for a
- * value.  It needs no lock: if it is overwritten, a warning only comes with a later request.
+ * The table of recent requests.  A slot is one 64-bit word: 40 bits of the hash "about", which identifies the
+ * entry, and 24 bits for its value.  The table needs no lock, because an overwritten slot only delays a
+ * warning until a later request.
  */
 #include "../base/bytes.h"
 #include "detect.h"

@@ -1,6 +1,7 @@
 /*
- * Finds signs in an execution that its retries will go wrong: they will have another scope, callers share
- * one, or a replay will sign a user in again.  It reads the scope's value, so no expression hides them.
+ * Finds signs in an execution that its retries will go wrong: the retries will have a different scope,
+ * several callers share one scope, or a replay will sign a user in again.  The checks read the scope's actual
+ * value, so they work with any configured expression.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* memmem() */
@@ -12,7 +13,7 @@
 #include "../http/fields.h"
 #include "detect.h"
 
-/* "Often" is 10 of 100 executions in a row. */
+/* Something happens "often" if it happens in OFTEN of WINDOW consecutive executions. */
 #define WINDOW 100
 #define OFTEN 10
 
@@ -25,7 +26,9 @@ warn(const struct idem_facts *facts, enum idem_warning warning)
 	facts->warn(facts->request, warning, (struct idem_bytes){0});
 }
 
-/* Looks for "name=" before a value.  In base64, nothing but "=" follows a "=". */
+/*
+ * Looks for "name=" followed by a value.  The padding of base64 does not match, because no value follows it.
+ */
 static bool
 has_parameter(struct idem_bytes scope, const char *name)
 {
@@ -50,7 +53,10 @@ is_signature(struct idem_bytes scope)
 	return has_parameter(scope, "signature") || has_parameter(scope, "nonce");
 }
 
-/* Then a new credential causes no second execution, and has a warning of its own. */
+/*
+ * If the key is pinned to its caller, a retry with a new credential is not executed again.  A separate
+ * warning covers that case.
+ */
 static bool
 is_pinned_to_caller(const struct idem_facts *facts)
 {
@@ -69,7 +75,10 @@ is_address(struct idem_bytes text)
 	return inet_pton(AF_INET, copy, &address) == 1 || inet_pton(AF_INET6, copy, &address) == 1;
 }
 
-/* A line feed follows a prefix such as "unverified", or a tenant. */
+/*
+ * Examines the part of the scope after its last line feed.  Earlier parts are a prefix such as "unverified",
+ * or a tenant.
+ */
 static void
 examine_last_part(const struct idem_facts *facts)
 {
@@ -99,7 +108,10 @@ examine_scope(const struct idem_facts *facts)
 	if (is_sampled || facts->has_new_path)
 		idem_detect_label(facts);
 	if (facts->names_nobody) {
-		/* Where the body is part of the id, only its sender can repeat it. */
+		/*
+		 * Do not warn if the body is part of the id, because then only a client that knows the body
+		 * can repeat the request.
+		 */
 		if (!facts->id_has_body &&
 		    (++detector->empty_scopes == OFTEN ||
 		     find_field(facts->list_fields(facts->request), "Cookie").data != NULL))

@@ -1,4 +1,4 @@
-/* Chooses the lines of the note route-missing: see unrouted.h. */
+/* Chooses the log lines for the warning route-missing: see unrouted.h. */
 #include "unrouted.h"
 
 #include <stdio.h>
@@ -58,7 +58,10 @@ find_group(struct idem_bytes route)
 	return (size_t)(idem_bytes_mix(depth, first) % IDEM_UNROUTED_PATH_GROUPS);
 }
 
-/* Returns when the limit is refilled after one more line, or 0 to forbid that line. */
+/*
+ * Counts one more log line against a rate limit.  Returns the time when the limit's token bucket will be full
+ * again, or 0 if the line exceeds the limit.
+ */
 static time_t
 add_line(struct limit limit, time_t refilled, time_t now_s)
 {

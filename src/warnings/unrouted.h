@@ -1,8 +1,10 @@
 /*
- * Chooses which requests with a key but no route the note route-missing names.
+ * Chooses which requests are logged with the warning route-missing, which is about requests with a key but no
+ * route.
  *
  * The log names each path once.  Clients choose the paths, so the lines have a rate limit, and a path that
- * exceeds it is named at a later request.  Similar paths share a lower limit, which leaves room for others.
+ * exceeds the limit is logged at a later request.  Similar paths share a lower limit, which leaves room for
+ * other paths.
  */
 #ifndef IDEM_WARNINGS_UNROUTED_H
 #define IDEM_WARNINGS_UNROUTED_H
@@ -31,7 +33,10 @@ struct idem_unrouted {
 void idem_unrouted_suggest_route(struct idem_bytes method, char *path, size_t path_len,
                                  char ret_route[IDEM_SUBJECT_SIZE]);
 
-/* Counts a line for the route.  False: the log has named that route, or has no room now. */
+/*
+ * Reserves a log line for the route.  Returns false if the route was already logged, or the rate limit allows
+ * no line now.
+ */
 bool idem_unrouted_reserve_line(struct idem_unrouted *state, struct idem_bytes route, time_t now_s);
 
 #endif
