@@ -34,7 +34,10 @@ judge_like_gateway(struct idem_exchange *exchange, struct idem_recording *answer
 	return idem_http_judge_answer(&exchange->route->rules, own, &evidence);
 }
 
-/* With any other status, the word may be about the question itself, as in the refusal of another Idem. */
+/*
+ * Tells whether the answer states that the attempt was not executed.  Only a 2xx or a 404 counts.  With
+ * another status, "not-executed" may refer to the lookup itself, as when another Idem refuses the lookup.
+ */
 static bool
 denies_execution(const struct idem_evidence *evidence)
 {
@@ -42,7 +45,10 @@ denies_execution(const struct idem_evidence *evidence)
 	       (evidence->status / 100 == 2 || evidence->status == 404);
 }
 
-/* A lookup hardly answers with a payment's decline, a form's errors or its result page. */
+/*
+ * Tells whether the status may describe the lookup itself instead of the earlier attempt.  A lookup's own
+ * status is unlikely to be 402 (a declined payment), 422 (a form's errors) or 303 (a result page).
+ */
 static bool
 may_describe_lookup(const struct idem_evidence *evidence)
 {
@@ -64,7 +70,10 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 
 	if (denies_execution(&evidence))
 		return IDEM_HTTP_FOUND_DENIAL;
-	/* These are more often a failed lookup than the attempt's own response. */
+	/*
+	 * A 404 or a 5xx more often means that the lookup has failed than that the attempt gave this
+	 * response.
+	 */
 	if (exchange->route->settings.ask_proof != IDEM_PROOF_STATUS &&
 	    evidence.configured == IDEM_JUDGED_NONE && (evidence.status == 404 || evidence.status >= 500))
 		evidence.configured = IDEM_JUDGED_UNKNOWN;

@@ -13,18 +13,26 @@
 #include "../stores/on_server.h"
 #include "exchange.h"
 
-#define FIRST_MS 10000         /* so a process that runs one job counts nothing */
-#define LEAD_MS 20000          /* between two counts */
-#define AGAIN_MS 1000          /* the first pause after a partial count; each further one doubles */
-#define FOLLOW_MS 30000        /* between two reads of the pin */
-#define VACANT_MS 35000        /* a pin of this age has no leader */
-#define FOUND_MS 60000         /* a leader finds a doubt within this time */
-#define IDLE_MS 120000         /* outlasts the usual lease of another process, and a change of the leader */
-#define IDLE_PARTIAL_MS 600000 /* an idle process waits so long for an exact count */
+/* The delay before the first count, so that a process that runs only one job never counts. */
+#define FIRST_MS 10000
+#define LEAD_MS 20000   /* between two counts */
+#define AGAIN_MS 1000   /* the first pause after a partial count; each further pause doubles */
+#define FOLLOW_MS 30000 /* between two reads of the pin */
+#define VACANT_MS 35000 /* if the pin is this old, the leader is taken to be gone */
+#define FOUND_MS 60000  /* a leader finds a doubt within this time */
+/*
+ * How long a process must be idle before it stops querying the store.  This is longer than the usual lease,
+ * and longer than it takes to replace a dead leader.
+ */
+#define IDLE_MS 120000
+#define IDLE_PARTIAL_MS 600000 /* replaces IDLE_MS while there is no exact count */
 #define PIN_LIFE_MS 3600000
 #define LINES_MAX 100 /* of one count; later counts log the other doubts */
 
-/* Takes the place of a path's hash.  Stored pins depend on it. */
+/*
+ * The pin that holds the census's result is named like a route's pin, with this value in place of the path's
+ * hash.  Changing the value would lose the stored pins.
+ */
 #define PIN_PATH UINT64_C(0x7375736e6563)
 
 _Static_assert(sizeof(struct idem_census_result) == IDEM_FINGERPRINT_LEN, "a pin holds it");
@@ -52,7 +60,10 @@ schedule(struct idem_census *census, void (*step)(struct idem_timer *timer), uin
 	loop->ops->timer_start(loop, &census->timer, after_ms);
 }
 
-/* A result that may be outdated stays, so that no alert ends in an outage. */
+/*
+ * Marks a result as inexact.  The numbers are kept, so that monitoring alerts do not end during an outage of
+ * the store.
+ */
 static void
 mark_partial(struct idem_census_result *result)
 {
@@ -94,7 +105,10 @@ lead(struct idem_census *census)
 
 static void write_pin(struct idem_timer *timer);
 
-/* Takes the result of another leader, and its place if that is vacant. */
+/*
+ * Copies the result from another leader's pin.  If that pin is too old, this process tries to become the
+ * leader.
+ */
 static void
 take_pin(struct idem_census *census, const struct idem_cell *pin)
 {
@@ -123,7 +137,7 @@ end_swap(struct idem_io *io)
 		lead(census);
 	} else if (io->status == IDEM_OK && io->seen.state != IDEM_ABSENT) {
 		take_pin(census, &io->seen);
-	} else if (io->status != IDEM_OK && census->is_leader) { /* its search goes on */
+	} else if (io->status != IDEM_OK && census->is_leader) { /* keep searching for doubts */
 		lead(census);
 	} else {
 		mark_partial(&census->result);
@@ -132,7 +146,10 @@ end_swap(struct idem_io *io)
 	store->ops->release(store, io);
 }
 
-/* Replaces the pin that has own_tag.  A follower has no tag, so it only reads a pin that exists. */
+/*
+ * Writes the census's pin, if the stored pin's tag is own_tag.  A process that is not the leader has no tag,
+ * so it only reads an existing pin.
+ */
 static void
 write_pin(struct idem_timer *timer)
 {
@@ -233,7 +250,7 @@ count_cell(struct idem_listing *listing, const struct idem_id *id, const struct 
 		log_if_new(census, id, cell, note.cause);
 }
 
-/* The store has reported the cell. */
+/* Only marks the count as partial, because the store has already reported the unreadable cell. */
 static void
 note_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 {
@@ -315,7 +332,10 @@ begin_count(struct idem_census *census)
 
 /* ---- turns ---- */
 
-/* A lock in the index may be a dead process's, so the leader waits for its end. */
+/*
+ * Stops querying the store if this process is idle.  The leader keeps querying while the index of doubts has
+ * a running key, because that key may belong to a dead process.
+ */
 static bool
 rest_if_idle(struct idem_census *census)
 {
@@ -323,7 +343,10 @@ rest_if_idle(struct idem_census *census)
 	uint64_t now_ms = env->loop->ops->now_ms(env->loop);
 	bool is_settled = !census->is_on || census->result.quality == IDEM_CENSUS_EXACT;
 
-	/* The metrics must first show that an outage has ended. */
+	/*
+	 * While the store fails, this process does not count as idle, because the metrics must still show
+	 * when the outage ends.
+	 */
 	if (census->was_used || (census->is_on && census->status != IDEM_OK))
 		census->used_ms = now_ms;
 	census->was_used = false;
@@ -333,7 +356,9 @@ rest_if_idle(struct idem_census *census)
 	       idem_store_rest(env->store);
 }
 
-/* A count that has reached LINES_MAX has left doubts for the next one to log. */
+/*
+ * A new count is also due if the last count exceeded LINES_MAX, because some doubts are then not logged yet.
+ */
 static void
 count_if_due(struct idem_census *census)
 {
@@ -361,7 +386,10 @@ begin_turn(struct idem_timer *timer)
 		write_pin(timer);
 }
 
-/* Lambda and Vercel freeze a process after each request.  That looks like a death, which costs a search. */
+/*
+ * The census is off by default on Lambda and Vercel, which freeze a process after each request.  A frozen
+ * process looks dead, which would cause a search of the store.
+ */
 static void
 read_environment(struct idem_census *census)
 {

@@ -1,9 +1,10 @@
 /*
- * Counts the keys in doubt for a package, and logs those that no living process has logged.
+ * Counts the keys in doubt for a package.  It also logs each doubt that no living process has logged.
  *
- * Of all processes on a store, only the leader counts and keeps the index of doubts.  It writes each result
- * into one route's pin, where the others read it.  If that pin grows old, its next reader becomes the leader.
- * Two leaders at a time cost only some repeated work and log lines.
+ * One of the processes that share a store is the leader.  Only the leader counts, and maintains the index of
+ * doubts.  It writes each result into a pin, where the other processes read it.  If that pin grows old, the
+ * next process to read it becomes the leader.  Two leaders at a time cost only some repeated work and log
+ * lines.
  *
  * A process that has been idle for a while stops all this, if its store can rest: see idem_store_rest().
  */
@@ -21,10 +22,17 @@ extern const char *const idem_census_causes[IDEM_CENSUS_CAUSES];
 
 enum idem_census_quality { IDEM_CENSUS_NONE, IDEM_CENSUS_PARTIAL, IDEM_CENSUS_EXACT };
 
-/* The result of a count.  It is stored as the pin's fingerprint, so neither it nor the causes may change. */
+/*
+ * The result of a count.  It is stored as the pin's fingerprint, so neither this layout nor
+ * idem_census_causes may change.
+ */
 struct idem_census_result {
 	uint32_t quality;
-	uint32_t first_expiry_s; /* of a doubt other than a rollback, in Unix time, or UINT32_MAX */
+	/*
+	 * When the next doubt expires, in Unix time, or UINT32_MAX.  Doubts that count as rollbacks are left
+	 * out.
+	 */
+	uint32_t first_expiry_s;
 	uint32_t doubts[IDEM_CENSUS_CAUSES];
 };
 
@@ -56,8 +64,12 @@ struct idem_census {
 	struct idem_recount recount;
 	bool has_met_lock;
 	size_t lines;
-	struct idem_census_ids found, logged; /* the second is sorted, and from the last whole count */
-	uint64_t news_ms;                     /* an earlier leader has logged the doubts that are older */
+	/*
+	 * The ids of the doubts that have been logged.  "found" is filled by the current count.  "logged" is
+	 * from the last complete count, and is sorted.
+	 */
+	struct idem_census_ids found, logged;
+	uint64_t news_ms; /* an earlier leader has logged all doubts older than this */
 };
 
 /* Warnings go to the reporter, which needs only a route, and must last until idem_census_stop(). */

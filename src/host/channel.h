@@ -1,18 +1,18 @@
 /*
- * The driver behind messages, for the packages of other languages.  This file draws all that they send and
- * get.  driver.h draws the stages of an exchange, which is one request or job.
+ * A message interface to the driver, for the packages of other languages.  This file describes all messages
+ * in both directions.  The file driver.h describes the stages of an exchange, which is one request or job.
  *
  * A package converts its language's values, reads bodies, calls handlers and writes responses.  The rules on
- * stored data are on this side.  A package decides only what needs its language: which errors are another
+ * stored data are in the driver.  A package decides only what needs its language: which errors are another
  * API's, whether a response is whole, what a second guard does, and whether the program has replicas.
  *
  * VALUES
  *
  *   number   32 bits, little-endian.  A flag or a member of an enum is a number.
- *   bytes    a length and so many bytes.  The length 0xffffffff stands for none.
+ *   bytes    a length and that many bytes.  The length 0xffffffff stands for none.
  *   fields   a count of pairs, the length of each name and each value, and then all their bytes
  *   name     a scope, a key or a step: enum idem_name_form, and then what that form has
- *   message  its type, the number of its exchange, and its rest as bytes
+ *   message  its type, the number of its exchange, and its payload (the "rest") as bytes
  *
  * Below, a value without a type is bytes.  Values that are missing at the end count as 0 or empty.
  * The enums of other headers count from 0:
@@ -29,13 +29,14 @@
  * package's defaults, the store's options and a guard's own.  The last layer of a job is that job's own.
  *
  * A layer is fields with the names and values of settings.def.  A flag is "on" or "off", a list has spaces
- * between its words, and "silence" lists codes of warnings.  An option that stays in the language has the
- * value "on": scope, former_scope, computed_key, fingerprint, label, answers, outcome and ask.
+ * between its words, and "silence" lists codes of warnings.  An option whose real value stays in the package,
+ * such as a function, has the value "on": scope, former_scope, computed_key, fingerprint, label, answers,
+ * outcome and ask.
  *
  * MESSAGES TO THE DRIVER
  *
- * The package chooses any number for an exchange, and may use it again after the last reply.  A message
- * that has crossed a reply is ignored if it no longer fits.
+ * The package chooses any number for an exchange, and may use it again after the last reply.  If a message
+ * and a reply cross, the message is ignored if it no longer fits the exchange's stage.
  *
  *   16 BEGIN     route, head as bytes, piece
  *   21 BODY      piece; one follows each piece with IDEM_PIECE_MORE
@@ -62,7 +63,7 @@
  *    3 PROGRESS  the handler has sent more of its stream, which restarts its timeout
  *    4 LEAVE     the client has left, so a duplicate stops waiting
  *    5 LINGER    the handler's stream has lost its client
- *   17 KEYLESS   route, status as a number, line, fields.  It tells of a request that has passed for lack
+ *   17 KEYLESS   route, status as a number, line, fields.  It reports a request that ran unguarded for lack
  *                of a key, and has no exchange.  The line is empty if the option label counts.
  *   19 ADMIN     method, path, query and If-Match of a request to the admin API, each as bytes that end
  *                with a NUL, and its body up to the end.  REPLACE with a status and JSON answers, or FAIL.
@@ -71,7 +72,7 @@
  *                Its flag says that a forked process has used the store, which keeps the census going.
  *   22 CENSUS    the store's route.  It starts the census of census.h, and has no exchange.
  *
- *   route  a number, and the bytes that CHECK gave.  Requests with the same of both share their detectors.
+ *   route  a number, and the bytes that CHECK gave.  Requests with equal routes share their detectors.
  *   head   line          the method, a space and the target as it was sent; empty for a job
  *          key           name: what the program has computed, or NONE
  *          operation     name: the result of the option fingerprint as BYTES, a job's step, or NONE
@@ -87,21 +88,22 @@
  *
  * REPLIES
  *
- * All have the same rest.  First come the numbers attempt, outcome, status, is_repeat, enum idem_job_answer
- * and result, which is for counters.  Then come the key's id, code, reason, fields, coding and body.
- * If a replay has trailers, they follow as fields.
+ * All replies have the same layout.  First come the numbers attempt, outcome, status, is_repeat, enum
+ * idem_job_answer and result, which is for counters.  Then come the key's id, code, reason, fields, coding
+ * and body.  If a replay has trailers, they follow as fields.
  *
  *   0 WARN     Log the code and the body, unless it is a repeat.  Its number may have no exchange.
  *   1 ASK      Call ask(), and send RESPOND, RESULT or RETRY.
  *   2 EXECUTE  Call the handler, and send RESPOND or RESULT.  The body is the claim for a transaction, or
- *              empty.  With a claim, the status is 0 or the least one that must not be committed, the
+ *              empty.  With a claim, the status is 0 or the lowest status that must not be committed, the
  *              reason is empty or the value of Idempotency-Rollback, and the field "schema" names the SQL
  *              schema to write to.  A request with a key has the field "request-id": the 32 hexadecimal
  *              digits of engine/work_id.h.  For any other request, the package draws random ones.
  *   3 LATE     Send this whole answer now, and still send the handler's response to the driver.
  *   4 CLOSE    Close the stream that has lost its client.
  *
- * The others are the last of their exchange.  After all but PASS, a job needs only its enum idem_job_answer.
+ * Each of the following replies ends its exchange.  After all but PASS, a job needs only its enum
+ * idem_job_answer.
  *
  *   5 PASS     Call the handler unguarded.  It has the fields of EXECUTE.
  *              With the reason "keyless", send KEYLESS later, unless the method is optional.
@@ -120,7 +122,7 @@
 #include "driver.h"
 #include "wire.h"
 
-/* The types from 32 on are free for what surrounds a channel. */
+/* Message types from 32 up are free for the code that embeds a channel. */
 enum {
 	IDEM_MESSAGE_BEGIN = 16,
 	IDEM_MESSAGE_KEYLESS,
@@ -132,18 +134,21 @@ enum {
 	IDEM_MESSAGE_METRICS,
 };
 
-/* An empty name names nobody, as does a list with an empty part.  A missing value is an empty text. */
+/*
+ * The forms of a scope, a key or a step.  An empty name identifies no one, and neither does a list with an
+ * empty part.  Send a missing value as an empty text.
+ */
 enum idem_name_form {
 	IDEM_NAME_NONE,
-	IDEM_NAME_TEXT,  /* bytes in UTF-8, which are refused if they were formatted from a missing value */
+	IDEM_NAME_TEXT,  /* UTF-8 bytes; refused if they contain a word such as "undefined" */
 	IDEM_NAME_BYTES, /* bytes, which count as they are */
-	IDEM_NAME_LIST,  /* a count, and so many names of the two forms above */
+	IDEM_NAME_LIST,  /* a count, and that many names of the form TEXT or BYTES */
 };
 
 enum idem_piece {
 	IDEM_PIECE_LAST,
 	IDEM_PIECE_MORE,    /* the driver holds at most 1 MB of a body */
-	IDEM_PIECE_SUMMARY, /* a struct idem_body_summary, and the body's start */
+	IDEM_PIECE_SUMMARY, /* a struct idem_body_summary, followed by the start of the body */
 };
 
 /* What the caller of a job gets. */
@@ -158,24 +163,27 @@ enum idem_job_answer {
 enum idem_use {
 	IDEM_USE_REQUESTS,
 	IDEM_USE_JOBS,
-	IDEM_USE_JOBS_OF_BYTES, /* whose input is not JSON */
+	IDEM_USE_JOBS_OF_BYTES, /* jobs whose input is not JSON */
 };
 
-/* What a package can have computed without a store.  Each takes an enum idem_language first. */
+/*
+ * The functions that a package can call without a store.  The first argument of each is an enum
+ * idem_language.
+ */
 enum idem_function {
 	/*
-	 * Takes enum idem_use, the store's URI, the count of layers, and the layers.  It writes what is
-	 * wrong with an option.  If that is empty, these follow:
+	 * Takes enum idem_use, the store's URI, the count of layers, and the layers.  It writes an error
+	 * message about the options.  If that message is empty, these values follow:
 	 *
 	 *   route     for BEGIN and KEYLESS
 	 *   values    fields: every setting, with milliseconds and bytes as units, and those listed below
 	 *   methods   a count; for each guarded method its name, and the flags needs_exchange and
-	 *             is_optional.  Without the first, a request that lacks a key passes at once.  Send
+	 *             is_optional.  Without needs_exchange, a request that lacks a key passes at once.  Send
 	 *             KEYLESS for it later, unless its method is optional.
 	 *   counting  a count; for each option that counts its name, and the index of its layer as a
 	 *             number.  "silence" and "answers" can count from several layers.
 	 *   idle      a count; the warning option-ignored for each idle option of the last layer
-	 *   replies   four messages that stand in for a driver's: the store cannot be opened; the driver
+	 *   replies   four ready-made replies, for these cases: the store cannot be opened; the driver
 	 *             was lost before EXECUTE; it was lost after EXECUTE; the body exceeds max_body
 	 *
 	 * The further values are:
@@ -187,7 +195,8 @@ enum idem_function {
 	 *   transaction_fault          why the option transaction cannot work with this store, or empty
 	 *   unreadable_result          the message of response-not-kept for a job's record that is no JSON
 	 *
-	 * max_response is the most that any request of the route can keep.  The package enforces max_body.
+	 * max_response is the largest response body that the route can record.  The package enforces
+	 * max_body.
 	 */
 	IDEM_FUNCTION_CHECK,
 
@@ -198,8 +207,9 @@ enum idem_function {
 	IDEM_FUNCTION_VISITOR_COOKIE,
 
 	/*
-	 * Takes the flag is_scope, what a message calls the name, and the name.  It writes what is wrong with
-	 * it, and the bytes that BEGIN would make of it.  The admin API looks keys up by those.
+	 * Takes the flag is_scope, a description such as "the key" for error messages, and a name (enum
+	 * idem_name_form).  It writes an error message, which may be empty, and the bytes that BEGIN would
+	 * make of the name.  The admin API looks keys up by these bytes.
 	 */
 	IDEM_FUNCTION_NAME,
 
@@ -212,14 +222,20 @@ enum idem_function {
 	/* Takes a row's name in warnings.def, a subject and a detail.  It writes a code and a message. */
 	IDEM_FUNCTION_WARNING,
 
-	/* Takes a store's report.  It writes the message of the warning "store", empty for no fault. */
+	/*
+	 * Takes a report from the store.  It writes the message of the warning "store", which is empty if the
+	 * report shows no fault.
+	 */
 	IDEM_FUNCTION_REPORT,
 };
 
-/* in has an enum idem_function, and then what that takes.  Any thread.  An unknown number fails out. */
+/*
+ * "in" holds an enum idem_function, followed by that function's arguments.  An unknown function sets
+ * out->failed.  Any thread may call this.
+ */
 void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
-#define IDEM_CHANNEL_ROUTES 4096 /* are remembered */
+#define IDEM_CHANNEL_ROUTES 4096 /* the size of a channel's cache of routes */
 
 /* It belongs to the thread of its driver's loop.  Its owner zeroes it, and sets the first two members. */
 struct idem_channel {
@@ -238,8 +254,9 @@ struct idem_channel {
 	struct channel_exchange **buckets; /* the exchanges, by the low bits of their numbers */
 	size_t bucket_count, exchange_count;
 	struct idem_writer inbox, outbox;
-	size_t obeyed;                      /* bytes of the inbox */
-	size_t last_body_at, last_body_len; /* in the outbox, of a REPLACE that the next one may repeat */
+	size_t obeyed; /* how many bytes of the inbox have been processed */
+	/* Where the last REPLACE has its body in the outbox.  The next REPLACE may repeat that body. */
+	size_t last_body_at, last_body_len;
 	struct idem_timer resume, overdue, flush;
 };
 

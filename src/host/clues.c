@@ -1,4 +1,7 @@
-/* Collects the clues of an exchange, which operators see if it ends in doubt. */
+/*
+ * Collects an exchange's clues, such as its request id and its caller.  Operators see them if the exchange
+ * ends in doubt.
+ */
 #include "../engine/clues.h"
 
 #include "exchange.h"

@@ -12,9 +12,17 @@
 enum finding {
 	FOUND,
 	ABSENT,
-	INCOMPLETE, /* it has only some parts, and a later alternative might be one that requests share */
+	/*
+	 * Only some parts of the key were found.  The contract's later alternatives for the key are not
+	 * tried, because they might give different requests the same key.
+	 */
+	INCOMPLETE,
 	INVALID,
-	REPEATED, /* it was sent twice, and must not run beside the key that was sent once */
+	/*
+	 * The request has its key twice.  It is refused, so that it cannot run beside a request that has sent
+	 * the same key only once.
+	 */
+	REPEATED,
 	NO_MEMORY,
 };
 
@@ -28,14 +36,14 @@ struct search {
 
 /* ---- the body ---- */
 
-/* As in a gateway, a compressed body counts as unpacked only if the key depends on it. */
+/* As in a gateway, a compressed body is used in its unpacked form only if the key depends on the body. */
 static struct idem_bytes
 choose_text(const struct idem_contract_request *request, bool is_for_key)
 {
 	return is_for_key && request->unpacked.data != NULL ? request->unpacked : request->body;
 }
 
-/* Only the first call counts.  False: out of memory. */
+/* Hashes the body at the first call.  Later calls do nothing.  Returns false if memory is short. */
 static bool
 hash_body(const struct search *search, bool is_for_key)
 {
@@ -91,7 +99,10 @@ read_form(struct search *search, struct idem_bytes name, struct idem_writer *val
 	case IDEM_FORM_FOUND:
 		idem_wire_write_raw(value, field, len);
 		free(field);
-		/* The script that fills the field may not have run. */
+		/*
+		 * On a double-submit route, an empty field counts as absent, because the page's script that
+		 * fills it may not have run.
+		 */
 		return len == 0 && search->exchange->route->settings.stops_double_submits ? ABSENT : FOUND;
 	case IDEM_FORM_AMBIGUOUS:
 		search->detail = idem_http_key_ambiguous;
@@ -190,7 +201,7 @@ find_key(struct search *search, const struct idem_key_parts *parts, struct idem_
 
 /* ---- the request ---- */
 
-/* False: it has given the last reply. */
+/* Returns false if it has sent the exchange's last reply. */
 static bool
 admit_without_key(const struct search *search, enum finding finding)
 {
@@ -214,7 +225,10 @@ admit_without_key(const struct search *search, enum finding finding)
 	return false;
 }
 
-/* Sets *ret_whole only for a form with a named field.  False: out of memory. */
+/*
+ * Adds an event's namespace to its key.  If the body is a form with ignored fields, *ret_whole gets the key
+ * that the event would have if no field were ignored.  Returns false if memory is short.
+ */
 static bool
 add_namespace(const struct idem_exchange *exchange, struct idem_key *key, struct idem_key *ret_whole)
 {

@@ -9,9 +9,12 @@
 
 struct idem_contract_state {
 	struct idem_key client_key; /* without its namespace; empty if it has none */
-	struct idem_key former_key; /* with its namespace; likewise */
+	struct idem_key former_key; /* with its namespace; empty if there is none */
 
-	/* Of an event that is a form with a named field: both keys with the whole form in their namespace. */
+	/*
+	 * Set for an event whose body is a form with ignored fields: the key and the former key, as they
+	 * would be if no field were ignored.
+	 */
 	struct idem_key whole_key, whole_former_key;
 	struct idem_former_place former_places[3];
 	size_t former_place_count;

@@ -1,4 +1,4 @@
-/* What the files of the driver share.  Each uses only those listed before it. */
+/* Declarations that the driver's source files share.  Each file uses only the files listed before it. */
 #ifndef IDEM_HOST_EXCHANGE_H
 #define IDEM_HOST_EXCHANGE_H
 
@@ -31,7 +31,7 @@ void idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, 
 void idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type type,
                         struct idem_problem problem);
 
-/* Lets a request pass in which its contract has found nothing to guard. */
+/* Lets a request pass unguarded, because the route's contract has found nothing in it to guard. */
 void idem_reply_keyless(struct idem_exchange *exchange);
 
 /* Gives the last reply, for ANSWER, SEND_RECORD, SEND_RESPONSE, PASS or FAIL.  Only ANSWER needs a problem.
@@ -55,12 +55,15 @@ void idem_exchange_forget_response(struct idem_exchange *exchange);
 void idem_job_complete_head(struct idem_head *head);
 bool idem_job_has_transaction(const struct idem_route *route);
 
-/* Tells whether a job in a transaction has found a doubt that it may run again. */
+/* Tells whether a job that uses a transaction may run again, although its key is in doubt. */
 bool idem_job_may_take_over(const struct idem_exchange *exchange);
 
 /* ---- ask.c ---- */
 
-/* Also makes the answer's records, and gives it the status that it stands for. */
+/*
+ * Judges the answer of ask(), and makes its records.  It also sets answer->status to the status that the
+ * answer stands for.
+ */
 enum idem_http_found idem_exchange_judge_answer(struct idem_exchange *exchange,
                                                 struct idem_recording *answer);
 
@@ -71,16 +74,22 @@ struct idem_clues idem_exchange_find_clues(const struct idem_exchange *exchange)
 
 /* ---- scope.c ---- */
 
-/* A scope that is the request's credential gets the bytes that a gateway would see. */
+/*
+ * Decides how far a scope is trusted.  If the scope is the request's credential, scope->bytes is set to the
+ * bytes that a gateway would see.
+ */
 struct idem_caller idem_scope_judge(const struct idem_route *route, const struct idem_head *head,
                                     struct idem_scope *scope);
 
-/* Tells how much a scope that has been judged says about who has sent a form. */
+/* Tells how well the scope identifies the sender of a form.  Call idem_scope_judge() first. */
 enum idem_http_named idem_scope_find_named(const struct idem_route *route, const struct idem_head *head);
 
 /* ---- request.c ---- */
 
-/* These give no reply.  False: out of memory, or it is no summary. */
+/*
+ * These two functions send no reply.  They return false if memory is short, or if "summary" has the wrong
+ * size.
+ */
 bool idem_exchange_open_body(struct idem_exchange *exchange);
 bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_bytes summary);
 

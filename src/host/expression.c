@@ -114,7 +114,10 @@ find_argument(struct idem_bytes name, struct idem_bytes target)
 	return (struct idem_bytes){0};
 }
 
-/* It is in lower case, without a port or a final dot.  X-Forwarded-Host does not count. */
+/*
+ * Adds the value of $host, which is in lower case, without a port or a final dot.  X-Forwarded-Host is
+ * ignored.
+ */
 static void
 add_host(struct idem_expansion *expansion, struct idem_fields fields)
 {

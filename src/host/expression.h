@@ -10,14 +10,17 @@
 
 bool idem_expression_is_valid(struct idem_bytes expression);
 
-/* Tells whether it has only headers and arguments, so that it is empty for a request without those. */
+/*
+ * Tells whether the expression consists only of $http_ and $arg_ variables.  Its value is then empty for a
+ * request that has none of them.
+ */
 bool idem_expression_can_be_key(struct idem_bytes expression);
 
 /* It starts zeroed, and its owner frees text.bytes. */
 struct idem_expansion {
 	struct idem_writer text;
 	bool has_header;    /* one was sent, even if empty */
-	bool has_two_lines; /* of one header */
+	bool has_two_lines; /* a header was sent more than once */
 };
 
 /* Adds a valid expression's value.  A lack of memory shows in text.failed. */

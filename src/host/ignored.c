@@ -14,7 +14,7 @@ add_member(struct idem_ignored *ignored, struct idem_bytes pattern)
 
 	if (pattern.len == 0 || ignored->count == IDEM_IGNORED_MAX)
 		return IDEM_E_INVALID;
-	/* Whoever writes a bare star means every element. */
+	/* Refuse a bare "*".  Its author surely means every element, which is written "~*". */
 	for (struct idem_bytes rest = pattern; rest.len > 0;)
 		if (idem_bytes_is(idem_bytes_split(&rest, '/'), "*"))
 			return IDEM_E_INVALID;

@@ -17,10 +17,9 @@ struct idem_ignored {
 };
 
 /*
- * Fills an empty list from a contract's terms, which may be NULL, and from the setting "ignore".  That
- * setting also chooses the comparison as JSON.  The caller clears the list in any case.
- *
- * IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a fault.
+ * Fills an empty list from the setting "ignore" and from a contract's terms, which may be NULL.  If "ignore"
+ * is given, this also makes the route compare bodies as JSON.  The caller must clear the list, even after an
+ * error.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID after filling in *fault.
  */
 int idem_ignored_read(struct idem_ignored *ignored, const struct idem_terms *terms,
                       struct idem_settings *settings, struct idem_option_fault *fault) IDEM_MUST_CHECK;

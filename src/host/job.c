@@ -21,7 +21,10 @@ idem_job_has_transaction(const struct idem_route *route)
 	return route->settings.host == IDEM_HOST_JOB && route->settings.sends_claim;
 }
 
-/* A throw in a transaction never leaves the cause "threw".  So that is from before the job had one. */
+/*
+ * A job that throws in a transaction never gets a doubt with the cause "threw".  So such a doubt dates from
+ * before the job used a transaction, and the job must not run again.
+ */
 bool
 idem_job_may_take_over(const struct idem_exchange *exchange)
 {
@@ -52,7 +55,10 @@ idem_job_record(enum idem_job_result kind, struct idem_bytes result)
 	                               .body = result};
 }
 
-/* A transaction has rolled back after every error, and has committed its record with every result. */
+/*
+ * A job with a transaction has rolled back if it threw an error, and has committed its record if it returned
+ * a result.
+ */
 struct idem_recording
 idem_job_judge(struct idem_exchange *exchange, const struct idem_job_ending *ending)
 {

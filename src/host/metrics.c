@@ -8,7 +8,7 @@
 
 #include "../base/container.h"
 
-/* A few of the gateway's. */
+/* A subset of the gateway's histogram buckets. */
 static const struct {
 	uint64_t limit_us;
 	const char *label;
@@ -124,11 +124,11 @@ idem_metrics_make_stats(const struct idem_metrics *metrics)
 
 struct samples {
 	json_t *all;
-	const char *store, *process; /* labels of the next samples; the second may be NULL */
+	const char *store, *process; /* labels for the next samples; "process" may be NULL */
 	bool failed;
 };
 
-/* Adds a sample with one more label, unless text is NULL. */
+/* Adds a sample.  Unless "text" is NULL, the sample gets one more label, with "text" as its value. */
 static void
 add_labelled(struct samples *samples, const char *name, const char *label, const char *text, uint64_t value)
 {
@@ -198,7 +198,10 @@ add_health(struct samples *samples, const struct idem_metrics *metrics)
 	add(samples, "idempotency_store_eviction_guard", idem_uri_has_option(uri, "evicting", "refuse"));
 }
 
-/* Scrapes of one port can reach several workers.  Without the label, their counters would seem to jump. */
+/*
+ * Counters get the label "process", because scrapes of one port can reach different workers.  Without that
+ * label, a counter would seem to jump.
+ */
 static void
 add_counters(struct samples *samples, const struct idem_metrics *metrics)
 {

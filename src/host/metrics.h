@@ -21,11 +21,17 @@ struct idem_metrics {
 	bool is_full;
 };
 
-/* Call it before the driver's first exchange.  All three must then outlive the driver's guards and store. */
+/*
+ * Call this before the driver's first exchange.  All three arguments must outlive the driver's guards and its
+ * store.
+ */
 void idem_metrics_start(struct idem_metrics *metrics, const struct idem_driver *driver,
                         struct idem_census *census);
 
-/* Also notes the store's losses from now on.  Call it on the thread of the driver's loop. */
+/*
+ * From now on, the metrics also note when the store loses data.  Call this on the thread of the driver's
+ * loop.
+ */
 void idem_metrics_observe_store(struct idem_metrics *metrics);
 
 /* These return the answers to STATS and METRICS, or NULL if memory is short.  They ask the store nothing. */

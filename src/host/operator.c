@@ -48,7 +48,7 @@ finish_task(struct idem_admin_task *base)
 	remove_task(link);
 }
 
-/* The binding learns of each write from its answer. */
+/* No audit is needed here, because the package learns of each write from the admin API's answer. */
 static void
 skip_audit(struct idem_admin_task *task, bool confirmed)
 {
@@ -56,7 +56,9 @@ skip_audit(struct idem_admin_task *task, bool confirmed)
 	(void)confirmed;
 }
 
-/* Returns a text in the task's own copy of its message, which the parser may change.  A NUL ends that copy.
+/*
+ * Reads a text, and returns a writable pointer to it in the task's own copy of the message.  That copy ends
+ * with a NUL, and the parser may change it.
  */
 static char *
 read_text(struct operator_task *task, struct idem_bytes *in)
@@ -70,7 +72,10 @@ read_text(struct operator_task *task, struct idem_bytes *in)
 static void
 start_task(struct idem_operator *self, uint32_t number, struct idem_bytes in)
 {
-	/* A package signs the cursors that leave its process. */
+	/*
+	 * The secret for signing cursors can be all zeros, because the package signs any cursor that leaves
+	 * its process.
+	 */
 	static const uint8_t secret[IDEM_ADMIN_SECRET_LEN] = {0};
 	const struct idem_driver *driver = self->channel.driver;
 	struct operator_task *task = calloc(1, sizeof *task + in.len + 1);
@@ -133,7 +138,10 @@ send_figures(struct idem_operator *self, uint32_t type, uint32_t number)
 	json_t *figures = type == IDEM_MESSAGE_STATS ? idem_metrics_make_stats(&self->metrics)
 	                                             : idem_metrics_make_samples(&self->metrics);
 
-	/* While somebody watches doubts, the store must not rest, or their alert would never end. */
+	/*
+	 * Keep the store from resting while metrics are read and keys are in doubt.  Otherwise the count
+	 * would freeze, and its alert would never end.
+	 */
 	self->census.was_used |= idem_census_sum(&self->census.result) > 0;
 	send_json(&self->channel, number, 200, figures);
 	json_decref(figures);

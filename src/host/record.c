@@ -86,13 +86,19 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 	if (keeps_body)
 		exchange->with_body = encode(exchange, &response);
 	response.body_kept = false;
-	/* A question can be repeated when there is memory for its answer's body. */
+	/*
+	 * If memory is too short for the body of an answer of ask(), make no record at all.  ask() can be
+	 * called again later.
+	 */
 	if (!keeps_body || exchange->with_body.bytes != NULL || exchange->stage != IDEM_STAGE_ASKING)
 		exchange->without_body = encode(exchange, &response);
 	free(fields);
 }
 
-/* Applies a contract's rules for bodies.  A body that cannot be read may ask for another delivery. */
+/*
+ * Applies a contract's rules for response bodies.  If the body cannot be read, because it is compressed or
+ * memory is short, the outcome is unknown: the body might have asked the sender to deliver the event again.
+ */
 static enum idem_judgement
 judge_body(const struct idem_terms *terms, const struct idem_recording *recording)
 {

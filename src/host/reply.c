@@ -14,7 +14,10 @@ make_field(const char *name, const char *value)
 	return (struct idem_field){idem_bytes_of(name), idem_bytes_of(value)};
 }
 
-/* Writes the field that tells an outer Idem the outcome, if there is one.  Returns the number of fields. */
+/*
+ * If the client is another Idem, writes the field that tells it the outcome.  Returns the number of fields
+ * written.
+ */
 static size_t
 tell_outer(const struct idem_exchange *exchange, enum idem_judgement outcome, struct idem_field *ret_field)
 {
@@ -47,7 +50,10 @@ idem_reply_step(struct idem_exchange *exchange, enum idem_reply_type type, const
 void
 idem_reply_keyless(struct idem_exchange *exchange)
 {
-	/* What an outer Idem guards is no sign of a mistake. */
+	/*
+	 * If an outer Idem guards the request, a missing key is no sign of a mistake, so the host need not
+	 * report it.
+	 */
 	const char *reason = exchange->has_outer ? "" : "keyless";
 
 	exchange->route->reply(
@@ -158,7 +164,10 @@ decode(struct idem_exchange *exchange, struct idem_response *record)
 	return status;
 }
 
-/* Returns how much of the body the client has already.  An outer Idem would record the rest as the whole. */
+/*
+ * Returns how many bytes of an event stream the client already has.  Returns 0 if the client is another Idem,
+ * which would record the rest as the whole response.
+ */
 static size_t
 find_resumption(const struct idem_exchange *exchange, const struct idem_response *record)
 {
@@ -235,7 +244,10 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 	exchange->route->reply(exchange, &reply);
 }
 
-/* The sender of an event needs no more than a 2xx. */
+/*
+ * Sends the contract's fixed success response instead of response-not-kept.  The sender of an event only
+ * needs a 2xx.
+ */
 static void
 send_receipt(struct idem_exchange *exchange, const struct idem_terms *terms)
 {

@@ -9,12 +9,12 @@
 /* A shorter value, such as "1", can be in a header or be part of a scope by chance. */
 #define UNIQUE_MIN 8
 
-/* A scope of this length can be a credential in another form, such as its hash. */
+/* A scope of at least this length may be derived from a credential, for example as its hash. */
 #define SECRET_MIN 16
 
 #define COOKIE_MAX 4096 /* RFC 6265, section 6.1 */
 
-/* Tells whether UTF-8 text has the characters that the value has in Latin-1. */
+/* Tells whether "text", read as UTF-8, has the same characters as "value", read as Latin-1. */
 static bool
 spells_latin1(struct idem_bytes text, struct idem_bytes value)
 {
@@ -31,8 +31,9 @@ spells_latin1(struct idem_bytes text, struct idem_bytes value)
 }
 
 /*
- * Tells whether the scope is the request's credential, and then gives it the bytes that a gateway would see.
- * Other headers do not count, because they can equal a user's id by chance.
+ * Tells whether the scope equals one of the credential headers below.  If so, scope->bytes is set to the
+ * header's raw bytes, as a gateway would see them.  Other headers do not count, because they can equal a
+ * user's id by chance.
  */
 static bool
 match_credential(struct idem_fields fields, struct idem_scope *scope)
@@ -82,7 +83,10 @@ ends_with_word(struct idem_bytes text, struct idem_bytes word)
 	       (start.len == 0 || !is_alphanumeric(((const char *)start.data)[start.len - 1]));
 }
 
-/* A short value counts only at the end of the scope, or of a part of a list. */
+/*
+ * Tells whether the scope contains the value.  A short value counts only as the last word of the scope, or of
+ * one of the scope's lines.
+ */
 static bool
 is_made_of(struct idem_bytes scope, struct idem_bytes value)
 {
@@ -157,7 +161,11 @@ is_from_request(const struct idem_head *head, struct idem_bytes scope)
 	return false;
 }
 
-/* A user's id counts first, because analytics keep it in a cookie.  Guests can have the other names, too. */
+/*
+ * Guesses where the scope comes from.  It first tries the logged-in user's ids, because analytics scripts may
+ * copy such an id into a cookie.  Then it tries the request's fields.  The login's other names come last,
+ * because guests can have them too.
+ */
 static struct idem_caller
 guess_caller(const struct idem_head *head, struct idem_bytes scope)
 {
@@ -182,9 +190,9 @@ guess_caller(const struct idem_head *head, struct idem_bytes scope)
 }
 
 /*
- * With the trust "auto", a record is marked as unverified only if its scope equals a whole credential field.
- * A guessed origin does not change that mark.  So a gateway that takes the same scope from another field
- * refuses to replay the record, unless the program says that the scope is unverified.
+ * With the trust "auto", a record is marked as unverified only if its scope equals the whole value of a
+ * credential field, whatever guess_caller() finds.  So if a gateway takes the same scope from another field,
+ * it refuses to replay the record.  The program can avoid this by declaring the scope unverified.
  */
 struct idem_caller
 idem_scope_judge(const struct idem_route *route, const struct idem_head *head, struct idem_scope *scope)
@@ -201,7 +209,7 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
 	else if (route->rules.is_for_events && trust == IDEM_TRUSTS_AUTO)
-		caller.trust = IDEM_TRUST_ANY; /* mostly a constant or the host, which no gateway trusts */
+		caller.trust = IDEM_TRUST_ANY; /* scope is often fixed or the host; gateways trust neither */
 	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
 		return guess_caller(head, scope->bytes);
 	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
@@ -239,7 +247,9 @@ holds_credential(struct idem_fields fields, struct idem_bytes scope)
 	return idem_bytes_equal(scope, find_field(fields, "Authorization"));
 }
 
-/* A function can return a constant, a tenant or "guest".  So a scope names a caller only if that can be seen.
+/*
+ * The program's scope function can return a constant, a tenant or "guest".  So a scope counts as naming a
+ * caller only if there is evidence for that.
  */
 enum idem_http_named
 idem_scope_find_named(const struct idem_route *route, const struct idem_head *head)
@@ -255,7 +265,10 @@ idem_scope_find_named(const struct idem_route *route, const struct idem_head *he
 		if (has_word(scope, idem_bytes_split(&ids, '\n')))
 			return trust == IDEM_TRUSTS_UNVERIFIED ? IDEM_HTTP_NAMES_UNVERIFIED
 			                                       : IDEM_HTTP_NAMES_VERIFIED;
-	/* Without the id of the user who has logged in, it may be shared with colleagues. */
+	/*
+	 * If a user has logged in but the scope lacks that user's id, colleagues may share the scope.  So the
+	 * next two rules apply only without a login.
+	 */
 	if (!has_login && trust == IDEM_TRUSTS_VERIFIED)
 		return IDEM_HTTP_NAMES_VERIFIED;
 	if (!has_login &&

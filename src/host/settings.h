@@ -12,11 +12,17 @@ IDEM_PRIVATE_API bool idem_settings_set(struct idem_settings *settings, struct i
                                         struct idem_bytes value,
                                         char ret_why[IDEM_EXPECTED_SIZE]) IDEM_MUST_CHECK;
 
-/* The same for a route of the adapter, which also takes the rows with in_adapter, and takes each row once. */
+/*
+ * Like idem_settings_set(), but for a route of the adapter.  It also accepts the settings that have
+ * in_adapter, and refuses a setting that is given twice.
+ */
 bool idem_settings_set_on_route(struct idem_settings *settings, struct idem_bytes name,
                                 struct idem_bytes value, char ret_why[IDEM_EXPECTED_SIZE]) IDEM_MUST_CHECK;
 
-/* The same for idem_web_set(), which takes what makes sense for all routes at once. */
+/*
+ * Like idem_settings_set(), but for idem_web_set().  It accepts only the settings that make sense for all
+ * routes at once.
+ */
 bool idem_settings_set_on_web(struct idem_settings *settings, struct idem_bytes name, struct idem_bytes value,
                               char ret_why[IDEM_EXPECTED_SIZE]) IDEM_MUST_CHECK;
 

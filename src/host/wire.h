@@ -9,7 +9,7 @@
 /* These advance *in.  Beyond its end they return zeros. */
 uint32_t idem_wire_read_number(struct idem_bytes *in);
 struct idem_bytes idem_wire_read_bytes(struct idem_bytes *in);
-struct idem_bytes idem_wire_read_text(struct idem_bytes *in); /* bytes that always have data */
+struct idem_bytes idem_wire_read_text(struct idem_bytes *in); /* never returns NULL as "data" */
 
 /* Returns the fields as an array from malloc(3), which points into the message.  NULL: out of memory. */
 struct idem_field *idem_wire_read_fields(struct idem_bytes *in, struct idem_fields *ret_fields);
@@ -26,8 +26,10 @@ void idem_wire_write_number(struct idem_writer *out, size_t number);
 void idem_wire_write_bytes(struct idem_writer *out, struct idem_bytes bytes);
 void idem_wire_write_fields(struct idem_writer *out, struct idem_fields fields);
 
-/* Leaves room for a count or a length.  Write what it counts, and then give the result to
- * idem_wire_end_list(). */
+/*
+ * Reserves room for a count or a length, and returns its position.  Write the items, and then pass that
+ * position to idem_wire_end_list().
+ */
 size_t idem_wire_begin_list(struct idem_writer *out);
 void idem_wire_end_list(struct idem_writer *out, size_t start, size_t count);
 

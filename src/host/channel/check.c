@@ -108,7 +108,7 @@ write_values(struct idem_writer *out, const struct channel_route *route, struct 
 
 /* ---- lists ---- */
 
-/* With a contract, only the driver can find the key. */
+/* On a route with a contract, every request needs an exchange, because only the driver can find the key. */
 static void
 write_methods(struct idem_writer *out, const struct idem_route *route)
 {
@@ -156,7 +156,10 @@ is_in_last_layer(const struct layers *layers, const char *name)
 	return false;
 }
 
-/* An outer option may be meant for other routes. */
+/*
+ * Warns of idle options in the last layer only, because an option of an outer layer may be meant for other
+ * routes.
+ */
 static void
 write_idle(struct idem_writer *out, const struct channel_route *route, const struct layers *layers)
 {

@@ -69,7 +69,10 @@ word_warning(enum idem_language language, struct idem_bytes in, struct idem_writ
 	out->failed = true;
 }
 
-/* A store's advice names the idem command.  Only that one has the options that follow "idem init STORE". */
+/*
+ * Replaces "idem" in the store's advice with the package's own command.  Advice that gives options after
+ * "idem init STORE" stays as it is, because only the idem command has those options.
+ */
 static void
 word_report(enum idem_language language, struct idem_bytes in, struct idem_writer *out)
 {

@@ -2,8 +2,9 @@
 #include "parts.h"
 
 /*
- * A burst would spend the store's timeout in its queue, and so look like an outage.  While AT_STORE_MAX
- * exchanges are at the store, messages stay in the inbox instead, for up to DELAY_MAX of its timeouts.
+ * While AT_STORE_MAX exchanges are waiting for the store, further messages stay in the inbox, for at most
+ * DELAY_MAX times the store's timeout.  Otherwise a burst would time out in the store's queue, and look like
+ * an outage.
  */
 #define AT_STORE_MAX 512
 #define DELAY_MAX 10

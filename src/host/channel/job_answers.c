@@ -124,7 +124,7 @@ read_record(const struct idem_reply *reply, struct job_answer *answer)
 	begin_error(answer, "job-failed", text);
 }
 
-/* Tells the author of a job that refuses its retries how to avoid the next doubt. */
+/* If the job refuses retries of a key in doubt, adds advice on how to avoid the next doubt. */
 static void
 offer_choice(const struct idem_route *route, struct job_answer *answer)
 {
@@ -138,7 +138,10 @@ offer_choice(const struct idem_route *route, struct job_answer *answer)
 	             "Money without such a key keeps this default.");
 }
 
-/* A commit can succeed although its answer is lost, so a transaction's error yields to a record. */
+/*
+ * Tells whether the caller gets the error that the job threw.  In a transaction, a stored record takes
+ * precedence over the error, because a commit can succeed although its confirmation is lost.
+ */
 static bool
 keeps_own_error(const struct channel_exchange *exchange, const struct idem_reply *reply)
 {

@@ -46,7 +46,10 @@ get_first(struct idem_bytes text)
 	return text.len > 0 ? *(const char *)text.data : '\n';
 }
 
-/* Returns the length of the e-mail address that begins the text, up to its last dot, or 0. */
+/*
+ * If the text begins with an e-mail address, returns its length up to and including its last dot.  Otherwise
+ * returns 0.
+ */
 static size_t
 measure_address(struct idem_bytes bytes)
 {
@@ -66,7 +69,10 @@ measure_address(struct idem_bytes bytes)
 	return len;
 }
 
-/* Returns the length of a start such as the "undefined-l" of "undefined-labs", or 0. */
+/*
+ * Recognizes a real name such as "undefined-labs" at the start of the text.  Returns the length up to the
+ * first letter after the hyphen, as in "undefined-l", or 0 if there is no such name.
+ */
 static size_t
 measure_proper_name(const struct idem_language_row *row, struct idem_bytes text)
 {
@@ -80,7 +86,10 @@ measure_proper_name(const struct idem_language_row *row, struct idem_bytes text)
 	return 0;
 }
 
-/* Returns the word for a missing value that begins the text, or NULL.  before precedes the text. */
+/*
+ * If the text begins with a word for a missing value, such as "undefined", returns that word.  Otherwise
+ * returns NULL.  "before" is the character that precedes the text.
+ */
 static const char *
 match_missing(const struct idem_language_row *row, char before, struct idem_bytes text)
 {
@@ -114,7 +123,11 @@ find_missing(const struct idem_language_row *row, struct idem_bytes text)
 
 		if (meant == 0 && !is_in_mailbox(before))
 			meant = measure_address(text);
-		if (meant > 0) { /* it also covers a word that follows directly */
+		/*
+		 * Skip the name or address and one more byte, so that a word directly after it does not
+		 * match.
+		 */
+		if (meant > 0) {
 			(void)idem_bytes_take(&text, meant + 1);
 			continue;
 		}
@@ -143,7 +156,10 @@ has_object(const struct idem_language_row *row, struct idem_bytes text)
 	return false;
 }
 
-/* Tells whether the text is nothing but a missing value, or the credential that a client makes of one. */
+/*
+ * Tells whether the text is only a word for a missing value, or a credential made from such a word, as in
+ * "Bearer undefined".
+ */
 static bool
 names_nobody(const struct name_rules *rules, struct idem_bytes text)
 {
@@ -166,8 +182,8 @@ names_nobody(const struct name_rules *rules, struct idem_bytes text)
 /* ---- parts ---- */
 
 /*
- * Reads one part of a scope or key.  If it is invalid, returns false and explains that in why, where lead
- * precedes the name of the scope or key.
+ * Reads one part of a scope or key.  If the part is invalid, returns false and writes a message to "why".
+ * That message begins with "lead", followed by rules->what.
  */
 static bool
 read_part(struct idem_bytes *in, uint32_t form, const struct name_rules *rules, const char *lead,

@@ -1,4 +1,4 @@
-/* What the files of a channel share.  Each uses only those listed before it. */
+/* Declarations that the channel's source files share.  Each file uses only the files listed before it. */
 #ifndef IDEM_HOST_CHANNEL_PARTS_H
 #define IDEM_HOST_CHANNEL_PARTS_H
 
@@ -13,12 +13,12 @@
 
 struct name_rules {
 	enum idem_language language;
-	struct idem_bytes what; /* a message calls it */
+	struct idem_bytes what; /* what an error message calls the name, such as "the key" */
 	bool is_scope;
 };
 
 struct name {
-	struct idem_bytes bytes; /* in the message or in joined; without data for NONE */
+	struct idem_bytes bytes; /* points into the message or into "joined"; no data for IDEM_NAME_NONE */
 	bool is_text;
 	struct idem_writer joined; /* of a list; the caller frees its bytes in any case */
 };
@@ -34,13 +34,17 @@ int idem_channel_read_name(struct idem_bytes *in, const struct name_rules *rules
 /* The bytes of a route are its language, a flag for jobs, and fields with the settings that count. */
 struct channel_route {
 	struct idem_route base;
-	struct idem_settings given; /* with those of its contract, and without defaults */
-	size_t users;               /* its exchanges, and the channel while it remembers the route */
+	struct idem_settings given; /* includes the contract's settings, but no defaults */
+	/* Reference count: one for each exchange, and one while the channel caches the route. */
+	size_t users;
 	size_t len;
 	unsigned char bytes[];
 };
 
-/* The result has one user, and no callbacks yet.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a fault. */
+/*
+ * Creates a route whose "users" is 1, and whose callbacks are not set yet.  Returns IDEM_OK, IDEM_E_NOMEM, or
+ * IDEM_E_INVALID after filling in *fault.
+ */
 int idem_channel_create_route(struct idem_driver *driver, struct idem_bytes bytes,
                               struct idem_option_fault *fault,
                               struct channel_route **ret_route) IDEM_MUST_CHECK;
@@ -67,8 +71,9 @@ struct layers {
 };
 
 /*
- * Reads the layers, decides which options count, and writes the bytes of their route.  The first two members
- * are given.  IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a sentence in why.
+ * Reads the layers, decides which options apply, and writes the bytes of their route.  The caller sets
+ * layers->language and layers->use.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a sentence in
+ * "why".
  */
 int idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struct idem_writer *route,
                               char why[IDEM_MESSAGE_SIZE]) IDEM_MUST_CHECK;
@@ -78,7 +83,7 @@ int idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struc
 struct channel_exchange {
 	struct idem_exchange base;
 	struct idem_channel *channel;
-	struct idem_writer *stand_ins; /* gets the replies of one without a channel */
+	struct idem_writer *stand_ins; /* gets the replies if the exchange has no channel */
 	struct channel_exchange *next; /* in its bucket */
 	uint32_t number;
 
@@ -86,12 +91,12 @@ struct channel_exchange {
 	struct idem_bytes label, peer;
 	struct idem_field *fields;
 
-	/* Of a body that comes in pieces. */
+	/* For a body that arrives in pieces. */
 	struct idem_writer start;
-	struct idem_body *hashing; /* once it is longer than the start */
+	struct idem_body *hashing; /* hashes the body once it no longer fits into "start" */
 
 	bool is_job;
-	bool has_thrown; /* its work, in time */
+	bool has_thrown; /* the job's work threw an error before it timed out */
 	unsigned char head[];
 };
 
@@ -106,12 +111,12 @@ void idem_channel_remove(struct channel_exchange *exchange);
 /* A job's last reply, as its caller gets it. */
 struct job_answer {
 	enum idem_job_answer kind;
-	struct idem_field fields[2]; /* this and the next are of an error */
+	struct idem_field fields[2]; /* "fields" and "message" are set only for an error */
 	size_t field_count;
 	struct idem_writer message; /* the caller frees its bytes */
 };
 
-/* id is the key's, or empty. */
+/* "id" is the key's id as text, or empty. */
 struct job_answer idem_channel_answer_job(const struct channel_exchange *exchange,
                                           const struct idem_reply *reply, const char *id);
 
@@ -128,7 +133,7 @@ void idem_channel_send_reply(struct idem_exchange *base, const struct idem_reply
 /* Returns the route that a message names.  NULL: out of memory, or its bytes are not from CHECK. */
 struct channel_route *idem_channel_read_route(struct idem_channel *channel, struct idem_bytes *in);
 
-/* These three take the rest of their message. */
+/* In these three functions, "in" is the payload of the message. */
 void idem_channel_begin(struct idem_channel *channel, uint32_t number, struct idem_bytes in);
 void idem_channel_take_piece(struct channel_exchange *exchange, struct idem_bytes in);
 void idem_channel_note_keyless(struct idem_channel *channel, struct idem_bytes in);

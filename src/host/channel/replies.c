@@ -115,7 +115,10 @@ list_handler_fields(const struct channel_exchange *exchange, struct handler_fiel
 
 		add_field(fields, "schema", schema != NULL ? schema : "idem");
 	}
-	/* A form without a key has no id, because a later and intended one would have the same. */
+	/*
+	 * A form without a key gets no request id, because a later, deliberate submission of the same form
+	 * would get the same id.
+	 */
 	if (base->guard == NULL || exchange->is_job || idem_exchange_is_keyless(base))
 		return true;
 	if (!idem_guard_find_work_id(base->guard, id))

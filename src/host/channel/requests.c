@@ -1,4 +1,4 @@
-/* Makes an exchange of BEGIN and the pieces of its body. */
+/* Builds an exchange from a BEGIN message and the pieces of its body. */
 #include "../../engine/body.h"
 #include "../contract.h"
 #include "../exchange.h"
@@ -73,7 +73,7 @@ refuse_name(struct channel_exchange *exchange, const char *why)
 	idem_channel_send_reply(&exchange->base, &reply);
 }
 
-/* The functions that return false here have given the last reply. */
+/* If a function in this section returns false, it has already sent the exchange's last reply. */
 static bool
 read_name(struct channel_exchange *exchange, struct idem_bytes *in, const char *what, bool is_scope,
           struct name *name)
@@ -89,7 +89,10 @@ read_name(struct channel_exchange *exchange, struct idem_bytes *in, const char *
 	return rc == IDEM_OK;
 }
 
-/* Tells whether the option trust says that each scope names one guest.  Node has { unverified } for that. */
+/*
+ * Tells whether the option "trust" declares that each scope names one unverified guest.  In Node, the scope
+ * itself declares this, with { unverified }.
+ */
 static bool
 states_unverified(const struct idem_route *route)
 {
@@ -174,7 +177,10 @@ start_hashing(struct channel_exchange *exchange)
 	       idem_body_add(exchange->hashing, exchange->start.bytes, exchange->start.len) == IDEM_OK;
 }
 
-/* Keeps what can be read as JSON or searched for a key, and hashes a longer body.  False: out of memory. */
+/*
+ * Keeps the start of the body, up to IDEM_ROUTE_JSON_MAX, to be read as JSON or searched for a key.  A longer
+ * body is also hashed.  Returns false if memory is short.
+ */
 static bool
 collect(struct channel_exchange *exchange, struct idem_bytes piece)
 {

@@ -45,7 +45,10 @@ have_same_lines(struct idem_fields earlier, struct idem_fields fields, struct id
 	return i == earlier.count && j == fields.count;
 }
 
-/* Middleware before the guard sets its own fields again for a replay.  The type belongs to the body. */
+/*
+ * Tells whether middleware before the guard has set the field.  Such a field is not recorded, because the
+ * middleware sets it again for a replay.  Content-Type is always recorded, because it belongs to the body.
+ */
 static bool
 is_from_middleware(struct idem_fields earlier, struct idem_fields fields, struct idem_field field)
 {
@@ -89,7 +92,10 @@ is_short(struct idem_fields fields, uint64_t size)
 	return size < length;
 }
 
-/* An answer of ask() is put together by the program, and may have the length of another form of its body. */
+/*
+ * Content-Length is not checked in an answer of ask().  The program assembles that answer itself, so the
+ * length may refer to the body in another form.
+ */
 static void
 judge_body(const struct idem_exchange *exchange, struct idem_recording *recording, uint64_t size)
 {
@@ -139,7 +145,7 @@ idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes 
 	judge_body(&exchange->base, &recording, size);
 	if (given != NULL && before != NULL && trailers != NULL)
 		own = select_fields(earlier, &recording.fields);
-	if (own == NULL) /* its fields may state the outcome */
+	if (own == NULL) /* Memory is short.  The fields are lost, and may have stated the outcome. */
 		recording.outcome = IDEM_JUDGED_UNKNOWN;
 	idem_exchange_obey(&exchange->base, IDEM_COMMAND_RESPOND, &recording);
 	free(given);
@@ -150,7 +156,7 @@ idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes 
 
 /* ---- jobs ---- */
 
-/* A longer or freer text may be a message, which can hold secrets. */
+/* Accepts only a short identifier.  Any other text may be an error message, which can hold secrets. */
 static bool
 is_error_name(struct idem_bytes name)
 {

@@ -1,4 +1,7 @@
-/* Finds a channel's exchanges by their numbers.  Its size follows their count, whatever the numbers are. */
+/*
+ * A hash table that finds a channel's exchanges by their numbers.  Its size depends on how many exchanges
+ * there are, not on how large the numbers are.
+ */
 #include "parts.h"
 
 #define BUCKETS_MIN 64 /* a power of two */
