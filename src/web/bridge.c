@@ -65,7 +65,10 @@ idem_bridge_wake(struct idem_exchange *exchange)
 
 /* ---- replies ---- */
 
-/* report() may block, and on the handle's thread that would stop the renewal of leases. */
+/*
+ * Keeps a warning to be logged later.  report() may block, and on the driver's thread that would stop the
+ * renewal of leases.
+ */
 static void
 hold_warning(struct idem_bridge *bridge, const struct idem_reply *reply)
 {

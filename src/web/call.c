@@ -53,7 +53,10 @@ idem_web_take_reply(struct idem_exchange *exchange, const struct idem_reply *rep
 static const struct idem_web_answer *
 give_answer(struct idem_web_call *call)
 {
-	/* The handler has left nothing to send, and no doubt to report, as on a repeatable route. */
+	/*
+	 * IDEM_REPLY_FAIL after the handler has run is not reported as a lack of memory.  It can simply mean
+	 * that there is no response to send and no doubt to report, as on a repeatable route.
+	 */
 	const bool has_failed = call->stage == CALL_RUNNING && call->bridge.step == IDEM_REPLY_FAIL;
 
 	call->stage = CALL_ANSWERED;
@@ -140,7 +143,10 @@ idem_web_call_new(struct idem_web *web, const char *method, const char *target,
 	idem_bridge_set_route(&call->bridge, route, method);
 	call->is_refused = !idem_bridge_read_key(&call->bridge);
 	if (call->bridge.lacks_key) {
-		/* Its response is never seen.  It has passed the login, so it counts as a success. */
+		/*
+		 * Idem never sees this request's response.  Count it as a success, because the request has
+		 * passed the login.
+		 */
 		idem_bridge_note_keyless(&call->bridge, 200);
 		idem_web_call_free(call);
 		call = NULL;
@@ -157,7 +163,10 @@ idem_web_max_body(const struct idem_web_call *call)
 	return (size_t)call->bridge.exchange.route->settings.max_body;
 }
 
-/* Some servers parse an upload and drop its bytes.  Others unpack a body, which changes its length. */
+/*
+ * Tells whether the server has passed the whole body.  Some servers parse an upload and drop its bytes.  A
+ * compressed body may differ from Content-Length, because some servers unpack it.
+ */
 static bool
 is_whole(const struct idem_bridge *bridge, struct idem_bytes body)
 {
@@ -238,7 +247,7 @@ idem_web_id(const struct idem_web_call *call)
 
 /* ---- the response ---- */
 
-/* Tells whether the call holds its key in the process that has forked this one. */
+/* Tells whether the call was inherited through fork(), while the parent process holds its claim. */
 static bool
 is_inherited(const struct idem_web_call *call)
 {
@@ -252,7 +261,7 @@ settle(struct idem_web_call *call)
 	idem_bridge_call(&call->bridge);
 }
 
-/* Tells whether all are valid. */
+/* Tells whether all fields are valid, and logs a message if one is not. */
 static bool
 check_fields(struct idem_web *web, const struct idem_field *fields, size_t count)
 {

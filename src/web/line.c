@@ -161,7 +161,10 @@ idem_service_read_line(struct route *route, struct idem_option_fault *fault)
 	char *rest = NULL;
 
 	fault->name[0] = '\0';
-	/* A line from a file can end with these.  As part of the path, they would leave it unguarded. */
+	/*
+	 * Replace tabs and line breaks, which a line from a file can end with.  If they became part of the
+	 * path, the real path would be unguarded.
+	 */
 	for (const char *space = "\t\r\n"; *space != '\0'; space++)
 		idem_service_replace_all(route->text, *space, ' ');
 	idem_settings_init(&route->given, IDEM_HOST_ADAPTER);

@@ -1,4 +1,4 @@
-/* Finds a request's route, in each way in which a handler may read its path. */
+/* Finds a request's route.  It tries each way in which a handler might interpret the path. */
 #include "service.h"
 
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 enum protection {
 	GUARDS_NONE,
 	GUARDS_WITH_KEY,
-	GUARDS_EVENTS, /* their sender always gives an id, although the contract does not demand it */
+	GUARDS_EVENTS, /* an event's sender always sends an id, although the contract does not require it */
 	GUARDS_ALL,
 };
 
@@ -39,7 +39,10 @@ rate(const struct route *route)
 	return route->base.rules.is_for_events ? GUARDS_EVENTS : GUARDS_WITH_KEY;
 }
 
-/* The path is still encoded if the program has its own MHD_OPTION_UNESCAPE_CALLBACK. */
+/*
+ * Matches the path both as decoded and as encoded, because it is still encoded if the program has its own
+ * MHD_OPTION_UNESCAPE_CALLBACK.
+ */
 static struct idem_rated_route
 find_route(const struct search *search, struct idem_bytes path)
 {

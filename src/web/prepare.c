@@ -79,7 +79,7 @@ idem_bridge_end_body(struct idem_bridge *bridge, struct idem_bytes body)
 
 /* ---- refusals ---- */
 
-/* RFC 9457, section 4.2.1. */
+/* Refuses with a problem document of the type "about:blank": RFC 9457, section 4.2.1. */
 static void
 refuse_without_code(struct idem_bridge *bridge, unsigned status, const char *title, const char *detail)
 {

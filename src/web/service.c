@@ -7,7 +7,10 @@
 
 #define REPORT_EVERY_MS 60000
 
-/* Without a level, the adapter's program may have given stderr's descriptor to something else. */
+/*
+ * If no level of defaults is selected, the adapter never writes to stderr, because the program may have
+ * reused that descriptor.
+ */
 void
 idem_service_report(const struct idem_service *service, const char *sentence)
 {

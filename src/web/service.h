@@ -1,6 +1,6 @@
 /*
  * A service in C: its store, its settings, its routes and its log.  idem/web.h and the libmicrohttpd adapter
- * each have one, and bridge.h has what they share of a request.
+ * each have one service.  bridge.h has the code for requests that the two share.
  */
 #ifndef IDEM_WEB_SERVICE_H
 #define IDEM_WEB_SERVICE_H
@@ -24,7 +24,7 @@ struct route {
 struct idem_service {
 	struct idem *idem;
 	struct idem_settings given; /* by the program, for all routes */
-	struct idem_route route;    /* what follows from that alone; the routes inherit from it */
+	struct idem_route route;    /* configured from "given" alone; "routes" inherit from it */
 
 	/* Optional.  It changes which statuses a route keeps, unless the route is for webhooks. */
 	void (*take_outcomes)(struct idem_service *service, struct idem_route *route);
@@ -33,10 +33,10 @@ struct idem_service {
 	void *report_data;
 
 	struct route *routes;    /* the most specific first */
-	bool guards_only_routes; /* one of them is not "off" */
+	bool guards_only_routes; /* at least one route is not "off" */
 };
 
-/* Each file uses only those listed before it. */
+/* Each of the following files uses only the files listed before it. */
 
 /* ---- service.c ---- */
 
@@ -49,7 +49,7 @@ IDEM_PRIVATE_API void idem_service_report_seldom(const struct idem_service *serv
 /* Applies the service's settings to a route. */
 IDEM_PRIVATE_API void idem_service_configure_route(struct idem_service *service, struct route *route);
 
-/* False: the settings forbid this store here, and why says so. */
+/* Returns false if the settings forbid this store in this environment, and writes the reason to "why". */
 IDEM_PRIVATE_API bool idem_service_check_store(const struct idem_service *service, char *why,
                                                size_t cap) IDEM_MUST_CHECK;
 

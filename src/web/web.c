@@ -1,4 +1,4 @@
-/* Creates a web, gives it its settings and routes, and frees it. */
+/* Creates, configures and frees a struct idem_web. */
 #include "web.h"
 
 #include <stdio.h>
@@ -31,8 +31,8 @@ init_service(struct idem_service *service, struct idem *idem)
 	given->ttl_ms = idem->policy.ttl_ms;
 	given->lease_ms = idem->policy.lease_ms;
 	given->retries_doubts = idem->policy.retry_in_doubt;
-	given->sources = idem_bytes_of("callback"); /* as in an adapter whose program names its users */
-	given->trust = IDEM_TRUSTS_UNVERIFIED;      /* unless a call names its user */
+	given->sources = idem_bytes_of("callback"); /* the same as in an adapter with settings.scope */
+	given->trust = IDEM_TRUSTS_UNVERIFIED;      /* unless idem_web_begin() is given a user */
 	given->has_labels = true;
 	given->has_old_statuses = false;
 }
@@ -68,7 +68,7 @@ idem_web_set(struct idem_web *web, const char *name, const char *value, char *wh
 	char expected[IDEM_EXPECTED_SIZE];
 	struct setting_text *text;
 
-	if (value == NULL) /* as from getenv() */
+	if (value == NULL) /* as when getenv() has found nothing */
 		return refuse_setting(name, "needs a value, but got NULL", why, cap);
 	if (service->routes != NULL)
 		return refuse_setting(name, "must precede the first idem_web_route()", why, cap);

@@ -1,4 +1,6 @@
-/* What the files behind idem/web.h share.  Each uses only those listed before it. */
+/*
+ * Declarations that the files implementing idem/web.h share.  Each file uses only the files listed before it.
+ */
 #ifndef IDEM_WEB_WEB_H
 #define IDEM_WEB_WEB_H
 
@@ -24,7 +26,9 @@ struct idem_web {
 void *idem_web_copy_head(const char *method, const char *target, struct idem_fields fields,
                          struct idem_head *head);
 
-/* own is the handler's response, which a RELEASE sends. */
+/*
+ * Copies a reply into an answer.  "own" is the handler's response, which is used if the reply is a RELEASE.
+ */
 struct idem_web_answer *idem_web_copy_answer(const struct idem_reply *reply,
                                              const struct idem_recording *own);
 
