@@ -17,7 +17,7 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The limits are those of the gateway, which only warns of a short token.
+// The gateway has the same limits, but it only warns about a token shorter than adminTokenMin.
 const (
 	adminTokenMin = 16
 	adminTokenMax = 4096
@@ -94,7 +94,7 @@ func (a *admin) serve(w http.ResponseWriter, r *http.Request) *adminProblem {
 	}
 	defer a.store.leave()
 
-	// A task is short, so it goes on if the client leaves.
+	// An admin request takes little time, so it is not canceled if the client leaves.
 	reply := channel.Administer(a.route.Route, request)
 	if reply.Kind != wire.ReplyReplace {
 		a.audit(r, request.Path, http.StatusGatewayTimeout)
@@ -106,7 +106,7 @@ func (a *admin) serve(w http.ResponseWriter, r *http.Request) *adminProblem {
 	return nil
 }
 
-// hasToken compares hashes, so that its time tells nothing of the token's length.
+// hasToken compares hashes instead of tokens, so that timing does not reveal the token's length.
 func (a *admin) hasToken(r *http.Request) bool {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -221,7 +221,7 @@ func (a *admin) signCursor(cursor string) string {
 	return cursor + "." + hex.EncodeToString(signature.Sum(nil))
 }
 
-// openCursor returns the query without its cursor's signature, and reports whether that was right.
+// openCursor removes the signature from the query's cursor. It returns false if the signature is wrong.
 func (a *admin) openCursor(query string) (string, bool) {
 	parameters := strings.Split(query, "&")
 	for n, parameter := range parameters {

@@ -21,7 +21,7 @@ const decodedMax = 32 << 20 // as IDEM_HTTP_DECODED_MAX
 func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 	reply = r.changeAnswer(reply)
 	header, body := w.Header(), reply.Body
-	// Outer middleware that encodes the body changes its length.
+	// If outer middleware encodes the body later, the final Content-Length is not known here.
 	isEncodedLater := header[contentEncoding] != nil
 	mergeFields(header, reply.Fields)
 	if reply.Coding != "" {
@@ -48,8 +48,9 @@ func (r *route) answer(w http.ResponseWriter, reply *driver.Reply) {
 	sendBody(w, body)
 }
 
-// sendBody skips an empty body, because outer compression would give it a type and an encoding.
-// Only Gin gets one: until a write, it lets outer middleware change the status.
+// sendBody does not write an empty body, because outer compression middleware would then add a
+// Content-Type and a Content-Encoding. Gin's writer is the exception: until the first write, Gin lets
+// outer middleware change the status.
 func sendBody(w http.ResponseWriter, body []byte) {
 	outer := w
 	if watcher, isWatched := w.(*headWatcher); isWatched {
@@ -60,8 +61,8 @@ func sendBody(w http.ResponseWriter, body []byte) {
 	}
 }
 
-// mergeFields lets the fields replace the header's lines of the same name. A cookie replaces only
-// the same cookie.
+// mergeFields adds fields to header, replacing existing lines of the same name. A Set-Cookie field
+// replaces only a line that sets the same cookie.
 func mergeFields(header http.Header, fields []wire.Field) {
 	for _, field := range fields {
 		if name := http.CanonicalHeaderKey(field.Name); name != "Set-Cookie" {
@@ -82,7 +83,8 @@ func hasBody(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
 }
 
-// decompress returns nil unless data is one whole stream of gzip or zlib, with up to limit bytes.
+// decompress returns nil unless data is exactly one complete gzip or zlib stream that decodes to at
+// most limit bytes.
 func decompress(data []byte, limit int64) []byte {
 	source := bytes.NewReader(data)
 	var decoder io.Reader

@@ -8,8 +8,8 @@ import (
 	"idem.invalid/middleware/idem/internal/driver"
 )
 
-// An Attempt is the execution that has left a key in doubt, for the functions of [Ask] and
-// [AskJob].
+// An Attempt describes the execution that has left a key in doubt. Idem passes it to the function that
+// you give to [Ask] or [AskJob].
 type Attempt struct {
 	ID     string // The key's id, as in Idem's log.
 	Number int    // The first execution has the number 1.
@@ -75,14 +75,15 @@ func (r *route) askAboutJob(
 	case mayRetry:
 		return exchange.Retry()
 	case answer.Value == nil || (!answer.IsBytes && string(answer.Value) == "null"):
-		// A nil pointer proves nothing either.
+		// The function of AskJob has returned nil or a nil pointer. Neither proves that the job
+		// was done.
 		return exchange.Respond(&driver.Response{})
 	}
 	return exchange.Finish(&answer)
 }
 
-// callAsk reports whether the function has shown that the attempt was not executed. It logs any
-// other error.
+// callAsk calls ask, and reports whether its error proves that the attempt was not executed. Any other
+// error is logged.
 func (r *route) callAsk(
 	ctx context.Context, question *driver.Reply, ask func(context.Context, Attempt) error,
 ) (mayRetry bool) {

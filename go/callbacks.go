@@ -34,7 +34,8 @@ func callSafely(call func() error) (err error) {
 	return call()
 }
 
-// chooseOutcome returns the word of the option Outcome, or "" if the status decides.
+// chooseOutcome calls the function of the option Outcome, and returns its result. The result "" lets
+// the status decide.
 func (r *route) chooseOutcome(response Response) (outcome string) {
 	if r.outcome == nil {
 		return ""

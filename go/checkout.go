@@ -1,7 +1,7 @@
 package idem
 
-// Only a clone of Idem has this file. "go generate" adds the engine, and what else the module lacks
-// to compile.
+// This file exists only in a clone of Idem's repository. "go generate" adds the engine and the other
+// files that the module needs to compile.
 
 //go:generate python3 -B pack.py --in-place
 
@@ -15,8 +15,8 @@ import (
 	"strings"
 )
 
-// An old engine only gets a warning, because a program must still start after a "git pull" in the
-// clone that it was built from.
+// An outdated engine causes only a warning, because a program must still start after a "git pull" in
+// the clone that it was built from.
 func init() {
 	if err := checkEngine(); err != nil {
 		slog.Warn(err.Error())

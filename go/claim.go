@@ -11,13 +11,14 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A claim lets the transaction of a handler or a job write its record.
+// A claim lets the transaction of a handler or a job write the key's record.
 //
-// The driver applies the same rules on a memory: store, so that tests answer as production does. No
-// transaction can write to that store, so the claim tells the driver what has been committed.
+// With a memory: store, the driver applies the same rules as with PostgreSQL, so that tests get the
+// same responses as production. A transaction cannot write to that store, so the claim remembers the
+// committed response instead.
 type claim struct {
 	secret string // is empty for work that runs unguarded
-	rules  string // the responses to roll back
+	rules  string // says which responses roll the work back, as in the header Idempotency-Rollback
 	schema string // is empty unless the transaction must write a record
 
 	usesHelper atomic.Bool
@@ -32,7 +33,7 @@ type record struct {
 
 var digestSeed = maphash.MakeSeed()
 
-// digestBody ignores the white space around a body, such as the newline of a json.Encoder.
+// digestBody ignores leading and trailing white space, such as the newline that a json.Encoder adds.
 func digestBody(body []byte) uint64 { return maphash.Bytes(digestSeed, bytes.TrimSpace(body)) }
 
 // isInTransaction reports whether ctx belongs to work whose transaction has not committed.
@@ -45,7 +46,8 @@ func isInTransaction(ctx context.Context) bool {
 	return false
 }
 
-// readTransaction fails if the route has transactions, but its store does not fit them.
+// readTransaction sets hasTransaction and isOrdinary. It fails if the route has the option Transaction,
+// but the store does not support that option.
 func (r *route) readTransaction() error {
 	r.hasTransaction = r.IsOn("transaction")
 	r.isOrdinary = r.hasTransaction && r.Values["store"] == "memory"
@@ -66,14 +68,15 @@ func (c *claim) noteRecord(status int, body []byte) {
 	c.record.Store(&record{status: status, size: len(body), digest: digestBody(body)})
 }
 
-// hasChanged reports whether middleware has done more to a committed body than to compress it. A
-// body in an unknown coding counts as changed.
+// hasChanged reports whether body differs from the committed body by more than compression. A body in
+// an unknown content coding counts as changed.
 func (r *record) hasChanged(body []byte) bool {
 	return digestBody(body) != r.digest &&
 		digestBody(decompress(body, int64(r.size)+1)) != r.digest
 }
 
-// takeClaim also adds the claim to the handler's headers, as a gateway does.
+// takeClaim reads the claim from the verdict. If the transaction must write a record, it also adds the
+// claim to the request's header, as the gateway does.
 func (w *work) takeClaim(verdict *driver.Reply, header http.Header) {
 	if w.readVerdict(w.route, verdict); w.schema == "" {
 		return
@@ -84,8 +87,9 @@ func (w *work) takeClaim(verdict *driver.Reply, header http.Header) {
 	}
 }
 
-// judgeTransaction completes a response for the driver, and warns of a handler that can run twice.
-// status is what the handler has written, which differs from the response's after a panic.
+// judgeTransaction sets the outcome of a response that was committed with a memory: store, and warns if
+// the handler's work can run twice. status is the one that the handler has written. After a panic, it
+// can differ from response.Status.
 func (w *work) judgeTransaction(status int, response *driver.Response) {
 	switch committed := w.record.Load(); {
 	case !w.route.hasTransaction:
@@ -98,7 +102,8 @@ func (w *work) judgeTransaction(status int, response *driver.Response) {
 			"and repeats whatever it has committed by itself. "+
 			"Use GuardTx instead of the option.", nil)
 	case w.route.isOrdinary && (status < http.StatusMultipleChoices || status == http.StatusSeeOther):
-		// With PostgreSQL, the driver notices the missing record.
+		// Warn only for a memory: store. With PostgreSQL, the driver itself notices the missing
+		// record.
 		w.route.logger.Warn("not-finished", "A handler with the option Transaction has succeeded "+
 			"without ExactlyOnce or Finish, so its work can run twice. "+
 			"Use GuardTx instead of the option.", nil)

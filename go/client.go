@@ -11,7 +11,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A client is the real side of a guarded response. The lock of its recorder guards it.
+// A client wraps the real ResponseWriter of a guarded request. The recorder's lock protects it. The
+// field got changes like this:
 //
 //	nothing -- a flush, an event stream or a large body --> aStream
 //	nothing -- a timeout, or Idem was closed -------------> anAnswer
@@ -19,7 +20,7 @@ type client struct {
 	http.ResponseWriter
 	got     received
 	hasLeft bool
-	isBusy  atomic.Bool // a write is under way; it needs no lock, and neither does cutOff
+	isBusy  atomic.Bool // a write is under way; neither this field nor cutOff needs the lock
 }
 
 type received int
@@ -30,8 +31,8 @@ const (
 	anAnswer
 )
 
-// sendHead sends the handler's head, with the fields that the driver adds. It returns how many
-// cookies those set.
+// sendHead sends the handler's status and header, with the fields that the driver has added. It returns
+// the total number of Set-Cookie lines.
 func (c *client) sendHead(status int, head http.Header, added []wire.Field) (cookies int) {
 	header := c.Header()
 	clear(header)
@@ -42,7 +43,8 @@ func (c *client) sendHead(status int, head http.Header, added []wire.Field) (coo
 	return cookies
 }
 
-// send hides a failure, so that the handler finishes its work.
+// send writes data, and reports whether the write revealed that the client has left. It returns no
+// error, so that the handler finishes its work.
 func (c *client) send(data []byte) (hasJustLeft bool) {
 	return len(data) > 0 && c.try(func() error {
 		_, err := c.Write(data)
@@ -65,11 +67,12 @@ func (c *client) try(write func() error) (hasJustLeft bool) {
 	return c.hasLeft
 }
 
-// findTrailers takes the handler's header when its head was complete, and at its end. A trailer's
-// name keeps its [http.TrailerPrefix].
+// findTrailers returns the handler's trailers. head is the handler's header when it wrote its status,
+// and header is the same header at the end. Names keep their [http.TrailerPrefix].
 func findTrailers(head, header http.Header) (trailers http.Header) {
 	add := func(name string) {
-		// With only such trailers, Go's HTTP/2 server would never end the response.
+		// Skip a trailer without a value. If all trailers lack one, Go's HTTP/2 server never
+		// ends the response.
 		if len(header[name]) == 0 {
 			return
 		}
@@ -112,8 +115,8 @@ func (c *client) addFields(fields http.Header) {
 	}
 }
 
-// dismiss answers while the handler still runs. The connection is busy until then, so the client
-// must not use it again.
+// dismiss answers the client while the handler still runs. An HTTP/1 connection stays busy until the
+// handler returns, so dismiss tells the client not to reuse it.
 func (c *client) dismiss(r *route, reply *driver.Reply, isHTTP1 bool) {
 	c.got = anAnswer
 	if isHTTP1 {
@@ -123,8 +126,8 @@ func (c *client) dismiss(r *route, reply *driver.Reply, isHTTP1 bool) {
 	c.flush()
 }
 
-// cutOff makes writes fail, also one that is under way. So outer middleware that recovers from a
-// panic cannot make a stream look complete.
+// cutOff makes all writes to the client fail, including one that is under way. Outer middleware that
+// recovers from a panic then cannot make a broken stream look complete.
 func (c *client) cutOff() {
 	_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Unix(1, 0))
 }

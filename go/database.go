@@ -15,8 +15,8 @@ import (
 // a *sql.DB, a type that embeds one of those, a *gorm.DB, or the result of [Isolated].
 type Database any
 
-// Isolated gives the transactions in db an isolation level. A conflict fails the work, and its
-// retry runs.
+// Isolated sets the isolation level of the transactions that Idem begins in db. If a transaction
+// conflicts with another, its work fails, and runs again on a retry.
 func Isolated(db Database, level sql.IsolationLevel) Database { return isolated{db, level} }
 
 type isolated struct {
@@ -39,7 +39,9 @@ type pool struct {
 	level sql.IsolationLevel
 
 	hasResolver bool
-	isNested    bool // The caller has a transaction, so this one takes the connection that was left free.
+	// The caller is already in a transaction, so the new transaction may use the pool's last free
+	// connection.
+	isNested bool
 }
 
 func findPool(db Database) (pool, error) {
@@ -101,7 +103,7 @@ func (p pool) warnOfResolver(r *route) {
 // findGauge finds the method Stat of a pgxpool by its name. Importing pgxpool would give every user
 // of Idem its dependencies.
 func findGauge(db any) poolGauge {
-	if !reflect.ValueOf(db).Comparable() { // It cannot be the key of an admission.
+	if !reflect.ValueOf(db).Comparable() { // admit uses db as a map key, so db must be comparable.
 		return gaugeNothing
 	}
 	if opened, ok := db.(interface{ Stats() sql.DBStats }); ok {
@@ -126,7 +128,7 @@ type pgxCounts interface {
 
 func gaugeNothing() (size, inUse int) { return 0, 0 }
 
-// handleType returns the type in which the work gets its transaction.
+// handleType returns the type of the transaction handle that is passed to the work.
 func (p pool) handleType() reflect.Type {
 	if p.pgx != nil {
 		return reflect.TypeFor[pgx.Tx]()

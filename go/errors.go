@@ -46,19 +46,19 @@ var (
 	ErrKeyReused = errors.New("idem: the key was used with another input")
 )
 
-// ErrNotExecuted is for the work of [Once]. Wrap it in an error after which nothing has had an
-// effect, so that the next call runs the job again:
+// ErrNotExecuted lets the work of [Once] say that it has failed without any effect. Wrap it in the
+// error that you return, and the next call runs the job again:
 //
 //	return Label{}, fmt.Errorf("%w: %w", idem.ErrNotExecuted, err)
 //
-// A timeout never proves that, even if a later try fails harmlessly. If you combine errors with
-// [errors.Join], each of them must wrap ErrNotExecuted. Otherwise the key is in doubt, although
-// [errors.Is] matches. An error type of your own must return it from Unwrap, because Once ignores a
-// method Is.
+// Never wrap it after a timeout, even if a later try fails harmlessly: the try that timed out may have
+// had an effect. If you combine errors with [errors.Join], each of them must wrap ErrNotExecuted.
+// Otherwise the key is in doubt, although [errors.Is] matches. An error type of your own must return
+// ErrNotExecuted from Unwrap, because Once does not call Is methods.
 var ErrNotExecuted = errors.New("not executed")
 
-// explainEnd returns the error of a context that has ended. Its cause may be another job's error,
-// so errors.Is does not match that.
+// explainEnd returns the error of a context that has ended. It adds the context's cause only as text:
+// the cause may be another job's error, which errors.Is must not match.
 func explainEnd(ctx context.Context) error {
 	if cause := context.Cause(ctx); cause != ctx.Err() {
 		return fmt.Errorf("%w: %v", ctx.Err(), cause)

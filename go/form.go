@@ -13,11 +13,11 @@ import (
 	"slices"
 )
 
-// Middleware for CSRF or for a field "_method" consumes the body of a form. The parsed form is then
-// all that the handler can see, so the guard compares that.
+// Middleware that looks for a CSRF token or a "_method" field consumes the body of a form. The handler
+// then sees only the parsed form, so the guard compares the parsed form instead of the body.
 
-// encodeParsedForm returns nil unless a parsed form has taken the place of the body. unread is what
-// was left of that body.
+// encodeParsedForm rebuilds a body from a parsed form. It returns nil unless earlier middleware has
+// consumed the body by parsing it. unread is what was left of the original body.
 func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, error) {
 	if len(r.PostForm) == 0 && r.MultipartForm == nil {
 		return nil, nil
@@ -31,10 +31,12 @@ func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, erro
 		}
 		return []byte(r.PostForm.Encode()), nil
 	case r.MultipartForm == nil || bytes.Contains(unread, []byte(boundary)):
-		// The parser leaves only what follows the last boundary.
+		// The body was not parsed as a multipart form: a parser would have left no boundary
+		// unread.
 		return nil, nil
 	case r.ParseMultipartForm(0) != nil:
-		// That call parses nothing anew. It fails after MultipartReader, which keeps no parts.
+		// ParseMultipartForm does not parse again here. It fails if middleware has used
+		// MultipartReader, which keeps no parts.
 		return nil, errConsumed
 	case measureForm(r.MultipartForm) > limit:
 		return nil, errTooLarge
@@ -57,7 +59,8 @@ func hasFailedToParse(r *http.Request) bool {
 	return isForm && r.PostForm != nil && len(r.PostForm) == 0 && r.MultipartForm == nil
 }
 
-// measureForm leaves out the encoding, so a form that has arrived within a limit stays within it.
+// measureForm returns the total size of the form's values and files. It ignores their encoding, so the
+// result does not exceed the size of the original body.
 func measureForm(form *multipart.Form) (size int64) {
 	for _, values := range form.Value {
 		for _, value := range values {
@@ -75,7 +78,8 @@ func measureForm(form *multipart.Form) (size int64) {
 func encodeParts(form *multipart.Form, boundary string) ([]byte, error) {
 	var body bytes.Buffer
 	parts := multipart.NewWriter(&body)
-	// Go reads boundaries that it refuses to write, and its own would be random.
+	// multipart.Writer refuses some boundaries that the reader accepts. Use a hash for those,
+	// because the writer's default boundary is random.
 	if parts.SetBoundary(boundary) != nil {
 		hashed := fmt.Sprintf("%x", sha256.Sum256([]byte(boundary)))
 		if err := parts.SetBoundary(hashed); err != nil {

@@ -13,8 +13,8 @@ import (
 	"idem.invalid/middleware/idem/internal/adapter"
 )
 
-// The obvious ways to use a guard in Echo, Fiber, Huma and Gin fail silently. This file recognizes
-// them, without importing any.
+// The obvious ways to use a guard in Echo, Fiber, Huma and Gin would fail silently. This file detects
+// these mistakes without importing the frameworks.
 
 // refuseAdapter panics for a handler that cannot be guarded.
 func refuseAdapter(next http.Handler) {
@@ -27,8 +27,8 @@ func refuseAdapter(next http.Handler) {
 	}
 }
 
-// isEchosAdapter recognizes the handler that echo.WrapMiddleware makes. Echo writes an error only
-// after that has returned.
+// isEchosAdapter reports whether next was made by echo.WrapMiddleware. Echo writes an error response
+// only after such a handler has returned.
 func isEchosAdapter(next http.Handler) bool {
 	adapter, ok := next.(http.HandlerFunc)
 	if !ok || adapter == nil {
@@ -44,9 +44,9 @@ var errFibersAdapter = errors.New("with Fiber's adaptor.HTTPMiddleware, " +
 	"the handler runs after the guard has ended, " +
 	"so every response would be replayed as an empty 200: use the recipe for Fiber in docs/packages/go-frameworks.md")
 
-// isInFibersAdapter reports whether Fiber's adaptor.HTTPMiddleware is making the guard, perhaps
-// within a chain of middleware. That happens for each request, and Fiber recovers from no panic by
-// default.
+// isInFibersAdapter reports whether Guard was called by Fiber's adaptor.HTTPMiddleware, perhaps through
+// a chain of middleware. Guard must not panic there: the adaptor calls it for each request, and by
+// default Fiber does not recover from panics.
 func isInFibersAdapter() bool {
 	var callers [6]uintptr
 	count := runtime.Callers(3, callers[:])
@@ -58,7 +58,8 @@ func isInFibersAdapter() bool {
 	return isInAdapter.(bool)
 }
 
-// knownCallers spares the search for names, because the recipes make a guard for each request.
+// knownCallers caches the result of leadsToFibersAdapter for each call stack, because the documented
+// recipes make a new guard for each request.
 var knownCallers sync.Map
 
 func leadsToFibersAdapter(callers []uintptr) bool {
@@ -112,8 +113,9 @@ func findWrapped(wrapper reflect.Value) reflect.Value {
 	return reflect.Value{}
 }
 
-// readWroteHeader ignores a writer that has another header than the guard's. Middleware between the
-// two then holds the response back, and may have answered a timeout by itself.
+// readWroteHeader returns the private field wroteHeader of net/http's writer. It returns false if that
+// writer uses a map other than header. In that case, outer middleware is buffering the response, and
+// may have sent its own timeout response.
 func readWroteHeader(state reflect.Value, header http.Header) bool {
 	if ofHTTP2 := reflect.Indirect(state.FieldByName("rws")); ofHTTP2.Kind() == reflect.Struct {
 		state = ofHTTP2
@@ -126,8 +128,8 @@ func readWroteHeader(state reflect.Value, header http.Header) bool {
 	return flag.Kind() == reflect.Bool && flag.Bool()
 }
 
-// findInRequest returns a value of ctx, or nil. It also takes a *gin.Context, which by default
-// hides the values of its request's context.
+// findInRequest returns the value for key in ctx, or nil. If ctx is a *gin.Context, it also searches
+// the request's context, whose values Gin hides by default.
 func findInRequest[T any](ctx context.Context, key any) *T {
 	const ginContextKey = "_gin-gonic/gin/contextkey"
 	found, _ := ctx.Value(key).(*T)
@@ -160,8 +162,11 @@ const forwardFix = "If a route forwards with Gin's HandleContext, guard only its
 var errAnswered = errors.New("the response has begun before the guard, " +
 	"so a retry runs the handler again: put the guard before it")
 
-// noteBypass makes checkGin stop all further requests. Behind idemgin.Wrap, no retry runs the
-// handler, so only a transaction needs that: its client has got a success for rolled-back work.
+// noteBypass warns that a handler has bypassed the guard by using Gin's own writer. It also makes
+// checkGin stop all further requests.
+//
+// Behind idemgin.Wrap it only warns, because no retry runs the handler. A route with a transaction is
+// stopped even there: its client got a success although the work was rolled back.
 func (r *route) noteBypass(ctx context.Context) {
 	if adapter.IsAttached(ctx) && !r.hasTransaction {
 		r.logger.Warn("sent-past", "A handler has answered through Gin's own writer, "+
@@ -172,7 +177,8 @@ func (r *route) noteBypass(ctx context.Context) {
 	r.logger.Warn("sent-past", bypassFix, nil)
 }
 
-// checkGin panics after a bypass, because only a panic keeps Gin from calling its next handler.
+// checkGin fails if Gin's response has already begun. After noteBypass has set isBypassed, it panics,
+// because only a panic keeps Gin from calling its next handler.
 func (r *route) checkGin(w http.ResponseWriter) error {
 	gins, isGins := w.(ginWriter)
 	switch {

@@ -16,7 +16,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A gateway would send these to the handler. A client's own are dropped.
+// The gateway sends these request headers to its backend, and the guard sends them to the handler. If a
+// client sends them, they are dropped.
 const (
 	attemptHeader  = "Idempotency-Attempt"
 	rollbackHeader = "Idempotency-Rollback"
@@ -24,8 +25,8 @@ const (
 
 var handlerHeaders = []string{attemptHeader, claimHeader, rollbackHeader}
 
-// Connect and gRPC cancel a handler at its client's deadline. The guard hides that like a hang-up,
-// so that the handler finishes.
+// With these headers, Connect and gRPC cancel a handler at the client's deadline. The guard removes
+// them, so that the handler finishes, as it does after a hang-up.
 var deadlineHeaders = []string{"Connect-Timeout-Ms", "Grpc-Timeout"}
 
 // Guard returns a handler that runs next at most once for each key, and replays its response to
@@ -141,8 +142,8 @@ func (g *guard) serve(w http.ResponseWriter, r *http.Request, method driver.Meth
 	}
 }
 
-// findPattern names the route for outer metrics, if the guard has answered in the place of a
-// ServeMux.
+// findPattern sets r.Pattern if the guard has answered without calling the ServeMux behind it. Outer
+// metrics middleware names the route by that field.
 func (g *guard) findPattern(r *http.Request, outerPattern string) {
 	if mux, isMux := g.next.(*http.ServeMux); isMux && r.Pattern == outerPattern {
 		_, r.Pattern = mux.Handler(r)
@@ -156,8 +157,8 @@ func (g *guard) findKey(r *http.Request, request *driver.Request) string {
 	return findFirst(r.Header, g.keyHeader)
 }
 
-// watchCallers warns if a request has a credential, but neither it nor any earlier request has had
-// a caller.
+// watchCallers warns if a request has a credential, but User or Scope has not yet found a caller for
+// any request.
 func (g *guard) watchCallers(request *driver.Request) {
 	switch {
 	case g.hasSeenCaller.Load() || !g.IsOn("needs_scope"):
@@ -171,9 +172,9 @@ func (g *guard) watchCallers(request *driver.Request) {
 	}
 }
 
-// awaitVerdict lets a request run even if its client has left. It returns nil if the request's
-// deadline has passed, because the handler would fail at once, and all retries would get that
-// failure.
+// awaitVerdict waits for the driver's decision. A request may run even if its client has left, but not
+// after its deadline: the handler would fail at once, and all retries would get that failure. In that
+// case, awaitVerdict releases the key and returns nil.
 func (g *guard) awaitVerdict(
 	r *http.Request, body []byte, exchange *driver.Exchange,
 ) (verdict *driver.Reply) {
@@ -248,8 +249,8 @@ func (g *guard) execute(
 	rec.run(g.next, inner)
 }
 
-// pass calls the handler unguarded. body is nil unless the guard has read it. isKeyless says that a
-// key was expected.
+// pass calls the handler unguarded. body is nil unless the guard has read it. isKeyless says that the
+// request should have had a key, but has none.
 func (g *guard) pass(
 	w http.ResponseWriter, original *http.Request, body []byte, isKeyless bool, t *trail,
 ) {
@@ -283,8 +284,8 @@ func (g *guard) reportKeyless(r *http.Request, status int) {
 	}
 }
 
-// addVisitorCookie adds the cookie by which "double-submit" tells browsers apart, if the driver
-// says so.
+// addVisitorCookie adds the cookie by which the contract "double-submit" distinguishes browsers. The
+// driver decides whether the response needs it.
 func (g *guard) addVisitorCookie(header http.Header, r *http.Request, status int) {
 	cookies := strings.Join(r.Header["Cookie"], ";")
 	lacksVisitor := cookies != "" && !strings.Contains(cookies, "idem_visitor=")
@@ -302,7 +303,8 @@ func (g *guard) addVisitorCookie(header http.Header, r *http.Request, status int
 	}
 }
 
-// refuseMistake answers a request that the program has made impossible to guard.
+// refuseMistake logs err and answers 500. It is for a request that cannot be guarded because of a
+// mistake in the application.
 func (g *guard) refuseMistake(w http.ResponseWriter, r *http.Request, err error) {
 	g.logMistake(r, err)
 	fail(w)
@@ -349,8 +351,8 @@ func copyWithoutClaim(header http.Header) http.Header {
 	return copied
 }
 
-// prepareUnguarded returns r itself if nothing needs to change. Within an outer guard, the claim is
-// that guard's.
+// prepareUnguarded returns the request for an unguarded handler, which is r itself if nothing needs to
+// change. It drops claim headers from the client, but keeps those that an outer guard has set.
 func (g *guard) prepareUnguarded(r *http.Request, body []byte) *http.Request {
 	hasClaim := slices.ContainsFunc(handlerHeaders, func(name string) bool {
 		return r.Header[name] != nil
@@ -372,8 +374,8 @@ func (g *guard) prepareUnguarded(r *http.Request, body []byte) *http.Request {
 	return r
 }
 
-// endCopy follows the handler. Outer middleware, such as otelhttp, reads the pattern that a router
-// has set in its request.
+// endCopy is called after the handler. It passes the router's Pattern back to the original request,
+// where outer middleware such as otelhttp reads it.
 func endCopy(copied, original *http.Request) {
 	if original.Pattern != copied.Pattern {
 		original.Pattern = copied.Pattern

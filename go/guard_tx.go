@@ -20,22 +20,21 @@ var (
 )
 
 // GuardTx returns middleware like [Idem.Guard] that also runs each request in a transaction of db.
-// The handler gets that transaction from [Tx] or [DB]. Its writes and its response commit together,
-// so after an error or a crash, the retry either gets that response or runs again. No key needs an
-// operator. Effects outside the transaction, such as a mail, can happen twice.
+// The handler gets that transaction from [Tx] or [DB]. The handler's writes and its response commit
+// together. So after an error or a crash, the retry either gets that response or runs again, and no
+// operator needs to resolve the key. Effects outside the transaction, such as a mail, can happen twice.
 //
-// Only a success commits. A panic or a status from 400 on rolls back all writes, even those that
+// Only a success commits. A panic or a status of 400 or above rolls back all writes, even those that
 // the handler has committed. To keep the writes of a 4xx, send the header "Idempotency-Outcome:
 // executed". The client gets nothing before the commit, so the response cannot be a stream. GET,
 // HEAD and OPTIONS pass without a transaction.
 //
-// GuardTx is for handlers that only write rows. A handler's own Commit just ends a savepoint, so
-// nobody else sees its rows yet. If the handler then releases a lock, sends a message or pays, use
-// [OnceTx] with [RequestID] behind a guard with [Repeatable] instead.
+// GuardTx is for handlers that only write rows. A handler's own Commit only releases a savepoint, so
+// other connections do not see its rows yet. If the handler releases a lock, sends a message or makes a
+// payment after its Commit, use [OnceTx] with [RequestID] behind a guard with [Repeatable] instead.
 //
 // The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can
-// then be SQLite. GuardTx panics if the store or db does not fit, so call it when the program
-// starts.
+// then be SQLite. GuardTx panics if it cannot use the store or db, so call it when the program starts.
 func (i *Idem) GuardTx(db Database) func(http.Handler) http.Handler {
 	source, err := findPool(db)
 	if err != nil {
@@ -49,8 +48,8 @@ func (i *Idem) GuardTx(db Database) func(http.Handler) http.Handler {
 	}
 }
 
-// A transactor is the handler between a guard and the application. It passes a response on once its
-// transaction has ended.
+// A transactor is the handler between a guard and the application's handler. It runs that handler in a
+// transaction, and holds the response back until the transaction has ended.
 type transactor struct {
 	route *route
 	pool  pool
@@ -119,13 +118,14 @@ func (x *transactor) transact(response *pendingResponse, r *http.Request) error 
 	return err
 }
 
-// commits decides between commit and rollback. The guard judges a response that is rolled back as
-// it judges any other.
+// commits reports whether to commit the transaction. After a rollback, the guard still decides the
+// response's outcome in the usual way.
 func (x *transactor) commits(t *transaction, from host, r *http.Request, held *heldResponse) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if held.status >= http.StatusInternalServerError {
-		if t.fault != nil { // The handler may have seen only that its transaction is closed.
+		// Log the cause, because the handler may have seen only that its transaction is closed.
+		if t.fault != nil {
 			logFailure(r, t.fault.Error())
 		}
 		return false
@@ -143,7 +143,9 @@ func (x *transactor) commits(t *transaction, from host, r *http.Request, held *h
 		return stated == "executed"
 	}
 	outcome, leadsToLogin := from.findRollback(r, held)
-	if leadsToLogin && t.mayHaveWritten(r.Context()) { // as after a sign-up
+	// Commit if the handler may have written before redirecting to the login page, as a sign-up
+	// does.
+	if leadsToLogin && t.mayHaveWritten(r.Context()) {
 		outcome = "executed"
 	}
 	if outcome != "" {
@@ -152,8 +154,8 @@ func (x *transactor) commits(t *transaction, from host, r *http.Request, held *h
 	return !isRolledBack(outcome)
 }
 
-// watchUse warns of a handler that may still write through its pool. A rejection often comes before
-// any use of the database.
+// watchUse warns if the handler has never asked for its transaction, and so may be using the pool
+// directly. A 4xx causes no warning, because it often comes before any use of the database.
 func (x *transactor) watchUse(t *transaction, response *pendingResponse) {
 	if !t.isTaken.Load() && response.status/100 != 4 {
 		x.route.logger.Warn("not-finished", "A handler behind GuardTx has not taken its "+
@@ -166,7 +168,7 @@ func (x *transactor) watchUse(t *transaction, response *pendingResponse) {
 type pendingResponse struct {
 	*heldResponse
 	outer     http.ResponseWriter
-	hasFailed bool // The status of an error has followed that of a success.
+	hasFailed bool // The handler has written an error status after a success status.
 
 	open  context.Context // ends once further writes are useless
 	close context.CancelFunc
@@ -206,7 +208,8 @@ func (p *pendingResponse) SetReadDeadline(deadline time.Time) error {
 	return http.NewResponseController(p.outer).SetReadDeadline(deadline)
 }
 
-// isStream recognizes the types of responses that have the status 200 even after a failure.
+// isStream recognizes event streams, gRPC and Connect streams, which have the status 200 even after a
+// failure.
 func (p *pendingResponse) isStream() bool {
 	kind := p.header.Get("Content-Type")
 	return isEventStream(p.header) ||
@@ -214,7 +217,7 @@ func (p *pendingResponse) isStream() bool {
 		strings.HasPrefix(kind, "application/connect+")
 }
 
-// isBypassed reports whether the handler has answered through a writer from before the guard.
+// isBypassed reports whether the handler has answered through an outer ResponseWriter instead of p.
 func (p *pendingResponse) isBypassed() bool {
 	if p.status > http.StatusOK || len(p.body) > 0 {
 		return false
@@ -237,7 +240,8 @@ func (p *pendingResponse) complete() error {
 	case p.hasFailed, err == nil && hasBody(p.status) && length != len(p.body):
 		return errHalfway
 	}
-	// PostgreSQL refuses the lines that net/http would mend.
+	// Clean the header as net/http would when sending it, because PostgreSQL refuses a record with
+	// invalid lines.
 	fields := listResponseFields(p.header)
 	maps.DeleteFunc(p.header, func(_ string, lines []string) bool { return len(lines) > 0 })
 	for _, field := range fields {

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// The build adds the files of helpers/go, which have ExactlyOnce and Finish. This file takes the
-// place of their host.go.
+// The build copies the files of helpers/go, which define ExactlyOnce and Finish, into this package.
+// This file replaces helpers/go/host.go.
 
-// findHost tells the helper how the guard has passed a request on. Without a guard, the request may
-// come from a gateway.
+// findHost returns the claim and the settings that ExactlyOnce and Finish need for r. If r has not
+// passed a guard, it may come from a gateway, so findHost reads r's headers.
 func findHost(r *http.Request) (host, error) {
 	switch w := findWork(r.Context()); {
 	case w == nil || w.route == nil:
@@ -40,9 +40,9 @@ func (w *work) describeHost(r *route) host {
 	}
 }
 
-// isEarlier reports whether outer middleware has set this line of a header, and so sets it anew for
-// a replay. If the handler has changed a header, the record needs all its lines, except for
-// cookies.
+// isEarlier reports whether the record can omit this header line, because outer middleware has set it
+// and will set it again for a replay. If the handler has changed a header, the record needs all lines
+// of that header. Only Set-Cookie is judged line by line.
 func (w *work) isEarlier(header http.Header, name, value string) bool {
 	var lines []string
 	for _, field := range w.earlier {

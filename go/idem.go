@@ -18,8 +18,9 @@ import (
 // An Idem is an open store of keys, with options for its guards and jobs. Many goroutines may use
 // it at once.
 type Idem struct {
-	store  *store
-	layers []*layer // the recommended defaults, the options of Open, and those of each With
+	store *store
+	// the recommended defaults, then the options of Open, then those of each With call
+	layers []*layer
 
 	requests     *route
 	jobs, txJobs func() (*route, error)
@@ -150,8 +151,8 @@ func (i *Idem) Ready(ctx context.Context) error {
 // for a few seconds at most.
 func (i *Idem) Close(ctx context.Context) error { return i.store.close(ctx) }
 
-// Init creates Idem's schema in a PostgreSQL database, unless that has it already. The role in the
-// URI needs the right to create a schema. This module's command cmd/idem-middleware does the same,
+// Init creates Idem's schema in a PostgreSQL database, unless the schema already exists. The role in
+// the URI needs the right to create a schema. This module's command cmd/idem-middleware does the same,
 // and can also print the SQL for a migration. For a sqlite: store, which needs no schema, Init does
 // nothing.
 func Init(ctx context.Context, uri string) error {

@@ -14,9 +14,9 @@ import (
 
 // A Job names one piece of work for [Once].
 type Job struct {
-	// Queue keeps these keys apart from those of other jobs, such as "ship". If you change it, old
-	// messages run again. The command idem and Node see the job's scope as the two parts "jobs" and
-	// Queue.
+	// Queue names the kind of job, such as "ship". Each queue has its own keys, so if you change
+	// the name, old messages run again. For the idem command and the Node package, the job's scope
+	// has the two parts "jobs" and Queue.
 	Queue string
 
 	// Key is the same in every delivery, such as the id of the order. It has up to 255 bytes.
@@ -29,21 +29,22 @@ type Job struct {
 
 var errGivenUp = errors.New("idem: the work has exceeded its time, or Idem was closed")
 
-// Once runs work at most once for the job's key, and returns its result to every call. While work
-// runs, other calls wait for up to the time of [Wait].
+// Once runs work at most once for the job's key, and returns its result to every call. While work runs,
+// other calls wait for it, for at most the time that [Wait] sets.
 //
-// The result is stored as JSON, or as it is if T is []byte. The first call gets it from that form
-// too, so unexported fields are always empty, and a number in an interface is a float64.
+// The result is stored as JSON, or as it is if T is []byte. Even the first call gets a result that was
+// decoded from the JSON, so unexported fields are always empty, and a number in an interface is a
+// float64.
 //
 // If work returns an error, Once returns it. Idem cannot know what was done before the error, so
-// later calls fail with [ErrInDoubt], unless the error wraps [ErrNotExecuted]. A panic leaves a
-// doubt too. With [Repeatable], the next call runs work again instead.
+// later calls fail with [ErrInDoubt], unless the error wraps [ErrNotExecuted]. A panic also leaves the
+// key in doubt. With [Repeatable], the next call runs work again instead.
 //
 // work gets a child of ctx, so use [context.WithoutCancel] if a shutdown or a client's hang-up
 // should not interrupt it.
 //
-// If Once does not call work, its error is an [*Error], that of ctx, or one about a mistake in the
-// call.
+// If Once does not call work, any error is an [*Error], the error of ctx, or a report of a mistake in
+// the call.
 func Once[T any](
 	ctx context.Context, i *Idem, job Job, work func(context.Context) (T, error),
 ) (T, error) {
@@ -64,7 +65,7 @@ func Once[T any](
 	})
 }
 
-// A jobWork returns its result twice: for the caller, and for the driver.
+// A jobWork returns its result in two forms: as a T for the caller, and encoded for the driver.
 type jobWork[T any] func(context.Context, *jobRun) (T, driver.Result, error)
 
 func runJob[T any](
@@ -88,7 +89,8 @@ func runJob[T any](
 			result, ending, err = work(ctx, run)
 			return ending, err
 		})
-		// A commit can succeed although its answer is lost.
+		// Prefer a recorded result to the error: a commit can succeed although the database's
+		// confirmation is lost.
 		hasValue := reply.Answer == wire.AnswerJson || reply.Answer == wire.AnswerBytes
 		isCommitted := r.hasTransaction && hasValue
 		if err != nil && !isCommitted {
@@ -108,7 +110,8 @@ type jobRun struct {
 	verdict  *driver.Reply
 }
 
-// claimJob has entered the store, unless it returns an error.
+// claimJob asks the driver for its verdict on the job. Unless it returns an error, the caller must call
+// i.store.leave.
 func (i *Idem) claimJob(ctx context.Context, r *route, job Job, t *trail) (_ *jobRun, err error) {
 	if job.Queue == "" {
 		return nil, &Error{Code: "scope-missing", Detail: `A job needs a Queue, such as "ship".`}
@@ -140,7 +143,7 @@ func (i *Idem) claimJob(ctx context.Context, r *route, job Job, t *trail) (_ *jo
 		}
 	case <-ctx.Done():
 	}
-	// With this context, the work would fail at once and leave a doubt.
+	// ctx has ended. Release the key, because the work would fail at once and leave it in doubt.
 	run.exchange.Withdraw()
 	i.store.leave()
 	return nil, explainEnd(ctx)
@@ -164,8 +167,8 @@ func encodeInput(input any) ([]byte, error) {
 	return data, err
 }
 
-// execute returns the last reply, and the error of the work. A panic goes on after the driver has
-// learned of it.
+// execute runs the work, and returns the driver's last reply and the work's error. A panic is reported
+// to the driver, and then propagates.
 func (run *jobRun) execute(
 	ctx context.Context, do func(context.Context) (driver.Result, error),
 ) (last *driver.Reply, err error) {
@@ -199,8 +202,8 @@ func (run *jobRun) execute(
 
 // ---- results ----
 
-// encodeResult returns the result as later calls get it. After an error, it returns the result as
-// it is.
+// encodeResult encodes result, and also returns it decoded again, as later calls will get it. After an
+// error, it returns the original result.
 func encodeResult[T any](result T) (T, driver.Result, error) {
 	if data, isBytes := any(&result).(*[]byte); isBytes {
 		return result, driver.Result{IsBytes: true, Value: append([]byte{}, *data...)}, nil
@@ -239,14 +242,14 @@ func readError(reply *driver.Reply) error {
 	return &Error{Code: wire.Find(reply.Fields, "code"), Detail: string(reply.Body), ID: reply.ID}
 }
 
-// A releasedError has released the key of its own job. It proves nothing about an outer job that
-// passes it on.
+// A releasedError wraps the error of a job that had no effect, and whose key was released. An outer job
+// that returns this error may still have had an effect.
 type releasedError struct{ error }
 
 func (e *releasedError) Unwrap() error { return e.error }
 
 func unwrap(err error) []error {
-	// The Unwrap of such a list shows only one member.
+	// Try WrappedErrors first, because the Unwrap of such an error list shows only one member.
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
 		return list.WrappedErrors()
 	}
@@ -259,9 +262,9 @@ func unwrap(err error) []error {
 	return nil
 }
 
-// provesNoEffect is like errors.Is with ErrNotExecuted. But it skips the errors of inner jobs, and
-// of several failures each must prove it. It ignores the method Is, by which some lists of errors
-// match if a single member does.
+// provesNoEffect is like errors.Is(err, ErrNotExecuted), with three differences. An error from a nested
+// job never matches. A list of errors matches only if all its members do. Is methods are ignored,
+// because those of some lists accept a single matching member.
 func provesNoEffect(err error) bool {
 	if _, isOfInnerJob := err.(*releasedError); isOfInnerJob {
 		return false
@@ -270,7 +273,7 @@ func provesNoEffect(err error) bool {
 		return true
 	}
 	inner := unwrap(err)
-	// In fmt.Errorf, ErrNotExecuted marks the errors beside it.
+	// If fmt.Errorf wraps ErrNotExecuted together with other errors, the others need not match.
 	if findType(err).PkgPath() == "fmt" && slices.Contains(inner, ErrNotExecuted) {
 		return true
 	}

@@ -37,7 +37,9 @@ func OnceTx[T, Handle any](
 		return zero, fmt.Errorf("idem: with this database, "+
 			"the work of OnceTx must take a %v, not a %v", given, taken)
 	}
-	source.isNested = isInTransaction(ctx) // That can only be one of ExactlyOnce.
+	// An outer transaction can only be from ExactlyOnce here, because other kinds were refused
+	// above.
+	source.isNested = isInTransaction(ctx)
 	return runJob(ctx, i, i.txJobs, job, func(ctx context.Context, run *jobRun) (T, driver.Result, error) {
 		if source.isNested {
 			run.route.logger.warnByRow("JOB_IN_TRANSACTION", "", nil)

@@ -27,9 +27,9 @@ func User(id func(*http.Request) string, more ...func(*http.Request) string) Opt
 	return makeCaller(id, more, true).asCurrent
 }
 
-// Scope is like [User], for a name that no login has checked, such as an API key in a header. A
-// caller that later sends another name has other keys. For a guest's cart on a route with
-// "double-submit", add Set("trust", "unverified").
+// Scope is like [User], for a name that no login has checked, such as an API key in a header. If a
+// caller later sends another name, that name has its own keys. If the name identifies a guest's cart,
+// and the route has the contract "double-submit", add Set("trust", "unverified").
 func Scope(name func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(name, more, false).asCurrent
 }
@@ -109,19 +109,19 @@ func Required(isRequired bool) Option {
 // Contract applies a preset that recognizes duplicates without a key.
 //
 // "stripe-webhooks", "github-webhooks" and the like run each event once. They need no [User]. Check
-// the sender's signature before the guard, or answer a wrong one with 400 before any work.
+// the sender's signature before the guard, or answer a wrong signature with 400 before any work.
 //
 // "double-submit" treats equal requests from one user or browser within a [Window] as one, even if
-// both were intended. Put that guard outside the middleware of your sessions. Wrap the page with
-// the form in it too, so that browsers get Idem's cookie.
+// both were intended. Put that guard outside your session middleware. Also guard the page that shows
+// the form, so that browsers get Idem's cookie.
 func Contract(name string) Option { return Set("contract", name) }
 
-// Transaction is for a handler from [ExactlyOnce], or one that calls [Finish]. New code uses
-// [Idem.GuardTx] instead of all three.
+// Transaction is the option for a handler that uses [ExactlyOnce] or [Finish]. In new code, use
+// [Idem.GuardTx], which replaces Transaction, ExactlyOnce and Finish.
 //
-// With this option, the retry runs after an error or a crash. Any other handler can then do its
-// work twice, so only [Idem.With] takes it. The store must be the PostgreSQL database of the work,
-// or memory: in tests.
+// With this option, the retry runs after an error or a crash. A handler that uses neither ExactlyOnce
+// nor Finish can then do its work twice, so only [Idem.With] accepts the option. The store must be the
+// PostgreSQL database of the work, or memory: in tests.
 func Transaction() Option {
 	return func(l *layer) error {
 		l.hasTransaction = true
@@ -130,11 +130,12 @@ func Transaction() Option {
 }
 
 // Repeatable says that running the work again is better than leaving it unfinished. After a 5xx, a
-// job's error, a panic or a crash, the next retry runs. Another body or input stays refused.
+// job's error, a panic or a crash, the next retry runs. A retry with a different body or input is still
+// refused.
 //
-// Each effect of the work must be safe to repeat, as a call with the provider's own key is. So only
-// [Idem.With] takes this option. It applies to all routes and jobs that use the result of that
-// call.
+// Each effect of the work must be safe to repeat, like a call to another API that has its own
+// idempotency key. So only [Idem.With] accepts this option. It applies to all routes and jobs of the
+// Idem that With returns.
 func Repeatable() Option { return Set("repeatable", "on") }
 
 // Ask gives a function that Idem calls when the retry of a request finds its key in doubt. It gets
@@ -209,14 +210,16 @@ func Lease(d time.Duration) Option { return setTime("lease", d) }
 func Wait(d time.Duration) Option { return setTime("wait", d) }
 
 // Timeout sets how long a handler may write nothing before its client gets 504. The default is a
-// minute. The handler goes on, and its response is still recorded if it comes within ten more
-// minutes. Then its context is canceled. Over HTTP/2, the client gets the 504 in time, but its
-// stream stays open until the handler returns. The 504 is written from another goroutine, so a
-// handler that runs that long must not use a writer from before the guard, as gin-contrib/sessions
-// does to save a session.
+// minute. The handler keeps running, and its response is still recorded if it comes within ten more
+// minutes. After those ten minutes, the handler's context is canceled.
 //
-// A job has a timeout only from [Idem.With]. At that time its context is canceled. The default is a
-// day.
+// Over HTTP/2, the client gets the 504 in time, but the HTTP/2 stream stays open until the handler
+// returns. The 504 is written from another goroutine, so a handler that can time out must use only the
+// writer that the guard gives it. For example, gin-contrib/sessions uses an outer writer to save a
+// session.
+//
+// A job takes this option only from [Idem.With], not from [Open]. The job's context is canceled when
+// the time is up. The default for jobs is a day.
 func Timeout(d time.Duration) Option { return setTime("timeout", d) }
 
 // Window sets for how long after a response an equal request is its duplicate, with the contract
@@ -263,8 +266,8 @@ func OnResult(hook func(context.Context, Result)) Option {
 	}
 }
 
-// The driver knows these settings, but they stand for functions. Each has what replaces it, if Go
-// has that.
+// Set refuses these names, although the driver knows them, because they stand for functions. Each name
+// maps to the option to use instead, or to "" if Go has none.
 var functionSettings = map[string]string{
 	"scope": "User or Scope", "computed_key": "Key", "key": "Key", "transaction": "Transaction",
 	"answers":      "Answers",
@@ -294,8 +297,8 @@ func Set(name, value string) Option {
 	}
 }
 
-// A layer has the options of one call of Open or With. The driver decides which layer's option
-// counts.
+// A layer has the options of one call of Open or With. If several layers set an option, the driver
+// decides which one applies.
 type layer struct {
 	hooks                []func(context.Context, Result)
 	settings             []wire.Field

@@ -18,7 +18,7 @@ import (
 const (
 	unknownLength = -1
 
-	// A handler that writes restarts its timeout, at most this often within that time.
+	// A handler's writes restart its timeout, at most this many times in each Timeout period.
 	progressPerTimeout = 100
 
 	// A stream is sent in pieces of this size, so that a slow client's progress shows within one
@@ -28,8 +28,9 @@ const (
 
 var errOver = errors.New("idem: the handler has returned, so its response is complete")
 
-// A recorder is the ResponseWriter of a guarded handler. It holds the response until the store has
-// it, unless that is a stream. It has neither Unwrap nor Hijack, which would lead past it.
+// A recorder is the ResponseWriter of a guarded handler. It holds the response back until the response
+// is stored, except for a stream. It has no Unwrap or Hijack method, because those would let the
+// handler bypass the recorder.
 type recorder struct {
 	route    *route
 	exchange *driver.Exchange
@@ -42,8 +43,8 @@ type recorder struct {
 	header  http.Header
 	earlier []wire.Field // from outer middleware
 
-	// The state of the client's writer before the handler. A handler may have got that writer from
-	// outer middleware.
+	// The state of the client's writer before the handler ran. A change can mean that the handler
+	// has used that writer directly, through outer middleware.
 	outerCookies, ginStatus int
 	outerType               string
 
@@ -52,13 +53,15 @@ type recorder struct {
 	mu           sync.Mutex
 	client       client
 	status       int         // is 0 until the head is complete
-	head         http.Header // the header at that time
+	head         http.Header // a copy of header from when status was set
 	length, size int64       // announced and written
-	body         []byte      // is nil above MaxResponse, unless a transaction has committed it
-	finalByte    []byte      // would complete a stream's length, so it waits for the store
+	// is nil once the body exceeds MaxResponse, unless a transaction has committed that body
+	body []byte
+	// the last byte of a stream with a Content-Length, held back until the store has the response
+	finalByte    []byte
 	progressAt   time.Time
-	stopWatching func() bool // ends the watch for a hang-up of a stream's client
-	isStream     bool        // even if its client has got a 504 instead
+	stopWatching func() bool // stops watching whether a stream's client hangs up
+	isStream     bool        // the response is a stream, even if the client has got a 504 instead
 	hasFailed    bool        // a 5xx has followed the head of a success
 	isOver       bool
 }
@@ -67,9 +70,8 @@ type recorder struct {
 
 func (rec *recorder) Header() http.Header { return rec.header }
 
-// WriteHeader drops informational responses, such as 103. A 5xx after a 2xx comes from inner
-// middleware, which reports that the handler has failed within its response. So the body may be
-// only half a success.
+// WriteHeader drops informational responses, such as 103. A 5xx after a 2xx means that inner middleware
+// reports a failure in the middle of the handler's response. The body may then be incomplete.
 func (rec *recorder) WriteHeader(status int) {
 	if status < 100 || status > 999 {
 		panic("invalid WriteHeader code " + strconv.Itoa(status)) // as net/http does
@@ -85,8 +87,8 @@ func (rec *recorder) WriteHeader(status int) {
 	}
 }
 
-// Write does not fail for a client that has left. It fails once the driver has given up, so that an
-// endless stream ends.
+// Write succeeds even if the client has left. It fails once the driver has stopped waiting for the
+// handler, so that an endless stream ends.
 func (rec *recorder) Write(data []byte) (int, error) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -120,7 +122,8 @@ func (rec *recorder) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// keepsBody allows more than MaxResponse for a committed body, which is compared with its record.
+// keepsBody reports whether to keep the body in memory. A body that a transaction has committed may
+// exceed MaxResponse, because it is later compared with the record.
 func (rec *recorder) keepsBody() bool {
 	excess := rec.size - rec.route.MaxResponse
 	if excess <= 0 {
@@ -141,7 +144,8 @@ func (rec *recorder) noteProgress() {
 func (rec *recorder) Flush() {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	// A head without a body would tell the client that all is done.
+	// Do not flush a response that has no body. The client would have the whole response before it
+	// is stored.
 	if rec.completeHead(http.StatusOK) != nil || !hasBody(rec.status) || rec.length == 0 {
 		return
 	}
@@ -164,11 +168,11 @@ func (rec *recorder) SetWriteDeadline(deadline time.Time) error {
 // SetReadDeadline has no effect, because the guard has read the body.
 func (rec *recorder) SetReadDeadline(time.Time) error { return nil }
 
-// EnableFullDuplex has no effect either.
+// EnableFullDuplex has no effect, because the guard has read the body.
 func (rec *recorder) EnableFullDuplex() error { return nil }
 
-// CloseNotify is for Gin's Stream, which needs it. It follows the handler's context, and so hides a
-// hang-up too.
+// CloseNotify exists for Gin's Stream. It fires when the handler's context ends, not when the client
+// hangs up.
 func (rec *recorder) CloseNotify() <-chan bool { return notifyOfEnd(rec.handlerCtx) }
 
 func notifyOfEnd(ctx context.Context) <-chan bool {
@@ -187,8 +191,8 @@ func (rec *recorder) completeHead(status int) error {
 	}
 	if rec.status == 0 {
 		rec.status, rec.head, rec.length = status, rec.header.Clone(), unknownLength
-		// Middleware for sessions can keep the client's writer, and set the handler's cookies
-		// there.
+		// Copy any new cookies from the client's writer. Session middleware can keep that
+		// writer, and set the handler's cookies on it.
 		if rec.client.got == nothing {
 			lines := rec.client.Header()["Set-Cookie"]
 			for _, line := range lines[min(rec.outerCookies, len(lines)):] {
@@ -209,14 +213,15 @@ func isEventStream(head http.Header) bool {
 	return strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream")
 }
 
-// chooseType does what net/http does as it sends a head, so that a replay has the same type. start
-// begins the body.
+// chooseType detects a missing Content-Type as net/http would, so that a replay has the same type.
+// start is the beginning of the body.
 func (rec *recorder) chooseType(start []byte) {
 	if _, isSet := rec.head["Content-Type"]; isSet {
 		return
 	}
 	rec.head["Content-Type"] = nil
-	// An encoding that outer middleware has announced is applied later.
+	// Skip the detection if the handler has encoded the body. A Content-Encoding from outer
+	// middleware does not count, because it is applied later.
 	if len(start) > 0 && rec.head.Get(contentEncoding) == wire.Find(rec.earlier, contentEncoding) {
 		rec.head["Content-Type"] = []string{http.DetectContentType(start)}
 	}
@@ -224,7 +229,8 @@ func (rec *recorder) chooseType(start []byte) {
 
 // ---- streams ----
 
-// beginStream sends what was held, unless the client has got a 504. next is about to be written.
+// beginStream sends the head and the body so far, unless the client has already got a 504. next is the
+// data that is about to be written, for detecting the Content-Type.
 func (rec *recorder) beginStream(next []byte) {
 	if rec.isStream {
 		return
@@ -243,7 +249,7 @@ func (rec *recorder) beginStream(next []byte) {
 	rec.passOn(rec.body)
 }
 
-// passOn takes the last bytes that size has counted.
+// passOn sends data to the client. rec.size must already include data.
 func (rec *recorder) passOn(data []byte) {
 	if last := len(data) - 1; last >= 0 && rec.size == rec.length {
 		data, rec.finalByte = data[:last], []byte{data[last]}
@@ -283,8 +289,8 @@ func (rec *recorder) run(handler http.Handler, r *http.Request) {
 		reason := recover() // The reason is nil after runtime.Goexit.
 		rec.settlePanic(reason == http.ErrAbortHandler)
 		if reason != nil {
-			// The handler's frames are still on the stack, so outer middleware or the server
-			// reports them.
+			// Panic again while the handler's frames are still on the stack, so that outer
+			// middleware or the server logs them.
 			panic(reason)
 		}
 	}()
@@ -302,7 +308,8 @@ func (rec *recorder) interrupt(reply *driver.Reply, isHTTP1 bool) {
 		return
 	}
 	rec.dismissals.Go(func() {
-		if rec.client.isBusy.Load() { // The client has stopped reading, and holds up the handler.
+		// A write is blocked: the client has stopped reading, which stalls the handler.
+		if rec.client.isBusy.Load() {
 			rec.client.cutOff()
 		}
 		rec.mu.Lock()
@@ -313,7 +320,7 @@ func (rec *recorder) interrupt(reply *driver.Reply, isHTTP1 bool) {
 	})
 }
 
-// end stops all others from using the recorder, so its caller needs no lock.
+// end stops all other goroutines from using the recorder, so the caller needs no lock afterwards.
 func (rec *recorder) end() (hasHead bool) {
 	rec.exchange.Watch(nil)
 	rec.mu.Lock()
@@ -345,10 +352,10 @@ func (rec *recorder) settle() {
 		Earlier:  rec.earlier,
 		Trailers: listTrailers(trailers),
 	}
-	// A handler whose context has ended may have stopped in its stream, or returned without any
-	// response.
+	// If the handler's context has ended, the handler may have stopped in the middle of its stream,
+	// or returned without any response.
 	if rec.handlerCtx.Err() != nil {
-		// The handler's writes have failed.
+		// After errGivenUp, Write refuses the handler's data.
 		wasRefused := context.Cause(rec.handlerCtx) == errGivenUp
 		response.HasEnded = hasHead && (rec.size == rec.length || (!rec.isStream && !wasRefused))
 	}
@@ -386,15 +393,17 @@ func (rec *recorder) settle() {
 // findRecord returns nil unless a transaction has finished.
 func (rec *recorder) findRecord() *record { return findWork(rec.handlerCtx).record.Load() }
 
-// hasChangedBody ignores a 5xx, with which a handler reports that its commit has failed.
+// hasChangedBody reports whether the body differs from the one that a transaction has committed. It
+// ignores a 5xx, with which a handler reports that its commit has failed.
 func (rec *recorder) hasChangedBody() bool {
 	committed := rec.findRecord()
 	return committed != nil && hasBody(committed.status) &&
 		rec.status < http.StatusInternalServerError && committed.hasChanged(rec.body)
 }
 
-// matchesRecord reports whether the reply is what a transaction has recorded of this response. That
-// record lacks the trailers, and the headers that inner middleware has added after the commit.
+// matchesRecord reports whether the reply "last" is a replay of the handler's own response, as its
+// transaction has recorded it. That record lacks the trailers, and any headers that inner middleware
+// added after the commit.
 func (rec *recorder) matchesRecord(last *driver.Reply) bool {
 	if last.Kind != wire.ReplyReplace || last.Code != "" || last.Status != rec.status {
 		return false
@@ -402,13 +411,14 @@ func (rec *recorder) matchesRecord(last *driver.Reply) bool {
 	if !rec.isStream {
 		return bytes.Equal(last.Body, rec.body)
 	}
-	// A large body is on its way already, perhaps compressed.
+	// A large body is already being sent, perhaps compressed. So compare both bodies with the
+	// committed digest.
 	committed := rec.findRecord()
 	return committed != nil && !committed.hasChanged(last.Body) && !committed.hasChanged(rec.body)
 }
 
-// isBypassed is for a transaction whose handler has written nothing. If it is true, the work must
-// not be committed as a 200.
+// isBypassed reports whether a handler in a transaction has answered through the client's writer
+// instead of the recorder. If so, the work must not be committed as a 200.
 func (rec *recorder) isBypassed() bool {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -421,8 +431,9 @@ func (rec *recorder) reportBypass(hasHead bool) bool {
 	if rec.status > http.StatusOK || rec.size > 0 || rec.client.got != nothing {
 		return false
 	}
-	// Outer middleware may answer a deadline or a hang-up by itself, and after a deadline it may
-	// still be using its writer. Its own timer can fire before that of its context.
+	// Report no bypass after a deadline, or after a hang-up if the handler has set a status. Outer
+	// middleware may answer either event itself, and after a deadline it may still be using its
+	// writer. Check the clock too, because the middleware's timer can fire before the context's.
 	ended := rec.clientCtx.Err()
 	deadline, hasDeadline := rec.clientCtx.Deadline()
 	isLate := ended == context.DeadlineExceeded || (hasDeadline && time.Until(deadline) <= 0)
@@ -451,7 +462,8 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 		rec.client.send(rec.finalByte)
 	} else {
 		for name, values := range trailers {
-			// Such a name makes an HTTP/1 server send even a short body in chunks.
+			// A name with this prefix in the head makes an HTTP/1 server send even a short
+			// body in chunks, which trailers need.
 			if strings.HasPrefix(name, http.TrailerPrefix) {
 				rec.head[name] = values
 			}
@@ -469,7 +481,8 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 
 func (rec *recorder) warnOfUnseenCookie() {
 	fix := "Put the guard outside the middleware of your sessions."
-	// With one pool, each request would hold a connection while it waits for another.
+	// GuardTx needs different advice. If it shares a pool with the session middleware, each request
+	// would hold one connection while waiting for a second.
 	if rec.route.hasTransaction {
 		fix = "Put GuardTx outside the middleware of your sessions only if that does not use the " +
 			"same pool. Otherwise silence this warning."
@@ -478,9 +491,9 @@ func (rec *recorder) warnOfUnseenCookie() {
 		"Idem cannot record, so a second click lacks it. "+fix, nil)
 }
 
-// settlePanic records a plain 500, because the handler may have had an effect. It leaves a doubt in
-// a stream, and if the handler has aborted its response, as a reverse proxy does when it loses the
-// rest of a success.
+// settlePanic records a plain 500, because the handler may have had an effect. It leaves the key in
+// doubt instead if the response was a stream, or if the panic was http.ErrAbortHandler. A reverse proxy
+// panics that way when it loses the rest of a successful response.
 func (rec *recorder) settlePanic(isAborted bool) {
 	rec.end()
 	if rec.client.got == aStream || (isAborted && rec.client.got == nothing) {
@@ -502,8 +515,8 @@ func (rec *recorder) settlePanic(isAborted bool) {
 	rec.exchange.Respond(response)
 }
 
-// listResponseFields has the lines as net/http sends them. That drops invalid names, and line
-// breaks within values.
+// listResponseFields returns the header's lines as net/http would send them: without invalid names, and
+// with spaces in place of line breaks.
 func listResponseFields(header http.Header) []wire.Field {
 	var fields []wire.Field
 	for name, values := range header {

@@ -71,14 +71,14 @@ func readUpTo(r *http.Request, limit int64) ([]byte, error) {
 	return body, nil
 }
 
-// wasConsumed takes the size of what was left. A client that stops early causes an error instead of
-// a short body.
+// wasConsumed reports whether earlier middleware has read the body. size is the number of bytes that
+// were left. A client cannot cause a short body: if it stops early, the read fails.
 func wasConsumed(r *http.Request, size int) bool {
 	if size == 0 {
 		return r.ContentLength > 0 || len(r.PostForm) > 0 || r.MultipartForm != nil
 	}
-	// Middleware that decompresses a body leaves the first header or removes the second, and may
-	// leave r.ContentLength.
+	// Decompressing middleware may leave r.ContentLength unchanged, so a short body proves nothing
+	// there. Such middleware keeps the header Content-Encoding or removes Content-Length.
 	return int64(size) < r.ContentLength &&
 		r.Header[contentEncoding] == nil && r.Header["Content-Length"] != nil
 }
@@ -105,7 +105,7 @@ func findTarget(r *http.Request) string {
 	if absolute, err := url.ParseRequestURI(r.RequestURI); err == nil {
 		return absolute.RequestURI()
 	}
-	return r.URL.RequestURI() // The request has come from no server.
+	return r.URL.RequestURI() // The request was not received by a server, so it has no RequestURI.
 }
 
 func describeLine(r *http.Request) string { return r.Method + " " + findTarget(r) }
@@ -141,7 +141,8 @@ func sortFields(fields []wire.Field) {
 func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 	request := &driver.Request{Line: describeLine(r), Fields: listRequestFields(r), Body: body}
 	request.Scope, request.IsVerified = g.caller.find(r, body)
-	// The old function may need a login, so skip it if a missing caller refuses the request.
+	// FormerUser or FormerScope may need a login, so do not call them for a request that will be
+	// refused for lack of a caller.
 	if g.HasContract || !slices.Contains(request.Scope, "") {
 		request.FormerScope, request.WasVerified = g.formerCaller.find(r, body)
 	}
@@ -155,7 +156,7 @@ func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 	}
 	if g.HasContract {
 		request.Peer = r.RemoteAddr
-		// Middleware for proxies leaves no port.
+		// RemoteAddr may have no port, if middleware for proxies has replaced it.
 		if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 			request.Peer = host
 		}

@@ -10,13 +10,13 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// RequestID returns an id for the running request, as the Key of its jobs. The id is equal in all
-// retries of one caller's key, and differs between callers. A request without a key gets a random
-// id, which stays the same while it runs.
+// RequestID returns an id for the running request, to use as the Key of the jobs that the request
+// starts. The id is the same in all retries of the request, and differs between callers. A request
+// without a key gets a random id, which stays the same while the request runs.
 //
 // ctx is the context of a handler behind a guard, or of one of its jobs. RequestID panics for any
-// other context, because a made-up id would let each retry repeat the jobs. A method that the guard
-// ignores, such as GET, has an id only with [Repeatable].
+// other context, because a made-up id would let each retry repeat the jobs. A request whose method the
+// guard ignores, such as GET, has an id only with [Repeatable].
 func RequestID(ctx context.Context) string {
 	running := findInRequest[work](ctx, workKey{})
 	if running == nil || running.id == nil {
@@ -27,7 +27,7 @@ func RequestID(ctx context.Context) string {
 	return running.id.text
 }
 
-// A requestID comes from the driver, or else is drawn at its first use.
+// A requestID is supplied by the driver, or else is generated at random on first use.
 type requestID struct {
 	once sync.Once
 	text string

@@ -21,7 +21,9 @@ type Result struct {
 	Attempt    int    // The number of the key's execution, or 0.
 	Repeatable bool   // The route or job has the option Repeatable, so a doubt needs no operator.
 
-	Transaction bool // It commits its record in a transaction, so a doubt is a rollback.
+	// The route or job commits its record in a transaction, so a doubt means that the work was
+	// rolled back.
+	Transaction bool
 
 	Request *http.Request // Nil for a job. Its body has been read.
 	Job     string        // The Queue of a job, or "".
@@ -36,14 +38,16 @@ var (
 // panic.
 type trail struct {
 	exchange *driver.Exchange
-	standIn  *driver.Reply // takes the place of an exchange's last reply
+	standIn  *driver.Reply // is reported instead of the last reply if there is no exchange
 
-	// Only one of two guards on a route reports.
+	// is set if this guard is the inner of two on a route; only the outer guard reports the result
 	isLeftToOuter bool
-	passed        *work // is that of an unguarded handler, or of the outer guard that executes it
+	// is set by guard.pass to the handler's work, which may have been started by an outer guard
+	passed *work
 }
 
-// report counts a result, and calls the hook. result has only its Request or Job so far.
+// report counts a result, and calls the functions of OnResult. The caller sets only result.Request or
+// result.Job, and report fills in the rest.
 func (s *store) report(ctx context.Context, r *route, t *trail, result Result) {
 	if t.isLeftToOuter || (t.passed != nil && t.passed.hasInnerGuard.Load()) {
 		return

@@ -14,13 +14,14 @@ import (
 // The first two layers are the recommended defaults and the options of Open.
 const firstLayerOfWith = 2
 
-// A job's context has its deadline, and a contract in the options of Open is meant for requests.
+// A job's default timeout is long, because its context can set a deadline. The contract is off, because
+// a contract given to Open is meant for requests.
 var jobDefaults = []wire.Field{{Name: "timeout", Value: "1d"}, {Name: "contract", Value: "off"}}
 
 // These options concern only requests, so a job leaves them out.
 var requestFunctions = []string{"scope", "former_scope", "computed_key", "ask", "outcome", "answers"}
 
-// A route has the options that count for the guards or the jobs of an Idem.
+// A route has the effective options for either the guards or the jobs of an Idem.
 type route struct {
 	*driver.Route
 	logger *logger
@@ -52,8 +53,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 		}
 		settings = append(settings, own)
 	}
-	// The driver warns of idle options in the last layer, but those of Open may be meant for what
-	// With makes.
+	// The driver warns if an option in the last layer has no effect. Add an empty layer to avoid
+	// that warning, because an option of Open may take effect only after a later With.
 	if len(layers) == firstLayerOfWith {
 		settings = append(settings, nil)
 	}
@@ -61,7 +62,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 	if err != nil {
 		return nil, err
 	}
-	// An option that does not count has the index 0, and that layer has no functions.
+	// For an option that is not in effect, Layers gives 0. Layer 0 has no functions, so the field
+	// stays nil.
 	r.caller = layers[r.Layers["scope"]].caller
 	r.formerCaller = layers[r.Layers["former_scope"]].formerCaller
 	r.key = layers[r.Layers["computed_key"]].key
@@ -74,8 +76,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 	return r, nil
 }
 
-// makeJobRoute treats all options of With as the job's own. Of those of Open, a job inherits none
-// that could run it twice.
+// makeJobRoute merges the options of all With calls into one layer for the job. The job does not
+// inherit those options of Open that could make it run twice.
 func (s *store) makeJobRoute(layers []*layer, hasTransaction bool) (*route, error) {
 	own := slices.Clone(jobDefaults)
 	var ask func(context.Context, Job, Attempt) (any, error)
@@ -123,7 +125,8 @@ func (s *store) makeRoute(use uint32, layers []*layer, settings [][]wire.Field) 
 	return r, r.readTransaction()
 }
 
-// refuse returns one of the driver's faults as an error, unless it is empty.
+// refuse returns the named message from the driver, such as "store_fault", as an error. It returns nil
+// if the message is empty.
 func (r *route) refuse(name string) error {
 	if fault := r.Values[name]; fault != "" {
 		return errors.New(fault)

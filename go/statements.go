@@ -15,13 +15,15 @@ var (
 	readingSQL = regexp.MustCompile(`^\s*(?:select|show|set|lock)\b[^;]*;?\s*$`)
 	callInSQL  = regexp.MustCompile(`(\w+)"?\s*\(`)
 
-	// Before a parenthesis, any other word may name a function that writes.
+	// These words may precede a parenthesis in a read-only statement. Any other word there may name
+	// a function that writes.
 	harmlessWords = strings.Fields("select from join on using where and or not in any exists as " +
 		"cast coalesce count sum min max lower upper now")
 )
 
-// readStatement judges SQL by its text. The cursor of declareGuard stops a COMMIT that this misses,
-// but only in PostgreSQL.
+// readStatement guesses from the SQL text whether a statement ends the transaction, and whether it may
+// write. If it misses a COMMIT, the cursor in declareGuard makes that COMMIT fail, but only in
+// PostgreSQL.
 func readStatement(text string) (endsTransaction, mayWrite bool) {
 	text = commentsAndTexts.ReplaceAllLiteralString(strings.ToLower(text), " ")
 	if !readingSQL.MatchString(text) {

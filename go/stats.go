@@ -100,7 +100,7 @@ func (i *Idem) Metrics(ctx context.Context) []Sample {
 	return samples
 }
 
-// query decodes the driver's answer to a message without values.
+// query sends the driver a message that has no payload, and decodes the JSON reply into answer.
 func (i *Idem) query(ctx context.Context, message uint32, answer any) error {
 	send := func(channel *driver.Channel) *driver.Exchange {
 		return channel.Query(i.requests.Route, message)

@@ -12,8 +12,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A store is what an Idem shares with those that With has made of it. It counts the work that Close
-// must wait for.
+// A store is shared by an Idem and all Idems that With derives from it. It counts the running work that
+// Close must wait for.
 type store struct {
 	uri      string
 	warnings *warnings
@@ -49,8 +49,11 @@ func (s *store) open(base *route) error {
 
 func (s *store) isMemory() bool { return s.base.Values["store"] == "memory" }
 
-// enter returns nil after Close was called. Otherwise, call leave later.
-// A running handler or job may still begin another job, or Close would make it fail halfway.
+// enter registers work that Close must wait for, and returns the channel. Call leave afterwards, unless
+// the channel is nil.
+//
+// Once Close was called, enter returns nil. The exception is a call from a handler or job that Close
+// still waits for, because that work would otherwise fail halfway.
 func (s *store) enter(ctx context.Context) *driver.Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,8 +78,8 @@ func (s *store) leave() {
 	}
 }
 
-// awaitReply sends one message, and returns its reply with the channel that has given it. If ctx
-// ends first, the error names the addressee.
+// awaitReply sends one message, and returns the reply and the channel that it came from. If ctx ends
+// first, the error says that addressee has not answered.
 func (s *store) awaitReply(
 	ctx context.Context, addressee string, send func(*driver.Channel) *driver.Exchange,
 ) (*driver.Reply, *driver.Channel, error) {
@@ -122,7 +125,8 @@ func (s *store) close(ctx context.Context) error {
 	return err
 }
 
-// work is in the context of each handler and job that Idem has started.
+// A work describes a handler or job that Idem has started. It is stored in that handler's or job's
+// context.
 type work struct {
 	// line and key identify the running request, so that a second guard can detect it.
 	line, key string
@@ -130,7 +134,7 @@ type work struct {
 	hasInnerGuard atomic.Bool
 
 	id      *requestID   // is nil for a job outside of requests
-	outer   *work        // has called this job
+	outer   *work        // the handler or job that has called this job
 	route   *route       // is nil for a job
 	earlier []wire.Field // the headers of outer middleware
 	claim

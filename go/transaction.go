@@ -45,7 +45,7 @@ type transaction struct {
 	session
 	isPostgres bool // With a memory: store, a *sql.DB can be of any kind.
 
-	leave                        func() // ends its admission
+	leave                        func() // frees the slot in the pool that admit() has granted
 	isTaken, isOver, isCommitted atomic.Bool
 	makeHandle                   func() any // returns a pgx.Tx or a *sql.DB
 	db                           *sql.DB    // is nil with pgx
@@ -54,14 +54,14 @@ type transaction struct {
 	base         savepoint    // has the writes outside the open savepoints
 	isUsed       bool         // The work has sent a statement.
 	savepoints   []*savepoint // the open ones, the outermost first
-	hasCommitted bool         // The work has called a Commit, and believes that its writes stay.
-	isUndone     bool         // The work has rolled writes back with the transaction from Tx.
+	hasCommitted bool         // The work has called Commit, and so expects its writes to be kept.
+	isUndone     bool         // The work has undone writes by calling Rollback on the result of Tx.
 	fault        error        // forbids the commit
 }
 
 type transactionKey struct{}
 
-// begin returns a transaction whose end must be called.
+// begin starts a transaction. Unless it fails, the caller must call t.end.
 func (p pool) begin(ctx context.Context, r *route) (t *transaction, err error) {
 	t = &transaction{isPostgres: p.pgx != nil || !r.isOrdinary}
 	defer time.AfterFunc(connectionPatience, func() { r.logger.Warn("store", longWait, nil) }).Stop()
@@ -89,7 +89,8 @@ func (t *transaction) end(ctx context.Context) {
 		t.rollBack(ctx)
 	}
 	if t.db != nil {
-		_ = t.db.Close() // The connections of t.db own nothing.
+		// The connections of t.db only relay statements, and hold no resources.
+		_ = t.db.Close()
 	}
 }
 
@@ -106,8 +107,9 @@ func findHandle[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	return handle, ok
 }
 
-// findUncommitted is for code that otherwise uses its pool. After a rollback, that code must fail,
-// because the retry repeats it.
+// findUncommitted returns the transaction's handle, for code that otherwise falls back to its pool. ok
+// is false after a commit. After a rollback, the handle is still returned, so that the code fails
+// instead of making a write that the retry would repeat.
 func findUncommitted[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	if t := findTransaction(ctx); t == nil || t.isCommitted.Load() {
 		return handle, false
@@ -115,8 +117,8 @@ func findUncommitted[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	return findHandle[Handle](ctx)
 }
 
-// abandon makes all later statements fail. After a COMMIT or ROLLBACK, the database would commit
-// each of them at once. The caller must hold the lock.
+// abandon rolls back, so that all later statements fail. Otherwise the database would autocommit the
+// statements that follow the work's own COMMIT or ROLLBACK. The caller must hold the lock.
 func (t *transaction) abandon(ctx context.Context, fault error) {
 	if t.fault == nil {
 		t.fault = fault
@@ -124,8 +126,9 @@ func (t *transaction) abandon(ctx context.Context, fault error) {
 	t.rollBack(ctx)
 }
 
-// note is called with the lock, before a statement that the work sends through point, or through no
-// savepoint of its own. Call retract with the lock if the statement fails.
+// note checks a statement before the work sends it, and counts it if it may write. point is the
+// savepoint through which the work sends it, or nil. If the statement fails, call retract. Both note
+// and retract need the lock.
 func (t *transaction) note(
 	ctx context.Context, point *savepoint, statement string,
 ) (retract func()) {
@@ -171,14 +174,14 @@ func hasSQLState(err error, states ...string) bool {
 	return errors.As(err, &failure) && slices.Contains(states, failure.SQLState())
 }
 
-// hasNoWrites is true only if PostgreSQL says so.
+// hasNoWrites reports whether PostgreSQL confirms that the transaction has written nothing.
 func (t *transaction) hasNoWrites(ctx context.Context) bool {
 	var hasID bool
 	return t.scan(context.WithoutCancel(ctx), findWrites, &hasID) == nil && !hasID
 }
 
-// mayHaveWritten is true for a database that cannot be asked. The writes of an aborted transaction
-// are lost already.
+// mayHaveWritten asks PostgreSQL whether the transaction has written. It returns true if the database
+// cannot answer, but false for an aborted transaction, whose writes are already lost.
 func (t *transaction) mayHaveWritten(ctx context.Context) bool {
 	var hasID bool
 	if err := t.scan(ctx, findWrites, &hasID); err != nil {
@@ -209,8 +212,8 @@ func (t *transaction) finish(
 	fields, err := from.encodeHeader(header, body)
 	if err == nil && t.isPostgres {
 		closing := closeGuard
-		// Work may only read. finish() would then suspect autocommit, unless the transaction has an
-		// id.
+		// Give the transaction an id, in case the work has only read. Without an id, the SQL
+		// function finish() would warn of autocommit.
 		if t.isUsed {
 			closing += "; SELECT pg_current_xact_id()"
 		}
@@ -246,10 +249,10 @@ func (t *transaction) finish(
 // A savepoint stands for a transaction that the work has begun.
 type savepoint struct {
 	name string
-	ctx  context.Context // In database/sql, its end rolls the savepoint back.
+	ctx  context.Context // With database/sql, the savepoint is rolled back when ctx ends.
 
-	// The statements that may have written. On a pool, a rollback would not undo those beside the
-	// transaction.
+	// Both count statements that may have written. writesBeside counts those sent outside the
+	// work's own transaction while it was open. With a real pool, they would survive its rollback.
 	writes, writesBeside int
 }
 
@@ -265,7 +268,7 @@ func (s *savepoint) takeWrites(inner *savepoint) {
 	s.writesBeside += inner.writesBeside
 }
 
-// openSavepoint takes nil for no parent.
+// openSavepoint opens a savepoint within parent, which is nil for the outermost one.
 func (t *transaction) openSavepoint(ctx context.Context, parent *savepoint) (*savepoint, error) {
 	if slices.Index(t.savepoints, parent) != len(t.savepoints)-1 {
 		return nil, errOverlap
@@ -278,8 +281,8 @@ func (t *transaction) openSavepoint(ctx context.Context, parent *savepoint) (*sa
 	return point, nil
 }
 
-// closeSavepoint takes an open savepoint, and also closes those within it. Like a real commit, a
-// failed one rolls back.
+// closeSavepoint commits or rolls back an open savepoint, and all savepoints within it. As in a real
+// transaction, a failed commit rolls back.
 func (t *transaction) closeSavepoint(
 	ctx context.Context, point *savepoint, commits bool,
 ) (err error) {

@@ -27,8 +27,8 @@ func Tx(r *http.Request) pgx.Tx {
 // TxFrom reports false without a transaction, and after its commit.
 func TxFrom(ctx context.Context) (pgx.Tx, bool) { return findUncommitted[pgx.Tx](ctx) }
 
-// A Rollback of the transaction from Tx returns to this savepoint, and its Commit moves the
-// savepoint on.
+// When the work calls Rollback on the result of Tx, the transaction returns to this savepoint. Commit
+// releases the savepoint and sets it again.
 const baseSavepoint = "idem_work"
 
 func (t *transaction) beginInPgx(ctx context.Context, p pool) error {
@@ -64,12 +64,12 @@ type pgxHandle struct {
 	isClosed bool
 }
 
-// check abandons the transaction if no statement may be sent. pgx then returns ErrTxClosed. It
-// needs the lock.
+// check abandons the transaction if this handle must not send a statement. pgx then returns ErrTxClosed
+// for the statement. The caller must hold the lock.
 func (h *pgxHandle) check(ctx context.Context) {
 	const idle = 'I'
 	switch t := h.owner; {
-	case t.isOver.Load(): // The connection may serve another request.
+	case t.isOver.Load(): // Do not touch the connection, which may already serve another request.
 	case t.fault != nil:
 		t.abandon(ctx, t.fault)
 	case h.isClosed || (h.point != nil && !slices.Contains(t.savepoints, h.point)):
@@ -79,7 +79,7 @@ func (h *pgxHandle) check(ctx context.Context) {
 	}
 }
 
-// note precedes a statement whose result comes later.
+// note is called before sending a statement whose result is read later, as with Query.
 func (h *pgxHandle) note(ctx context.Context, statement string) (retract func()) {
 	h.owner.mu.Lock()
 	defer h.owner.mu.Unlock()
@@ -161,8 +161,8 @@ func (h *pgxHandle) close(ctx context.Context, commits bool) error {
 		h.isClosed, t.hasCommitted, t.base = true, true, savepoint{}
 		return nil
 	}
-	// The writes may be those of other code, or of a handler that has dropped its Commit but kept
-	// its deferred Rollback.
+	// If this rollback undoes writes, do not let the work report success. The writes may come from
+	// other code, or the handler may defer Rollback without calling Commit.
 	if t.base.writes+t.base.writesBeside > 0 && !t.hasNoWrites(ctx) {
 		t.isUndone = true
 	}
@@ -170,7 +170,8 @@ func (h *pgxHandle) close(ctx context.Context, commits bool) error {
 	return t.undo(ctx, baseSavepoint)
 }
 
-// A pgxRow tells its transaction that a failed statement has written nothing.
+// A pgxRow calls retract if PostgreSQL refuses the statement, so that the statement does not count as a
+// write.
 type pgxRow struct {
 	pgx.Row
 	owner   *transaction

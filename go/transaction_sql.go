@@ -61,8 +61,8 @@ func (s sqlSession) rollBack(context.Context) { _ = s.tx.Rollback() }
 
 // ---- connections ----
 
-// A sqlRelay is the driver and the connector, or a connection, of the work's *sql.DB. It passes
-// statements on to tx.
+// A sqlRelay implements the work's *sql.DB by passing statements on to tx. The same type serves as
+// driver, connector and connection.
 type sqlRelay struct {
 	tx    *sql.Tx
 	owner *transaction
@@ -228,8 +228,8 @@ func (s *sqlStatement) QueryContext(
 
 // ---- rows ----
 
-// heldRows is a whole result. Code that was written for a pool runs statements while it reads rows,
-// which one connection cannot.
+// heldRows keeps a whole query result in memory. Code that was written for a pool may run statements
+// while it reads rows, which a single connection cannot do.
 type heldRows struct {
 	types  []*sql.ColumnType
 	values [][]any

@@ -13,7 +13,8 @@ import (
 var errSecondGuard = errors.New("the request has reached a second guard, " +
 	"where it would wait for itself: keep only one")
 
-// refuseSecondGuard lets the first guard release its key, if nothing has run between the two.
+// refuseSecondGuard answers 500 to a request that has reached a second guard. If no application code
+// has run between the two guards, it lets the first guard release the key.
 func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
 	err := errSecondGuard
 	if comesStraightFromGuard() {
@@ -24,8 +25,9 @@ func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
 	g.refuseMistake(w, r, err)
 }
 
-// comesStraightFromGuard reports whether the call stack has only routers above the first guard. Gin
-// does not count as one, because it calls a handler after earlier ones have returned.
+// comesStraightFromGuard reports whether only routers lie between the first guard and this call on the
+// stack. Gin does not count as a router, because its earlier handlers may have run and already left the
+// stack.
 func comesStraightFromGuard() bool {
 	own := reflect.TypeFor[guard]().PkgPath() + "."
 	harmless := []string{own, "net/http.", "github.com/go-chi/chi/v5.", "github.com/gorilla/mux."}

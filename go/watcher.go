@@ -9,7 +9,7 @@ import (
 // A headWatcher passes an unguarded response on, and calls onHead just before its head is sent.
 type headWatcher struct {
 	http.ResponseWriter
-	onHead func(status int) // is nil afterwards
+	onHead func(status int) // is set to nil after its call
 }
 
 func (w *headWatcher) noteHead(status int) {
