@@ -18,9 +18,9 @@ import (
 type call struct {
 	c          *echo.Context
 	handler    echo.HandlerFunc
-	request    *http.Request // Outer middleware gets this request and this error back.
+	request    *http.Request // Outer middleware gets request and err after the guard returns.
 	err        error
-	isRendered bool // The error handler has answered err.
+	isRendered bool // Echo's error handler has written a response for err.
 }
 
 // User is [idem.User] for a login that keeps its user in Echo's context.
@@ -32,7 +32,7 @@ func User(id func(*echo.Context) string, more ...func(*echo.Context) string) ide
 // function may read the body, which the handler still gets whole.
 func From(find func(*echo.Context) string) func(*http.Request) string {
 	if find == nil {
-		return nil // The option reports that.
+		return nil // The option that gets this nil reports the mistake.
 	}
 	return adapter.Reader("idemecho5", func(current *call, r *http.Request) string {
 		c := current.c
@@ -51,12 +51,14 @@ func Context(r *http.Request) *echo.Context {
 	return nil
 }
 
-// Wrap makes Echo's middleware from i.Guard or i.GuardTx(db). Put it after the login and all
-// permission checks, because a replay skips what follows it. It panics if the guard lacks an option.
+// Wrap turns i.Guard or i.GuardTx(db) into Echo middleware. Put it after the login and all permission
+// checks, because a replay skips everything after it. Wrap panics if i lacks an option that the guard
+// needs, such as [User].
 //
 // mapErrors is your middleware that changes or renders errors, or nil if you have none. Wrap runs
-// it and Echo's HTTPErrorHandler behind the guard, because Idem must see their response. Keep it in
-// its old place too. Outer middleware still gets the error, and finds the response Committed.
+// mapErrors and Echo's HTTPErrorHandler behind the guard, because Idem must see their response. Also
+// keep mapErrors where you have already registered it. Outer middleware still gets the error, but the
+// response is then already Committed.
 func Wrap(guard func(http.Handler) http.Handler, mapErrors echo.MiddlewareFunc) echo.MiddlewareFunc {
 	guarded := guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		adapter.Find[call](r).run(w, r, mapErrors)
@@ -66,7 +68,8 @@ func Wrap(guard func(http.Handler) http.Handler, mapErrors echo.MiddlewareFunc) 
 			current := &call{c: c, handler: handler, request: c.Request()}
 			defer func() { c.SetRequest(current.request) }()
 			guarded.ServeHTTP(c.Response(), adapter.Attach(c.Request(), current))
-			// An application's error handler often does not check Committed.
+			// Drop any second body, because an application's error handler often writes
+			// without checking Committed.
 			if response, ok := c.Response().(*echo.Response); ok && current.isRendered {
 				response.ResponseWriter = adapter.Answered{ResponseWriter: response.ResponseWriter}
 			}
@@ -78,7 +81,8 @@ func Wrap(guard func(http.Handler) http.Handler, mapErrors echo.MiddlewareFunc) 
 func (current *call) run(w http.ResponseWriter, r *http.Request, mapErrors echo.MiddlewareFunc) {
 	c, handler := current.c, current.handler
 	c.SetRequest(r)
-	if reflect.ValueOf(w).Comparable() && w == c.Response() { // Idem needs no response, as for a GET.
+	// The guard is not recording this response, for example for a GET.
+	if reflect.ValueOf(w).Comparable() && w == c.Response() {
 		current.err = handler(c)
 		current.request = c.Request()
 		return
