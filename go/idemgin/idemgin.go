@@ -4,8 +4,8 @@
 //	router.Use(renderErrors)
 //	router.POST("/charges", login, idemgin.Wrap(i.Guard, renderErrors), charge)
 //
-// renderErrors is your middleware that turns c.Errors into a response. It stands in both places,
-// because the login and unguarded requests still need it. If you have none, give [Wrap] nil.
+// renderErrors is your middleware that turns c.Errors into a response. Give it to both Use and Wrap,
+// because the login and unguarded requests still need it. If you have none, pass nil to [Wrap].
 package idemgin
 
 import (
@@ -20,9 +20,9 @@ import (
 // A call is one request on its way through Wrap.
 type call struct {
 	c       *gin.Context
-	writer  gin.ResponseWriter // Outer middleware gets this writer and this request back.
+	writer  gin.ResponseWriter // Outer middleware gets writer and request after the guard returns.
 	request *http.Request
-	status  int // It is 404 for an unknown path.
+	status  int // Gin's status before the guard, which is 404 for an unknown path.
 	hasRun  bool
 }
 
@@ -35,7 +35,7 @@ func User(id func(*gin.Context) string, more ...func(*gin.Context) string) idem.
 // may read the body, which the handler still gets whole.
 func From(find func(*gin.Context) string) func(*http.Request) string {
 	if find == nil {
-		return nil // The option reports that.
+		return nil // The option that gets this nil reports the mistake.
 	}
 	return adapter.Reader("idemgin", func(current *call, r *http.Request) string {
 		c, request := current.c, current.c.Request
@@ -54,28 +54,30 @@ func Context(r *http.Request) *gin.Context {
 	return nil
 }
 
-// Wrap makes Gin's middleware from i.Guard or i.GuardTx(db). Put it after the login and all
-// permission checks, because a replay skips what follows it. It panics if the guard lacks an option.
+// Wrap turns i.Guard or i.GuardTx(db) into Gin middleware. Put it after the login and all permission
+// checks, because a replay skips everything after it. Wrap panics if i lacks an option that the guard
+// needs, such as [User].
 //
-// renderErrors is your middleware that turns c.Errors into a response, or nil if you have none.
-// Wrap runs it behind the guard, because Idem must see that response. Keep it in its old place too.
-// Do the same with middleware that writes the response from a value of c.Set, and let that write
-// only if !c.Writer.Written().
+// renderErrors is your middleware that turns c.Errors into a response, or nil if you have none. Wrap
+// runs it behind the guard, because Idem must see that response. Also keep renderErrors where you have
+// already registered it. Middleware that writes the response from a value of c.Set must likewise run in
+// both places, and must write only if !c.Writer.Written().
 //
-// An error gets 500 if nothing behind the guard has written a response or set a status other than
-// 200, because Gin's empty 200 would be replayed as a success. To answer it with that 200, call
-// c.AbortWithStatus(200). Put compression before the guard, because it may write even an empty
-// response.
+// If a handler adds an error, but nothing behind the guard writes a response or sets a status other
+// than 200, Wrap answers 500. Otherwise Gin's empty 200 would be replayed as a success. To send 200
+// despite the error, call c.AbortWithStatus(200). Put compression middleware before the guard, because
+// it may write even when the response is empty.
 //
-// End an empty success with c.Status(200). If a deadline from before the guard has passed, a
-// handler that has set no status leaves its key in doubt, and GuardTx rolls its work back.
+// For a success without a body, call c.Status(200). If a handler sets no status and a deadline from
+// outer middleware has passed, the key is in doubt, or GuardTx rolls the work back.
 func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) gin.HandlerFunc {
 	engine := new(gin.Engine) // Gin makes a writer only as part of an engine's context.
 	guarded := guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		current := adapter.Find[call](r)
 		c := current.c
 		c.Request = r
-		if _, isGins := w.(gin.ResponseWriter); isGins { // Idem needs no response, as for a GET.
+		// The guard is not recording this response, for example for a GET.
+		if _, isGins := w.(gin.ResponseWriter); isGins {
 			c.Next()
 			current.writer, current.request = c.Writer, c.Request
 		} else {
@@ -96,8 +98,9 @@ func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) g
 	}
 }
 
-// respond runs the remaining handlers, and completes their response. As Gin does, it completes that
-// in its own writer, because inner middleware may leave one in c that no longer sends anything.
+// respond runs the remaining handlers, and completes their response. Like Gin, it does so through its
+// original writer, because inner middleware may replace c.Writer with a writer that no longer sends
+// anything.
 func (current *call) respond(renderErrors gin.HandlerFunc) {
 	c := current.c
 	ctx, earlierErrors := c.Request.Context(), len(c.Errors)
@@ -119,15 +122,18 @@ func (current *call) respond(renderErrors gin.HandlerFunc) {
 			_, _ = own.Write(nil) // Until a write, Gin lets outer middleware change the status.
 		}
 	case !own.hasStatus && c.Writer.Written():
-		return // The response has gone past the guard, which reports that.
+		return // The response has bypassed the guard. The guard logs a warning.
 	case isOK && len(c.Errors) > earlierErrors:
 		c.Status(http.StatusInternalServerError)
-		// After AbortWithStatus(200), a writer that buffers the response keeps that status.
+		// Send 500, unless the handler has called AbortWithStatus(200) on an inner writer that
+		// buffers the response, such as that of gin-contrib/timeout. That writer keeps the 200.
 		if !c.IsAborted() || c.Writer.Status() != http.StatusOK {
 			own.WriteHeader(http.StatusInternalServerError)
 		}
 	case isOK && !own.hasStatus && ctx.Err() != nil:
-		return // The handler may have given up, so the guard must not see a success.
+		// The context has ended, so the handler may have given up. Write no status, so that the
+		// guard does not record a success.
+		return
 	case !isOK && own.Status() == current.status && c.FullPath() == "" && len(c.Errors) == 0:
 		own.Header().Set(unansweredHeader, "true")
 	}

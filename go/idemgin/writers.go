@@ -6,12 +6,12 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// unansweredHeader marks the record of a request that has no route, and that no handler has
-// answered. It is not sent.
+// unansweredHeader marks a recorded response if Gin found no route and no handler answered. Clients
+// never get this header.
 const unansweredHeader = "Idem-Unanswered"
 
-// client is the client's writer. It leaves a marked response unwritten, also in a replay, because
-// only then does Gin add the body of its 404 or 405.
+// A client wraps the real writer. For a response or replay with unansweredHeader, it sets the status
+// but writes nothing. Gin adds its default 404 or 405 body only if nothing was written.
 type client struct {
 	gin.ResponseWriter
 	isUnanswered bool
@@ -35,7 +35,8 @@ func (w *client) Write(data []byte) (int, error) {
 
 func (w *client) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// watched is the writer of the handlers behind the guard. It tells their own 200 from Gin's default.
+// watched is the writer for the handlers behind the guard. It notes whether they set a status, which
+// distinguishes their own 200 from Gin's default.
 type watched struct {
 	gin.ResponseWriter
 	hasStatus bool
@@ -53,7 +54,9 @@ func (w *watched) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // answered keeps outer middleware from rendering the errors a second time.
 type answered struct {
 	gin.ResponseWriter
-	keepsStatus bool // A writer that buffers the response would let a written status change.
+	// If set, WriteHeader does nothing. Otherwise a buffering outer writer would replace the status
+	// that was already written.
+	keepsStatus bool
 }
 
 func (w answered) WriteHeader(status int) {
