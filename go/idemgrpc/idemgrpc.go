@@ -38,13 +38,14 @@ func User(id func(context.Context) string, more ...func(context.Context) string)
 // From converts a function for another option, as in idem.Scope(idemgrpc.From(apiKey)).
 func From(find func(context.Context) string) func(*http.Request) string {
 	if find == nil {
-		return nil // The option reports that.
+		return nil // The option that gets this nil reports the mistake.
 	}
 	return func(r *http.Request) string { return find(r.Context()) }
 }
 
-// SetOutcome lets a handler overrule what its status says. With "executed", its error is replayed.
-// With "not-executed", the retry runs. It does nothing in a call that has not passed [Wrap].
+// SetOutcome lets a handler override the outcome that Idem derives from the gRPC status. With
+// "executed", the handler's error is replayed. With "not-executed", the retry runs. SetOutcome does
+// nothing in a call that has not passed [Wrap].
 func SetOutcome(ctx context.Context, outcome string) {
 	if current, ok := ctx.Value(callKey{}).(*call); ok {
 		current.outcome.Store(&outcome)
@@ -99,14 +100,15 @@ func checkMethod(name string) {
 	}
 }
 
-// A call passes the guard as an HTTP request.
+// A call is one gRPC call, which is presented to the guard as an HTTP request.
 type call struct {
 	ctx     context.Context
 	in      any
 	handler grpc.UnaryHandler
 	outcome atomic.Pointer[string]
 
-	// What the handler has returned, and that as a response. own is nil until then.
+	// out and err are the handler's results, and own is their encoding as an HTTP response. own is
+	// nil until the handler returns.
 	out any
 	err error
 	own *response
@@ -114,8 +116,9 @@ type call struct {
 
 type callKey struct{}
 
-// withoutDeadline still ends with its parent, so that a duplicate stops waiting when its client
-// leaves. The guard hides that end from the handler.
+// withoutDeadline hides its parent's deadline, but is still canceled with the parent, so that a
+// duplicate stops waiting when its client leaves. The guard does not pass that cancellation on to the
+// handler.
 type withoutDeadline struct{ context.Context }
 
 func (withoutDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
@@ -137,7 +140,8 @@ func (current *call) makeRequest(method string) (*http.Request, error) {
 	}
 	incoming, _ := metadata.FromIncomingContext(ctx)
 	for name, values := range incoming {
-		// A stored call has neither a type nor a host, so its retry must have none.
+		// Leave out the transport's headers. A call is stored without a content type or a host,
+		// so a retry with either would not match.
 		isOfTransport := strings.HasPrefix(name, ":") || strings.HasPrefix(name, "content-") ||
 			name == "x-forwarded-host"
 		if !isOfTransport && !strings.HasSuffix(name, "-bin") {
@@ -186,5 +190,5 @@ func (current *call) run(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", protobufType)
 	w.WriteHeader(current.own.status)
-	_, _ = w.Write(current.own.body) // After a failure, the guard answers.
+	_, _ = w.Write(current.own.body) // If this write fails, the guard sends its own answer.
 }

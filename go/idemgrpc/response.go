@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// A body of this type is an Any. It holds the reply if the status is 200, and else a
-// google.rpc.Status. Stored records depend on that.
+// A body with this Content-Type is a protobuf Any. It holds the reply if the HTTP status is 200, and
+// otherwise a google.rpc.Status. Stored records depend on this format.
 const protobufType = "application/protobuf"
 
 // Idem judges an error by its HTTP status. All other codes count as 409, which is replayed.
@@ -43,8 +43,9 @@ var refusals = map[string]codes.Code{
 	"response-not-kept": codes.AlreadyExists,
 }
 
-// With these words, ResourceExhausted is no rate limit. gRPC's libraries report so that a message
-// was lost, perhaps after another server's work. src/engine/rpc.c has the same list.
+// A ResourceExhausted error with one of these phrases is not a rate limit. gRPC libraries use them to
+// report a lost message, perhaps after another server has done its work. src/engine/rpc.c has the same
+// list.
 var lossPhrases = []string{
 	"larger than", "too large", "maximum size", "message size", "metadata size", "decompressing",
 	"maxbytes", "more than 4gb", "bandwidth exhausted", "enhance your calm", "enhance_your_calm",
@@ -87,7 +88,7 @@ func pack(value any) ([]byte, error) {
 	return proto.Marshal(packed)
 }
 
-// encode takes what a handler has returned.
+// encode turns a handler's results into the HTTP response that Idem stores.
 func encode(out any, err error) *response {
 	httpStatus := http.StatusOK
 	if err != nil {
@@ -148,7 +149,8 @@ func (r *response) explain() error {
 	switch {
 	case r.status < http.StatusMultipleChoices:
 		code, text = codes.AlreadyExists, "response-not-kept: The call has succeeded, but its record is no message."
-	case r.status == http.StatusGatewayTimeout: // The late handler has ended, so a retry can get its reply.
+	// A 504 means that the handler timed out. It has ended by now, so a retry can get its reply.
+	case r.status == http.StatusGatewayTimeout:
 		code = codes.Unavailable
 	case isKnown:
 	case r.status < http.StatusInternalServerError:
