@@ -33,9 +33,9 @@ func Open(uri string, options ...idem.Option) (*idem.Idem, error) {
 
 // OpenIn is like [Open], for a registry of your own.
 //
-// Several Idems can share a registry, as in tests, and their requests add up. Of two stores of one
-// kind, only the later is reported. To watch both, give each its own value of a label with
-// [prometheus.WrapRegistererWith].
+// Several Idems can share a registry, as in tests, and their requests add up. If two stores are of the
+// same kind, such as Redis, only the one that was opened later is reported. To watch both, give each
+// store a different label value with [prometheus.WrapRegistererWith].
 func OpenIn(registry prometheus.Registerer, uri string, options ...idem.Option) (*idem.Idem, error) {
 	if registry == nil {
 		return nil, errors.New("idem: the registry of OpenIn is nil: call Open for the default one")
@@ -110,8 +110,8 @@ func (m *metrics) count(_ context.Context, result idem.Result) {
 	}
 }
 
-// stores collects the samples of one Idem for each value of the label "store", because a repeated
-// series would fail the whole scrape.
+// stores collects the stores' samples. It keeps only one Idem for each value of the label "store",
+// because a duplicate series would fail the whole scrape.
 type stores struct{ byKind sync.Map }
 
 func (s *stores) add(i *idem.Idem) {
@@ -122,7 +122,7 @@ func (s *stores) add(i *idem.Idem) {
 	}
 }
 
-// Describe names nothing, because the samples depend on the store's state.
+// Describe sends no descriptors, because the set of samples depends on the store's state.
 func (*stores) Describe(chan<- *prometheus.Desc) {}
 
 func (s *stores) Collect(out chan<- prometheus.Metric) {
