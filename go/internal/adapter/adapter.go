@@ -29,8 +29,9 @@ func Find[Call any](r *http.Request) *Call {
 	return call
 }
 
-// Reader makes the function of an option. For a request that has not passed the Wrap of the named
-// package, it returns "" and warns once. It does not fail, because that route may serve guests.
+// Reader turns read into a function for an option such as User. name is the framework's package. If a
+// request has not passed that package's Wrap, the function returns "" and warns once. That is not an
+// error, because the route may serve guests.
 func Reader[Call any](name string, read func(*Call, *http.Request) string) func(*http.Request) string {
 	var hasWarned atomic.Bool // With sync.Once, other requests would wait for a log that blocks.
 	return func(r *http.Request) string {
@@ -47,7 +48,7 @@ func Reader[Call any](name string, read func(*Call, *http.Request) string) func(
 	}
 }
 
-// ConvertAll converts the further functions of an option such as User.
+// ConvertAll converts the variadic arguments of an option such as User.
 func ConvertAll[From, To any](functions []From, convert func(From) To) []To {
 	var converted []To
 	for _, each := range functions {

@@ -10,22 +10,22 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The numbers of InOpen and InStop.
+// The message numbers for wire.InOpen and wire.InStop. The engine's answer has the same number.
 const (
 	opening = iota
 	stopping
 )
 
-// stopGrace is how long Close lets the driver go on offering records to a store that is down.
+// stopGrace is how long the driver keeps trying to write records during Close, if the store is down.
 const stopGrace = 30 * time.Second
 
 // A Logger takes warnings, on the engine's goroutine. It must not block.
 type Logger interface {
-	// Log takes a warning that the driver has not given within the last minute. id is that of a
-	// key, or empty.
+	// Log writes a warning from the driver, which has already filtered out repeats within a minute.
+	// id is a key's id, or empty.
 	Log(code, message, id string)
 
-	// Warn takes a warning that may be a repeat, or silenced. err may be nil.
+	// Warn writes a warning unless it is a repeat or silenced. err may be nil.
 	Warn(code, message string, err error)
 }
 
@@ -40,7 +40,7 @@ type Channel struct {
 
 	smallBodies, largeBodies lane
 
-	lastBody []byte // of the latest wire.ReplyReplace; only the engine's goroutine uses it
+	lastBody []byte // the body of the latest wire.ReplyReplace; only the engine's goroutine uses it
 
 	mu         sync.Mutex
 	exchanges  map[uint32]*Exchange
@@ -49,8 +49,8 @@ type Channel struct {
 	lastReport string
 }
 
-// Open begins to open a store, and to count its doubts. route has the store's own options.
-// Exchanges may begin at once.
+// Open starts to open a store, and to count the keys that are in doubt. route has the options of
+// idem.Open. Exchanges may begin before the store is open.
 func Open(uri string, route *Route, logger Logger, counters *Counters) *Channel {
 	c := &Channel{
 		logger:    logger,
@@ -64,8 +64,8 @@ func Open(uri string, route *Route, logger Logger, counters *Counters) *Channel 
 	return c
 }
 
-// AwaitOpening returns an error unless the URI and its files can be used. It does not wait for the
-// server.
+// AwaitOpening returns an error if the URI, or a file that it names, cannot be used. It does not wait
+// for the store's server.
 func (c *Channel) AwaitOpening() error {
 	<-c.opened
 	return c.failure
@@ -78,7 +78,7 @@ func (c *Channel) HasEnded() bool {
 	return c.hasEnded
 }
 
-// LastReport returns the last trouble of the store, or "".
+// LastReport returns the latest problem that the store has reported, or "".
 func (c *Channel) LastReport() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,14 +97,15 @@ func (c *Channel) Close(ctx context.Context) {
 	}
 }
 
-// ReportKeyless tells the driver's detectors of a request that has passed for lack of a key.
+// ReportKeyless tells the driver that a request has run unguarded because it had no key. The driver
+// uses this for warnings.
 func (c *Channel) ReportKeyless(route *Route, status int, line string, fields []wire.Field) {
 	request := wire.Writer{}.Count(status).Text(line).Fields(fields)
 	c.instance.Send(wire.MessageKeyless, 0, route.encoded, request)
 }
 
-// add gives an exchange its number. No number returns soon, so the driver ignores a command that
-// has crossed its last reply.
+// add registers an exchange under a new number. Numbers are not reused soon, so a command that arrives
+// after an exchange's last reply cannot affect another exchange.
 func (c *Channel) add(x *Exchange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,14 +13,15 @@ var Results = [...]string{
 	"store_error", "bypass",
 }
 
-// Counters count the steps of requests and jobs. They outlive a channel that has crashed.
+// Counters count events of requests and jobs. They keep their values when a crashed channel is
+// replaced.
 type Counters struct {
 	InFlight                                   atomic.Int64
 	FirstRuns, LaterRuns, LateRuns             atomic.Int64
 	AsksExecuted, AsksNotExecuted, AsksUnknown atomic.Int64
 }
 
-// count takes a reply, and the previous one of its exchange or nil.
+// count updates the counters for a reply. previous is the preceding reply of the same exchange, or nil.
 func (c *Counters) count(reply, previous *Reply) {
 	switch {
 	case previous == nil || previous.Kind != wire.ReplyAsk:

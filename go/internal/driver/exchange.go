@@ -6,8 +6,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// One goroutine hashes all bodies, so a large one goes in pieces, and other requests can come
-// between them.
+// One goroutine hashes all request bodies. A large body is sent to it in pieces of this size, so that
+// other requests can be served in between.
 const pieceSize = 256 << 10
 
 // buffers holds the memory in which messages are encoded.
@@ -21,13 +21,13 @@ type Exchange struct {
 	number    uint32
 	isCounted bool // The exchange belongs to a request or job.
 
-	// Replies may get wire.ReplyAsk, then wire.ReplyExecute if the work may run, and then the last
-	// reply.
+	// Replies delivers, in this order: an optional wire.ReplyAsk, a wire.ReplyExecute if the work
+	// may run, and the reply that ends the exchange.
 	Replies chan *Reply
 
 	// The channel's lock guards these.
 	hasExecuted  bool
-	isUnrecorded bool // the store has failed to take its outcome
+	isUnrecorded bool // the store has failed to record the outcome
 	latest       *Reply
 	onInterrupt  func(*Reply)
 }
@@ -88,9 +88,9 @@ func recycle(buffer *wire.Writer, used wire.Writer) {
 // Command sends one of the commands that have no values, such as wire.CommandLeave.
 func (x *Exchange) Command(command uint32) { x.channel.instance.Send(command, x.number) }
 
-// Watch calls onInterrupt for wire.ReplyLate, for wire.ReplyClose, and for a last reply that comes
-// while the work still runs. That function must neither block nor call the channel. Give it only
-// after wire.ReplyExecute.
+// Watch registers onInterrupt, which is called for wire.ReplyLate, for wire.ReplyClose, and for a last
+// reply that comes while the work still runs. onInterrupt must neither block nor call the Channel.
+// Register it only after wire.ReplyExecute.
 func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	x.channel.mu.Lock()
 	defer x.channel.mu.Unlock()
@@ -100,8 +100,8 @@ func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	}
 }
 
-// Respond gives the driver the response of a handler or of a question, and returns the next reply.
-// The calls of Watch end with that.
+// Respond sends the driver the response of a handler or of the option Ask, and returns the next reply.
+// It first unregisters the callback given to Watch.
 func (x *Exchange) Respond(response *Response) *Reply {
 	return x.settle(wire.CommandRespond, len(response.Body), response.appendTo)
 }

@@ -18,14 +18,16 @@ func WordWarning(row, subject string) (code, message string) {
 	return result.Text(), result.Text()
 }
 
-// wordReport returns the message for a store's report, or "" if that is no fault.
+// wordReport turns a report from the store into a warning's message. It returns "" if the report is not
+// about a fault.
 func wordReport(sentence []byte) string {
 	result, err := engine.Compute(wire.FunctionReport, wire.Writer{}.Bytes(sentence))
 	if err != nil {
 		return string(sentence)
 	}
 	message := result.Text()
-	// Only the gateway's command has the options that follow "idem init STORE".
+	// If the message mentions "idem init", add the equivalent Go command. Skip that if the message
+	// shows options, which only the gateway's command accepts.
 	if strings.Contains(message, "idem init") && !strings.Contains(message, "idem init STORE --") {
 		message += ` (in Go, "idem init" is "go run idem.invalid/middleware/idem/cmd/idem-middleware init")`
 	}
@@ -43,7 +45,7 @@ func MakeVisitorCookie(
 	return string(cookie), err
 }
 
-// A schemaTask listens to the instance of MakeSchema.
+// A schemaTask is the engine.Listener for MakeSchema.
 type schemaTask struct {
 	instance *engine.Instance
 	isDone   bool

@@ -8,23 +8,25 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The engine copies a response several times, and its memory never shrinks. The store's timeout
-// also runs while a write waits behind others. So a burst of responses waits here, outside the
-// engine.
+// A burst of responses waits in lanes, outside the engine, for two reasons. The engine copies each
+// response several times, and its memory never shrinks. Also, the store's timeout keeps running while a
+// write waits behind others.
 
 const (
-	// A lane lets so many bytes of bodies be in the engine. A larger body goes alone.
+	// A lane admits at most this many bytes of bodies to the engine at once. A larger body is
+	// admitted alone.
 	laneSize = 2 << 20
 
 	// Larger bodies have their own lane, so that they delay no small ones.
 	smallBodyMax = 64 << 10
 
-	// The engine keeps a record that the store has failed to take. Its room stays taken for this
-	// time, so that a short outage does not let the whole queue in.
+	// The engine keeps a record that the store has failed to write. The record's room in the lane
+	// stays taken for this long, so that a short outage does not let all waiting responses into the
+	// engine.
 	failurePause = time.Second
 
-	// A response stops waiting after this time without any record, so that a long outage does not
-	// hold its client.
+	// If no response in the lane has been recorded for this long, a waiting response is admitted
+	// anyway. This keeps a long outage from blocking its client.
 	outagePatience = 10 * time.Second
 )
 
@@ -87,8 +89,8 @@ func (l *lane) admitInOutage(w *waiter) {
 	}
 }
 
-// enterLane waits for room. The driver sees work that still runs, so it renews the lease, and needs
-// signs of progress.
+// enterLane waits for room in a lane. The driver regards the work as still running, and keeps renewing
+// the lease. enterLane reports progress meanwhile, so that the work does not time out.
 func (x *Exchange) enterLane(size int) *lane {
 	l := &x.channel.smallBodies
 	if size > smallBodyMax {
@@ -111,7 +113,7 @@ func (x *Exchange) enterLane(size int) *lane {
 	}
 }
 
-// leaveLane follows the last reply.
+// leaveLane frees the response's room in the lane. Call it after the last reply.
 func (x *Exchange) leaveLane(l *lane, size int) {
 	if x.isUnrecorded {
 		time.AfterFunc(failurePause, func() { l.leave(size, false) })

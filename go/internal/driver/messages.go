@@ -6,12 +6,13 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A Reply is a message from the driver. Those from wire.ReplyPass on are the last of their
-// exchange.
+// A Reply is a message from the driver. A Kind of wire.ReplyPass or above ends the exchange.
 type Reply struct {
-	Kind             uint32
-	Attempt, Status  int
-	IsRepeat         bool   // The warning was given before, or the body is shared with the last one.
+	Kind            uint32
+	Attempt, Status int
+	// For wire.ReplyWarn, the warning was given before. For wire.ReplyReplace, the body is the same
+	// as in the previous reply of that kind.
+	IsRepeat         bool
 	Answer           uint32 // What the caller of a job gets.
 	Result           uint32 // An index of Results.
 	ID, Code, Reason string
@@ -50,12 +51,12 @@ func (n Name) appendTo(w wire.Writer) wire.Writer {
 	return w
 }
 
-// A Request is what an exchange begins with. A job has only a key, a scope and a body.
+// A Request is the first message of an exchange. For a job, only Key, Scope and Body are set.
 type Request struct {
 	Line                    string // the method, a space and the target
 	Key                     Name
 	Scope, FormerScope      Name
-	IsVerified, WasVerified bool // whether a login has checked Scope, and FormerScope
+	IsVerified, WasVerified bool // whether a login has checked Scope and FormerScope, respectively
 	Peer                    string
 	Fields                  []wire.Field
 	Body                    []byte
@@ -69,7 +70,7 @@ func encodeTrust(isVerified bool) uint32 {
 	return wire.TrustsAny
 }
 
-// appendHead adds the head as bytes.
+// appendHead appends the request's head (everything but the body), preceded by the head's length.
 func (r *Request) appendHead(w wire.Writer) wire.Writer {
 	lengthAt := len(w)
 	w = r.Key.appendTo(w.Number(0).Text(r.Line))
@@ -103,7 +104,7 @@ func (r *Response) appendTo(w wire.Writer) wire.Writer {
 type Result struct {
 	HasFailed, IsHarmless, IsBytes bool
 	Value                          []byte   // nil if it cannot be kept
-	ErrorNames                     []string // the best first
+	ErrorNames                     []string // the error's type names, the most useful first
 }
 
 func (r *Result) appendTo(w wire.Writer) wire.Writer {

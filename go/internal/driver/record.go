@@ -5,7 +5,7 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// DescribeRecord returns the head of the response as which a job's result is recorded.
+// DescribeRecord returns the status and the header fields with which a job's result is recorded.
 func DescribeRecord(isBytes bool) (status int, fields []wire.Field, err error) {
 	result, err := engine.Compute(wire.FunctionRecord, wire.Writer{}.Flag(isBytes))
 	if err != nil {

@@ -15,34 +15,38 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A Method says what happens to a request that has no key.
+// A Method says what happens to a request that has this HTTP method and no key.
 type Method struct {
 	NeedsExchange bool // Otherwise it passes at once.
-	IsOptional    bool // Nobody expects a key, so its lack is not reported.
+	IsOptional    bool // A key is not expected, so a missing key is not reported.
 }
 
-// A Route is what the driver has made of layers of options.
+// A Route is the result of Check: the settings that the driver has merged from layers of options.
 type Route struct {
 	encoded wire.Writer
 
-	Values       map[string]string // each setting, and the further values of IDEM_FUNCTION_CHECK
-	Methods      map[string]Method // those that are guarded
-	Layers       map[string]int    // the index of the innermost layer of each option that counts
-	AnswerLayers []int             // the layers whose option "answers" counts, the outermost first
-	Silenced     map[string]bool   // codes of warnings
-	IdleOptions  []string          // a warning for each option of the last layer that has no effect
+	// all settings, and the "further values" listed at IDEM_FUNCTION_CHECK in src/host/channel.h
+	Values  map[string]string
+	Methods map[string]Method // those that are guarded
+	// for each option in effect, the index of the innermost layer that it comes from
+	Layers       map[string]int
+	AnswerLayers []int           // the layers whose option "answers" applies, the outermost first
+	Silenced     map[string]bool // codes of warnings
+	IdleOptions  []string        // a warning for each option of the last layer that has no effect
 
 	HasContract, IsForForms, AlwaysStreams bool
 	MaxBody, MaxResponse                   int64
 	Timeout                                time.Duration
 
-	// These stand in for the driver's replies.
+	// Prepared replies for cases in which the driver cannot reply: the store is not open, the
+	// engine was lost before or after wire.ReplyExecute, or the body exceeds MaxBody.
 	Unopened, LostBefore, LostAfter, TooLarge *Reply
 }
 
 var routeCount atomic.Uint32
 
-// Check takes the layers, the outermost first. Its error says what is wrong with an option.
+// Check validates layers of options, the outermost first, and merges them into a Route. Its error says
+// what is wrong with an option.
 func Check(use uint32, uri string, layers [][]wire.Field) (*Route, error) {
 	arguments := wire.Writer{}.Number(use).Text(uri).Count(len(layers))
 	for _, layer := range layers {
@@ -114,5 +118,5 @@ func (r *Route) readValues() (err error) {
 	return err
 }
 
-// IsOn reports whether one of the values is "on".
+// IsOn reports whether the named setting is "on".
 func (r *Route) IsOn(name string) bool { return r.Values[name] == "on" }

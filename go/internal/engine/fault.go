@@ -15,7 +15,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The errors that wasm/fault.c knows. Windows has other numbers, but the first two match there too.
+// errnos lists the errors that wasm/fault.c knows by name. Windows has different error numbers, but the
+// first two entries match on Windows too.
 var errnos = []struct {
 	err  error
 	name string
@@ -61,7 +62,7 @@ func explain(err error) string {
 	return err.Error()
 }
 
-// describeFault returns a fault of wasm/engine.h.
+// describeFault encodes err as a code and a text, which wasm/engine.h calls a fault.
 func describeFault(err error) wire.Writer {
 	code, words := classify(err)
 	return wire.Writer{}.Text(code).Text(words)

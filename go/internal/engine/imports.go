@@ -29,17 +29,18 @@ const (
 // S_IFREG, in the engine's C library.
 const regularFile = 0o100000
 
-// imports are the functions that the engine calls during a step. Their numbers are addresses in its
-// memory.
+// imports has the functions that the engine calls during a step. Their pointer arguments are offsets
+// into the engine's memory.
 type imports struct {
 	memory *[]byte
-	hashes map[int32]hash.Hash // the unfinished hashes of long inputs, by the engine's context
+	// the unfinished hashes of long inputs, keyed by Xdigest's parameter "context"
+	hashes map[int32]hash.Hash
 }
 
 func newImports() *imports { return &imports{hashes: map[int32]hash.Hash{}} }
 
-// view returns a part of the memory, which moves when it grows. A wrong address panics, and so ends
-// the step as a trap.
+// view returns a slice of the engine's memory. Do not keep it, because the memory moves when it grows.
+// A wrong address panics, which ends the step like a WebAssembly trap.
 func (i *imports) view(address, size int32) []byte { return (*i.memory)[address:][:size:size] }
 
 // Xdigest computes a digest, or writes random bytes.
@@ -93,7 +94,7 @@ func readFile(path string, buffer []byte) (size int, mode uint32, err error) {
 	if about.IsDir() {
 		return 0, 0, syscall.EISDIR
 	}
-	if !about.Mode().IsRegular() { // Go would wait for a pipe's writer.
+	if !about.Mode().IsRegular() { // Do not read: for a pipe, Go would wait for a writer.
 		return 0, uint32(about.Mode().Perm()), nil
 	}
 	size, err = io.ReadFull(file, buffer)

@@ -17,27 +17,27 @@ import (
 )
 
 const (
-	// The engine's clocks stand still in a step, so commands wait while the inbox has this many
-	// bytes.
+	// Send waits while the inbox holds this many bytes. That keeps each step short, because the
+	// engine's clocks stand still during a step.
 	inboxLimit = 1 << 20
 
-	// A step that is this late follows a stall of the process. It waits for catchUpTime, so that
-	// the goroutines that read sockets can deliver the replies that arrived meanwhile. Otherwise
-	// those would count as overdue.
+	// If a step begins more than stallTime late, the process has stalled. The step then waits for
+	// catchUpTime, so that the socket readers can deliver the replies that arrived meanwhile.
+	// Otherwise the engine would count those replies as overdue.
 	stallTime   = 50 * time.Millisecond
 	catchUpTime = 5 * time.Millisecond
 
-	// Before a step, other goroutines get a turn, so that their commands share its write to the
-	// store. Behind handlers that compute, that turn takes long and would delay leases. So after a
-	// long one, there is none for a while.
+	// The engine's goroutine yields before a step, so that more commands can share one write to the
+	// store. If handlers keep the CPUs busy, yielding takes long and would delay lease renewals. So
+	// after a yield longer than longYield, it does not yield for yieldPause.
 	longYield  = 10 * time.Millisecond
 	yieldPause = time.Second
 )
 
 // A Listener is called on the engine's goroutine, and must not block.
 type Listener interface {
-	// Receive takes a reply of the driver, or OutDone, OutFailed or OutReport. rest lasts only
-	// during the call.
+	// Receive gets a reply from the driver, or OutDone, OutFailed or OutReport. rest is the
+	// message's payload, and is valid only during the call.
 	Receive(kind, number uint32, rest []byte)
 
 	// End is the last call. The error is nil after Stop.
@@ -51,7 +51,7 @@ type Instance struct {
 	wake     chan struct{}
 	done     chan struct{}
 
-	ctx   context.Context // ends with the steps, and closes all connections
+	ctx   context.Context // is canceled after the last step, which closes all connections
 	tasks sync.WaitGroup  // the goroutines of those connections
 
 	mu         sync.Mutex
@@ -80,8 +80,8 @@ func New(listener Listener) *Instance {
 	return in
 }
 
-// Start sends InOpen or InInit with the number 0. The arguments follow the description of this
-// process.
+// Start starts the engine's goroutine, and sends it InOpen or InInit with the number 0. The message
+// holds a description of this process, followed by the given arguments.
 func (in *Instance) Start(kind uint32, arguments []byte) {
 	in.tell(kind, 0, describeProcess(), arguments)
 	var cancel context.CancelFunc
@@ -109,8 +109,8 @@ func (in *Instance) Stop() {
 // Done is closed when all goroutines of the instance have finished their work.
 func (in *Instance) Done() <-chan struct{} { return in.done }
 
-// Send queues a command, whose rest is the parts together. It waits while the inbox is full, so a
-// Listener must not call it.
+// Send queues a command whose payload is the concatenation of parts. It waits while the inbox is full,
+// so a Listener must not call it.
 func (in *Instance) Send(kind, number uint32, parts ...[]byte) {
 	in.mu.Lock()
 	for len(in.inbox) >= inboxLimit {
@@ -121,8 +121,8 @@ func (in *Instance) Send(kind, number uint32, parts ...[]byte) {
 	in.poke()
 }
 
-// tell queues news of a connection. It never waits, because a reply that is held back would count
-// as overdue.
+// tell queues an event of a connection. Unlike Send, it never waits, because the engine would count a
+// delayed reply from the store as overdue.
 func (in *Instance) tell(kind, number uint32, parts ...[]byte) {
 	in.mu.Lock()
 	in.queue(kind, number, parts)
@@ -216,8 +216,8 @@ func (in *Instance) dispatch(kind, number uint32, rest []byte) {
 	}
 }
 
-// describeProcess leaves out a name or a directory that the system cannot tell. The engine needs
-// neither.
+// describeProcess ignores errors from Hostname and Getwd, because the engine works without either
+// value.
 func describeProcess() wire.Writer {
 	host, _ := os.Hostname()
 	directory, _ := os.Getwd()

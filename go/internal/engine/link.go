@@ -32,7 +32,8 @@ type link struct {
 	onDrained func()
 }
 
-// dial must be called by one of the tasks, which must also close the link.
+// dial must be called by a goroutine that the WaitGroup tasks counts. That goroutine must also close
+// the link.
 func dial(ctx context.Context, tasks *sync.WaitGroup, network, address string) (*link, error) {
 	conn, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
@@ -46,8 +47,8 @@ func dial(ctx context.Context, tasks *sync.WaitGroup, network, address string) (
 	return &link{Conn: conn, raw: raw, tasks: tasks}, nil
 }
 
-// closeAtEnd closes a connection when ctx ends, unless stop is called first. The tasks wait for
-// either.
+// closeAtEnd closes conn when ctx ends, unless stop is called first. tasks.Wait blocks until conn is
+// closed or stop is called.
 func closeAtEnd(ctx context.Context, tasks *sync.WaitGroup, conn net.Conn) (stop func()) {
 	tasks.Add(1)
 	prevent := context.AfterFunc(ctx, func() {
@@ -72,7 +73,7 @@ func (l *link) Close() error {
 func (l *link) Write(data []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClosed { // pgconn says goodbye on a goroutine of its own after a failed login.
+	if l.isClosed { // After a failed login, pgconn still writes from a goroutine of its own.
 		return 0, net.ErrClosed
 	}
 	rest := data
@@ -106,7 +107,7 @@ func (l *link) drain() {
 		l.mu.Unlock()
 		_, err := l.Conn.Write(data)
 		l.mu.Lock()
-		if err != nil { // The link stays full, so no later bytes follow the gap.
+		if err != nil { // Leave isFull set, so that nothing is sent after the lost bytes.
 			return
 		}
 	}

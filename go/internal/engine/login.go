@@ -35,7 +35,8 @@ var (
 		"TLSv1.3": tls.VersionTLS13,
 	}
 
-	// With a service, the engine leaves the variables to the driver. pgconn does not read these.
+	// Environment variables that pgconn does not read, so configureLogin reads them. They matter if
+	// the URI names a libpq service, because the engine then leaves the environment to pgconn.
 	unreadVariables = map[string]string{
 		"gssencmode":               "PGGSSENCMODE",
 		"hostaddr":                 "PGHOSTADDR",
@@ -71,8 +72,8 @@ func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 		}
 	}
 	for _, each := range listTLSConfigs(config) {
-		// Anybody can get a certificate from a public authority, and verify-ca does not check its
-		// name.
+		// Refuse verify-ca with the system's authorities: anybody can get a certificate from
+		// them, and verify-ca does not check the server's name.
 		if each.VerifyPeerCertificate != nil && each.RootCAs == nil {
 			return nil, errors.New("sslmode=verify-ca needs a root certificate: set sslrootcert, " +
 				"or use verify-full")
@@ -85,8 +86,7 @@ func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 	return config, nil
 }
 
-// findRevocationList returns the path of the file that libpq takes without sslcrl, or "" if there
-// is none.
+// findRevocationList returns the path of libpq's default for sslcrl, or "" if that file does not exist.
 func findRevocationList() string {
 	home, err := os.UserHomeDir()
 	path := filepath.Join(home, ".postgresql", "root.crl")
@@ -99,8 +99,8 @@ func findRevocationList() string {
 	return path
 }
 
-// applyOption takes an option that pgconn does not know, and would send to the server. It may come
-// from a service file.
+// applyOption translates, drops or refuses an option that is unknown to pgconn. pgconn would send such
+// an option to the server. The option may come from a libpq service file.
 func applyOption(config *pgconn.Config, name string) error {
 	parameters := config.RuntimeParams
 	value := parameters[name]
@@ -108,7 +108,7 @@ func applyOption(config *pgconn.Config, name string) error {
 	case "application_name", "client_encoding", "options", "timezone":
 		return nil
 	case "hostaddr":
-		// pgconn would not ask for the address of a Unix socket.
+		// For a Unix socket, pgconn would not call LookupFunc, and so would ignore hostaddr.
 		if network, _ := pgconn.NetworkAddress(config.Host, config.Port); network == "unix" {
 			return errors.New("with a service, hostaddr needs a host beside it")
 		}
@@ -144,7 +144,7 @@ func applyOption(config *pgconn.Config, name string) error {
 	return nil
 }
 
-// listTLSConfigs includes the second try that sslmode=allow makes.
+// listTLSConfigs also returns the TLS settings of fallbacks, such as the second try of sslmode=allow.
 func listTLSConfigs(config *pgconn.Config) []*tls.Config {
 	all := []*tls.Config{config.TLSConfig}
 	for _, fallback := range config.Fallbacks {
@@ -153,9 +153,9 @@ func listTLSConfigs(config *pgconn.Config) []*tls.Config {
 	return slices.DeleteFunc(all, func(each *tls.Config) bool { return each == nil })
 }
 
-// describeLoginFault leaves out what pgconn says about the server, because the engine has said
-// that. With sslmode=prefer or allow there can be two tries, and either can have the reason that
-// the user needs.
+// describeLoginFault omits pgconn's description of the server, because the engine's message already has
+// one. With sslmode=prefer or allow there can be two tries. Both errors are reported, because either
+// may have the reason that the user needs.
 func describeLoginFault(err error) wire.Writer {
 	var failure *pgconn.ConnectError
 	if errors.As(err, &failure) {

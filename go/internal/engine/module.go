@@ -35,8 +35,9 @@ func newModule() *module {
 	return m
 }
 
-// step returns the engine's messages, which last until the next step, and the time by which that
-// step is due. After an error, the module must not be used again.
+// step gives messages to the engine. It returns the engine's output, which is valid until the next
+// step, and the longest time to wait before that step. After an error, the module must not be used
+// again.
 func (m *module) step(
 	now time.Time, messages []byte,
 ) (output wire.Reader, wait time.Duration, err error) {
@@ -63,8 +64,8 @@ func (m *module) step(
 	return output, time.Duration(head.Number()) * time.Millisecond, nil
 }
 
-// calculator is the module of Compute. It has no store, so it also serves before one opens and
-// after it has closed.
+// calculator is the module that Compute uses. It has no store, so it also works before a store opens
+// and after it closes.
 var calculator struct {
 	sync.Mutex
 	module *module

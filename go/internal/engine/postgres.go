@@ -19,9 +19,9 @@ const cancelTime = 5 * time.Second
 
 // A session is a connection to PostgreSQL. It never connects again, and never repeats a statement.
 //
-// pgconn only logs in and cancels. Its other methods read only while they are called, but a
-// notification or the server's end can come at any time. So the engine's goroutine writes the
-// statements, and the session's goroutine reads all the time.
+// pgconn is used only to log in and to cancel. pgconn reads from the server only during a call, but a
+// notification or a disconnect can come at any time. So the engine's goroutine writes the statements,
+// and the session's goroutine reads all the time.
 type session struct {
 	in     *Instance
 	number uint32
@@ -65,7 +65,8 @@ func (in *Instance) beginSession(number uint32, reachTime time.Duration, options
 			return
 		}
 		plain := conn.Conn()
-		// Closing a tls.Conn would write, perhaps after the instance has ended.
+		// Close the underlying connection instead. Closing a tls.Conn would write to it,
+		// perhaps after the instance has ended.
 		if secure, ok := plain.(*tls.Conn); ok {
 			plain = secure.NetConn()
 		}
@@ -142,7 +143,8 @@ func (s *session) sendStatement(order wire.Reader) {
 	s.send(&parse, &bind, &describe, &pgproto3.Execute{}, &pgproto3.Sync{})
 }
 
-// cancel may fail, and the statement then ends with its connection.
+// cancel asks the server to cancel the running statement. If that fails, the statement ends when its
+// connection closes.
 func (s *session) cancel() {
 	conn := s.conn.Load()
 	if conn == nil {

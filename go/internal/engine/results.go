@@ -53,7 +53,8 @@ func (r *results) fail(report *pgproto3.ErrorResponse) {
 	r.encoded, r.hasTable = appendReport(r.encoded.Number(wire.ResultError), report), false
 }
 
-// take returns the results, which last until the next ones begin.
+// take returns the collected results. They are valid until the next result is added, which reuses the
+// buffer.
 func (r *results) take() []byte {
 	taken := r.encoded
 	*r = results{}

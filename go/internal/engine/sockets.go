@@ -19,12 +19,13 @@ type socket struct {
 	number uint32
 	shut   context.CancelFunc
 
-	// Redis never speaks first, so reading begins with the first order. That gives the settings of
-	// TLS, or nil for none.
+	// firstOrder gets a value at the engine's first OutSecure or OutSend: the TLS settings, or nil
+	// without TLS. Reading begins only then, because Redis never speaks first.
 	firstOrder chan *tls.Config
 	hasOrder   bool
 
-	// The socket's goroutine sets these before each InReady, and the engine sends only after that.
+	// The socket's goroutine sets these fields before it reports InReady, and the engine sends data
+	// only after InReady.
 	mu     sync.Mutex
 	link   *link
 	writer io.Writer
@@ -38,7 +39,8 @@ func (in *Instance) serveSocket(kind, number uint32, rest wire.Reader) {
 	case kind == wire.OutTrust:
 		in.loadTrust(number, rest)
 	case kind == wire.OutLookup:
-		_, name := rest.Flag(), rest.Text() // Go sorts the addresses that it cannot reach last.
+		// Ignore the flag only_configured: Go puts addresses that have no route last.
+		_, name := rest.Flag(), rest.Text()
 		in.tasks.Go(func() { in.tell(wire.InFound, number, lookUp(in.ctx, name)) })
 	case s == nil:
 	case kind == wire.OutSecure:
@@ -71,7 +73,7 @@ func (in *Instance) loadTrust(number uint32, order wire.Reader) {
 	}
 }
 
-// connect takes the path of a Unix socket as a host without a port.
+// connect opens a socket. If port is 0, host is the path of a Unix socket.
 func (in *Instance) connect(number uint32, host string, port uint32) {
 	network, address, peer := "unix", host, ""
 	if port != 0 {

@@ -71,7 +71,8 @@ func (d *database) obey(kind uint32, rest []byte) (answer uint32, text []byte) {
 	return wire.InSqlDone, nil
 }
 
-// wasReplaced leaves other errors than a missing file to SQLite, which meets them too.
+// wasReplaced reports whether the database's file was deleted or replaced. It ignores other errors from
+// Stat, because SQLite will get the same errors.
 func (d *database) wasReplaced() bool {
 	if d.identity == nil {
 		return false
@@ -80,7 +81,8 @@ func (d *database) wasReplaced() bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(d.identity, now)
 }
 
-// creating keeps other stores from locking a new file before its first descriptor is closed.
+// The mutex "creating" keeps other stores from locking a new file before createIfMissing has closed it.
+// Closing any descriptor of a file drops the process's locks on that file.
 var creating sync.Mutex
 
 func createIfMissing(path string) error {

@@ -8,8 +8,8 @@ import (
 	"os"
 )
 
-// loadCertificates returns what all connections to Redis share. Without ca, the system's
-// authorities count.
+// loadCertificates returns the TLS settings that all connections to Redis share. If ca is empty, the
+// system's certificate authorities are trusted.
 func loadCertificates(verifies bool, ca, cert, key string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verifies}
 	if ca != "" {
@@ -26,7 +26,8 @@ func loadCertificates(verifies bool, ca, cert, key string) (*tls.Config, error) 
 		if err != nil {
 			return nil, fmt.Errorf("cannot use cert=%s with key=%s: %s", cert, key, explain(err))
 		}
-		// Like OpenSSL, it sends the certificate whichever authorities the server names.
+		// Like OpenSSL, send the client certificate regardless of which authorities the server
+		// asks for.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &pair, nil
 		}
@@ -34,13 +35,14 @@ func loadCertificates(verifies bool, ca, cert, key string) (*tls.Config, error) 
 	return config, nil
 }
 
-// configureHandshake accepts a certificate with any of the names. Without names, only its authority
-// counts.
+// configureHandshake returns TLS settings that accept a certificate for any of the names. If names is
+// empty, only the certificate's chain is checked.
 func configureHandshake(trust *tls.Config, sentName string, names []string) *tls.Config {
 	config := trust.Clone()
 	config.ServerName = sentName
 	if !trust.InsecureSkipVerify {
-		config.InsecureSkipVerify = true // Go's own check takes only the name that is sent.
+		// Use verify instead, because Go's own check accepts only ServerName.
+		config.InsecureSkipVerify = true
 		config.VerifyConnection = func(state tls.ConnectionState) error {
 			return verify(state.PeerCertificates, trust.RootCAs, names)
 		}
@@ -48,7 +50,7 @@ func configureHandshake(trust *tls.Config, sentName string, names []string) *tls
 	return config
 }
 
-// verify takes the server's chain, which crypto/tls never leaves empty.
+// verify checks the server's certificate chain and name. crypto/tls never passes an empty chain.
 func verify(chain []*x509.Certificate, roots *x509.CertPool, names []string) error {
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, certificate := range chain[1:] {

@@ -17,7 +17,8 @@ func Write(ctx context.Context, to *slog.Logger, level slog.Level, message strin
 			// The reason's text can have a secret, such as the URL of a chat's webhook.
 			note := fmt.Sprintf("%s (the log's handler has panicked with a %T)", message, reason)
 			slog.New(slog.NewTextHandler(os.Stderr, nil)).Log(ctx, level, note, args...)
-			_, _ = os.Stderr.Write(debug.Stack()) // No other place is left for a failure.
+			// If even this write fails, there is nowhere left to report it.
+			_, _ = os.Stderr.Write(debug.Stack())
 		}
 	}()
 	to.Log(ctx, level, message, args...)

@@ -3,9 +3,9 @@ package translated
 
 const minimumSpare = 4 << 20
 
-// resize makes and grows the engine's memory, in the place of the translator's append. That writes
-// zeros to all new memory, while make gets them from the system as pages are used. So an empty
-// memory: store of 64 MB costs little.
+// resize allocates and grows the engine's memory. It replaces the append in the translated code,
+// because append writes zeros to all new memory. With make, the system supplies zeroed pages only as
+// they are used, so an empty memory: store of 64 MB costs little.
 func resize(memory []byte, size int) []byte {
 	if size <= cap(memory) { // The memory never shrinks, so these bytes are still zero.
 		return memory[:size]

@@ -45,7 +45,7 @@ func (w Writer) Flag(isSet bool) Writer {
 // Text adds a string after its length.
 func (w Writer) Text(text string) Writer { return append(w.Count(len(text)), text...) }
 
-// Bytes adds bytes after their length. A nil slice stands for none, unlike an empty one.
+// Bytes adds data after its length. A nil slice is encoded as absent, which differs from empty.
 func (w Writer) Bytes(data []byte) Writer {
 	if data == nil {
 		return w.Number(none)
