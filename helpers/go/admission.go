@@ -16,7 +16,8 @@ const (
 		"give it the transaction, and put Idem after middleware that uses the database. " +
 		"Otherwise enlarge the pool."
 
-	// No pool reports that the program has returned a connection, so the first waiter looks this often.
+	// No pool signals that the application has returned a connection, so the first waiter polls at
+	// this interval.
 	poolPollTime = 50 * time.Millisecond
 )
 
@@ -30,8 +31,9 @@ func gaugeSQL(db interface{ Stats() sql.DBStats }) poolGauge {
 	}
 }
 
-// An admission keeps a connection of a pool free of Idem's transactions. If they had all connections, work that also uses
-// the pool itself would wait for ever, and the whole application with it.
+// An admission limits Idem's transactions in a pool, so that they leave one connection free. If they
+// held all connections, a handler that also uses the pool directly would wait for ever, and block the
+// whole application.
 type admission struct {
 	front   chan struct{} // is held by the first waiter, while the others queue for it
 	changed chan struct{} // wakes the first waiter
@@ -39,15 +41,17 @@ type admission struct {
 	// admissionsMu guards these.
 	users     int // the transactions that wait or are admitted
 	admitted  int
-	beginning int // the admitted ones that may still lack their connection
+	beginning int // the admitted transactions that may not have got their connection yet
 }
 
 var (
 	admissionsMu sync.Mutex
-	admissions   = map[any]*admission{} // by their pools, while those are in use
+	// one for each pool, while a transaction uses or awaits that pool
+	admissions = map[any]*admission{}
 )
 
-// admit calls begin once the pool may have another transaction. Call leave after that transaction, even after an error.
+// admit waits until the pool has room for another transaction, and then calls begin. Call leave after
+// the transaction, even if admit returns an error.
 func admit(ctx context.Context, pool any, gauge poolGauge, begin func() error) (leave func(), err error) {
 	if size, _ := gauge(); size < 2 {
 		return func() {}, begin()
@@ -105,8 +109,9 @@ func (a *admission) wait(ctx context.Context, gauge poolGauge) error {
 	return nil
 }
 
-// tryToAdmit also counts the program's own connections, because it may keep some for ever, as for LISTEN. But transactions
-// may always have half of the pool, so that other traffic cannot starve them.
+// tryToAdmit admits a transaction if a connection of the pool stays free. Connections that the
+// application uses count as taken, because it may hold some for ever, as for LISTEN. But transactions
+// may always use half of the pool, so that other traffic cannot starve them.
 func (a *admission) tryToAdmit(gauge poolGauge) bool {
 	admissionsMu.Lock()
 	defer admissionsMu.Unlock()

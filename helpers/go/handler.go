@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
-// It never outlives its transaction, which makes it safe behind PgBouncer.
+// declareGuard declares a cursor WITH HOLD whose query always fails. While the cursor is open, COMMIT
+// runs that query, so PostgreSQL rolls back instead. The cursor never outlives its transaction, which
+// makes it safe behind PgBouncer.
 const (
 	early        = "idem: the handler must not commit: the helper commits the work together with its response"
 	declareGuard = "DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting('" + early + "')"
@@ -49,10 +50,11 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	if err != nil {
 		return err
 	}
-	o.Guard = o.Guard && !from.isOrdinary // Its cursor needs PostgreSQL.
+	o.Guard = o.Guard && !from.isOrdinary // The guard's cursor needs PostgreSQL.
 	r, body, endUpload := from.awaitUpload(r)
 	defer endUpload()
-	defer func(body io.ReadCloser) { r.Body = body }(r.Body) // The server looks at its own body when it answers.
+	// Restore r.Body, because the server inspects it when it answers.
+	defer func(body io.ReadCloser) { r.Body = body }(r.Body)
 	r.Body = body
 	var tx *sql.Tx
 	report := time.AfterFunc(connectionPatience, func() { logFailure(r, longWait) })
@@ -72,7 +74,7 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		}
 	}
 	if err := work(held, r, tx); err != nil {
-		// The error may be that of another transaction.
+		// ErrTxDone may come from another transaction, so check that tx itself has ended.
 		if errors.Is(err, sql.ErrTxDone) && errors.Is(tx.Rollback(), sql.ErrTxDone) {
 			return fmt.Errorf("%w: %v", err, o.recordFailure(db, r))
 		}
@@ -83,7 +85,8 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return errors.New("a streamed response cannot be recorded: do not call Flush")
 	}
 	held.setDefaults()
-	// The end of the context has rolled the work back, as after a failed upload. Without a claim, a rejection needs no record.
+	// If the context has ended, as after a failed upload, the work is already rolled back. An error
+	// response can then be sent as it is, because a request without a claim needs no record.
 	isCanceled := from.claim == "" && r.Context().Err() != nil
 	if held.status >= 400 && isCanceled {
 		return nil
@@ -111,7 +114,8 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		_, err = o.Finish(tx, r, held.status, held.header, held.body)
 	}
 	if err == nil {
-		// An ordinary transaction has run no statement of ours, so only its commit shows that it has failed or ended.
+		// If from.isOrdinary, Finish has run no statement. Only the commit then reveals a
+		// failed or ended transaction, so pass its error to the switch below.
 		if err = tx.Commit(); err == nil || !from.isOrdinary {
 			return err
 		}
@@ -122,9 +126,10 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return o.recordAlone(db, r, held)
 	case !errors.Is(err, sql.ErrTxDone):
 		return err
-	case held.status >= 400: // The work has rolled back, and says so.
+	case held.status >= 400: // The work has rolled back, and answered with an error.
 		return o.recordAlone(db, r, held)
-	case leadsToLogin: // The work may have committed.
+	// The work has ended the transaction, perhaps with a commit, so record its redirect.
+	case leadsToLogin:
 		return o.recordAlone(db, r, held)
 	default:
 		return o.recordFailure(db, r)
@@ -151,11 +156,13 @@ func isAborted(err error) bool {
 // A transaction gets its id when it first changes or locks a row.
 const findWrites = "SELECT pg_current_xact_id_if_assigned() IS NOT NULL"
 
-// mayHaveWritten tells a sign-up from a login check.
+// mayHaveWritten distinguishes two redirects to the login page: a sign-up has written rows, and a
+// failed login check has not.
 func (o Options) mayHaveWritten(tx *sql.Tx, r *http.Request, from host) (hasID bool, err error) {
 	switch err = tx.QueryRowContext(r.Context(), findWrites).Scan(&hasID); {
 	case errors.Is(err, sql.ErrTxDone):
-		return !o.Guard, nil // Only the guard proves that the work has not committed.
+		// The work has ended tx, and may have committed unless Options.Guard is set.
+		return !o.Guard, nil
 	case isAborted(err):
 		return false, nil
 	case err != nil && from.isOrdinary: // The database is not PostgreSQL.
@@ -164,10 +171,13 @@ func (o Options) mayHaveWritten(tx *sql.Tx, r *http.Request, from host) (hasID b
 	return hasID, err
 }
 
-// rollBack adds the outcome to the response, unless the work may have committed by itself. The caller ends the transaction.
+// rollBack prepares a response whose work is to be rolled back. It adds the header Idempotency-Outcome,
+// unless the work may have committed by itself. The caller does the rollback.
 func (o Options) rollBack(tx *sql.Tx, r *http.Request, held *heldResponse, outcome string) error {
 	err := o.confirm(tx, r)
-	if isAborted(err) { // The work is lost, whatever the claim is.
+	// Ignore this error. An aborted transaction cannot commit, so a forged claim makes no
+	// difference.
+	if isAborted(err) {
 		err = nil
 	}
 	if err != nil && !errors.Is(err, sql.ErrTxDone) {
@@ -181,10 +191,12 @@ func (o Options) rollBack(tx *sql.Tx, r *http.Request, held *heldResponse, outco
 	return nil
 }
 
-// A handler that rolls back by itself looks the same, so the warning is given once.
+// warnOnce limits warnIfEnded to one warning, because a handler's harmless rollback looks the same as a
+// commit.
 var warnOnce sync.Once
 
-// warnIfEnded rolls back after a failure, and reports work that may have committed before it.
+// warnIfEnded warns if a failed handler has already ended its transaction, and so may have committed.
+// It finds out by trying to roll back.
 func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
 	if !o.Guard && errors.Is(tx.Rollback(), sql.ErrTxDone) && r.Context().Err() == nil {
 		warnOnce.Do(func() {
@@ -197,7 +209,7 @@ func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
 // recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.
 func (o Options) recordFailure(db *sql.DB, r *http.Request) error {
 	const ended = "the handler must not commit, and must answer with an error after a rollback"
-	if o.Guard { // Nothing is committed.
+	if o.Guard { // Options.Guard has prevented any commit.
 		return errors.New(ended)
 	}
 	failure := hold(http.Header{})
@@ -232,7 +244,8 @@ type heldResponse struct {
 	flushed bool
 }
 
-// hold starts with the headers of outer middleware. If that has announced an encoding, it applies it later, and not to the record.
+// hold returns an empty response with the headers of outer middleware. It drops their Content-Encoding,
+// because the middleware encodes the body later, and the record stays unencoded.
 func hold(outer http.Header) *heldResponse {
 	header := outer.Clone()
 	header.Del(contentEncoding)

@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// The middleware for Go contains the other files, and has its own version of this one.
+// The Go middleware includes the other files of this package, but replaces this file with go/host.go.
 
 func findHost(r *http.Request) (host, error) { return describeGateway(r), nil }
 

@@ -18,8 +18,9 @@ type Options struct {
 	Schema    string         // the name of Idem's schema; if empty, that of the middleware's store, or else "idem"
 	TxOptions *sql.TxOptions // for the transactions that ExactlyOnce begins
 
-	// Guard makes a commit in a handler of ExactlyOnce fail. It takes the transaction's snapshot before the handler runs, so the
-	// handler cannot use SET TRANSACTION, and above read committed it must not rely on LOCK TABLE.
+	// Guard makes a commit fail if a handler of ExactlyOnce attempts one. With Guard, the
+	// transaction takes its snapshot before the handler runs. So the handler cannot use SET
+	// TRANSACTION, and must not rely on LOCK TABLE at an isolation level above read committed.
 	Guard bool
 }
 
@@ -28,7 +29,7 @@ const (
 	defaultSchema = "idem"
 )
 
-// A host is the Idem that has passed a request on.
+// A host describes the gateway or the middleware that has passed a request to the handler.
 type host struct {
 	claim, rules string // as in the headers Idempotency-Claim and Idempotency-Rollback
 	schema       string
@@ -37,13 +38,14 @@ type host struct {
 	// The host expects no record, as on a memory: store. The database may then be of any kind.
 	isOrdinary bool
 
-	// If it is set, it learns of the response that the transaction commits.
+	// noteRecord, if set, is called with the response that the transaction commits.
 	noteRecord func(status int, body []byte)
 
-	// If it is set, it returns the outcome that the program gives a response, or "".
+	// chooseOutcome, if set, returns the outcome that the application chooses for a response, or
+	// "".
 	chooseOutcome func(held *heldResponse) string
 
-	// If it is set, it tells which lines of a header the record does not need.
+	// isEarlier, if set, reports whether the record can omit a header line.
 	isEarlier func(header http.Header, name, value string) bool
 }
 
@@ -56,9 +58,11 @@ var schemaName = regexp.MustCompile(`^\w+$`)
 // In version 2 of the schema, finish() has no result and refuses an empty claim.
 const statement = `SELECT "%s".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $1::text <> ''`
 
-// Finish records the response to r in tx. Commit next, and answer after that. After an error, roll back.
-// If r has no claim, nothing is recorded. A Content-Encoding that body visibly lacks is left out, so header may be w.Header()
-// behind compressing middleware.
+// Finish writes the response for r into Idem's store, within tx. Then commit tx, and only then send the
+// response. If Finish returns an error, roll back.
+//
+// If r has no claim, nothing is recorded. Finish omits a Content-Encoding if body is clearly not
+// encoded that way, so you can pass w.Header() even behind compression middleware.
 func Finish(tx *sql.Tx, r *http.Request, status int, header http.Header, body []byte) (recorded bool, err error) {
 	return Options{}.Finish(tx, r, status, header, body)
 }
@@ -88,7 +92,8 @@ func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Hea
 	return from.claim != "", nil
 }
 
-// confirm fails for a forged claim, whose rules must not roll work back.
+// confirm fails if the database finds that the request's claim is forged. Such a claim must not cause a
+// rollback through its Idempotency-Rollback header.
 func (o Options) confirm(tx *sql.Tx, r *http.Request) error {
 	from, err := o.findHost(r)
 	if err == nil && !from.isOrdinary {

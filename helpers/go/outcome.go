@@ -26,9 +26,10 @@ type answer struct {
 	leadsToLogin bool
 }
 
-// findRollback returns the outcome of a response below 500 that must be rolled back, or else "". It asks the handler's own header
-// first, and then the route's rules. src/http/rollback.h describes the header with those rules.
-// If the response leads to a login page, the outcome holds only for a transaction without writes.
+// findRollback returns the outcome if a response below 500 must be rolled back, and otherwise "". It
+// checks the handler's Idempotency-Outcome first, and then the route's rules, which src/http/rollback.h
+// describes. If the response redirects to a login page, the outcome applies only if the transaction has
+// written nothing.
 func (h host) findRollback(r *http.Request, held *heldResponse) (outcome string, leadsToLogin bool) {
 	judged := answer{heldResponse: held, request: r}
 	outcome = strings.ToLower(strings.TrimSpace(held.header.Get(outcomeHeader)))
@@ -52,7 +53,8 @@ func isRolledBack(outcome string) bool {
 // judge returns the outcome of the first rule that matches. An unknown condition ends the search.
 func (a *answer) judge(from host) string {
 	claim, rules := from.claim, strings.Split(from.rules, ",")
-	// An older gateway passes a client's header on. No client knows the claim.
+	// An older gateway passes on a client's Idempotency-Rollback header. So trust the rules only if
+	// they begin with the claim's hash, which no client can know.
 	if claim == "" || rules[0] != fmt.Sprintf("%x", sha256.Sum256([]byte(claim))) {
 		return ""
 	}
@@ -82,7 +84,8 @@ func (a *answer) holds(condition string) (holds, known bool) {
 	}
 	switch name, arguments := words[0], words[1:]; {
 	case name == "status" && len(arguments) == 2:
-		status := strconv.Itoa(a.status) // All three have three digits.
+		// The status and both bounds have three digits, so they compare as strings.
+		status := strconv.Itoa(a.status)
 		return arguments[0] <= status && status <= arguments[1], true
 	case (name == "login" || name == "location") && len(arguments) == 3:
 		a.leadsToLogin = a.leadsTo(arguments[0], arguments[1], arguments[2])

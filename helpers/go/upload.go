@@ -11,20 +11,24 @@ import (
 
 const defaultMaxBody = 16 << 20 // as in the middleware
 
-// awaitUpload reads the body before a transaction begins, so that a slow client holds no connection. It returns the request
-// to go on with, and the body for the handler, which gets the same bytes and the same error. What exceeds maxBody or trickles
-// in late is left for the handler to read. Call end after the transaction, and before answering.
+// awaitUpload reads the body before a transaction begins, so that a slow client holds no database
+// connection. It returns the request to use from now on, and a body that gives the handler the same
+// bytes and the same error. Bytes that exceed maxBody or arrive late are left for the handler to read.
+// Call end after the transaction, and before answering.
 func (h host) awaitUpload(r *http.Request) (_ *http.Request, body io.ReadCloser, end func()) {
 	// Idem has read the whole body of a request before it makes a claim.
 	if h.claim != "" || r.Body == nil || r.Body == http.NoBody || r.Context().Err() != nil {
 		return r, r.Body, func() {}
 	}
 	u := &upload{ReadCloser: r.Body, cancel: func() {}}
-	u.readAhead(h.maxBody, findTimeLimit(r)/2) // The handler needs time too, if only to extend a deadline.
+	// Read for at most half of the time limit. The handler needs time too, if only to extend a
+	// deadline.
+	u.readAhead(h.maxBody, findTimeLimit(r)/2)
 	if u.err == nil || u.err == io.EOF || r.Context().Err() == nil {
 		return r, u, func() {}
 	}
-	// The server cancels a request when a read fails. For the handler, that happens once it has read as far.
+	// A read has failed, so the server has canceled the request. Give the handler a context that is
+	// canceled only when its own reading reaches that error.
 	var ctx context.Context = uncanceled{context.Background(), r.Context()}
 	if deadline, ok := r.Context().Deadline(); ok {
 		ctx, u.cancel = context.WithDeadline(ctx, deadline)
@@ -34,7 +38,8 @@ func (h host) awaitUpload(r *http.Request) (_ *http.Request, body io.ReadCloser,
 	inner := r.WithContext(ctx)
 	return inner, u, func() {
 		u.cancel()
-		r.MultipartForm = inner.MultipartForm // The server removes its files.
+		// Let the server remove the form's temporary files.
+		r.MultipartForm = inner.MultipartForm
 	}
 }
 
@@ -71,11 +76,13 @@ func (c uncanceled) Value(key any) any { return c.values.Value(key) }
 type upload struct {
 	io.ReadCloser
 	start  bytes.Buffer
-	err    error  // has followed the start
+	err    error  // the error that ended the reading of start
 	cancel func() // is called when the handler gets err
 }
 
-// readAhead looks at the time only between reads, so that a silent client holds no connection.
+// readAhead reads up to maxBody bytes into u.start, and stops once the duration "patience" has passed.
+// It checks the time only between reads, so a silent client keeps it waiting, but holds no database
+// connection.
 func (u *upload) readAhead(maxBody int64, patience time.Duration) {
 	begun, piece := time.Now(), make([]byte, 4096)
 	for left := maxBody; left > 0 && u.err == nil && time.Since(begun) < patience; {
