@@ -1,7 +1,7 @@
-"""Admits one request of FastAPI less than a pool has connections.
+"""Limits FastAPI's concurrent requests to the size of the connection pool, minus one.
 
-A login with a session of its own keeps a connection until the response is sent. If logins had all of them, each request would wait for
-a second one. So would handlers that read through the pool.
+A login dependency with its own session keeps a connection until the response is sent. If logins held all connections,
+each request would wait for a second connection. Handlers that read through the pool would wait too.
 """
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager
@@ -13,7 +13,7 @@ from anyio.lowlevel import RunVar
 from fastapi import Request
 from sqlalchemy.pool import QueuePool
 
-_places: "RunVar[WeakKeyDictionary[Any, Semaphore]]" = RunVar("idem_places")  # for each pool
+_places: "RunVar[WeakKeyDictionary[Any, Semaphore]]" = RunVar("idem_places")  # one semaphore for each pool
 
 
 class _Place:
@@ -44,9 +44,10 @@ class _Place:
 
 @asynccontextmanager
 async def admitted(session: Any, request: Request, declares_body: bool) -> AsyncIterator[None]:
-    """Holds a place, except while a declared body arrives. FastAPI reads that before all dependencies.
+    """Holds a slot of the pool's semaphore, except while FastAPI reads a body that the route declares.
 
-    Calling request.form() here instead would skip the route's limits for forms.
+    FastAPI reads that body before it runs any dependency. Reading it here with request.form() would skip the route's
+    limits for forms.
     """
     pool = session.get_bind().engine.pool
     if not isinstance(pool, QueuePool) or pool._max_overflow < 0:
@@ -71,4 +72,4 @@ async def admitted(session: Any, request: Request, declares_body: bool) -> Async
     finally:
         vars(request).pop("stream", None)
         place.leave()
-        place.raise_timeout()  # FastAPI turns each error of the stream into a 400.
+        place.raise_timeout()  # Raise it again, because FastAPI turns any error from request.stream() into a 400.

@@ -83,9 +83,10 @@ def encode_headers(headers: Headers) -> str:
 
 def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: bytes, schema: str, *, unseen: bool,
              undone: bool) -> None:
-    """Ends the transaction as its response asks. After an unseen end of it, records a 500 instead.
+    """Either commits the work together with the response, or rolls the work back.
 
-    undone says that a response below 500 is rolled back.
+    unseen: the view has ended its transaction, and the helper noticed too late. Records a 500, and raises UsageError.
+    undone: roll the work back although the status is below 500.
     """
     if unseen:
         db.rollback()
@@ -105,7 +106,7 @@ def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: by
 
 
 def confirm(db: Any, claim: str | None, schema: str) -> None:
-    """Fails for a forged claim, whose rules must not roll work back."""
+    """Raises if the claim is forged, so that a forged Idempotency-Rollback header cannot roll work back."""
     require_schema(schema)
     if claim:
         query(db, f'SELECT "{schema}".confirm(CAST(:claim AS text))', {"claim": claim})
@@ -127,14 +128,17 @@ def query(db: Any, statement: str, values: dict[str, Any]) -> None:
 
 
 def transaction_status(connection: Any) -> int | None:
-    """As libpq tells it. For asyncpg only IDLE is known, and for other drivers nothing."""
+    """Returns libpq's transaction status, or None if it is unknown. For asyncpg, only IDLE can be detected."""
     if hasattr(connection, "is_in_transaction"):
         return None if connection.is_in_transaction() else IDLE
     return getattr(getattr(connection, "info", None), "transaction_status", None)
 
 
 def has_failed(driver_connection: Any, execute: Callable[[str], object]) -> bool:
-    """Tells whether a statement has failed, after which PostgreSQL can only roll back. asyncpg has to be tried."""
+    """Tells whether a statement has failed, after which PostgreSQL can only roll back.
+
+    With asyncpg, it runs a test statement to find out.
+    """
     if not hasattr(driver_connection, "is_in_transaction"):
         return transaction_status(driver_connection) == FAILED
     try:

@@ -1,9 +1,10 @@
 """Keeps a view from committing its work without the response.
 
-COMMIT runs the query of each open cursor WITH HOLD. The guard is such a cursor whose query fails, so PostgreSQL rolls back instead.
-It never outlives its transaction, which makes it safe behind PgBouncer.
+The guard is a cursor WITH HOLD whose query always fails. While the cursor is open, COMMIT runs that query, so
+PostgreSQL rolls back instead. The cursor never outlives its transaction, which makes it safe behind PgBouncer.
 
-A view may roll back and go on. Its work is lost if the rollback undid rows that it was seen to change, and it writes nothing more.
+A view may roll back and continue. Its work counts as lost if the rollback undid writes that the guard had seen, and the
+view writes nothing afterwards.
 """
 import functools
 import re
@@ -28,7 +29,8 @@ FIND_WRITES = """SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktyp
 FIND_CHANGES = "SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
 PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
-# DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
+# Statements that take no snapshot, and so may run before the guard's DECLARE. DECLARE takes the transaction's snapshot,
+# so SET TRANSACTION and LOCK TABLE must come before it.
 PREAMBLE = re.compile(r"(?:\s|--[^\n]*\n|/\*[^*]*\*/)*(?:SET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)", re.I | re.S)
 WRITES_AFTER_PREAMBLE = re.compile(r";\s*(?:INSERT|UPDATE|DELETE|MERGE|WITH|SELECT|CALL|DO)\b", re.I)
 ROLLBACK_TO = re.compile(r"\bROLLBACK\s+(?:\w+\s+)?TO\b", re.I)
@@ -46,7 +48,10 @@ def list_attached() -> list["AlchemyGuard"]:
 
 @functools.cache
 def follow_new_sessions() -> None:
-    """Lets a guard find the session that follows a scoped_session's remove(). The listener stays, because all threads share it."""
+    """Lets guards find the new session that a scoped_session creates after remove().
+
+    The listener is never removed, because all threads share it.
+    """
     from sqlalchemy import event
     from sqlalchemy.orm import Session
 
@@ -58,7 +63,11 @@ def follow_new_sessions() -> None:
 
 
 def may_have_written(statement: object, cursor: Any) -> bool:
-    """Judges a statement that has run in a database that cannot be asked. SQLite counts no rows before RETURNING is fetched."""
+    """Guesses whether a statement has written, for a database that cannot report this.
+
+    A statement that returns rows may count as a write too, because with RETURNING, SQLite's rowcount is 0 until the
+    rows are fetched.
+    """
     return not READ.match(str(statement)) and (cursor.rowcount != 0 or cursor.description is not None)
 
 
@@ -68,7 +77,8 @@ class Guard:
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
         self.declared = self.wrote = self.lost = False
-        self.in_savepoint = self.may_be_gone = False  # A savepoint's rollback takes the cursors that were declared in it.
+        # Rolling back to a savepoint closes the cursors that were declared after it, perhaps including the guard's.
+        self.in_savepoint = self.may_be_gone = False
 
     def before(self, statement: object) -> None:
         text = statement if isinstance(statement, str) else ""
@@ -88,7 +98,8 @@ class Guard:
         text = statement if isinstance(statement, str) else ""
         self.wrote |= cursor.rowcount != 0 and bool(WRITE.match(getattr(cursor, "statusmessage", None) or text))
         if transaction_status(getattr(cursor, "connection", None)) == IDLE and WRITES_AFTER_ROLLBACK.search(text):
-            # PostgreSQL has committed what followed the rollback, so the response must be recorded.
+            # PostgreSQL has autocommitted the writes after the ROLLBACK. So the work is not lost, and the response must
+            # be recorded.
             self.declared = self.wrote = self.lost = False
             cursor.connection.rollback()  # psycopg2 would go on in autocommit mode.
 
@@ -104,7 +115,10 @@ class Guard:
 
 
 class AlchemyGuard:
-    """Guards each transaction that a Session or Connection of SQLAlchemy runs until detach(). It takes no connection itself."""
+    """Guards each transaction of a SQLAlchemy Session or Connection, until detach() is called.
+
+    Creating the guard does not check out a connection.
+    """
 
     def __init__(self, db: Any) -> None:
         self.db, self.listeners, self.lost = db, ExitStack(), False
@@ -122,7 +136,10 @@ class AlchemyGuard:
             self._watch_session(session)
 
     def watch_begun(self) -> None:
-        """Watches a transaction that is older than the guard, such as a login's. A session without one takes no connection yet."""
+        """Watches a transaction that began before the guard, such as a login's.
+
+        If the session has no transaction yet, no connection is checked out.
+        """
         if self.session is None:
             self.watch(self.db)
         elif self.session.in_transaction():
@@ -139,7 +156,7 @@ class AlchemyGuard:
         self._listen(connection, "commit", self._refuse)
 
     def watch_unguarded(self, connection: Any) -> None:
-        """Only notes the writes of a connection, whose database may be of any kind."""
+        """Notes a connection's writes without declaring the guard's cursor, so it works with any database."""
         def note(_connection: Any, cursor: Any, statement: str, *_: Any) -> None:
             if may_have_written(statement, cursor):
                 self.unguarded_writers.add(connection)
@@ -158,9 +175,13 @@ class AlchemyGuard:
         return bool(self.unguarded_writers) or any(connection.exec_driver_sql(FIND_CHANGES).first() for connection in running)
 
     def close(self, succeeded: bool) -> bool:
-        """Allows the commit. Refuses a success for lost work. Returns whether a transaction has ended unseen."""
+        """Removes the guard, so that the caller can commit.
+
+        Raises UsageError if `succeeded` is true but a rollback has lost the work. Returns True if the view has ended a
+        transaction, and the guard noticed too late.
+        """
         if self._has_ended_unseen():
-            self.detach()  # The transaction has ended unseen, and another may have committed.
+            self.detach()  # The view has ended the transaction unnoticed, and a later transaction may have committed.
             return True
         if not succeeded and self.has_failed(self.guards):  # The view has caught an error, such as a unique violation.
             self.db.rollback()
@@ -195,7 +216,7 @@ class AlchemyGuard:
         self.listeners.callback(event.remove, target, name, listener)
 
     def _watch_session(self, session: Any) -> None:
-        """Takes no scoped_session, whose listeners would hear the sessions of all threads."""
+        """Do not pass a scoped_session: its listeners would fire for the sessions of all threads."""
         self.session = session
         self._listen(session, "before_commit", self._before_commit)
         self._listen(session, "after_begin", self._after_begin)
@@ -204,7 +225,10 @@ class AlchemyGuard:
         self._watch_other_databases(session)
 
     def _watch_unflushed(self, session: Any, name: str) -> None:
-        """The method drops changes that no statement has sent yet, and no event comes before that."""
+        """Wraps the session's rollback() or close(), to notice when it discards unflushed changes.
+
+        SQLAlchemy has no event that fires before they are discarded.
+        """
         method = getattr(session, name)
 
         def watching(*args: Any, **kwargs: Any) -> Any:
@@ -222,7 +246,10 @@ class AlchemyGuard:
         setattr(session, name, watching)
 
     def _watch_other_databases(self, session: Any) -> None:
-        """A login may have begun their transactions. SQLAlchemy has no public list of them."""
+        """Watches the session's open transactions in other databases, which a login may have begun.
+
+        SQLAlchemy has no public list of these.
+        """
         begun = getattr(session.get_transaction(), "_connections", {})
         for connection in {entry[0] for entry in begun.values()}:
             if connection.engine is not session.get_bind().engine:
@@ -239,7 +266,8 @@ class AlchemyGuard:
             raise UsageError("exactly_once() commits the session: call flush() instead of commit()")
 
     def _refuse(self, connection: Any) -> None:
-        # SQLAlchemy takes the transaction for ended, and would return it to the pool without a rollback.
+        # Roll back here. SQLAlchemy considers the transaction ended, and would return the connection to the pool
+        # without a rollback.
         connection.connection.rollback()
         raise UsageError(EARLY)
 
@@ -298,7 +326,7 @@ class PsycopgGuard:
     def _notice_end(self) -> None:
         if self.guard.declared and transaction_status(self.connection) == IDLE:
             self.refused = EARLY in (self.connection.info.error_message or "")
-            self.guard.rolled_back()  # The view may roll back and go on.
+            self.guard.rolled_back()  # A rollback is allowed: the view may continue in a new transaction.
         if self.refused:
             raise UsageError(EARLY)
 
@@ -328,12 +356,12 @@ class PsycopgGuard:
             self.guard.may_be_gone |= self.guard.in_savepoint
 
     def _execute(self, statement: str) -> bool:
-        """Returns whether it has found rows."""
+        """Runs a statement, and returns whether it has produced any rows."""
         with self.cursor_class(self.connection) as cursor:
             cursor.execute(statement, **unprepared(self.connection))
             return bool(cursor.rowcount > 0)
 
 
 def unprepared(connection: Any) -> dict[str, bool]:
-    """psycopg would name a frequent statement, which breaks behind PgBouncer."""
+    """Returns arguments that keep psycopg from preparing a statement, which would break behind PgBouncer."""
     return {"prepare": False} if hasattr(connection, "pgconn") else {}

@@ -29,7 +29,7 @@ def rolls_back(request_headers: Any, status: int, headers: Any, body: bytes, has
         return stated in ROLLED_BACK
     answer = _Answer(request_headers, status, headers, body)
     outcome = answer.judge()
-    if answer.leads_to_login and has_written():  # as after a sign-up
+    if answer.leads_to_login and has_written():  # A sign-up, for example, writes and then redirects to the login page.
         headers[OUTCOME_HEADER] = "executed"
         return False
     if outcome in ROLLED_BACK:
@@ -46,7 +46,8 @@ class _Answer:
         """Returns the outcome of the first rule that matches. An unknown condition ends the search."""
         claim = self.request_headers.get(CLAIM_HEADER)
         digest, *rules = self.request_headers.get(ROLLBACK_HEADER, "").split(",")
-        # An older gateway passes a client's header on. No client knows the claim.
+        # An older gateway passes on a client's Idempotency-Rollback header. So trust the rules only if they begin with
+        # the claim's hash, which no client can know.
         if not claim or digest != hashlib.sha256(claim.encode()).hexdigest():
             return None
         for rule in rules:

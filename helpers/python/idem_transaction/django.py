@@ -43,7 +43,8 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
         def guarded(*args: Any, **kwargs: Any) -> Any:
             request = _find_request(*args[:2], kwargs.get("request"))
             db = connections[using]
-            if any(isinstance(wrapper, _Watch) for wrapper in db.execute_wrappers):  # as in super().post(): the outer view records
+            # A guarded view has called this one, as with super().post(). The outer view records the response.
+            if any(isinstance(wrapper, _Watch) for wrapper in db.execute_wrappers):
                 return view(*args, **kwargs)
             guard = _Watch(functools.partial(_execute, db), lambda: db.connection)
             with transaction.atomic(using):
@@ -57,7 +58,7 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                     response, body = _render(request, response)
                 _notice_failure(db)
                 if response.status_code >= 400 and guard.declared and transaction_status(db.connection) == IDLE:
-                    db.set_rollback(True)  # The view has rolled back below Django.
+                    db.set_rollback(True)  # The view has rolled back without Django's knowledge.
                 if rolls_back(request.headers, response.status_code, response.headers, body, functools.partial(_has_written, db)):
                     if not transaction.get_rollback(using):
                         confirm(db, request.headers.get(CLAIM_HEADER), schema)
@@ -70,7 +71,8 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                     guard.close()
                     record()
                     return response
-                if response.status_code < 400:  # Django also marks the transaction after an error that the view has caught.
+                # Django marks the transaction for rollback even after an error that the view has caught.
+                if response.status_code < 400:
                     raise UsageError(_LOST)
             with transaction.atomic(using):
                 record()
@@ -82,7 +84,11 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
 
 
 def _find_request(*candidates: Any) -> Any:
-    """A method gets its view first, whose headers in REST framework are those of the response."""
+    """Returns the first candidate that is a request.
+
+    For a method, the first candidate is the view. Check the type, because a REST framework view has a `headers`
+    attribute too.
+    """
     for candidate in candidates:
         if isinstance(getattr(candidate, "_request", candidate), HttpRequest):
             return candidate
@@ -90,18 +96,18 @@ def _find_request(*candidates: Any) -> Any:
 
 
 def _notice_failure(db: Any) -> None:
-    """Django marks its transaction after an error of the ORM, but not after one in raw SQL."""
+    """Marks a failed transaction for rollback. Django does so after an error in the ORM, but not in raw SQL."""
     if transaction_status(db.connection) == FAILED:
         db.set_rollback(True)
 
 
 def _has_written(db: Any) -> bool:
-    """A callback of on_commit() counts too, such as the mail of a password reset."""
+    """A callback registered with on_commit() also counts as a write. It may send a password reset mail, for example."""
     return not db.get_rollback() and (bool(db.run_on_commit) or _execute(db, FIND_CHANGES))
 
 
 def _execute(db: Any, statement: str) -> bool:
-    """Returns whether it has found rows."""
+    """Runs a statement, and returns whether it has produced any rows."""
     with db.wrap_database_errors, db.connection.cursor() as cursor:
         cursor.execute(statement, **unprepared(db.connection))
         return bool(cursor.rowcount > 0)
@@ -109,7 +115,7 @@ def _execute(db: Any, statement: str) -> bool:
 
 def _render(request: Any, response: Any) -> tuple[Any, bytes]:
     view = getattr(request, "parser_context", {}).get("view")
-    if view is not None:  # REST framework would choose the renderer after the method.
+    if view is not None:  # Choose the renderer now. REST framework would do so only after the view's method returns.
         response = view.finalize_response(request, response)
     if isinstance(response, FileResponse) and response.file_to_stream is not None:
         body = response.getvalue()

@@ -30,10 +30,10 @@ def exactly_once(sessions: Callable[[], Any], *, schema: str = "idem") -> type[A
 
 def make_route_class(sessions: Callable[[], Any], make_guard: Callable[[Any], AlchemyGuard], end: Callable[..., None],
                      read_ahead: Callable[[Request], Awaitable[None]] | None = None) -> type[APIRoute]:
-    """Is private to Idem's packages.
+    """Builds the route class of exactly_once(). Only Idem's own packages may call this.
 
-    end() takes the arguments of _conclude(), except the schema. read_ahead() waits for a body that the route does not declare, as a
-    gateway would.
+    end() ends the transaction. It takes the arguments of _conclude(), except schema. read_ahead() is called if the
+    route declares no body. It waits for the request's body, as a gateway would.
     """
     require("sessions", sessions, Callable, "a sessionmaker")
 

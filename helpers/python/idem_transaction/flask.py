@@ -18,8 +18,8 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool
 
     An exception or a 5xx rolls the work back, and so does a response that Idem's route counts as not executed.
     get_db returns the DB-API connection or the Session that the view uses in this request, as a scoped_session does.
-    A commit in the view fails. With psycopg2's cursor(cursor_factory=...), that needs guard=True, which takes the transaction's
-    snapshot before the view runs.
+    A commit inside the view fails. To keep that protection with psycopg2's cursor(cursor_factory=...), pass guard=True.
+    The transaction then takes its snapshot before the view runs.
     """
     require("get_db", get_db, Callable, "a function that returns the connection")
 
@@ -49,7 +49,10 @@ def exactly_once(get_db: Callable[[], Any], *, schema: str = "idem", guard: bool
 
 
 def _whole(response: Response) -> Response:
-    """Werkzeug also calls files and returned exceptions streamed."""
+    """Reads the response's body into memory, or raises UsageError for a real stream.
+
+    is_streamed alone does not show a real stream, because Werkzeug also sets it for files and for returned exceptions.
+    """
     if response.is_streamed and not response.direct_passthrough and response.content_length is None:
         raise UsageError(STREAMED)
     response.direct_passthrough = False
