@@ -26,7 +26,7 @@ EXIT_CODES = "Exit codes: 1 no such key or not changed, 2 wrong usage, 3 the sto
 
 class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        """A URI in the wrong place may have a password."""
+        """Hides URIs in the message, because a misplaced one may contain a password."""
         super().error(re.sub(r"(\w:/)[^\s']+", r"\1...", message))
 
 
@@ -353,7 +353,7 @@ def execute(given: argparse.Namespace, reword: Callable[[str], str] | None = Non
         complain(str(error))
         return STORE if isinstance(error, ImportError) else USAGE
     except BrokenPipeError:
-        # Python flushes it again at exit.
+        # Redirect stdout, because Python flushes it again at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     except KeyboardInterrupt:
         return 130

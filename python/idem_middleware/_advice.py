@@ -9,9 +9,10 @@ from ._warnings import warn
 
 @contextlib.contextmanager
 def advising(route: Route, task: str) -> Iterator[None]:
-    """Turns an error of its block into a warning. Refuse an unsafe guard outside of it.
+    """Turns an exception in the with block into a warning.
 
-    task completes "Idem could not".
+    To refuse an unsafe guard, raise outside the block. `task` completes the sentence "Idem could
+    not ...".
     """
     try:
         yield

@@ -1,4 +1,4 @@
-"""Fits a job to Celery's deliveries and retries. Importing it connects to Celery's signals."""
+"""Adapts a job to Celery's deliveries and retries. On import, it connects to Celery's signals."""
 
 import inspect
 import itertools
@@ -15,8 +15,9 @@ from ._jobs import Call, Job
 from ._rules import Name
 from ._warnings import warn
 
-# An unfinished key accepts only the input that took it, so a retry with other arguments brings that
-# input along. Celery turns this field of a message into an attribute of the task's request.
+# An unfinished key accepts only the input that first claimed it. So a retry with other arguments
+# carries the first input in this field of its message. Celery turns the field into an attribute of
+# the task's request.
 _FIRST_INPUT = "idem_first_input"
 
 _LET_IT_RUN = (
@@ -27,12 +28,13 @@ _LET_IT_RUN = (
 
 class Task(Job):
     def is_harmless(self, error: BaseException) -> bool:
-        """self.retry(exc=error) and Reject(error, requeue=True) count as that error."""
+        """Also checks the error inside self.retry(exc=error) or Reject(error, requeue=True)."""
         cause = None
         if isinstance(error, Retry):
             cause = error.exc
         elif isinstance(error, Reject) and getattr(error, "requeue", False):
-            # Without requeue, the reason can be the broker's error in retry().
+            # Skip a Reject without requeue: retry() raises that if the broker fails, with the
+            # broker's error as the reason.
             cause = getattr(error, "reason", None)
         return super().is_harmless(error) or isinstance(cause, self._retry_on)
 
@@ -61,7 +63,11 @@ class Task(Job):
         return result
 
     def _follows_retries(self) -> bool:
-        """With key or input, the program itself says which calls are the same work."""
+        """Tells whether a retry with other arguments must carry the first input.
+
+        That is unnecessary with the option `key` or `input`, because the application then decides
+        which calls are the same work.
+        """
         stays_unfinished = self._always_runs_again and not self._rollback_undoes_all
         return stays_unfinished and not self._find_key and not self._find_input
 
@@ -73,11 +79,11 @@ class Task(Job):
         first: str = task.request.get(_FIRST_INPUT)
         try:
             return self._prepare_retry(task, args, kwargs).input == first.encode()
-        except Exception:  # A decorator can convert the arguments first.
+        except Exception:  # Binding may fail if a decorator must first convert the arguments.
             return False
 
     def _retries_another_key(self, call: Call) -> bool:
-        """A task can use retry() to go on with other work, such as the next page."""
+        """Tells whether the task has sent a retry for another key, such as for the next page."""
         task = find_task(self._work)
         retry = task.request.get("idem_retry")
         if not retry or not self._find_key:
@@ -85,7 +91,8 @@ class Task(Job):
         args, kwargs = retry
         try:
             return self._prepare_retry(task, args, kwargs).identity != call.identity
-        except Exception:  # A decorator can convert the arguments first, as with pydantic=True.
+        # Binding may fail if a decorator must first convert the arguments, as with pydantic=True.
+        except Exception:
             return (list(args), kwargs) != (list(task.request.args), task.request.kwargs)
 
     def _explain(self, call: Call, error: TaskPredicate) -> str | None:
@@ -155,7 +162,10 @@ def _note_retry(headers: Any = None, body: Any = None, **_: object) -> None:
 
 
 def _send_first_input(headers: Any = None, body: Any = None, **_: object) -> None:
-    """Uses the body, because headers have less room, and no serializer signs or encrypts them."""
+    """Adds the first input to the message of a retry that has other arguments.
+
+    It goes into the body, because headers have less room, and no serializer signs or encrypts them.
+    """
     task: Any = current_task
     job = getattr(task.run, "idem_job", None) if task else None
     if not job or not (first := task.request.get(_FIRST_INPUT)):
@@ -196,7 +206,10 @@ def find_delivery(task: Any) -> tuple[Any, Name]:
 
 
 def find_task(work: Callable[..., Any]) -> Any:
-    """Returns None if the function was called past its task, as by task.run()."""
+    """Returns the running Celery task for the function `work`.
+
+    Returns None if the function was called directly, as by task.run().
+    """
     task: Any = current_task
     if not task:
         return None

@@ -11,9 +11,10 @@ from ._wire import RESULTS, Command, Reply, frame
 
 
 class Exchange:
-    """Each wait can block or be asynchronous.
+    """The conversation with the driver about one request or job.
 
-    Django and Flask need both, since they run some views in event loops of their own.
+    Replies come from wait() or wait_async(). Django and Flask need both methods, since they run
+    some views in event loops of their own.
     """
 
     __slots__ = (
@@ -29,9 +30,9 @@ class Exchange:
 
     def __init__(self, channel: Channel, route: Route) -> None:
         self.has_started = False
-        """Set it just before the handler is called."""
+        """The handler has started. The caller sets this just before it calls the handler."""
         self.on_end: Callable[[], None] | None = None
-        """Each wait that returns the last reply calls it."""
+        """Is called whenever wait() or wait_async() returns the last reply."""
         self._has_responded = False
         self._channel = channel
         self._inbox = Inbox(route)
@@ -39,11 +40,11 @@ class Exchange:
         self._number = channel.choose_number()
 
     def begin(self, identity: Identity, body: bytes, unpacked: bytes | None = None) -> None:
-        """A wait must follow."""
+        """Queues the request or job. Call wait() or wait_async() next, to wake the engine."""
         self._open(self._inbox.route.make_beginning(self._number, identity, body, unpacked))
 
     def begin_admin(self, command: int, request: bytes) -> None:
-        """A wait must follow."""
+        """Queues an admin request. Wait for its reply next, which wakes the engine."""
         self._open([frame(command, self._number, request)])
 
     def _open(self, messages: list[bytes]) -> None:
@@ -53,8 +54,10 @@ class Exchange:
         self._expects_reply = True
 
     def queue(self, command: int, rest: bytes = b"") -> None:
-        """A wait must follow."""
-        if self._has_responded:  # No command may overtake a response that waits in its lane.
+        """Queues a command. Call wait() or wait_async() next, to wake the engine."""
+        # After a large response, drop further commands. They could overtake the response while it
+        # waits in a lane.
+        if self._has_responded:
             return
         message = frame(command, self._number, rest)
         if len(rest) > SMALL_BYTES and self._inbox.has_executed:
@@ -81,7 +84,7 @@ class Exchange:
 
     @property
     def must_close(self) -> bool:
-        """Its stream has gone on for long enough without a client."""
+        """The driver says to close the stream, which has run too long without a client."""
         return self._inbox.must_close
 
     def watch_time(self, on_time: Callable[[Reply], object] | None) -> None:
@@ -89,7 +92,7 @@ class Exchange:
         self._inbox.on_time = on_time
 
     def wait(self) -> Reply:
-        """Returns the next reply, or the last one again."""
+        """Blocks for the next reply. Once the exchange has ended, it repeats the final reply."""
         self._channel.wake()
         last, replies = self._inbox.last, self._inbox.replies
         reply = last if last and replies.empty() else replies.get()
@@ -97,7 +100,10 @@ class Exchange:
         return self._take(reply)
 
     def discard_reply(self, timeout_s: float) -> None:
-        """Waits so long for the reply to an admin's request. close() will not wait for it again."""
+        """Waits up to timeout_s for the reply to an admin request, and drops it.
+
+        After a timeout, the channel forgets the exchange, so that close() does not wait for it.
+        """
         self._channel.wake()
         try:
             self._inbox.replies.get(timeout=timeout_s)
@@ -123,13 +129,16 @@ class Exchange:
         return self._take(last if last and inbox.replies.empty() else inbox.replies.get())
 
     def abandon(self) -> None:
-        """Ends it without a response. Its key is released, unless the handler has started."""
+        """Ends the exchange without a response.
+
+        The key is released, unless the handler has started.
+        """
         if not self._expects_reply:
             self._channel.forget(self._number)
         if not self._inbox.last:
             self.send(Command.RESPOND if self.has_started else Command.WITHDRAW)
 
     def __del__(self) -> None:
-        """A signal's exception in a cleanup must not leave a lease renewed for ever."""
+        """Stops lease renewals even if a signal's exception has interrupted the usual cleanup."""
         if hasattr(self, "_number"):
             self.abandon()

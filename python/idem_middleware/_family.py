@@ -1,7 +1,7 @@
-"""Tells a process whether those that it has forked execute requests or jobs.
+"""Tells a process whether the processes that it has forked are executing requests or jobs.
 
-The parent of Celery's workers serves the metrics, but runs no job. If it took the service for idle,
-it would let PostgreSQL sleep, and miss the doubts of a child that crashes.
+The parent of Celery's workers serves the metrics, but runs no job. If it considered the service
+idle, it would stop querying PostgreSQL, and miss the keys that a crashed child leaves in doubt.
 """
 
 import mmap

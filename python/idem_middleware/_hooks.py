@@ -52,7 +52,7 @@ def _join(first: Hook, second: Hook | None) -> Hook:
 
 
 def _call_both(first: Hook, second: Hook, result: Result) -> None:
-    """Each hook runs even if the other fails."""
+    """Calls the second hook even if the first one raises."""
     try:
         first(result)
     finally:

@@ -106,22 +106,23 @@ class Idem:
     ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
         """Decorates a function, plain or asynchronous, so that it runs once for each key.
 
-        Later calls get its result.
+        Later calls with the same key get the first call's result.
 
-        name: separates these keys from those of other jobs. It must never change.
-        key: returns the key. It names the function's parameters that it needs, as in
-            `lambda order: order.id`.
-        input: likewise returns what a later call must repeat. The default is all arguments.
+        name: separates this job's keys from those of other jobs. It must never change.
+        key: a function that returns the key. Its parameters must be named after parameters of the
+            decorated function, as in `lambda order: order.id`.
+        input: a function with parameters like those of key. It returns the data that must be equal
+            in a later call with the same key. The default is all arguments.
         returns: the type of the function's result, such as a model or a dataclass. Each caller
             then gets that type. It needs Pydantic 2.11.
-        retry_on: the exceptions that prove that nothing was done. After any other, the key is in
-            doubt.
-        transaction: commits the work together with the result. True is for Django's ORM. For
-            SQLAlchemy it is a sessionmaker, and the function gets a session in its parameter `db`.
+        retry_on: the exceptions that prove that nothing was done, so that the next call runs. After
+            any other exception, the key is in doubt.
+        transaction: commits the work together with the result. Give True for Django's ORM. For
+            SQLAlchemy, give a sessionmaker, and the function gets a session in its parameter `db`.
 
-        The result is stored as JSON or bytes. Without returns, the first call gets it in that form
-        too. A call raises TryLater while another has the key or the store is down, and IdemError
-        for other refusals.
+        The result is stored as JSON or bytes. Without the option returns, even the first call
+        usually gets the result as decoded from that form. A call raises TryLater while another call
+        holds the key or the store is down, and IdemError for other refusals.
         """
         if not isinstance(name, str) or not name:
             raise TypeError(
@@ -167,12 +168,11 @@ class Idem:
         return _admin.read_samples(self._store)
 
     def close(self, timeout: float = 30) -> None:
-        """Closes this process's connections.
+        """Closes this process's connections to the store.
 
-        First it waits up to so many seconds for running requests and jobs.
-
-        It also happens at exit. The next use connects again, so this empties a memory: store
-        between tests.
+        It first waits up to timeout seconds for running requests and jobs. Idem also closes its
+        connections at exit. The next use connects again, so you can call close() between tests to
+        empty a memory: store.
         """
         self._store.close(timeout)
 

@@ -1,8 +1,8 @@
 """Encodes a job's arguments so that every delivery of a message finds its record.
 
-The input is the JSON of version 0.7.0, whose workers can share the store. It differs only in
-what changes between deliveries: sets are sorted, and values from factories such as
-datetime.now are left out. Stored fingerprints depend on this form.
+The encoding is the JSON of version 0.7.0, because workers of that version may share the store. It
+differs only in what could change between deliveries: sets are sorted, and values from default
+factories such as datetime.now are left out. Stored fingerprints depend on this encoding.
 """
 
 import contextlib
@@ -13,11 +13,12 @@ from typing import Any, NamedTuple, TypeAlias
 
 from ._results import make_encoder, make_plain, to_json
 
-# Each choice costs a call that is about to be refused one more request to the store.
+# The most subsets of fields that _list_choices() yields. Before a call is refused, each subset
+# costs one more request to the store.
 _MAX_CHOICES = 64
 
 _Place: TypeAlias = tuple[object, str]
-"""A field's class, or the number of one occurrence, and its name."""
+"""Identifies a field: (its model class or a running number, its name)."""
 
 
 class _Field(NamedTuple):
@@ -39,7 +40,8 @@ def _find_default(default: object, factory: Any) -> object:
 def _list_fields(model: Any) -> Iterator[_Field]:
     if dataclasses.is_dataclass(model):
         for each in dataclasses.fields(model):
-            # A dataclass does not remember what it was given, so only known defaults count.
+            # A dataclass does not remember which fields the caller gave. So a field counts as
+            # optional only if its value equals a known default.
             default = _find_default(each.default, each.default_factory)
             yield _Field(
                 (each.name,), getattr(model, each.name), default, has_factory=False, was_given=True
@@ -56,9 +58,10 @@ def _list_fields(model: Any) -> Iterator[_Field]:
 
 
 class Input:
-    """One form of the arguments.
+    """One encoding of a job's arguments.
 
-    It lacks a toggled field that the usual form has, and the reverse.
+    `toggled` lists the fields in which it differs from the usual encoding. Each is omitted if that
+    encoding includes it, and the reverse.
     """
 
     def __init__(self, value: object, toggled: Collection[_Place] = ()) -> None:
@@ -73,9 +76,10 @@ class Input:
         )
 
     def _reduce(self, value: Any, plain: Any) -> Any:
-        """Returns plain, which is the dump of value, with sorted sets and only this form's fields.
+        """Sorts the sets in `plain`, and drops the fields that this encoding omits.
 
-        A part stays as it is if a model's own serializer has changed its shape.
+        `plain` is the dump of `value`. A part stays as it is if a model's own serializer has
+        changed its shape.
         """
         if getattr(type(value), "__pydantic_root_model__", False):
             return self._reduce(value.root, plain)
@@ -102,8 +106,9 @@ class Input:
         return reduced
 
     def _admit(self, model: type, name: str, field: _Field, plain: object) -> bool:
-        """Notes a field that can be toggled, and returns whether this form has it."""
-        # A factory's list or model counts, because a caller can fill it.
+        """Returns whether this encoding has the field. Notes fields that can be toggled."""
+        # A list or a model from a factory is not left out here, because the caller may have filled
+        # it later.
         if field.has_factory and not isinstance(plain, list | dict):
             place = (len(self._factories), name)
             self._factories[place] = field.was_given
@@ -114,23 +119,26 @@ class Input:
         return True
 
     def _list_toggles(self) -> Iterator[Collection[_Place]]:
-        # The record can be older than some optional fields. Most new fields end their class.
+        # The record may have been made before some optional fields existed. New fields usually come
+        # last in their class, so try omitting those first.
         for model in dict.fromkeys(model for model, _ in self._defaults):
             places = [place for place in self._defaults if place[0] is model]
             yield from (places[start:] for start in reversed(range(len(places))))
         yield from _list_choices(list(self._defaults))
-        # A model that is dumped and loaded spells out what its factories made.
+        # If a model was dumped and loaded again, the values from its factories count as given by
+        # the caller.
         for was_given in (True, False):
             yield [place for place, given in self._factories.items() if given == was_given]
         yield from _list_choices(list(self._factories))
 
     def _list_forms(self) -> Iterator[bytes]:
-        with contextlib.suppress(TypeError, ValueError):  # Then 0.7.0 has recorded nothing.
+        # If this fails, 0.7.0 cannot have recorded the call.
+        with contextlib.suppress(TypeError, ValueError):
             yield to_json(self._value).encode()
         yield from (Input(self._value, toggled).data for toggled in self._list_toggles() if toggled)
 
     def list_others(self, max_bytes: int) -> Iterator[bytes]:
-        """Yields the other inputs with which an equal call can have taken the key."""
+        """Yields the other encodings with which an equal call may have claimed the key."""
         tried = {self.data}
         for data in self._list_forms():
             if data not in tried and len(data) <= max_bytes:

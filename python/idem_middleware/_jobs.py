@@ -55,15 +55,16 @@ class Call(NamedTuple):
     other_inputs: Iterator[bytes]
 
     def rephrase(self, verdict: Reply) -> "Call | None":
-        """Returns the call with the next form of its input, if the key's record has another."""
+        """After key-reused, returns the call with the next encoding of its input, or None."""
         other = next(self.other_inputs, None) if is_key_reused(verdict) else None
         return self._replace(input=other) if other else None
 
 
 class JobExchange(Exchange):
-    """One call's exchange.
+    """The exchange for one call of a job.
 
-    Once the work is done, no later exception, such as a signal's, counts as the work's.
+    After complete(), a later exception, such as one from a signal, no longer counts as a failure of
+    the work.
     """
 
     __slots__ = ("is_done", "value")
@@ -185,7 +186,10 @@ class Job:
     def _feed(
         self, option: str, function: Callable[..., Any]
     ) -> Callable[[Mapping[str, Any]], Any]:
-        """Returns a function that calls an option with the arguments that it names."""
+        """Wraps the function of the option `key` or `input`.
+
+        The wrapper passes it only those of the job's arguments that it has parameters for.
+        """
         if not callable(function) or inspect.iscoroutinefunction(function):
             raise TypeError(
                 f"idem: the option {option} must be a plain function, such as lambda order: order"
@@ -216,9 +220,10 @@ class Job:
         kwargs: dict[str, Any],
         receiver: object = None,
     ) -> Call:
-        """Leaves the receiver out of the input.
+        """Binds a call's arguments, and computes its key and input.
 
-        It also leaves out defaults, so that a new parameter changes no fingerprint.
+        The input leaves out self, cls and receiver. It also leaves out the defaults of omitted
+        arguments, so that adding a parameter changes no fingerprint.
         """
         arguments = self.signature.bind(*args, **kwargs)
         given = {
@@ -269,7 +274,10 @@ class Job:
             warn(self.route, code, f"{message} The job is {self._work_name}().")
 
     def _compare_work(self, call: Call, verdict: Reply) -> None:
-        """Warns if a call is skipped, although this process has given its key to other work."""
+        """Warns if a call gets a replay, but this process has used its key for other work.
+
+        Other work is another function, or the same method in another class.
+        """
         with advising(self.route, "tell whether two functions share a job's key"):
             recent = self._plan.find_store().local.recent_work
             receiver = describe_receiver(self._work, call.arguments.arguments)
@@ -313,7 +321,10 @@ class Job:
         return self._rollback_undoes_all or isinstance(error, self._retry_on)
 
     def _execute(self, call: Call, verdict: Reply, exchange: JobExchange) -> object:
-        """Returns the result, for the case that it cannot be kept."""
+        """Runs the work, and completes the exchange with the encoded result.
+
+        Without a transaction, it also returns the original result, in case that cannot be stored.
+        """
 
         def work(session: object = None) -> Value:
             return self._encode(self._call_work(call, session))
@@ -367,7 +378,10 @@ class Job:
         return not isinstance(error, GeneratorExit)  # A coroutine that is being closed cannot wait.
 
     def _finds_commit(self, exchange: JobExchange, reply: Reply, error: BaseException) -> bool:
-        """A commit can succeed although its answer is lost."""
+        """Tells whether the job has a record although its transaction raised an error.
+
+        A commit can succeed although the database's confirmation is lost.
+        """
         is_uncertain = (
             self._has_transaction and not exchange.is_done and isinstance(error, Exception)
         )

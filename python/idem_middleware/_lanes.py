@@ -12,15 +12,16 @@ from typing import Final, NamedTuple
 from ._wire import Command, frame
 
 LANE_BYTES: Final = 2 * 1024 * 1024
-# The driver itself limits how many responses are at the store, which is enough up to this size.
+# Responses up to this size need no lane. The driver's limit on concurrent writes to the store is
+# enough for them.
 SMALL_BYTES: Final = 8 * 1024
 # Larger responses have a lane of their own, so that they delay no others.
 MEDIUM_BYTES: Final = 64 * 1024
-# The engine keeps a record that the store has failed to take. Without a pause, a short outage would
-# let all responses in.
+# A lane admits nothing for this long after the store has failed to write a record. The engine keeps
+# such records, so a short outage would otherwise let all responses in.
 FAILURE_PAUSE_SECONDS: Final = 1
-# After this time without any record, a response goes ahead, so that a long outage does not hold its
-# client.
+# If no response in the lane has been recorded for this long, a waiting response is admitted anyway.
+# This keeps a long outage from blocking its client.
 PATIENCE_SECONDS: Final = 10
 PROGRESS_SECONDS: Final = 0.25
 
@@ -40,12 +41,13 @@ class Lane:
     def __init__(self, queue: Callable[[bytes], None]) -> None:
         self._queue = queue
         self.waiters: collections.deque[Waiter] = collections.deque()
-        self._sizes: dict[int, int] = {}  # of the admitted responses, by their exchanges
+        self._sizes: dict[int, int] = {}  # the size of each admitted response, by exchange number
         self._recorded_at = self._paused_until = self._progress_due = 0.0
 
     def add(self, which: int, message: bytes) -> None:
         self.waiters.append(Waiter(which, message, time.monotonic()))
-        self._queue(frame(Command.PROGRESS, which))  # This also causes a step.
+        # This command also causes an engine step, after which advance() is called.
+        self._queue(frame(Command.PROGRESS, which))
 
     def leave(self, which: int, has_failed: bool) -> None:
         """Frees a response's room after the last reply of its exchange."""
@@ -62,9 +64,10 @@ class Lane:
         return has_room and now >= self._paused_until
 
     def advance(self, is_open: Callable[[int], bool]) -> None:
-        """Admits the responses that fit.
+        """Admits the waiting responses that fit into the lane.
 
-        For the driver, the others still run, so they must show progress.
+        Reports progress for those that keep waiting. The driver regards their handlers as still
+        running, and would otherwise time them out.
         """
         now = time.monotonic()
         while self.waiters and self._may_enter(self.waiters[0], now):

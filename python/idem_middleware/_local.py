@@ -1,4 +1,4 @@
-"""What a store has only within a process. Pickling leaves it behind.
+"""A store's state within one process. It is not pickled with the store.
 
 joblib and Dask send a worker a new copy of a job and its store with each batch. All copies of one
 store in a process share one LocalState, so that the worker connects only once.
@@ -20,19 +20,24 @@ class LocalState:
         self._store_id = store_id
         self.counters = Counters()
         self.recent_work = RecentWork()
-        # By the id of the process. A child leaves its parent's as they are, because their sockets
-        # are shared.
+        # One channel for each process id. A forked child does not close its parent's channel,
+        # because they share its sockets.
         self.channels: dict[int, Channel] = {}
-        self.logs: dict[int, LogThread] = {}  # Each outlasts a channel that has failed.
+        # A log thread is kept when a failed channel is replaced.
+        self.logs: dict[int, LogThread] = {}
         self._locks: dict[int, threading.RLock] = {}
-        self.exit_hook: Callable[[], None] = lambda: None  # of the copy that has connected
+        # the atexit hook of the Store copy that has opened the channel
+        self.exit_hook: Callable[[], None] = lambda: None
 
     def find_lock(self) -> "threading.RLock":
         """It is reentrant, because a signal's handler may close the store."""
         return self._locks.setdefault(os.getpid(), threading.RLock())
 
     def find_log(self) -> LogThread:
-        """Call it with the lock. A child can get the id of a dead ancestor, but not its thread."""
+        """Returns this process's log thread, and starts one if needed. Needs the lock.
+
+        A child can reuse the process id of a dead ancestor, whose entry then has no live thread.
+        """
         log = self.logs.get(os.getpid())
         if not log or not log.is_alive():
             log = self.logs[os.getpid()] = LogThread()

@@ -1,8 +1,8 @@
-"""Runs the application's filters and handlers of logging away from the engine's thread.
+"""Runs the application's logging filters and handlers on a thread other than the engine's.
 
-They can raise, hang or call Idem, while the engine must renew leases. So the engine never waits
-for them. Its callers do, but briefly, so that a quick handler has its line when a call returns.
-Users' tests rely on that, and so do processes that end without atexit.
+They can raise, hang or call Idem, while the engine must keep renewing leases. So the engine never
+waits for them. Requests and jobs wait briefly, so that a fast handler has written its line by the
+time they return. Users' tests rely on that, and so do processes that end without atexit.
 """
 
 import asyncio
@@ -20,8 +20,9 @@ from typing import NamedTuple
 from ._warnings import Line, give_to_logger, print_instead
 
 UNWRITTEN_MAX = 1000
-# Callers wait until the oldest unwritten line has this age. They wait longer where a line would be
-# lost: Lambda freezes an instance after its request, and a child may skip atexit after its job.
+# A request or job waits for the log until the oldest unwritten line is this old. It waits longer
+# where an unwritten line would be lost: AWS Lambda freezes an instance after its request, and a
+# child process may skip atexit after its job.
 PATIENCE_SECONDS, LONG_PATIENCE_SECONDS = 1, 5
 # flush() gives up when a single line has taken this long.
 HUNG_SECONDS = 10
@@ -42,10 +43,12 @@ class LogThread:
     """
 
     def __init__(self) -> None:
-        self._unwritten: collections.deque[_Entry] = collections.deque()  # with the current line
+        # includes the line that is being written
+        self._unwritten: collections.deque[_Entry] = collections.deque()
         self._tasks: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
         self._last_written_at = 0.0
-        self._drops = self._reported_drops = 0  # Only one thread changes each count.
+        # No lock is needed, because each counter is changed by only one thread.
+        self._drops = self._reported_drops = 0
         self._is_closed = False
         self._is_lambda = "AWS_LAMBDA_FUNCTION_NAME" in os.environ
         self._process = os.getpid()
@@ -97,7 +100,10 @@ class LogThread:
                 return written.get(timeout=seconds)
 
     def close(self) -> None:
-        """Call it after the engine has ended. If a handler hangs, it prints the unwritten lines."""
+        """Ends the log's thread. Call it after the engine has ended.
+
+        If a logging handler hangs, the unwritten lines go to standard error.
+        """
         self.flush()
         self._is_closed = True
         self._tasks.put(lambda: None)  # wakes the thread
@@ -141,8 +147,9 @@ class LogThread:
         while not (self._is_closed and self._tasks.empty()):
             task = self._tasks.get()
             if os.getpid() != self._process:
-                # Under gevent the thread is a greenlet, which lives on in a forked child. Python
-                # has forgotten it there, and would report its end as an error.
+                # Under gevent, this thread is a greenlet, which keeps running in a forked child.
+                # Block it for ever: the child's Python does not know this thread, and would report
+                # an error if it ended.
                 threading.Event().wait()
             task()
 

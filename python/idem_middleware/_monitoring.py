@@ -20,7 +20,7 @@ class Result(NamedTuple):
     attempt: int
     """1 for a first execution. It rises when a key runs again after a doubt."""
     repeatable: bool
-    """The route or job has that option, so a retry can finish work that is in doubt."""
+    """The route or job has the option repeatable, so a retry can finish work in doubt."""
     method: str = ""
     path: str = ""
     job: str = ""
@@ -28,12 +28,15 @@ class Result(NamedTuple):
 
     @property
     def transaction(self) -> bool:
-        """The route or job has that option, so a doubt is a rollback."""
+        """The route or job has the option `transaction`, so work in doubt was rolled back."""
         return isinstance(self, TransactionResult)
 
 
 class TransactionResult(Result):
-    """Another member of the tuple would break programs that unpack it."""
+    """A Result whose property transaction is true.
+
+    It is a subclass, because one more tuple member would break programs that unpack a Result.
+    """
 
     __slots__ = ()
 
@@ -57,7 +60,7 @@ class Counters:
         self.late_executions = 0
 
     def count_answer(self, reply: Reply) -> None:
-        """Takes the reply that follows ASK."""
+        """Counts the answer of the option ask, judging by the reply that follows ASK."""
         if reply.kind == Kind.EXECUTE:
             self.asks["not_executed"] += 1
         elif reply.kind == Kind.REPLACE and not reply.code:

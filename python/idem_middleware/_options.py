@@ -27,7 +27,10 @@ class HandlerResponse(NamedTuple):
     headers: dict[str, str]
     """The names are in lower case. A repeated header has its last value."""
     body: bytes | None
-    """Without gzip. None if the body is too large to store, or has another compression."""
+    """The body, with gzip already decompressed.
+
+    It is None if the body is too large to store, or has another compression, such as Brotli.
+    """
 
 
 Outcome: TypeAlias = Literal["executed", "refused", "not-executed", "unknown"]
@@ -78,7 +81,7 @@ class HttpOptions(CommonOptions, total=False):
 class StoreOptions(HttpOptions, total=False):
     """The options of Idem().
 
-    Guards inherit them, and jobs inherit those that cannot run them twice.
+    Guards inherit these options. Jobs inherit only those that cannot make a job run twice.
     """
 
     defaults: str
@@ -101,7 +104,7 @@ class GuardOptions(HttpOptions, total=False):
 # The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot
 # see.
 TIMES = "ttl", "lease", "wait", "timeout", "late", "linger", "retry_after", "window"
-# The driver does not know these options. Each has a module of its name, which checks it.
+# The driver does not know these options. They are checked in _prometheus.py and _opentelemetry.py.
 LIBRARIES = "prometheus", "opentelemetry"
 
 
@@ -131,7 +134,7 @@ def _spell(name: str, value: object) -> str:
 
 
 def make_layer(options: Mapping[str, object], known: type) -> Fields:
-    """Spells the options for the driver. known is their TypedDict."""
+    """Converts options to the driver's text form. known is the TypedDict of the valid names."""
     names = list(known.__annotations__)
     for name in options.keys() - names:
         similar = difflib.get_close_matches(name, names, 1, 0.75)

@@ -13,7 +13,7 @@ def _is_instance(value: object, module: str, name: str) -> bool:
 
 
 def list_blocks(connection: Any) -> list[object]:
-    # TestCase wraps each test in a block, which atomic(durable=True) overlooks in this way too.
+    # Ignore the atomic blocks in which TestCase wraps each test, as atomic(durable=True) does.
     return [block for block in connection.atomic_blocks if not block._from_testcase]
 
 

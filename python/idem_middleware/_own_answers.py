@@ -74,7 +74,7 @@ def check_answers(answers: object) -> None:
 
 
 def _encode_body(body: object) -> tuple[bytes, bytes]:
-    """Returns its type and its bytes."""
+    """Returns the body's Content-Type and its bytes."""
     if isinstance(body, bytes):
         return b"application/octet-stream", body
     if isinstance(body, str):

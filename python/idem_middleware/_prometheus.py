@@ -1,8 +1,9 @@
-"""The option prometheus. Only that option imports this module, and with it prometheus_client.
+"""The option prometheus. This module and prometheus_client are imported only if it is set.
 
-Idem completes each scrape instead of registering a collector. In multiprocess mode, exporters such
-as django-prometheus make a registry for each scrape, with which nobody else can register. Nor could
-a collector see which samples a pasted recipe has already added.
+Idem patches CollectorRegistry.collect() to add its metrics to each scrape. Registering a collector
+would not work in multiprocess mode, where exporters such as django-prometheus make a new registry
+for each scrape. Also, a collector could not see which of Idem's samples the application already
+exports with its own code.
 """
 
 import contextlib
@@ -43,7 +44,8 @@ class Exporter:
     """The metrics of all Idems that share a registry."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        # Only a store's kind is in its labels, so the newest store of each kind is reported.
+        # The labels distinguish stores only by their kind, so only the newest store of each kind is
+        # reported.
         self._stores: dict[str, Store] = {}
         self._uris: dict[str, str] = {}
         self._counters: dict[str, Counter] = {}
@@ -52,7 +54,8 @@ class Exporter:
                 self._counters[name] = Counter(name, description, labels, registry=registry)
         if requests := self._counters.get(_REQUESTS):
             for word in ("in_doubt", "store_error", "bypass"):
-                requests.labels(word)  # Without a 0, Prometheus misses the first increase.
+                # Start the series at 0, or Prometheus misses its first increase.
+                requests.labels(word)
 
     def add_store(self, store: Store, uri: str) -> None:
         if taken := [f"{name}_total" for name in _COUNTERS if name not in self._counters]:
@@ -74,12 +77,14 @@ class Exporter:
             (counter.labels(*labels) if labels else counter).inc()
 
     def create_files(self) -> None:
-        """In multiprocess mode, a forked worker writes its zeros only when it first uses a counter.
+        """Writes this process's counters to their files, for multiprocess mode.
 
-        Those of its parent may be gone, because servers empty the folder after a preload.
+        A forked worker would write a counter only when it first uses it. The parent's files may be
+        gone, because servers empty the folder after they preload the application.
         """
         for name in self._counters.keys() - {_REQUESTS}:
-            with contextlib.suppress(OSError):  # The next count reports it.
+            # The next count() runs into the same error, and reports it.
+            with contextlib.suppress(OSError):
                 self._counters[name].inc(0)
 
     def collect(self) -> Iterator[Metric]:
@@ -95,7 +100,7 @@ class Exporter:
 
 
 def _read_safely(store: Store) -> list[Sample]:
-    """An error would also fail the scrape of the application's own metrics."""
+    """Reports the store as down after an error, which would otherwise fail the whole scrape."""
     try:
         return read_samples(store)
     except Exception as error:

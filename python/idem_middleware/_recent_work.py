@@ -22,7 +22,7 @@ def describe_function(work: Callable[..., Any]) -> str:
 
 
 def describe_receiver(work: Callable[..., Any], arguments: Mapping[str, object]) -> str:
-    """Returns the words that name a method's class, or nothing for another function."""
+    """Returns " for module.Class" if work is a method, and otherwise ""."""
     first = next(iter(arguments), None)
     if inspect.ismethod(work):
         receiver = work.__self__
@@ -36,7 +36,7 @@ def describe_receiver(work: Callable[..., Any], arguments: Mapping[str, object])
 
 
 class RecentWork:
-    """The description of the work that this process has called, by the ids of its latest keys."""
+    """Remembers which function this process has called for each recent key, by the key's id."""
 
     def __init__(self) -> None:
         self._work: collections.OrderedDict[bytes, str] = collections.OrderedDict()
@@ -49,7 +49,8 @@ class RecentWork:
     def note_replay(self, key_id: bytes, work: str) -> str:
         """Returns the work that was first noted for the key.
 
-        A replay pushes out no other key, or a long second loop would never meet the first's keys.
+        A replay evicts no key. Otherwise, if two functions loop over the same long list of keys,
+        the second would evict each key before reaching it.
         """
         if len(self._work) < KEYS_MAX:
             return self._work.setdefault(key_id, work)

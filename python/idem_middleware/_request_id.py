@@ -8,7 +8,7 @@ _lock = threading.Lock()
 
 
 class RequestId:
-    """All threads and tasks of a request share this, and it may outlive the request."""
+    """The id of one request. The request's threads and tasks share it, even after the request."""
 
     __slots__ = ("has_passed_guard", "text")
 

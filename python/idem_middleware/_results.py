@@ -59,7 +59,10 @@ class Value(NamedTuple):
     is_bytes: bool
     data: bytes
     is_for_duplicates: bool = False
-    """The first caller gets the result itself, because programs for 0.7.0 use its attributes."""
+    """If true, the first caller gets the original object, unless the job has a transaction.
+
+    Programs written for 0.7.0 use that object's attributes. Duplicates get the decoded data.
+    """
 
     def decode(self) -> Any:
         return self.data if self.is_bytes else json.loads(self.data or b"null")

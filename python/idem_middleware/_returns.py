@@ -1,4 +1,7 @@
-"""The option returns, which gives a job's callers its own type. What is stored does not change."""
+"""The option `returns`, which converts a job's result to a declared type.
+
+The option does not change what is stored.
+"""
 
 import dataclasses
 import datetime
@@ -11,7 +14,8 @@ from ._results import Value, make_value
 if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
-_OLDEST_PYDANTIC = 2, 11  # It can read a field by its name, although that has an alias.
+# From this version on, a field that has an alias can also be read by its name.
+_OLDEST_PYDANTIC = 2, 11
 _NEEDS_PYDANTIC = (
     "idem: the option returns needs Pydantic 2.11 or later, also for a dataclass: "
     "run \"pip install 'pydantic>=2.11'\""
@@ -54,7 +58,8 @@ def _list_fields(value: Any) -> dict[str, object] | None:
 
 def _is_equal(original: Any, copy: Any) -> bool:
     if isinstance(original, datetime.datetime) and isinstance(copy, datetime.datetime):
-        # In the hour that a time zone repeats, == denies that a time equals its fixed offset.
+        # In the hour that repeats when clocks go back, == is False for a time and its fixed-offset
+        # copy.
         return original == copy or original.isoformat() == copy.isoformat()
     if hasattr(type(copy), "get_secret_value") and copy.get_secret_value() in _MASKS:
         return False
@@ -99,8 +104,9 @@ class Returns:
     def restore(self, value: Value) -> Any:
         """Returns a stored result in the declared type.
 
-        A record from before the option was never checked. It can hold a masked secret, or a value
-        that a validator would now convert for the second time.
+        The result is checked again, because a record made without the option returns was never
+        checked. It may hold a masked secret, or a value that a validator would now convert a second
+        time.
         """
         try:
             result = self._parse(value)

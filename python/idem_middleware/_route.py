@@ -1,4 +1,7 @@
-"""What the driver makes of layers of options, and the messages that begin an exchange with them."""
+"""A route's settings, as the driver merges them from layers of options.
+
+A route also encodes the messages that begin an exchange.
+"""
 
 import itertools
 from collections.abc import Mapping, Sequence
@@ -26,7 +29,7 @@ class Method(NamedTuple):
 
 
 class Identity(NamedTuple):
-    """The key and the scope are encoded names."""
+    """Describes a request or job for the driver. key and scope come from encode_name()."""
 
     line: bytes
     key: bytes
@@ -35,7 +38,7 @@ class Identity(NamedTuple):
     peer: bytes
     fields: Fields
     former_scope: bytes = NO_FORMER_SCOPE
-    """An encoded name, and its trust."""
+    """The former caller from encode_name(), followed by VERIFIED or ANY_TRUST."""
 
 
 class Route:
@@ -84,7 +87,7 @@ class Route:
         self.judge: Judge | None = None
 
     def adopt_functions(self, layers: Sequence[Mapping[str, Any]]) -> None:
-        """Takes the options answers and outcome from those layers that count."""
+        """Takes the options answers and outcome from the layers that the driver has chosen."""
         for name, layer in self._counting:
             if name == b"answers":
                 self.answers.update(layers[layer]["answers"])

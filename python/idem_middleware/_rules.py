@@ -8,7 +8,7 @@ from ._wire import Fields, Function, Reader, encode_fields, number, sized
 
 Part: TypeAlias = str | int | uuid.UUID | bytes | None
 Name: TypeAlias = Part | tuple[Part, ...]
-"""A user, a scope or a key. None names nobody, and so does a tuple that has a None."""
+"""A user, a scope or a key. None means that it is missing, as does a tuple that contains None."""
 
 PYTHON: Final = 1
 NO_NAME, TEXT, BYTES, LIST = map(number, range(4))
@@ -70,7 +70,7 @@ def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, st
 
 
 def word_report(sentence: bytes) -> str:
-    """Returns the message for a store's report, which is empty if that is no fault."""
+    """Returns the warning's message for a store's report, or "" if it is not about a fault."""
     return Reader(ask(Function.REPORT, sized(sentence))).read_text()
 
 

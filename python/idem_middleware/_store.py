@@ -18,7 +18,8 @@ from ._warnings import warn, warn_by_row
 from ._wire import Fields, Reply
 
 RECOMMENDED: Fields = [(b"defaults", b"0.5"), (b"ask_rule", b"gateway")]
-# A duplicate that waits would occupy one of a few workers.
+# In a blocking framework, duplicates do not wait by default, because each would occupy one of the
+# few workers.
 BLOCKING: Fields = [(b"wait", b"0")]
 EXIT_SECONDS = 2
 
@@ -57,7 +58,10 @@ def is_django_test() -> bool:
 
 
 class Plan(abc.ABC):
-    """What a guard or a job needs for its declaration. The store itself may be chosen later."""
+    """A store's URI and options, which are enough to declare a guard or a job.
+
+    The store itself may be chosen later.
+    """
 
     def __init__(self, uri: str, options: Mapping[str, Any]) -> None:
         self._uri = uri
@@ -73,9 +77,10 @@ class Plan(abc.ABC):
     def make_route(
         self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False
     ) -> Route:
-        """On memory:, a transaction writes no record.
+        """Makes a route from the defaults, the store's options and layer.
 
-        A request still needs the driver's rules on what to roll back.
+        With memory:, a transaction writes no record. A request's route still gets the option
+        transaction, because it needs the driver's rules on what to roll back.
         """
         if has_transaction and (use == FOR_REQUESTS or not self.is_memory):
             layer = [*layer, (b"transaction", b"on")]
@@ -160,14 +165,19 @@ class Store(Plan):
                 atexit.unregister(self.local.exit_hook)
                 self.local.exit_hook = atexit.register(self.close_at_exit)
             channel.users.add(self)
-        if is_new and self.is_memory:  # outside the lock, because a handler may block or call a job
+        # Warn outside the lock, because a logging handler may block or call a job.
+        if is_new and self.is_memory:
             warn_by_row(self.route, "MEMORY_STORE")
         return channel
 
     def close(self, timeout_s: float, *, for_all_copies: bool = False) -> None:
-        """Leaves the channel open while another copy uses it, whose jobs would end in doubt."""
+        """Closes the channel, unless another copy of this store still uses it.
+
+        Closing it then would leave that copy's jobs in doubt. for_all_copies closes it anyway.
+        """
         if log := self.local.logs.get(os.getpid()):
-            log.flush()  # A handler may still need the store for a job.
+            # Flush first, because a logging handler may call a job, which needs the store.
+            log.flush()
         with self.local.find_lock():
             channel = self.local.channels.get(os.getpid())
             if not channel:
@@ -181,8 +191,8 @@ class Store(Plan):
         channel.close(timeout_s)
 
     def close_at_exit(self) -> None:
-        """Mostly waits for the last records.
+        """Closes with a short timeout, which mainly lets the last records be written.
 
-        Python has already joined all threads that it waits for.
+        By this time, Python has already joined all threads except daemon threads.
         """
         self.close(EXIT_SECONDS, for_all_copies=True)

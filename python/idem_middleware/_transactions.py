@@ -18,9 +18,10 @@ _NESTED = (
 
 
 class PlainGuard(AlchemyGuard):
-    """Needs no PostgreSQL, but lets a test show the same mistakes.
+    """Replaces AlchemyGuard in a transaction that writes no record. It needs no PostgreSQL.
 
-    It still refuses commit(), and a success for lost work.
+    It still raises for commit(), and for a success whose work was rolled back. So a test shows the
+    same mistakes as production.
     """
 
     def __init__(self, db: Any, *, allows_rollback: bool = False) -> None:
@@ -61,15 +62,15 @@ def _is_in_use(sessions: Any, session: Any) -> bool:
 
 
 class Commit:
-    """One run of a job or a handler.
+    """Commits the transaction of one run of a job or a handler.
 
-    Without a claim, as on memory:, its transaction is an ordinary one.
+    Without a claim, as with a memory: store, the transaction writes no record.
     """
 
     def __init__(self, verdict: Reply | None) -> None:
         self.holds_key = verdict is not None
         self.body: bytes | None = None
-        """That of the response, once conclude_response() has committed it."""
+        """The response's body, once conclude_response() has committed it."""
         self.schema = ((verdict and find_field(verdict.fields, b"schema")) or b"").decode()
         self.claim = verdict.body.decode() if verdict and self.schema else ""
         self._rules = (
@@ -91,7 +92,11 @@ class Commit:
         body: bytes,
         has_written: Callable[[], bool],
     ) -> bool:
-        """An ordinary transaction commits no record, so its response must report the commit."""
+        """Tells whether to roll back a response below 500.
+
+        If a request with a key will commit without a record, it sets Idempotency-Outcome in
+        headers, so that the driver learns of the commit.
+        """
         undone = rolls_back(
             {**self._rules, "Host": request_headers.get("Host", "")},
             status,
@@ -142,7 +147,8 @@ class Commit:
 
         value: Value
         is_outermost = not connection.in_atomic_block
-        # In an outer transaction, the driver would look for the record before its commit.
+        # Refuse an outer transaction, because the driver would look for the record before that
+        # transaction commits.
         if self.claim and connection.settings_dict["ATOMIC_REQUESTS"] and list_blocks(connection):
             raise UsageError(_NESTED)
         with transaction.atomic(durable=bool(self.claim)):

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 __all__ = ["once"]
 
-# A blocked task returns so often within the lease of a dead worker.
+# While a task waits for a dead worker's lease to expire, it is sent again this many times per
+# lease, or more often if the lease is long.
 _RETURNS_PER_LEASE = 6
 _LONGEST_PAUSE_SECONDS = 10
 

@@ -45,10 +45,10 @@ class _Idempotent(params.Depends):
         return cast("Endpoint", guarded)
 
     def include_router(self, app: FastAPI | APIRouter, router: APIRouter, **options: Any) -> None:
-        """Works like app.include_router(), and guards each write, also of included routers.
+        """Works like app.include_router(), and guards each route that writes.
 
-        A write that has its own decorator keeps only that guard. Other inclusions of the router
-        do not change.
+        That includes the routes of nested routers. A route that has its own @idempotent() keeps
+        only that guard. If the router is also included elsewhere, it stays unchanged there.
         """
         if not isinstance(app, FastAPI | APIRouter) or not isinstance(router, APIRouter):
             raise TypeError("idem: include_router() takes the application, and then an APIRouter")
@@ -111,18 +111,18 @@ def idempotent(
 ) -> _Idempotent:
     """Runs a route's function once for each Idempotency-Key. Put it below @app.post().
 
-    As a decorator, it claims the key after all dependencies and validation. In a route's list of
-    dependencies, it claims the key at its place there, and a replay skips the later dependencies.
-    Its method include_router() guards a whole router.
+    As a decorator, it claims the key after all dependencies and validation. You can also put it in
+    a route's list of dependencies. It then claims the key at that position, and a replay skips the
+    later dependencies. To guard a whole router, call idempotent(...).include_router().
 
     user: a dependency that returns the id that the login has checked. Each user has keys of their
         own.
     scope: replaces user, for a caller that no login has checked.
     key: a dependency that computes the key, in place of the header.
-    ask: gets the request, and settles a doubt. It returns the earlier attempt's Response,
-        "not-executed", or None if it cannot tell.
-    waiters: how many duplicates of one key may wait for long. The default is 4 if a dependency
-        yields, and else any number.
+    ask: a function that gets the retry's request if its key is in doubt. It returns the earlier
+        attempt's Response, "not-executed", or None if it cannot tell.
+    waiters: how many duplicates of one key may wait for more than a moment. The default is 4 if
+        the route has a transaction or a dependency that yields. Otherwise a key has no limit.
     """
     guard = FastapiGuard(Guard(options, user, scope, key, ask, blocks=False), waiters)
     result = _Idempotent(make_dependency(guard))

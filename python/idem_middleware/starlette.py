@@ -53,7 +53,8 @@ def install(app: Starlette, idem: Idem) -> None:
         stack = build()
         if not isinstance(stack, ServerErrorMiddleware):
             return RecordingMiddleware(stack, store)
-        stack.app = RecordingMiddleware(stack.app, store)  # Tracers expect that class outermost.
+        # Keep ServerErrorMiddleware outermost, where tracing libraries expect it.
+        stack.app = RecordingMiddleware(stack.app, store)
         return stack
 
     app.build_middleware_stack = build_with_recorder  # type: ignore[method-assign]

@@ -1,10 +1,12 @@
-"""Serves programs for 0.7.0 whose decorators above Flask's guard need a response.
+"""Supports programs written for 0.7.0, whose decorators above Flask's guard need a response.
 
-The guard of 0.7.0 always returned a response, and decorators rely on that. But a response passes a
-schema unfiltered. So they get one only if their source shows that none of them looks at the data.
+The guard of 0.7.0 always returned a response object, and some decorators rely on that. But an
+output schema cannot filter a response object. So the guard returns a response object only if the
+decorators' source shows that none of them reads the view's data. The guard cannot wait for a
+decorator's AttributeError instead, because that error can roll back the view's work.
 
-Waiting for their AttributeError would be too late, since it can roll back the view's work.
-These rules are frozen: a wider one can leak, and a narrower one breaks programs for 0.8.0.
+Do not change these rules: wider ones can leak data, and narrower ones break programs written for
+0.8.0.
 """
 
 import ast
@@ -24,7 +26,8 @@ from .._http.wrappers import is_known
 
 _ATTRIBUTES: Final = frozenset(dir(Response()))
 _CONVERTERS: Final = "make_response", "flask.make_response", "current_app.make_response"
-# A use of a result is the name of an attribute, or one of these. Returning it is no use.
+# A use of the view's result is either an attribute's name or one of these markers. Returning the
+# result does not count as a use.
 _CONVERSION: Final = "(conversion)"
 _UNKNOWN: Final = "(unknown)"
 
@@ -79,7 +82,8 @@ def _read_uses(code: CodeType, line: int, offset: int) -> set[str]:
 
 
 def _name_use(user: ast.AST, code: CodeType) -> str:
-    if "AttributeError" in code.co_names:  # The function can do without a response.
+    # The function seems to catch AttributeError, so it may not need a response.
+    if "AttributeError" in code.co_names:
         return _UNKNOWN
     # The file may have been edited since it was imported.
     if isinstance(user, ast.Attribute) and user.attr in code.co_names:

@@ -1,7 +1,8 @@
-"""Serves programs for 0.7.0 in which a decorator commits above a schema and a transaction's guard.
+"""Supports programs written for 0.7.0, in which a decorator commits after the view.
 
-That guard had committed by then, and had skipped the schema. Now the transaction waits for the
-schema's response, which Idem gets only after the last decorator.
+That decorator stands above both a schema decorator and a guard with a transaction. In 0.7.0, the
+guard committed before that decorator did, and skipped the schema. Now the transaction waits for the
+schema's response, which Idem gets only after the last decorator has returned.
 """
 
 import contextlib

@@ -1,10 +1,12 @@
-"""Serves programs for 0.7.0 whose guarded view returns a UUID or a date to Flask-RESTX or -RESTful.
+"""Supports programs written for 0.7.0 that return a UUID or a date to Flask-RESTX or -RESTful.
 
-That guard encoded a view's data with Flask's JSON, which knows more types than those libraries.
-Now they get the data, so Flask's JSON becomes their last resort, in guarded requests only.
+In 0.7.0, the guard encoded a view's data with Flask's JSON provider, which knows more types than
+those libraries. Now the libraries encode the data, so this module makes Flask's provider their
+fallback, in guarded requests only.
 
-An encoder in the application's settings is extended. But none is added, because it would override
-that in dumps(data, cls=Own, **settings). So each function that encodes also gets a second try.
+If the application's settings have an encoder, it is extended. No encoder is added to the settings,
+because it would clash with a call such as dumps(data, cls=Own, **settings). Instead, each encoding
+function is wrapped, so that it tries again with the fallback after a TypeError.
 """
 
 import contextlib
@@ -34,7 +36,10 @@ _lock = threading.Lock()
 
 
 def allow_flask_json() -> None:
-    """Holds for the running request. An application's first call wraps the encoding functions."""
+    """Allows the fallback to Flask's JSON in the current request.
+
+    The first call in an application also wraps the encoding functions.
+    """
     request.environ[_ALLOWED] = True
     if _EXTENDED in current_app.extensions:
         return
@@ -52,7 +57,11 @@ def _is_allowed() -> bool:
 
 
 def _extend_own_encoder(setting: str) -> None:
-    """Serves each reader of the settings at its first try, which may use up an iterator."""
+    """Adds the fallback to an encoder in the application's settings.
+
+    Encoding with these settings then needs no second try. That matters because the first try may
+    use up an iterator.
+    """
     settings = dict(current_app.config.get(setting, {}))
     if settings.get("default") or inspect.isclass(settings.get("cls")):
         current_app.config[setting] = _extend(settings)
@@ -60,7 +69,10 @@ def _extend_own_encoder(setting: str) -> None:
 
 @functools.cache
 def _wrap_dumps(module: Any) -> None:
-    """Serves the library's output_json(), which an application may have imported by its name."""
+    """Patches dumps() in the module of the library's output_json().
+
+    Replacing output_json() itself would miss an application that has imported it by name.
+    """
     dumps = getattr(module, "dumps", None)
     if dumps is None:
         return
@@ -78,7 +90,10 @@ def _wrap_dumps(module: Any) -> None:
 
 
 def _wrap_own_functions(library: Any, setting: str) -> None:
-    """Serves @api.representation, an own make_response(), and Resource.representations."""
+    """Wraps the application's own encoding functions, so that they try again with Flask's JSON.
+
+    This covers @api.representation, make_response() and Resource.representations.
+    """
     for api in _list_classes(library.Api):
         method = inspect.getattr_static(api, "make_response")
         if inspect.isfunction(method) and method not in _wrappers:

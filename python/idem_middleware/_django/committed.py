@@ -43,6 +43,7 @@ class CommittedTemplate(CommittedBody):
 
     def differs_from(self, fields: Fields, body: bytes) -> bool:
         context, data = self._count()
-        # Only lost data counts, because finalize_response() has run twice and may add an envelope.
+        # Added data does not count as a change: finalize_response() runs twice, and may wrap the
+        # data in an envelope.
         has_lost_data = bool(self._data - data)
         return has_lost_data or context != self._context or super().differs_from(fields, body)

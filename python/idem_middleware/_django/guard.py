@@ -44,7 +44,10 @@ def find_user(request: Any) -> Name:
 
 
 def _check_test_store(store: Store) -> Store:
-    """Returns the store, if it may serve a request that has passed no middleware."""
+    """Returns a memory: store, and raises for any other.
+
+    Only memory: may serve a request that has not passed Idem's middleware, as in a test.
+    """
     if not store.is_memory:
         raise ImproperlyConfigured(
             f"{NO_MIDDLEWARE}. A test needs the store memory:, or Client instead of RequestFactory."
@@ -135,7 +138,7 @@ def make_decorator(
                     kwargs,
                 )
             check_placement(view, args, request)
-            # request.user needs a thread.
+            # claim() runs on a thread, because reading request.user may block.
             if tracked.is_open_to(guard, has_transaction) and await sync_to_async(claim)(
                 request, tracked
             ):

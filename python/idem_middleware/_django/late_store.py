@@ -31,7 +31,10 @@ def _blame_setting() -> Iterator[None]:
 
 
 def name_django_commands(alias: str, message: str) -> str:
-    """The package's own command needs a URI, which a project with "database" does not have."""
+    """Rewrites a message, so that it names manage.py instead of the package's own command.
+
+    The package's command needs a URI, and a project with IDEM = {"database": ...} has none.
+    """
     migrate = "manage.py migrate" + ("" if alias == DEFAULT_DB_ALIAS else f" --database {alias}")
     if not has_application():
         migrate += f', after adding "{APPLICATION}" to INSTALLED_APPS'
@@ -95,7 +98,8 @@ class LateIdem(Idem):
         return self._late_plan.find_store()
 
 
-# Jobs keep their Idem. So after override_settings(), get_idem().close() must reach that one again.
+# Each Idem for a database is cached here, because jobs keep the Idem that declared them. After
+# override_settings(), get_idem() must return that same Idem, so that close() reaches it.
 _for_databases: list[tuple[Setting, Idem]] = []
 
 
@@ -103,7 +107,8 @@ def _is_checked_late(setting: Setting) -> bool:
     if setting.store:
         # Whether memory: is allowed depends on the command.
         return str(setting.store).startswith("memory:")
-    # A project without the application relies on the import to stop a worker that lacks its URI.
+    # If Idem is not in INSTALLED_APPS, check at import. Such a project relies on that error to stop
+    # a worker that lacks the store's URI.
     return setting.alias is not None or has_application()
 
 

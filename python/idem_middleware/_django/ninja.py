@@ -41,10 +41,10 @@ def _check_version(router_class: Any) -> None:
 
 
 def refuse_unused_guard(view: Any, guarded: Any, route: Route) -> None:
-    """Makes the view's operation raise if the guard stands above its decorator.
+    """Makes the view's operation raise if @idempotent() stands above @api.post() or the like.
 
-    Only a request can tell, because one function may serve an open operation and a guarded one that
-    is added later.
+    The check must wait for a request, because one function may serve both an unguarded operation
+    and a guarded one that is added later.
     """
     if router_class := getattr(sys.modules.get("ninja"), "Router", None):
         with advising(route, "check this version of django-ninja"):
@@ -55,7 +55,8 @@ def refuse_unused_guard(view: Any, guarded: Any, route: Route) -> None:
 
     def check_first(run: Callable[..., Any]) -> Callable[..., Any]:
         def check() -> None:
-            # A decorator would have taken the function's name.
+            # If the module's attribute is still the bare view, the guard was not applied as a
+            # decorator.
             has_name = getattr(sys.modules.get(view.__module__), view.__name__, None) is view
             if not guarded_operations and not has_name:
                 raise TypeError(
@@ -78,9 +79,9 @@ def refuse_unused_guard(view: Any, guarded: Any, route: Route) -> None:
 
 
 def resolve_annotations(guarded: Any) -> None:
-    """Evaluates postponed annotations in the view's module.
+    """Evaluates postponed annotations with the names of the view's module.
 
-    django-ninja would look for their names in the guard's.
+    django-ninja would look the names up in the guard's module.
     """
     if "ninja" not in sys.modules or not inspect.isfunction(guarded.__wrapped__):
         return
@@ -89,7 +90,7 @@ def resolve_annotations(guarded: Any) -> None:
 
 
 def read_status(result: Any) -> int:
-    """Takes a result that is no response yet."""
+    """Returns the status of a view's result that is not a response object yet."""
     if issubclass(type(result), getattr(sys.modules.get("ninja"), "Status", ())):
         return int(result.status_code)
     if isinstance(result, tuple) and len(result) == 2 and isinstance(result[0], int):

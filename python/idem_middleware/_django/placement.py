@@ -47,16 +47,17 @@ def check_view(view: Any, has_transaction: bool) -> None:
 
 
 def list_inner_classes(view: Any, args: tuple[Any, ...], request: Any) -> tuple[type, ...]:
-    """Returns the classes whose dispatch() runs within the guard.
+    """Returns the view classes whose dispatch() runs inside the guard.
 
-    Raises TypeError if REST framework's does.
+    Raises TypeError if the dispatch() of REST framework would run inside it.
     """
     owner = args[0] if args and isinstance(args[0], View) else None
     if isinstance(request, HttpRequest) and _is_api_view(type(owner)):
         raise TypeError(_ABOVE_LOGIN)
     if getattr(view, "__name__", "") != "dispatch":
         return getattr(_find_class(view), "__mro__", ())
-    # method_decorator() hides the instance in a partial. Without that, the route names the class.
+    # method_decorator() hides the view's instance in a partial. If there is no instance, take the
+    # class from the matched URL.
     owner = owner or getattr(getattr(view, "func", None), "__self__", None)
     view_class = (
         type(owner) if owner else _find_class(getattr(request.resolver_match, "func", None))

@@ -35,7 +35,8 @@ from . import ninja
 from .stranded import finish_at_exit
 
 TRACKED = "_idem_tracked"
-# Older versions would also deadlock in a task that such a thread starts.
+# From asgiref 3.8 on, a cancellation reaches the view through the thread of synchronous middleware.
+# Older versions do not pass it on, and would deadlock in a task that such a thread starts.
 _THREADS_PASS_CANCELLATION = [int(part) for part in asgiref.__version__.split(".")[:2]] >= [3, 8]
 
 
@@ -44,16 +45,16 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
         super().__init__(store, request.META)
         self._request = self.view_request = request
         self.is_cancelled = False
-        """The client has left, so the recorder may have stopped.
+        """True once the client has left. The recorder may then have stopped.
 
-        A thread can still reach the guard.
+        A thread that is still serving the request can reach the guard anyway.
         """
         self._claiming: Exchange | None = None
         self._file: Any = None
         self.tap: Tap | None = None
         if request._read_started:
             return
-        # AsyncClient has no file.
+        # Under ASGI, the stream is a seekable file, except with Django's test client AsyncClient.
         if isinstance(request, ASGIRequest) and not isinstance(request._stream, LimitedStream):
             self._file = request._stream
         else:  # request.body would limit uploads, and fails after request.POST.
@@ -101,7 +102,7 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
 
     def begin(self, *args: Any, **kwargs: Any) -> Exchange:
         self._claiming = exchange = super().begin(*args, **kwargs)
-        if self.is_cancelled:  # cancel() has come too early, on another thread.
+        if self.is_cancelled:  # Another thread has called cancel() before _claiming was set.
             exchange.send(Command.LEAVE)
         return exchange
 
@@ -113,7 +114,7 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
             super().take_verdict(exchange, verdict)
 
     def render(self, response: Any) -> Any:
-        # REST framework chooses a renderer there.
+        # REST framework chooses the renderer in finalize_response().
         if view := getattr(self.view_request, "parser_context", {}).get("view"):
             response = view.finalize_response(self.view_request, response)
         return response.render() if hasattr(response, "render") else response
@@ -148,7 +149,8 @@ class _Cookie(http.cookies.Morsel):  # type: ignore[type-arg]
         super().__init__()
         self._line = line
         name, _, value = line.partition(";")[0].partition("=")
-        with contextlib.suppress(http.cookies.CookieError):  # Only the test client reads these.
+        # Only Django's test client reads the parsed name and value.
+        with contextlib.suppress(http.cookies.CookieError):
             self.set(name, *http.cookies.SimpleCookie().value_decode(value))
 
     def OutputString(self, attrs: object = None) -> str:  # noqa: N802
@@ -218,7 +220,10 @@ def read_stream(response: Any) -> bytes:
 
 
 def _begin_recording(run: HandlerRun, response: Any) -> ResponseRecording | None:
-    """Returns the recording of a stream. Any other response goes to the driver at once."""
+    """Returns the recording if the response is a stream.
+
+    Any other response is queued for the driver at once, and the result is None.
+    """
     recording = ResponseRecording(
         run, response.status_code, _list_fields(response), encode(response.reason_phrase)
     )
@@ -319,7 +324,7 @@ def _record(tracked: TrackedDjangoRequest, get_response: Callable[[], Any]) -> A
         _record_stream(recording, response)
         return response
     except BaseException as error:
-        # The setting DEBUG_PROPAGATE_EXCEPTIONS lets it through.
+        # With the setting DEBUG_PROPAGATE_EXCEPTIONS, a view's exception arrives here.
         if tracked.run and isinstance(error, Exception):
             ResponseRecording.of_answer(tracked.run, SERVER_ERROR).respond()
             tracked.run.exchange.wait()
@@ -381,7 +386,8 @@ def _arrive(store: Store, request: HttpRequest) -> Iterator[TrackedDjangoRequest
         yield tracked
     finally:
         if not tracked.is_cancelled:
-            vars(request).pop(TRACKED, None)  # The cycle would keep the body in memory.
+            # Break the reference cycle, which would keep the body in memory.
+            vars(request).pop(TRACKED, None)
             if tracked.tap:
                 tracked.tap.drop_copy()
 
@@ -392,7 +398,8 @@ def make_recorder(
     def record(request: HttpRequest) -> Any:
         with _arrive(find_store(), request) as tracked:
             if isinstance(request, ASGIRequest) and not _only_reads(request):
-                # Some later middleware is not asynchronous. A cancellation would pass through this
+                # Under ASGI, this function is called if some later middleware is not asynchronous.
+                # Record in the event loop, because a cancellation would otherwise pass through this
                 # thread to the view.
                 record_there = (
                     _record_despite_hang_up if _THREADS_PASS_CANCELLATION else _record_in_this_task

@@ -31,7 +31,10 @@ class Setting(NamedTuple):
     """What follows the alias, as in "default?timeout=5s"."""
 
     def has_test_store(self) -> bool:
-        """TestCase never commits, so a store in its database would miss a transaction's record."""
+        """Tells whether memory: replaces the database, as it does in Django's tests.
+
+        TestCase never commits, so a store in its database would not see a transaction's record.
+        """
         return self.alias is not None and is_django_test()
 
     def awaits_test_store(self) -> bool:

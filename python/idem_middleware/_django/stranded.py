@@ -1,8 +1,8 @@
-"""Ends the requests that a server has left in its stopped event loop.
+"""Finishes the requests that are still running when a server stops its event loop.
 
-Daphne stops its loop as soon as one cancelled request has ended. A guarded request outlives its
-cancellation, so the thread of blocking middleware would wait for that loop for ever, and Python
-would wait for the thread.
+Daphne stops its loop as soon as one cancelled request has ended. But a guarded request keeps
+running after its cancellation. The thread of blocking middleware would then wait for the stopped
+loop for ever, and Python would wait for that thread at exit.
 """
 
 import asyncio

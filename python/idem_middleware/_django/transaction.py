@@ -18,7 +18,7 @@ from .recorder import TrackedDjangoRequest, read_stream
 
 
 class _Writes:
-    """An execute_wrapper that notes the writes of an ordinary transaction."""
+    """An execute_wrapper that notes the writes of a transaction that commits no record."""
 
     def __init__(self, db: Any) -> None:
         self.db, self._wrote = db, False
@@ -45,7 +45,8 @@ class _Writes:
 def wrap_transaction(
     view: Callable[..., Any], using: str, request: Any, tracked: TrackedDjangoRequest
 ) -> Callable[..., Any]:
-    # An inner guard may claim a key later, but this transaction does not record its response.
+    # Capture the run and the verdict now, because an inner guard may claim a key later. This
+    # transaction does not record the inner guard's response.
     run, call_view = tracked.run, _wrap(view, using, request, Commit(tracked.verdict))
 
     def run_and_note(*args: Any, **kwargs: Any) -> Any:
@@ -68,7 +69,11 @@ def _find_committed(response: Any) -> CommittedBody | None:
 
 
 def _wrap(view: Callable[..., Any], using: str, request: Any, commit: Commit) -> Callable[..., Any]:
-    """On memory:, a request with a key is judged as exactly_once() would judge it."""
+    """Returns the view wrapped in a transaction.
+
+    With memory:, no record is written, but a request with a key commits or rolls back by the rules
+    of exactly_once().
+    """
     if commit.claim:
         return exactly_once(using=using, schema=commit.schema)(view)
 

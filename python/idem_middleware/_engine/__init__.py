@@ -1,1 +1,1 @@
-"""Hosts the closed engine. wasm/engine.h describes it, and instance.py is the place to begin."""
+"""Runs the engine, which wasm/engine.h describes. Start reading at instance.py."""

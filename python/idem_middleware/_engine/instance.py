@@ -1,7 +1,7 @@
 """Runs the engine for one store, on a thread of its own.
 
-No other thread takes a step. So a busy handler lets no lease expire, and a signal's exception,
-which can arrive at any line of the main thread, cannot interrupt one.
+Only that thread runs the engine's steps. So a busy handler cannot make a lease expire. And an
+exception from a signal, which can arrive at any line of the main thread, cannot interrupt a step.
 """
 
 import collections
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from .postgres import Connections
     from .sqlite import Database
 
-# The engine's clocks stand still in a step, so a step begins no more commands after so many bytes.
+# A step takes no more commands once it has this many bytes. That keeps it short, because the
+# engine's clocks stand still during a step.
 COMMAND_BYTES = 1024 * 1024
 
 
@@ -118,7 +119,8 @@ class Instance:
         self._database: Database | None = None
         self._is_running = True
         self._thread = threading.Thread(target=self._run, name="idem", daemon=True)
-        # Any thread may call these two. A message gets its step at the next wake(), or sooner.
+        # Any thread may call queue() and wake(). The engine gets a queued message at the next
+        # wake(), or sooner.
         self.queue = self._commands.append
         self.wake = self._loop.wake
 
@@ -131,9 +133,9 @@ class Instance:
         self._is_running = False
 
     def disown(self) -> None:
-        """Call it in a forked child.
+        """Stops the parent's instance in a forked child.
 
-        Under gevent the thread is a greenlet, which lives on there.
+        Under gevent, the engine's thread is a greenlet, which keeps running in the child.
         """
         self._loop.is_inherited = True
         self.stop()
@@ -165,7 +167,7 @@ class Instance:
             self._listener.end(failure)
 
     def _step(self) -> float:
-        """Returns the time by which the next one is due."""
+        """Runs one step, and returns the monotonic time by which the next step is due."""
         messages, self._loop.news = self._loop.news, []
         size = 0
         while self._commands and size < COMMAND_BYTES:
@@ -183,11 +185,12 @@ class Instance:
                 self._find_connections().obey(kind, which, rest)
             else:
                 for_database.append((kind, rest))
-        # Replies come last, because a fork may exit as soon as its job has one.
+        # Deliver replies after the network commands, because a forked process may exit as soon as
+        # its job has a reply.
         for reply in replies:
             self._listener.receive(*reply)
         self._listener.finish_step()
-        # A statement waits for the disk, which must not delay those replies.
+        # Run SQLite's statements last, so that waiting for the disk does not delay the replies.
         for kind, rest in for_database:
             self._loop.news.append(self._find_database().obey(kind, rest))
         wait_ms: int = OUTPUT_HEAD.unpack_from(output)[1]

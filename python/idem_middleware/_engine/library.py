@@ -16,7 +16,10 @@ _BUILD_IT = (
 
 
 def _name_platform() -> str:
-    """Returns its name in cross.py. Under emulation, the interpreter's processor counts."""
+    """Returns this platform's name, as cross.py spells it.
+
+    Under emulation, it names the processor for which the interpreter was built.
+    """
     if sys.platform == "win32":
         system, machine = "windows", sysconfig.get_platform()
     else:
@@ -25,7 +28,10 @@ def _name_platform() -> str:
 
 
 def _find_installed(library: pathlib.Path) -> pathlib.Path:
-    """The wheel for all platforms has a folder for each. Other wheels have only one engine."""
+    """Returns the path of the installed engine.
+
+    The wheel for all platforms has one folder for each platform. Other wheels have only one engine.
+    """
     platform = _name_platform()
     folder = library.parent / platform
     for path in folder / "engine.bin", folder / library.name, library:

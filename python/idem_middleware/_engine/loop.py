@@ -22,15 +22,16 @@ class Loop:
         """Messages for the engine's next step."""
         self.is_inherited = False
         """This is a forked child, which must leave the sockets to its parent."""
-        # epoll would go on reporting a socket that libpq has closed, while a forked child has it
-        # too.
+        # Avoid epoll. It would keep reporting a socket that libpq has closed, as long as a forked
+        # child has the socket open.
         self._selector: selectors.BaseSelector = getattr(
             selectors, "PollSelector", selectors.SelectSelector
         )()
         self._watched: dict[int, int] = {}
         self._results: collections.deque[Callable[[], None]] = collections.deque()
         self._is_waiting = self._is_closed = False
-        self._waits = self._rung_wait = 0  # Waits are numbered, because each needs only one ring.
+        # Calls of wait() are numbered, so that wake() writes to the socket pair only once per call.
+        self._waits = self._rung_wait = 0
         self._bell, self._ringer = socket.socketpair()
         self._bell.setblocking(False)
         self._ringer.setblocking(False)
@@ -40,7 +41,7 @@ class Loop:
         self.news.append(frame(kind, number, rest))
 
     def watch(self, descriptor: int, events: int, on_ready: Callable[[int], object]) -> None:
-        """Without events, it forgets the descriptor."""
+        """Calls on_ready for these events. If events is 0, it stops watching the descriptor."""
         before = self._watched.get(descriptor, 0)
         if events == before:
             return
@@ -56,9 +57,9 @@ class Loop:
     def offload(
         self, work: Callable[[], Result], then: Callable[[Result | Exception], None]
     ) -> None:
-        """Runs work that blocks on a thread of its own, and then() on the loop's.
+        """Runs the blocking work() on a new thread, and passes its result or exception to then().
 
-        After close(), then() runs on any thread.
+        then() runs on the loop's thread. After close(), it may run on any thread.
         """
 
         def run() -> None:
@@ -78,10 +79,11 @@ class Loop:
             then(error)
 
     def wake(self) -> None:
-        """Ends a wait. If a signal's exception interrupts this, the next call rings again."""
+        """Makes wait() return. If a signal interrupts wake(), the next wake() tries again."""
         wait = self._waits
         if self._is_waiting and wait != self._rung_wait:
-            with contextlib.suppress(OSError):  # The bell is full, or the loop has ended.
+            # Ignore the error: the socket's buffer is full, or the loop is closed.
+            with contextlib.suppress(OSError):
                 self._ringer.send(b".")
                 self._rung_wait = wait
 

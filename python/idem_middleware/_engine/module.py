@@ -1,4 +1,4 @@
-"""An instance of the closed engine, which takes messages and returns messages."""
+"""An instance of the compiled engine, which takes messages and returns messages."""
 
 import ctypes
 import os
@@ -37,7 +37,7 @@ _library.idem_start(
 
 # hashlib can release the GIL within a step.
 _lock = threading.Lock()
-# Modules without a store, for compute(). One that is interrupted never returns here.
+# Idle modules without a store, for compute(). A module whose step was interrupted is not put back.
 _spare_modules: list["Module"] = []
 
 
@@ -60,7 +60,10 @@ class Module:
             raise MemoryError("idem: there is no memory for the engine")
 
     def step(self, messages: Iterable[bytes]) -> bytes:
-        """Returns the output with its head. After an exception, drop the module."""
+        """Returns the engine's output, which begins with OUTPUT_HEAD.
+
+        After an exception, the module must not be used again.
+        """
         data = b"".join((_pack_clocks(time.monotonic() * 1000, time.time() * 1000), *messages))
         with _lock:
             output: bytes = _library.idem_step(self._handle, data, len(data))

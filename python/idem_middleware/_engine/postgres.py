@@ -32,7 +32,10 @@ Connected = psycopg.Connection[Any]
 
 
 def describe_driver() -> bytes:
-    """Returns the end of a process in wasm/engine.h. libpq knows its default host itself."""
+    """Returns the three texts about the PostgreSQL driver that wasm/engine.h asks for.
+
+    The default host is left empty, because libpq knows it.
+    """
     names = b" ".join(option.keyword for option in pq.Conninfo.get_defaults())
     return sized(b"") + sized(names) + sized(b"needs a newer libpq")
 
@@ -59,7 +62,7 @@ def encode_result(result: PGresult) -> bytes:
 
 
 def add_authorities(options: dict[str, str]) -> None:
-    """Lets verify-full trust what Python does, unless the user has a file for it."""
+    """Makes verify-full trust the same authorities as Python, unless the user has chosen some."""
     home = (
         os.path.join(os.environ.get("APPDATA", ""), "postgresql")
         if os.name == "nt"
@@ -84,7 +87,9 @@ def log_in(options: dict[str, str], reach_ms: int) -> Connected:
 
     It releases the GIL, which libpq's own connect() in psycopg would keep.
     """
-    if reach_ms:  # psycopg neither limits this step alone, nor tells its errno.
+    # Test the TCP connection first. psycopg can neither time out that step alone, nor report its
+    # errno.
+    if reach_ms:
         socket.create_connection(
             (options["hostaddr"], int(options.get("port", 5432))), reach_ms / 1000
         ).close()
@@ -93,7 +98,7 @@ def log_in(options: dict[str, str], reach_ms: int) -> Connected:
 
 
 def explain_login(error: Exception) -> bytes:
-    """The engine has already said which server it is."""
+    """Encodes a login error. Omits the server's address, which the engine's message already has."""
     if not isinstance(error, psycopg.Error):
         return describe_fault(error)
     # psycopg 3.1 cuts the start off libpq's message.
@@ -117,7 +122,7 @@ class Connection:
         self._loop, self._number, self._user = loop, which, options.get("user", "")
         self._owner: Connected | None = None
         self._descriptor = -1
-        # It is set until the server is ready for the next query
+        # The results of the running query. It is None once the server is ready for the next query.
         self._results: list[bytes] | None = None
         self._is_closed = False
         loop.offload(lambda: log_in(options, reach_ms), self._finish_login)
@@ -154,7 +159,7 @@ class Connection:
 
     def send(self, kind: int, rest: bytes) -> None:
         if not self._owner:
-            return  # The engine is about to learn that it is lost.
+            return  # The connection is lost, and the engine is about to get that news.
         wire = self._owner.pgconn
         try:
             if kind == Out.SCRIPT:
@@ -203,9 +208,10 @@ class Connection:
                 self._results = None
 
     def cancel(self) -> None:
-        """Before libpq 17, cancelling keeps the GIL until the server answers.
+        """Cancels the running statement, but only with libpq 17 or later.
 
-        The statement then ends with its connection.
+        With an older libpq, cancelling would hold the GIL until the server answers. So the
+        statement is left to end when its connection closes.
         """
         capabilities = getattr(psycopg, "capabilities", None)
         if self._owner and capabilities and capabilities.has_cancel_safe():

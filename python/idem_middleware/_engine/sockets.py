@@ -19,7 +19,7 @@ WOULD_BLOCK = BlockingIOError, InterruptedError, ssl.SSLWantReadError, ssl.SSLWa
 
 
 def open_socket(host: str, port: int) -> socket.socket:
-    """Begins to connect. Without a port, the host is a path."""
+    """Starts connecting, without blocking. If port is 0, host is the path of a Unix socket."""
     family = (socket.AF_INET6 if ":" in host else socket.AF_INET) if port else socket.AF_UNIX
     connection = socket.socket(family)
     try:
@@ -111,12 +111,13 @@ class Socket:
             self._loop.tell(In.FULL, self._number)
 
     def _flush(self) -> bool:
-        """Tells whether nothing is left."""
+        """Sends what the socket takes now, and tells whether all bytes are gone."""
         try:
             del self._unsent[: self._socket.send(self._unsent)]
         except WOULD_BLOCK:
             pass
-        except OSError:  # Reading reports it, after the replies that came before.
+        # The next read reports the error, after any replies that arrived before it.
+        except OSError:
             self._unsent.clear()
         return not self._unsent
 
@@ -124,7 +125,7 @@ class Socket:
         if self._unsent and self._flush():
             self._become_ready()
         try:
-            # This is more than a record of TLS, so that OpenSSL keeps nothing back.
+            # RECEIVE_BYTES exceeds the size of a TLS record, so no data stays in OpenSSL's buffer.
             data = self._socket.recv(RECEIVE_BYTES)
         except WOULD_BLOCK:
             return

@@ -9,8 +9,9 @@ import threading
 from .._wire import Reader, frame
 from .messages import In, Out
 
-# A fork waits for a running statement, or the child's SQLite would take the file as locked for
-# good. uWSGI forks without these hooks, so each process has a lock of its own.
+# The hooks below make a fork wait until no statement runs. Otherwise SQLite in the child would
+# consider the file locked for ever. uWSGI forks without calling the hooks, so each process has its
+# own lock.
 _locks: dict[int, "threading.RLock"] = {}
 
 

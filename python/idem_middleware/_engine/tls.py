@@ -14,9 +14,10 @@ WRONG_NAME = 62, 64
 
 
 def find_authorities() -> str | None:
-    """Returns the file that Python trusts.
+    """Returns the file of certificate authorities that Python trusts, or None.
 
-    Without any authorities, as in python.org's builds for macOS, that of certifi.
+    If Python has no authorities at all, as in python.org's builds for macOS, it returns certifi's
+    file.
     """
     paths = ssl.get_default_verify_paths()
     if paths.cafile or paths.capath:
@@ -27,9 +28,10 @@ def find_authorities() -> str | None:
 
 
 def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext:
-    """Raises ValueError with the option's name.
+    """Raises ValueError, naming the option, if a file cannot be used.
 
-    create_default_context() would refuse certificates that gateways take.
+    It avoids create_default_context(), which would refuse some certificates that the gateway
+    accepts.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -46,7 +48,7 @@ def make_context(verifies: bool, ca: str, cert: str, key: str) -> ssl.SSLContext
         raise ValueError(f"cannot use ca={ca}: {error.strerror}") from error
     try:
         if cert:
-            # Otherwise OpenSSL asks on the terminal.
+            # Without the empty password, OpenSSL would prompt on the terminal.
             context.load_cert_chain(cert, key or None, password="")
     except OSError as error:
         raise ValueError(f"cannot use cert={cert} with key={key}: {error.strerror}") from error
@@ -63,9 +65,9 @@ def _is_entry_for(kind: str, value: str, name: str) -> bool:
 
 
 def has_any_name(connection: ssl.SSLSocket, names: list[str]) -> bool:
-    """Checks a node of a cluster, which has its address or a name of the URI.
+    """Tells whether a cluster node's certificate matches the node's address or a host of the URI.
 
-    OpenSSL checks only one name.
+    OpenSSL itself can check only one name.
     """
     certificate = connection.getpeercert() or {}
     entries: tuple[tuple[str, str], ...] = certificate.get("subjectAltName", ())  # type: ignore[assignment]
@@ -80,7 +82,7 @@ def has_any_name(connection: ssl.SSLSocket, names: list[str]) -> bool:
 
 
 def describe_fault(error: Exception) -> bytes:
-    """Returns the fault of wasm/engine.h."""
+    """Encodes an error as a code and a text, which wasm/engine.h calls a fault."""
     code, words = "", str(error)
     if isinstance(error, ssl.SSLCertVerificationError):
         code, words = "untrusted", error.verify_message

@@ -38,9 +38,10 @@ class _Call(NamedTuple):
     thread: int
 
     def make_response(self, answer: Answer) -> Response:
-        """Dependencies have run again.
+        """Makes the placeholder for Idem's answer, with the headers that dependencies have set.
 
-        So their headers and cookies count like the defaults of middleware.
+        The dependencies have run again for this request. Their headers, including Set-Cookie, are
+        added only if the answer has no header of the same name.
         """
         response = make_response(answer)
         if defaults := self.response.raw_headers:
@@ -51,7 +52,8 @@ class _Call(NamedTuple):
     def take_result(self, result: object) -> object:
         if run := self.tracked.run:
             response = result if isinstance(result, Response) else self.response
-            if not self.tracked.has_transaction:  # Otherwise only the commit is a success.
+            # With a transaction, the handler has succeeded only after the commit.
+            if not self.tracked.has_transaction:
                 run.has_succeeded |= (response.status_code or 200) < 400
             if not postpones(self.tasks):
                 self.tracked.responder.background = response.background or self.tasks
@@ -79,7 +81,7 @@ def guard_endpoint(guard: FastapiGuard, endpoint: Callable[..., Any]) -> Callabl
         request: HTTPConnection, tasks: BackgroundTasks, response: Response, **values: object
     ) -> _Call:
         tracked = find_tracked(request)
-        # An outer decorator may answer before the guard.
+        # Set this now, because an outer decorator may answer before the guard runs.
         tracked.has_transaction = has_transaction(request)
         return _Call(tracked, request, tasks, response, values, find_loop(), threading.get_ident())
 
@@ -130,11 +132,16 @@ def has_decorator(endpoint: Callable[..., Any]) -> bool:
 
 
 def _read_signature(endpoint: Callable[..., Any]) -> inspect.Signature:
-    """Evaluates postponed annotations, whose names an older FastAPI would look up here."""
+    """Returns the endpoint's signature, with postponed annotations evaluated.
+
+    An older FastAPI would look up their names in this module instead of the endpoint's.
+    """
     try:
         # eval_str does not apply to the __signature__ that a class-based controller sets.
         return evaluate_annotations(inspect.signature(endpoint, eval_str=True), endpoint)
-    except NameError:  # Only a newer FastAPI allows that, and it looks in the endpoint's module.
+    # An annotation uses an undefined name. Only a newer FastAPI allows that, and it looks the name
+    # up in the endpoint's module itself.
+    except NameError:
         if sys.version_info >= (3, 14):
             from annotationlib import Format
 
@@ -156,9 +163,9 @@ def _refuse_early_fields(signature: inspect.Signature) -> None:
 
 
 def _note_direct_call(guard: FastapiGuard, endpoint: Callable[..., Any]) -> None:
-    """A test or a guarded endpoint may call the function itself.
+    """Warns if the endpoint is called directly during an unguarded write request.
 
-    In an unguarded write, that may be a mistake.
+    That may be a mistake. A direct call from a test or from a guarded endpoint is fine.
     """
     tracked = current_tracked.get(lambda: None)()
     if tracked and not tracked.is_guarded and tracked.method not in READS:

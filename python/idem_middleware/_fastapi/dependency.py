@@ -75,9 +75,9 @@ def _raise_pending_errors() -> None:
 
 
 def postpones(background: BackgroundTasks) -> bool:
-    """Tells whether a dependency has claimed the key.
+    """Tells whether the guard, as a dependency, has claimed the key and postponed these tasks.
 
-    If so, these tasks run after the application has returned.
+    If so, they run after the ASGI application has returned.
     """
     return bool(background.tasks) and background.tasks[0].func is _postpone
 
@@ -85,12 +85,14 @@ def postpones(background: BackgroundTasks) -> bool:
 async def _postpone(
     background: BackgroundTasks, request: HTTPConnection, tracked: TrackedAsgiRequest
 ) -> None:
-    """Is the first background task.
+    """Runs as the first background task, and postpones the others until after the response.
 
-    The others would delay the response, which waits until the dependencies have ended.
+    Otherwise those tasks would delay the response, which Idem holds back until the dependencies
+    have ended.
     """
     tasks = background.tasks[1:]
-    background.tasks.clear()  # This ends the loop that has called us.
+    # This ends Starlette's loop over the tasks, which has called this function.
+    background.tasks.clear()
     if not tasks:
         return
     background.tasks = tasks  # A task may add others.
@@ -136,9 +138,9 @@ def _list_bound_values(function: object) -> Iterator[object]:
 
 
 def _keep_uploads_open(request: HTTPConnection, tracked: TrackedAsgiRequest) -> None:
-    """FastAPI would close them before the postponed tasks.
+    """Keeps FastAPI from closing uploaded files before the postponed tasks have run.
 
-    request.form() would parse a body that is no form yet.
+    It avoids request.form(), which would parse a body that has not been parsed yet.
     """
     for form in (value for value in vars(request).values() if isinstance(value, FormData)):
         for _, value in form.multi_items():

@@ -1,6 +1,6 @@
-"""What the two forms of FastAPI's guard share.
+"""Code shared by the two forms of FastAPI's guard: the decorator and the dependency.
 
-The functions among their options are dependencies.
+The options that find the caller or the key are FastAPI dependencies.
 """
 
 import functools
@@ -15,7 +15,8 @@ from fastapi.requests import HTTPConnection
 from .._http.guard import Guard
 from .._starlette.request import TrackedAsgiRequest, call_anyhow
 
-SESSION: Final = "idem_transaction"  # in the request's state, where the helper puts it
+# the name of the session in request.state, where idem_transaction puts it
+SESSION: Final = "idem_transaction"
 
 
 def has_transaction(request: HTTPConnection) -> bool:
@@ -38,9 +39,9 @@ class FastapiGuard:
         self._dependencies = {name: function for name, function in functions.items() if function}
 
     def declare_values(self, function: Callable[..., Any], **more: object) -> None:
-        """Makes FastAPI call the options' functions.
+        """Declares the options that find the caller and the key as dependencies of `function`.
 
-        It passes their results in the **values of this function.
+        FastAPI then calls them, and passes their results to `function` in **values.
         """
         *parameters, _ = inspect.signature(function).parameters.values()
         defaults = {
@@ -78,5 +79,6 @@ class FastapiGuard:
         for name, dependency in self._dependencies.items():
             if function is dependency:
                 return values[name]
-        # All shared threads may be waiting for claims, as ours is.
+        # If this request already holds a thread, bypass the shared thread pool. All of the pool's
+        # threads may be waiting for claims.
         return await call_anyhow(function, request, CapacityLimiter(1) if holds_thread else None)

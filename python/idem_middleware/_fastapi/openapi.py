@@ -39,9 +39,9 @@ _PROBLEM: Final = {
 
 
 def extend_openapi(app: Any, store: Store) -> None:
-    """Wraps openapi() of an application and of those that it mounts.
+    """Wraps openapi() of an application and of the applications that it mounts.
 
-    Where it is wrapped twice, the inner wrapper decides.
+    If openapi() is wrapped twice, the inner wrapper's additions take precedence.
     """
     with advising(store.route, _TASK):
         for each in list_apps(app):

@@ -39,7 +39,11 @@ _UNREADABLE = (
 
 
 def can_read_routes(fastapi: Any) -> bool:
-    """Tries the internals on a sample, since a missing name could also mean an older FastAPI."""
+    """Tells whether Idem can read the internals of this FastAPI version.
+
+    It tests them on a sample router. Looking for attributes would not be enough, because an older
+    FastAPI lacks some too.
+    """
     outer, inner = fastapi.APIRouter(), fastapi.APIRouter()
     inner.post("/")(lambda: None)
     outer.include_router(inner)
@@ -55,7 +59,10 @@ def can_read_routes(fastapi: Any) -> bool:
 
 
 def check_placement(app: Any, settings: Route) -> None:
-    """Raises TypeError for a guard that would let a handler run twice, and warns of others."""
+    """Raises TypeError if a misplaced guard would let a handler run twice.
+
+    Other mistakes cause warnings.
+    """
     with advising(settings, _TASK):
         if (fastapi := sys.modules.get("fastapi")) and not can_read_routes(fastapi):
             warn(settings, "wrong-form", _UNREADABLE)
@@ -96,9 +103,11 @@ def _get_registered(route: Any) -> Any:
 
 
 def _list_mistakes(app: Any, settings: Route) -> list[str]:
-    """Reads FastAPI's own list first, which has whole paths, but differs among its versions.
+    """Returns a message for each misplaced guard.
 
-    The declared routes show the same mistakes, so a failure of that list hides none.
+    FastAPI's own list of routes is checked first, because it has full paths. That list differs
+    among versions, so reading it may fail. The declared routes are therefore checked too, and show
+    the same mistakes.
     """
     mistakes: list[str] = []
     with advising(settings, _TASK):
@@ -108,7 +117,9 @@ def _list_mistakes(app: Any, settings: Route) -> list[str]:
         if is_of_fastapi(route):
             mistakes += _find_mistakes(route)
         elif hasattr(route, "include_context"):
-            with advising(settings, _TASK):  # What FastAPI cannot build runs no handler either.
+            # A warning is enough: if FastAPI cannot build this sample, it cannot run the real
+            # handlers either.
+            with advising(settings, _TASK):
                 mistakes += _find_mistakes(_make_sample(route.include_context.dependencies))
     return mistakes
 

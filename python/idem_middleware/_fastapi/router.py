@@ -16,9 +16,10 @@ from .placement import has_guard_dependency
 
 
 def guard_router(guard: FastapiGuard, router: APIRouter, dependencies: Sequence[Any]) -> Any:
-    """Returns a view of the router whose writes are guarded. The router itself does not change.
+    """Returns a proxy for the router, in which all writes are guarded.
 
-    dependencies: those that the router gets from its inclusions.
+    The router itself does not change. dependencies are those that the router inherits from
+    include_router() calls.
     """
     originals: list[Any] = []
     guarded: list[Any] = []
@@ -64,7 +65,8 @@ def _guard_route(guard: FastapiGuard, route: Any, dependencies: Sequence[Any]) -
     arguments = {name: getattr(route, name) for name in inspect.signature(APIRoute).parameters}
     rebuilt = copy.copy(route)
     APIRoute.__init__(rebuilt, **arguments | {"endpoint": endpoint})
-    if not find_flattener():  # An older FastAPI copies the route at once.
+    # An older FastAPI copies the route when it is included, so a proxy is not needed.
+    if not find_flattener():
         return rebuilt
     own = {name: _forward(rebuilt, name) for name in ("endpoint", "dependant", "app")}
     return _make_view(route, **own)
@@ -75,7 +77,11 @@ def _forward(target: object, name: str) -> property:
 
 
 def _has_own_guard(route: APIRoute, dependencies: Sequence[Any]) -> bool:
-    """A dependency counts only where the function yields, and so cannot have a decorator."""
+    """Tells whether the route already has a guard.
+
+    A guard among its dependencies counts only for a generator endpoint, which cannot use the
+    decorator.
+    """
     if not yields(route.endpoint):
         return has_decorator(route.endpoint)
     inherited = (getattr(each, "dependency", None) for each in dependencies)

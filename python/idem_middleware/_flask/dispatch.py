@@ -17,7 +17,10 @@ EXPECTS_RESPONSE = (
 
 
 def dispatch(dispatch_request: Callable[..., Any], *args: Any) -> Any:
-    """Takes a view's result after all its decorators, including those above the guard."""
+    """Calls dispatch_request(), and then ends the transaction or restores Idem's answer.
+
+    By then all of the view's decorators have returned, including those above the guard.
+    """
     check_replacements(current_app)
     tracked = request.environ.get(TRACKED)
     if not isinstance(tracked, TrackedFlaskRequest) or tracked.is_dispatching:

@@ -51,7 +51,8 @@ def make_decorator(guard: Guard, transaction: Any) -> Callable[[View], View]:
             is_covered = tracked.is_covered(has_transaction)
             if tracked.is_open_to(guard, has_transaction):
                 tracked.enter(guard, has_transaction)
-                tracked.environ = request.environ  # Middleware may have changed a copy.
+                # WSGI middleware may have replaced environ with a changed copy.
+                tracked.environ = request.environ
                 tracked.claim(guard, lambda function: current_app.ensure_sync(function)())
                 tracked.tell_handler()
             if tracked.answer:  # The answer can come from an earlier guard of this request.
@@ -84,7 +85,7 @@ def _list_callers() -> Iterator[FrameType]:
 def _run_transaction(
     call_view: Callable[[], Any], session: Any, tracked: TrackedFlaskRequest, route: Route
 ) -> Any:
-    if tracked.transaction:  # An outer guard has begun it without a key.
+    if tracked.transaction:  # An outer guard has begun the transaction, without a key.
         if tracked.verdict:
             tracked.transaction.adopt(session, tracked.verdict)
         return call_view()

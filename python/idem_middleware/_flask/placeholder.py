@@ -23,21 +23,22 @@ def make_placeholder_response(answer: Answer) -> Response:
 
 
 def _reports_failure(status: int) -> bool:
-    """Decorators answer an unexpected error with these statuses.
+    """Tells whether this status can mean that a decorator has failed unexpectedly.
 
-    Others, such as 403, deny a replay.
+    Other error statuses, such as 403, mean that the decorator refuses the replay.
     """
     return status in (400, 422) or status >= 500
 
 
 def is_about_placeholder(error: Exception) -> bool:
-    """A decorator has expected the view's data instead of a response.
+    """Tells whether a decorator may have failed because it got a response instead of data.
 
-    Other errors may be meant to deny a replay.
+    Any other error may be meant to refuse the replay.
     """
     if isinstance(error, HTTPException):
         return _reports_failure(error.get_response().status_code)
-    if type(error) is RuntimeError and "apifairy" in sys.modules:  # It has no class of its own.
+    # APIFairy raises a plain RuntimeError in this case.
+    if type(error) is RuntimeError and "apifairy" in sys.modules:
         return True
     kinds = [AttributeError, LookupError, TypeError, ValueError]
     for module, name in (
@@ -51,9 +52,9 @@ def is_about_placeholder(error: Exception) -> bool:
 
 
 def restore_head(response: Response, answer: Answer) -> Response:
-    """A decorator such as marshal_with() makes a new 200 of the placeholder.
+    """Restores the status and headers of Idem's answer in a response, so that middleware sees them.
 
-    Middleware should see the answer's head.
+    A decorator such as marshal_with() turns the placeholder into a new 200 response.
     """
     if response.status_code != answer.status and _reports_failure(response.status_code):
         return make_placeholder_response(answer)

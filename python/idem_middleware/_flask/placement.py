@@ -56,7 +56,10 @@ def check_view(view: Any) -> None:
 
 
 def check_replacements(app: Flask) -> None:
-    """Refuses each request if a registered view got a guard that has taken none of its places."""
+    """Raises if a registered view got a guard, but all its routes still call the bare view.
+
+    This check runs for each request, so all requests fail until the mistake is fixed.
+    """
     for view, places in app.extensions.get(_TO_REPLACE, ()):
         if all(views.get(endpoint) is view for views, endpoint in places):
             refuse_bare_view(view)

@@ -99,7 +99,8 @@ def record(
             return body
         return ClosingIterator(start(answer), getattr(body, "close", None))
     except Exception:
-        if tracked.run:  # Flask lets it through in debug mode and in tests.
+        # In debug mode and in tests, Flask lets a view's exception propagate to here.
+        if tracked.run:
             ResponseRecording.of_answer(tracked.run, SERVER_ERROR).respond()
             tracked.run.exchange.wait()
         tracked.abandon()

@@ -32,8 +32,8 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
         self.is_dispatching = False
         self.transaction: Transaction | None = None
         length = environ.get("CONTENT_LENGTH") or ""
-        # As Werkzeug decides it, except for GET: under gevent, a WebSocket needs the server's own
-        # input.
+        # Use Werkzeug's rule for whether a body may come without a length. Exclude GET, because
+        # under gevent, a WebSocket needs the server's own wsgi.input.
         is_open_ended = "wsgi.input_terminated" in environ and self.method != "GET"
         known = int(length) if length.isdecimal() else None if is_open_ended else 0
         self.tap = Tap(environ["wsgi.input"], known, self)

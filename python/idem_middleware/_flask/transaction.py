@@ -34,9 +34,10 @@ def _lacks_models(body: object) -> bool:
 
 
 def applies_schema(caller: FrameType, result: object = None) -> bool:
-    """A transaction waits for these callers.
+    """Tells whether this caller is a decorator that applies a schema to the view's result.
 
-    Others expect a commit, since they may commit or enqueue work of their own.
+    A transaction stays open for such decorators. All others expect that it has committed, since
+    they may commit or enqueue work of their own.
     """
     package = read_module(caller).partition(".")[0]
     if package == "flask_pydantic" and _lacks_models(_read_body(result)):
@@ -80,7 +81,7 @@ class Transaction:
             raise
 
     def adopt(self, session: Any, verdict: Reply) -> None:
-        """Takes the key that an inner guard has claimed, after the outer one began without one."""
+        """Takes over an inner guard's key, if the outer guard began the transaction without one."""
         if session is not self.session:
             raise TypeError(
                 "idem: a guard lies within one whose transaction has another session: "
@@ -91,7 +92,8 @@ class Transaction:
 
     def outlast_decorators(self, route: Route) -> None:
         """Keeps the transaction open while the decorators above the guard make the response."""
-        if callable(self.session):  # A decorator may remove() it from its scope.
+        # Keep the real session, because a decorator may call remove() on the scoped_session.
+        if callable(self.session):
             self._actual = self.session()
         postpone_commit(self._actual, self._guard.listeners, route)
 
@@ -104,7 +106,8 @@ class Transaction:
         self._commit.conclude_response(
             self._actual, self._guard, request.headers, response.status_code, headers, body
         )
-        # The commit can add it, and the headers may be a copy.
+        # conclude_response() can add this header to `headers`, which may be a copy of the
+        # response's headers.
         if "Idempotency-Outcome" in headers:
             response.headers["Idempotency-Outcome"] = headers["Idempotency-Outcome"]
         self._guard.detach()

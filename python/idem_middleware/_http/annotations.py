@@ -9,7 +9,10 @@ from typing import Any
 def evaluate_annotations(
     signature: inspect.Signature, view: Callable[..., Any]
 ) -> inspect.Signature:
-    """Leaves an annotation as it is if the view's module lacks one of its names."""
+    """Returns the signature with its annotations evaluated in the view's module.
+
+    An annotation stays a string if the module lacks a name that it uses.
+    """
     names = getattr(inspect.unwrap(view), "__globals__", {})
 
     def evaluate(parameter: inspect.Parameter) -> inspect.Parameter:

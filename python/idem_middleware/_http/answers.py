@@ -13,9 +13,10 @@ from .._wire import Fields, Reply, find_field
 DECODED_MAX: Final = 32 * 1024 * 1024  # as IDEM_HTTP_DECODED_MAX
 UNPACKED_MAX: Final = 1024 * 1024  # as IDEM_ROUTE_JSON_MAX
 GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
-# These describe a body, but do not depend on its bytes.
+# Headers that describe a body, but do not depend on its bytes.
 _LABELS: Final = b"content-language", b"content-disposition"
-# Middleware sets these anew for each request, and some of it would keep a value that it finds.
+# Headers that middleware sets again for each request. The placeholder omits them, because some
+# middleware would keep an existing value.
 _PER_REQUEST: Final = re.compile(
     rb"^access-control-|^set-cookie$|request-?id|correlation|trace|timing|rate-?limit"
 )
@@ -46,7 +47,7 @@ CLIENT_LEFT: Final = _make_plain(400, b"The client has left. Nothing was execute
 
 
 def decompress(data: bytes, limit: int) -> bytes | None:
-    """Returns None unless it is one whole stream of gzip or zlib, with up to so many bytes."""
+    """Returns None unless data is one whole gzip or zlib stream of at most limit plain bytes."""
     decoder = zlib.decompressobj(GZIP_OR_ZLIB)
     try:
         result = decoder.decompress(data, limit + 1)
@@ -84,9 +85,9 @@ def _is_about_body(name: bytes) -> bool:
 
 
 def _protects_body(name: bytes, value: bytes) -> bool:
-    """A handler can set such a policy for its own body.
+    """Tells whether this header is a caching or security policy for the body.
 
-    A default of middleware must not loosen it.
+    A handler can set such a policy, and a default from middleware must not loosen it in a replay.
     """
     if name == b"cache-control":
         return any(word in value.lower() for word in (b"no-store", b"no-cache", b"private"))
@@ -101,14 +102,14 @@ def _is_shown(name: bytes) -> bool:
 
 
 def make_placeholder(answer: Answer) -> Answer:
-    """Returns what passes through the application's middleware in place of an answer.
+    """Returns the response that passes through the application's middleware in place of an answer.
 
-    The placeholder has the recorded headers, so a default of middleware yields to them, as it
-    yielded to the handler's.
+    The placeholder has the recorded headers. So middleware that only adds missing headers leaves
+    them alone, as it did for the handler's response.
     """
     fields = [field for field in answer.fields if _is_shown(field[0].lower())]
     body = answer.body
-    # Middleware that lies within the compression expects a plain body.
+    # Decompress the body, because middleware that runs before compression expects a plain body.
     if (
         find_field(fields, b"content-encoding")
         and (plain := decompress(body, DECODED_MAX)) is not None
@@ -135,22 +136,24 @@ def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool
         return all(each.partition(b"=")[0] != value.partition(b"=")[0] for each in recorded)
     if not recorded or not _is_shown(name):
         return True
-    if value in recorded and name != b"vary":  # This line is the placeholder's own.
+    # This line has come from the placeholder, not from middleware.
+    if value in recorded and name != b"vary":
         return False
     if any(_protects_body(name, each) for each in recorded):
         return False
-    # Middleware may have appended what it had already appended to the first response.
+    # Compare the items as sets. Middleware may have appended an item that it had already appended
+    # to the first response.
     return _split_items(_list_values(fields, name)) != _split_items(recorded)
 
 
 def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | None:
-    """Takes the head that middleware has made of the placeholder.
+    """Merges Idem's answer with the status and headers that middleware has given the placeholder.
 
-    Returns None if that denies a replay.
+    Returns None if middleware has refused the replay with a 4xx.
 
-    Fresh headers, such as those of CORS, replace the record's. Its body stays, since it has passed
-    that middleware before. Its policies stay, and its cookies too, since a second click must get
-    the session of the first.
+    New headers, such as those of CORS, replace the record's. The record's body stays, since it has
+    already passed that middleware. Its caching and security policies stay too. So do its cookies,
+    since a second click must get the session of the first.
     """
     if answer.status < 400 <= status < 500:
         return None
@@ -164,11 +167,12 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
 
 
 def read_replacement(route: Route, reply: Reply, status: int, fields: Fields) -> Answer:
-    """Returns what the first client gets in place of the response that has this head.
+    """Returns the response that the driver sends instead of the handler's.
 
-    A transaction has recorded that response before middleware added its headers and cookies, so
-    they are added here. Any other answer takes only the headers of CORS, without which a browser
-    would hide it.
+    `status` and `fields` are those of the handler's response. If a transaction has recorded that
+    response, the record lacks the headers and cookies that middleware added later, so they are
+    added here. Any other replacement gets only the CORS headers, without which a browser would hide
+    it.
     """
     answer = read_answer(route, reply)
     if answer.status == status and not reply.code:

@@ -29,7 +29,7 @@ _QUOTED = re.compile(rb'"(?:[^"\\]|\\.)*"')
 
 
 def encode(text: str) -> bytes:
-    """Test clients do not keep to Latin-1."""
+    """Encodes as Latin-1, or else as UTF-8, because test clients allow other characters."""
     try:
         return text.encode("latin-1")
     except UnicodeEncodeError:
@@ -51,8 +51,8 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
         if is_field and isinstance(text, str):
             name = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower()
             value = encode(text)
-            # The server has joined the lines of a header with commas. The driver notices that only
-            # if they are equal.
+            # The server joins repeated header lines with commas. The driver detects a joined key
+            # header only if its values are equal. So if they differ, pass the header twice.
             is_repeated = (
                 name == key_header
                 and len({line.strip() for line in _QUOTED.sub(b"", value).split(b",")}) > 1
@@ -62,10 +62,10 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
 
 
 class Tap(io.IOBase):
-    """A request's body.
+    """Wraps a request's body, so that both the application and the guard can read all of it.
 
-    It keeps what the application reads before the guard, and gives it later what the guard has
-    read.
+    It keeps a copy of what the application reads before the guard runs. The application can also
+    still read the bytes that the guard has read.
     """
 
     def __init__(self, source: Any, length: int | None, tracked: TrackedRequest) -> None:
@@ -74,7 +74,10 @@ class Tap(io.IOBase):
         self._size = 0
         self._copy: BodyCopy | None = BodyCopy()
         self._read_ahead = io.BytesIO()
-        """The body, once the guard has read it. The position is the application's."""
+        """The body, once the guard has read it.
+
+        Its position shows how far the application has read.
+        """
 
     def _take(self, data: bytes) -> bytes:
         self._size += len(data)
@@ -116,7 +119,7 @@ class Tap(io.IOBase):
         return True
 
     def close(self) -> None:
-        """The source belongs to the server."""
+        """Does nothing, because the source stream belongs to the server."""
 
     def read_whole(self, limit: int) -> bytes:
         if (self._length or 0) > limit:
@@ -157,9 +160,9 @@ class TrackedBlockingRequest(TrackedRequest):
         """Takes what a view has returned, which need not be a response yet."""
 
     def is_covered(self, needs_transaction: bool) -> bool:
-        """A guarded view may call another, as through super().
+        """Tells whether an outer guard has claimed a key, and so covers this view too.
 
-        The outer guard covers both if it has claimed a key.
+        That happens when a guarded view calls another, as through super().
         """
         if self.run and needs_transaction and not self.has_transaction:
             raise TypeError(
@@ -171,7 +174,9 @@ class TrackedBlockingRequest(TrackedRequest):
     def is_open_to(self, guard: Guard, has_transaction: bool) -> bool:
         """Returns whether no guard has decided yet, and this one takes the request's method."""
         if self.is_guarded and not self._is_keyless and self.route.values["store_error"] == "pass":
-            return False  # The outer guard lets the request pass even if the store has failed.
+            # With store_error="pass", an outer guard has let the request through. Do not claim
+            # again.
+            return False
         return (
             not self.run
             and not self.answer
@@ -180,10 +185,10 @@ class TrackedBlockingRequest(TrackedRequest):
 
     @contextlib.contextmanager
     def watch(self, *, may_overlap: bool = False) -> Iterator[Callable[[Any], Any]]:
-        """Notes a view's exception, or the result that passes through the yielded function.
+        """Notes a view's exception, and yields a function that notes and returns its result.
 
-        If a guarded view calls another, only the outer one's result counts. Asynchronous views may
-        overlap, so each of them counts.
+        If a guarded view calls another, only the outer view counts. With may_overlap, which is for
+        asynchronous views, each view counts.
         """
         if self._is_watching:
             yield lambda result: result
@@ -211,7 +216,8 @@ class TrackedBlockingRequest(TrackedRequest):
         if self.environ.get("wsgi.multiprocess") and (
             "SERVER_SOFTWARE" in self.environ or "uwsgi.version" in self.environ
         ):
-            self.store.refuse_replicas()  # Django's test client says multiprocess too.
+            # wsgi.multiprocess alone is not enough, because Django's test client sets it too.
+            self.store.refuse_replicas()
         head, key = self.read_head(), guard.find_key and call(guard.find_key)
         is_inner, self._has_met_guard = self._has_met_guard, True
         if is_inner and not self.route.has_contract:
@@ -243,9 +249,9 @@ class TrackedBlockingRequest(TrackedRequest):
 
 
 class Stream:
-    """Passes a body on while it is recorded.
+    """Sends a streamed body to the client while it is recorded.
 
-    If the client leaves, close() reads the rest, for as long as the option linger says.
+    If the client leaves, close() reads the rest, for at most the time in the option linger.
     """
 
     def __init__(
@@ -255,7 +261,7 @@ class Stream:
         close_source: Callable[[], object],
     ) -> None:
         self._recording, self._chunks, self._close_source = recording, chunks, close_source
-        self._rest = memoryview(b"")  # of the last chunk
+        self._rest = memoryview(b"")  # the unsent part of the current chunk
         self._exchange = recording.run.exchange
         self._has_ended = False
 

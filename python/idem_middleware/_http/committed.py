@@ -7,7 +7,8 @@ from typing import Final
 from .._wire import Fields, find_field
 from .answers import DECODED_MAX, decompress
 
-# Middleware that has used one of these codings has imported a library for it.
+# The libraries that can decode each content coding. If middleware has used a coding, it has already
+# imported one of them.
 _LIBRARIES: Final = {
     b"br": ("brotli", "brotlicffi"),
     b"zstd": ("compression.zstd", "backports.zstd", "pyzstd", "zstandard"),
@@ -17,7 +18,7 @@ _LIBRARIES: Final = {
 def _decode(coding: bytes, body: bytes, limit: int) -> bytes | None:
     for name in _LIBRARIES.get(coding, ()):
         if library := sys.modules.get(name):
-            with contextlib.suppress(Exception):  # Each has its own class of errors.
+            with contextlib.suppress(Exception):  # Each library has its own exception class.
                 return bytes(library.decompress(body))
     return decompress(body, limit)
 
@@ -27,7 +28,10 @@ class CommittedBody:
         self._body = body
 
     def differs_from(self, fields: Fields, body: bytes) -> bool:
-        """Takes the final response. Compression is no change, and an unknown coding hides any."""
+        """Tells whether the final response's body differs from the committed one.
+
+        Compression does not count as a difference. Neither does a body that cannot be decoded.
+        """
         if body == self._body:
             return False
         coding = (find_field(fields, b"content-encoding") or b"identity").lower()

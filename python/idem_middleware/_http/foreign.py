@@ -1,6 +1,6 @@
-"""Recognizes a status that comes from another API.
+"""Recognizes a response status that was copied from another API's error.
 
-Its 401 or 429 does not prove that our handler has done nothing.
+A 401 or 429 from another API does not prove that the handler has done nothing.
 """
 
 
@@ -21,10 +21,9 @@ def _find_status(error: BaseException) -> object:
 
 
 def has_foreign_status(error: BaseException | None, status: int) -> bool:
-    """Looks at the error and at those behind it.
+    """Tells whether the error, or one that led to it, has this status from another API.
 
-    These are its causes, those that were being handled when it was raised, and the members of
-    groups.
+    It follows __cause__, __context__, and the members of exception groups.
     """
     seen, pending = set(), [error]
     while pending:
@@ -34,7 +33,7 @@ def has_foreign_status(error: BaseException | None, status: int) -> bool:
         if _find_status(error) == status:
             return True
         seen.add(id(error))
-        # Before Python 3.11, an ExceptionGroup comes from a library.
+        # Test for the attribute, because before Python 3.11, ExceptionGroup comes from a library.
         members = getattr(error, "exceptions", ())
         pending += [
             error.__cause__,

@@ -13,7 +13,8 @@ from .._store import RECOMMENDED, Plan
 
 Option: TypeAlias = Callable[..., Any] | None
 
-# Each public name stands for all decorators of the module that defines it.
+# Decorators that check a login, as (module, name). Each entry also stands for all other decorators
+# in the module that defines it.
 _LOGINS = (
     ("django.contrib.auth.decorators", "user_passes_test"),
     ("flask_login", "login_required"),
@@ -28,12 +29,13 @@ NO_CALLER = (
 
 
 class Guard:
-    """A guard checks its options at once.
+    """A guard's options, which are checked when the guard is created.
 
-    Its store is that of the application which a request comes through.
+    A guard has no store of its own. It uses the store of the application that serves each request.
     """
 
-    # The recorder needs these before it knows the route.
+    # These values combine all guards, because the recorder needs them before it knows a request's
+    # route.
     largest_body: ClassVar[int] = 0
     wants_visitor_cookie: ClassVar[bool] = False
 
@@ -116,7 +118,7 @@ class Guard:
 
 
 def refuse_inner_login(view: object) -> None:
-    """A replay would skip a check that lies within the guard."""
+    """Raises TypeError if a login decorator lies below the guard, where a replay would skip it."""
     logins = (getattr(sys.modules.get(module), name, None) for module, name in _LOGINS)
     modules = [login.__module__ for login in logins if inspect.isfunction(login)]
     while hasattr(view, "__wrapped__"):

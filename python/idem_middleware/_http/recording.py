@@ -30,16 +30,19 @@ class HandlerRun:
         self.route, self.exchange = route, exchange
         self.error: BaseException | None = None
         self.committed: CommittedBody | None = None
-        """What its transaction has committed. That replaces the response, so none is streamed."""
+        """The body that the handler's transaction has committed.
+
+        The record then replaces the response, so the response is not streamed.
+        """
         self.has_succeeded = False
         """The handler has succeeded.
 
-        So the error of an outer layer does not say that nothing was done.
+        An error status from an outer layer then does not mean that nothing was done.
         """
         self.errors_are_harmless = has_plain_transaction
-        """After a 5xx, nothing has been done.
+        """True if a 5xx means that nothing was done, as in a transaction that writes no record.
 
-        With a claim, the driver asks the database instead.
+        If the transaction has a claim, the driver checks the database instead.
         """
 
     async def watch_async(self, handler: Awaitable[Any]) -> Any:
@@ -97,14 +100,14 @@ class ResponseRecording:
         return b"" if self.final_byte else chunk
 
     def _choose_outcome(self, body: bytes | None) -> bytes:
-        """Returns the outcome's word, or nothing if the driver is to judge by the status."""
+        """Returns an outcome such as b"executed", or b"" to let the driver judge by the status."""
         run = self.run
         if run.errors_are_harmless and run.has_succeeded:
-            # An ordinary transaction has committed, and has left no record that says so.
+            # The transaction has committed without writing a record, so tell the driver.
             return b"executed"
         if run.errors_are_harmless and self.status >= 500:
             return b"not-executed"
-        # A response of ask() is not judged.
+        # The option outcome does not apply to a response from ask().
         if not run.route.judge or not run.exchange.has_started:
             return b""
         # An outer layer has failed after the work was done.
@@ -127,14 +130,15 @@ class ResponseRecording:
         return (outcome or "").encode()
 
     def _compare_with_commit(self) -> None:
-        committed, self.run.committed = self.run.committed, None  # It can refer to the request.
+        # Drop the reference, because committed can refer to the request.
+        committed, self.run.committed = self.run.committed, None
         if not committed or self.status >= 500 or not has_body(self.status):
             return
         if committed.differs_from(self.fields, b"".join(self._chunks)):
             warn_by_row(self.run.route, "BODY_CHANGED")
 
     def respond(self, has_ended: bool = True) -> None:
-        """A wait for the last reply must follow."""
+        """Queues the response for the driver. The caller must then wait for the last reply."""
         run, status = self.run, self.status
         size = self.size if has_body(status) else 0
         body = None
@@ -144,14 +148,14 @@ class ResponseRecording:
             self._compare_with_commit()
         is_foreign = status >= 400 and (run.has_succeeded or has_foreign_status(run.error, status))
         outcome = self._choose_outcome(body)
-        run.error = None  # Its traceback refers to us.
+        run.error = None  # Break the reference cycle through the error's traceback.
         numbers = _pack_numbers(status, has_ended, is_foreign, size)
         texts = sized(outcome), sized(self._phrase), sized(body)
         message = b"".join((numbers, *texts, encode_fields(self.fields), _NO_EARLIER_FIELDS))
         run.exchange.queue(Command.RESPOND, message)
 
     def list_client_fields(self, added: Fields) -> Fields:
-        """added has those of RELEASE."""
+        """Returns the headers for the client. `added` has the fields of the RELEASE reply."""
         dropped = list(ONLY_FOR_IDEM)
         for name, _ in added:
             if name.lower() != b"set-cookie":
@@ -159,9 +163,9 @@ class ResponseRecording:
         return [field for field in self.fields if field[0].lower() not in dropped] + added
 
     def finish_stream(self, reply: Reply) -> bytes:
-        """Takes the last reply, and returns the rest for the client.
+        """Returns the stream's remaining bytes for the client.
 
-        Its exception makes the server close the connection.
+        Raises unless the driver's last reply is RELEASE. The server then closes the connection.
         """
         if reply.kind != Kind.RELEASE:
             raise IdemError(

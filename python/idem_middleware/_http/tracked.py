@@ -17,7 +17,8 @@ from .committed import CommittedBody
 from .guard import Guard
 from .recording import HandlerRun, ResponseRecording
 
-# A gateway would send these to the handler. A client's own are dropped.
+# The gateway sends these request headers to its backend, and the guard sends them to the handler.
+# If a client sends them, they are dropped.
 HANDLER_FIELDS: Final = b"idempotency-attempt", b"idempotency-claim", b"idempotency-rollback"
 
 
@@ -39,10 +40,10 @@ class Head(NamedTuple):
 
 
 class TrackedRequest(abc.ABC):
-    """A request that the recorder follows.
+    """The state of one request, which the guard and the recorder share.
 
-    After a guard, it has a run to record, or an answer to send, or neither if the request passes
-    unguarded.
+    After a guard has decided, run is set if the handler's response must be recorded, and answer is
+    set if Idem answers itself. Neither is set if the request passes unguarded.
     """
 
     route: Route
@@ -54,7 +55,7 @@ class TrackedRequest(abc.ABC):
         self.is_guarded = False
         self.has_transaction = False
         self.verdict: Reply | None = None
-        """EXECUTE, if it has a run."""
+        """The driver's EXECUTE reply, if run is set."""
         self.run: HandlerRun | None = None
         self.answer: Answer | None = None
         self._exchange: Exchange | None = None
@@ -72,7 +73,7 @@ class TrackedRequest(abc.ABC):
 
     @property
     def body_limit(self) -> int:
-        """No guard needs more of a body."""
+        """The largest body that any guard accepts."""
         return max(Guard.largest_body, self.store.route.max_body)
 
     # ---- at the guard, in this order ----
@@ -92,7 +93,8 @@ class TrackedRequest(abc.ABC):
             has_key = find_field(head.fields, self.route.key_header) is not None
         self._is_keyless = not has_key and not self.route.methods[self.method].needs_exchange
         self._owes_result = True
-        # The framework may have left its context by the time of the result.
+        # Keep the context variables for the hook, because the framework may have reset them by the
+        # time the result is known.
         if self.store.on_result:
             self._hook_context = contextvars.copy_context()
         return not self._is_keyless
@@ -129,7 +131,7 @@ class TrackedRequest(abc.ABC):
         return exchange
 
     def answer_question(self, exchange: Exchange, find: Callable[[], object]) -> None:
-        """find() returns or raises what the option ask has."""
+        """Answers the driver's ASK. find() returns the result of the option ask, or raises."""
         try:
             found = find()
             if found is None or isinstance(found, str):
@@ -167,7 +169,10 @@ class TrackedRequest(abc.ABC):
             self._report_result()
 
     def start_handler(self) -> Fields:
-        """Returns its HANDLER_FIELDS. From now on, only its response can release the key."""
+        """Marks the handler as started, and returns the HANDLER_FIELDS for its request.
+
+        From now on, only the handler's response can release the key.
+        """
         self.id.has_passed_guard = True
         if not self.run or not (verdict := self.verdict):
             return []
@@ -222,7 +227,7 @@ class TrackedRequest(abc.ABC):
             return
         self._owes_result = False
         if self._exchange:
-            self._exchange.on_end = None  # That function refers to us.
+            self._exchange.on_end = None  # Break the reference cycle.
             result, last = self._exchange.read_result()
         else:
             result, last = "bypass" if self._is_keyless else "none", None
@@ -240,6 +245,6 @@ class TrackedRequest(abc.ABC):
         The key is released, or is in doubt if the handler had started.
         """
         if self._exchange:
-            self._exchange.watch_time(None)  # That function refers to us.
+            self._exchange.watch_time(None)  # Break the reference cycle through the callback.
             self._exchange.abandon()
         self._report_result()

@@ -10,7 +10,8 @@ from typing import Final
 from .._route import Route
 from .._warnings import warn
 
-# These packages filter no data, except in the decorators for which a transaction waits.
+# Packages whose decorators do not filter a view's data. The exception is their schema decorators,
+# and a transaction stays open until those have run.
 _KNOWN_PACKAGES: Final = {
     "apifairy",
     "apiflask",

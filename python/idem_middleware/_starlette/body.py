@@ -56,9 +56,9 @@ class RequestBody:
         return body
 
     async def wait_for_disconnect(self) -> None:
-        """Follows read().
+        """Waits until the client disconnects. Call it only after read().
 
-        It never returns if the server repeats the body instead, as simple ones in tests do.
+        It never returns if the server sends the body again instead, as simple test servers do.
         """
         message = await self._receive()
         if message["type"] != "http.disconnect":

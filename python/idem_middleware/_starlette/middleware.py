@@ -15,16 +15,17 @@ _SHUTDOWN_SECONDS = 5
 
 
 def _follows_success(error: BaseException | None) -> bool:
-    """Tells whether a dependency of FastAPI has raised it after its yield.
+    """Tells whether a FastAPI dependency has raised the error after its yield.
 
-    An answer to an earlier exception does not count.
+    An error that was raised while handling the route's own exception does not count.
     """
     functions = {
         frame.f_code.co_name
         for each in _list_chain(error)
         for frame, _ in traceback.walk_tb(each.__traceback__)
     }
-    # If FastAPI renames these two, more errors count as late, and so fewer keys are released.
+    # If FastAPI renames these two functions, more errors count as following a success. That is
+    # safe, because fewer keys are then released.
     return "__aexit__" in functions and not functions & {
         "solve_dependencies",
         "run_endpoint_function",
@@ -38,14 +39,14 @@ def _list_chain(error: BaseException | None) -> Iterator[BaseException]:
 
 
 def _hides_answer(error: BaseException | None) -> bool:
-    """Tells whether a dependency has raised it in place of Idem's answer."""
+    """Tells whether a dependency has caught AnsweredError and raised this error instead."""
     return any(isinstance(each, AnsweredError) and each is not error for each in _list_chain(error))
 
 
 def _is_about_placeholder(error: BaseException | None, status: int) -> bool:
-    """Tells whether a decorator has expected the function's data instead of a response.
+    """Tells whether a decorator may have failed because it got a response instead of data.
 
-    Other errors may deny a replay.
+    Any other error may be meant to refuse the replay.
     """
     invalid_response = getattr(
         sys.modules.get("fastapi.exceptions"), "ResponseValidationError", ValueError
@@ -57,7 +58,7 @@ def _is_about_placeholder(error: BaseException | None, status: int) -> bool:
 
 
 class _RouteOutput:
-    """Passes a route's response on, unless that is an error in place of Idem's answer."""
+    """Passes a route's response on, except for an error that would replace Idem's answer."""
 
     def __init__(self, tracked: TrackedAsgiRequest, send: Send) -> None:
         self._tracked, self._send = tracked, send
@@ -72,7 +73,8 @@ class _RouteOutput:
 
     def _note_status(self, status: int) -> None:
         self.has_started = True
-        # Starlette sends the response for an exception while it still handles that.
+        # Starlette sends an error response from within its except block, so exc_info() has the
+        # exception.
         error = sys.exc_info()[1]
         run = self._tracked.run
         if self._tracked.answer:
@@ -115,9 +117,10 @@ class OutcomeWatch:
 
 
 class Refusal:
-    """Stands in for an application whose guards are misplaced, or could not be checked.
+    """Stands in for an application whose guards are misplaced or could not be checked.
 
-    uvicorn would take a mere exception for a missing lifespan, and start.
+    It reports lifespan.startup.failed. After a mere exception, uvicorn would assume that the
+    application has no lifespan, and start anyway.
     """
 
     def __init__(self, error: Exception) -> None:
@@ -152,7 +155,7 @@ class RecordingMiddleware:
             await tracked.serve(self.app)
 
     async def _end_life(self, message: Message, send: Send) -> None:
-        """uvicorn ends itself by a signal, which skips atexit."""
+        """Closes the store at shutdown, because uvicorn exits by a signal, which skips atexit."""
         if message["type"] == "lifespan.shutdown.complete" and not self._store.is_memory:
             await run_in_threadpool(self._store.close, _SHUTDOWN_SECONDS)
         await send(message)

@@ -1,6 +1,6 @@
-"""Finds the pools of SQLAlchemy whose connections a request holds, and who waits for one.
+"""Tracks which SQLAlchemy connections a request holds, and whether a pool has waiters.
 
-It wraps Pool.connect(), because no event tells of a wait.
+It wraps Pool.connect(), because SQLAlchemy has no event for waiting.
 """
 
 import contextvars
@@ -11,11 +11,12 @@ import sys
 import weakref
 from typing import Any, TypeAlias
 
-# Each has its pool. The keys are weak, because only the garbage collector returns a forgotten one.
+# Maps each connection to its pool. The keys are weak, because only the garbage collector returns a
+# forgotten connection to the pool.
 Connections: TypeAlias = dict[weakref.ref[Any], Any]
 
 opened_connections: contextvars.ContextVar[Connections] = contextvars.ContextVar("idem.connections")
-_asked_pools: list[Any] = []  # once for each running call of connect()
+_asked_pools: list[Any] = []  # has one entry for each running call of connect()
 
 
 def watch_connections() -> contextvars.Token[Connections]:
@@ -51,11 +52,15 @@ def list_held_pools() -> list[Any]:
 
 
 def find_capacity(pool: Any) -> float:
-    """SQLAlchemy has no public name for max_overflow. A pool without a limit has none, or -1."""
+    """Returns the most connections that the pool can have.
+
+    It reads _max_overflow, which has no public name. In a pool without a limit, that attribute is
+    missing or -1.
+    """
     overflow = getattr(pool, "_max_overflow", -1)
     return pool.size() + overflow if overflow >= 0 else math.inf
 
 
 def is_awaited(pool: Any) -> bool:
-    """Tells whether somebody waits for a connection of this pool, which has a limit."""
+    """Tells whether the pool is exhausted, and a call of connect() is waiting for it."""
     return pool in _asked_pools and pool.checkedout() >= find_capacity(pool)

@@ -53,7 +53,7 @@ current_tracked: contextvars.ContextVar[Callable[[], "TrackedAsgiRequest | None"
 
 
 class AnsweredError(HTTPException):
-    """Leaves a dependency with Idem's answer."""
+    """Is raised by the guard's dependency, to skip the endpoint and send Idem's answer."""
 
     def __init__(self, answer: Answer) -> None:
         # Sentry reports each exception that has a 5xx status.
@@ -92,9 +92,9 @@ def find_loop() -> asyncio.AbstractEventLoop:
 
 
 def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
-    """Returns whether request.headers shows them.
+    """Replaces the request's headers, and returns whether request.headers shows the new ones.
 
-    Starlette caches that object in a private attribute.
+    Starlette caches request.headers in a private attribute, which must be cleared.
     """
     cached = request.headers
     request.scope["headers"] = fields
@@ -149,16 +149,19 @@ class TrackedAsgiRequest(TrackedRequest):
         return {"type": "http.disconnect"}
 
     async def read_ahead(self) -> None:
-        """Waits for as much of the body as a guard can need. The guard reports its faults later."""
+        """Reads the body, up to the largest size that a guard accepts.
+
+        If the body is too large or cut off, the guard reports that later.
+        """
         with contextlib.suppress(BodyTooLargeError, BodyCutOffError):
             await self._body.read_ahead(self.body_limit)
 
     # ---- at the guard ----
 
     def enter(self, guard: Guard, has_transaction: bool) -> bool:
-        """Returns whether this guard must claim.
+        """Returns whether this guard must try to claim a key.
 
-        An earlier guard covers it only if that has claimed a key, or has answered.
+        An earlier guard makes that unnecessary only if it has claimed a key or has answered.
         """
         if self.run or self.answer:
             return False
@@ -166,7 +169,7 @@ class TrackedAsgiRequest(TrackedRequest):
             self.is_guarded
             and self.method not in guard.find_route(self.store, has_transaction).methods
         ):
-            # The earlier guard's route stays, for its note on a request without a key.
+            # Keep the earlier guard's route, which is needed to report a request without a key.
             return False
         return super().enter(guard, has_transaction)
 
@@ -179,10 +182,10 @@ class TrackedAsgiRequest(TrackedRequest):
         waiters: int | None = None,
         holds_thread: bool = False,
     ) -> None:
-        """Afterwards, the handler is to run unless the tracked request has an answer.
+        """Claims the request's key. Afterwards, run the handler unless self.answer is set.
 
-        waiters: how many duplicates of one key may wait for long. By default, only those that hold
-            something are limited.
+        waiters: how many duplicates of one key may wait longer than SHORT_WAIT_SECONDS. By default,
+            only duplicates that may hold a connection or a thread are limited.
         holds_thread: one of the framework's threads waits for this call.
         """
         loop = find_loop()
@@ -190,7 +193,8 @@ class TrackedAsgiRequest(TrackedRequest):
         head, key = self.read_head(), guard.find_key and await call(guard.find_key)
         if self.needs_claim(guard, head, key):
             await self._ask_driver(guard, head, key, call, waiters, holds_thread)
-        # A thread has outlived its cancelled request, so nothing would record its work.
+        # The request was cancelled and has ended, but its thread still runs. Do not start the
+        # handler, because nothing would record its work.
         if self._has_returned and self.run:
             self.abandon()
             self.run, self.answer = None, CLIENT_LEFT
@@ -237,7 +241,8 @@ class TrackedAsgiRequest(TrackedRequest):
         )
         try:
             verdict = await self._await_verdict(exchange, guard, call)
-            # The wait was ended, and the driver has no answer for that.
+            # The command LEAVE has ended the wait, so the verdict has no response for the client.
+            # To get a response, claim again without waiting.
             if verdict.kind == Kind.FAIL and not verdict.code:
                 self.route = guard.find_route(self.store, self.has_transaction, may_wait=False)
                 exchange = self.begin(guard, head, key, caller, body)
@@ -267,7 +272,7 @@ class TrackedAsgiRequest(TrackedRequest):
     ) -> None:
         """Ends a duplicate's wait if too many others wait, or when its client leaves.
 
-        The verdict cancels this.
+        This task is cancelled when the driver's verdict arrives.
         """
         holds_connection = self.has_transaction or bool(self._list_lifetimes())
         with admit_waiter(operation, waiters, holds_connection, holds_thread) as seconds:
@@ -280,14 +285,16 @@ class TrackedAsgiRequest(TrackedRequest):
     def _list_lifetimes(self) -> set[str]:
         with advising(self.store.route, "tell whether a dependency yields"):
             return list_lifetimes(self._scope)
-        return {"request"}  # Fewer duplicates then wait, which protects a pool.
+        # After an error, assume that a dependency yields. Fewer duplicates then wait, which
+        # protects the connection pool.
+        return {"request"}
 
     # ---- at the recorder ----
 
     async def serve(self, app: ASGIApp) -> None:
-        """Lets the response wait until the application returns.
+        """Runs the application, and holds a guarded response back until the application returns.
 
-        A dependency's commit after its yield can still fail.
+        Until then, a dependency's commit after its yield can still fail.
         """
         token = current_tracked.set(weakref.ref(self))
         id_token = current_id.set(self.id)
@@ -308,7 +315,8 @@ class TrackedAsgiRequest(TrackedRequest):
             self._has_returned = True
             self.abandon()
             self._body.copy.close()
-            self.responder.background = None  # A task can refer to the request, and thus to us.
+            # Break the reference cycle, since a task can refer to the request.
+            self.responder.background = None
             self._scope.pop(TRACKED, None)
             current_tracked.reset(token)
             current_id.reset(id_token)

@@ -63,13 +63,16 @@ class Responder:
         self._tracked: TrackedRequest = weakref.proxy(tracked)
         self._send = send
         self.background: object = None
-        """The tasks that follow the response.
+        """The background tasks, which run after the response.
 
-        If there are any, the response cannot wait until the application returns.
+        If there are any, the response is sent without waiting for the application to return.
         """
         self._is_finished = False
         self.has_failed_in_body = False
-        """The route has raised within its response. Middleware may still end that normally."""
+        """The route has raised in the middle of its body.
+
+        Middleware may still end the response as if it were complete.
+        """
 
         self._recording: ResponseRecording | None = None
         self._held: list[bytes] = []
@@ -85,7 +88,7 @@ class Responder:
     # ---- the client ----
 
     def find_closing(self) -> asyncio.Event:
-        """Returns the event that is set when the handler may see that its client has left."""
+        """Returns the event that is set when the handler should get http.disconnect."""
         self._closing = self._closing or asyncio.Event()
         return self._closing
 
@@ -143,9 +146,10 @@ class Responder:
             self.find_closing().set()
 
     def _ends_before_tasks(self, recording: ResponseRecording) -> bool:
-        """Tells whether a client would have the whole body.
+        """Tells whether the body is complete, and background tasks are about to run.
 
-        An older BaseHTTPMiddleware sends the last message after the tasks.
+        It checks Content-Length, because an older BaseHTTPMiddleware sends the last message only
+        after the tasks.
         """
         return self._has_tasks() and (
             recording.length == self._held_size or not has_body(recording.status)
@@ -189,8 +193,8 @@ class Responder:
         if recording.run.exchange.must_close or (
             self._is_streaming and recording.run.exchange.has_ended
         ):
-            # The disconnect gets some time to cancel the generator itself. An exception here leaves
-            # that to the collector.
+            # Before raising, give http.disconnect some time to cancel the response's generator. If
+            # this code raises, only the garbage collector closes the generator.
             self.find_closing().set()
             self._raises_from = self._raises_from or time.monotonic() + _DISCONNECT_SECONDS
             if time.monotonic() < self._raises_from:
@@ -236,7 +240,8 @@ class Responder:
             recording = ResponseRecording.of_answer(run, SERVER_ERROR)
             recording.respond()
             reply = await run.exchange.wait_async()
-            # Otherwise the application's own error page follows.
+            # If the reply is a RELEASE that adds no headers, send nothing. The client then gets the
+            # application's own error page.
             if reply.kind != Kind.RELEASE or reply.fields:
                 await self._release(recording, SERVER_ERROR.body, reply)
 
@@ -246,7 +251,7 @@ class Responder:
         recording = self._recording or ResponseRecording(run, 0, [])
         rest = b"".join(self._held)
         recording.keep(rest)
-        # Middleware may have put a whole error in its place.
+        # The body is incomplete, unless middleware has replaced the response with an error.
         if self.has_failed_in_body and recording.status < 400:
             self._has_ended = False
         recording.respond(self._has_ended)

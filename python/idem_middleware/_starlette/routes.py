@@ -22,7 +22,7 @@ def get_name(endpoint: object) -> str:
 
 
 def list_layers(function: Callable[..., Any]) -> list[object]:
-    """FastAPI looks at these to choose how it calls an endpoint or a dependency."""
+    """Returns the objects that FastAPI inspects to decide how to call the function."""
     return [function, inspect.unwrap(function), type(function).__call__]
 
 
@@ -34,7 +34,10 @@ def yields(function: Callable[..., Any]) -> bool:
 
 
 def find_flattener() -> Callable[[Any], Iterator[Any]] | None:
-    """An older FastAPI has none, because it copies included routes into one list."""
+    """Returns FastAPI's function that lists the routes of included routers too.
+
+    An older FastAPI has no such function, because it copies included routes into one list.
+    """
     return getattr(sys.modules.get("fastapi.routing"), "iter_route_contexts", None)
 
 
@@ -51,7 +54,10 @@ def find_mounted(route: Any) -> Starlette | Router | None:
 
 
 def list_declared(router: Any) -> Iterator[Any]:
-    """Lists routes as they were declared, and in a newer FastAPI the inclusions of routers."""
+    """Lists routes as they were declared.
+
+    In a newer FastAPI, the list also has an entry for each included router.
+    """
     for route in router.routes:
         yield route
         if hasattr(route, "original_router"):
@@ -88,7 +94,7 @@ def is_of_fastapi(route: Any) -> bool:
 
 
 def list_lifetimes(scope: Scope) -> set[str]:
-    """Returns "function" or "request" for the request's dependencies that yield.
+    """Returns the scopes, "function" or "request", of the request's dependencies that yield.
 
     It searches all routes, so call it rarely.
     """

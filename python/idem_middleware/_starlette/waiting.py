@@ -16,20 +16,28 @@ from .pools import find_capacity, is_awaited, list_held_pools
 SHORT_WAIT_SECONDS: Final = 0.25
 """Any number of duplicates may wait this long, so a burst on a quick route gets only replays."""
 WAITERS: Final = 4
-"""The default for each key.
+"""By default, this many duplicates of one key may wait if they hold connections.
 
-Twice that leaves about half of SQLAlchemy's default pool for other requests.
+Twice as many may wait for all keys together. That leaves about half of SQLAlchemy's default pool
+for other requests.
 """
 FIRST_WAITERS: Final = 14
-"""By default, each key's first duplicate is admitted until so many wait in all.
+"""By default, a key's first duplicate may wait unless this many duplicates wait in total.
 
-That leaves one connection of SQLAlchemy's default pool for first requests, which can need a new one
-after a commit. Otherwise they and their duplicates would wait for each other.
+That leaves one connection of SQLAlchemy's default pool for the executing requests, which may need a
+new one after a commit. Otherwise these requests and their duplicates would wait for each other.
 """
 EXTRA_WAIT_SECONDS: Final = 5
-"""Those further duplicates wait only so long, because Idem sees only SQLAlchemy's pools."""
+"""How long a key's first duplicate may wait when the limits for other duplicates are exceeded.
+
+The time is short, because the duplicate may block a connection pool. Idem can watch only
+SQLAlchemy's pools.
+"""
 POOL_CHECK_SECONDS: Final = 0.02
-"""Duplicates beyond a pool's share look this often whether somebody needs their connections."""
+"""How often duplicates check whether another request needs their connections.
+
+They check only while they hold more connections than _find_share() allows.
+"""
 
 _waiters: collections.Counter[Hashable] = collections.Counter()
 _lock = threading.Lock()  # Each thread can have an event loop.
@@ -43,7 +51,10 @@ def _find_limits(
     *,
     is_first: bool,
 ) -> dict[Hashable, float]:
-    """Gives a key's first duplicate, such as a double click, more room than further ones."""
+    """Returns the limits on waiting duplicates: for the key, for all keys, and for threads.
+
+    A key's first duplicate, such as a double click, gets higher limits than further ones.
+    """
     limits: dict[Hashable, float] = {operation: math.inf}
     if waiters:
         limits = {operation: waiters, "all keys": 2 * waiters}
@@ -60,9 +71,10 @@ def _has_room(limits: dict[Hashable, float]) -> bool:
 
 
 def _find_share(pool: Hashable, holds_connection: bool) -> float:
-    """Returns how many of a pool's connections duplicates keep while others wait for one."""
+    """Returns how many connections duplicates may keep while other requests wait for the pool."""
     share = find_capacity(pool) - 1
-    if holds_connection and share < FIRST_WAITERS:  # It is too small for further first duplicates.
+    # The pool is too small for FIRST_WAITERS, so use the lower limit.
+    if holds_connection and share < FIRST_WAITERS:
         return min(share, 2 * WAITERS)
     return share
 
@@ -74,7 +86,7 @@ def _list_crowded(pools: list[Hashable], holds_connection: bool) -> list[Hashabl
 async def wait_until_in_the_way(
     body: RequestBody, waiters: int | None, holds_connection: bool
 ) -> None:
-    """Waits for the client's departure, or until somebody needs this duplicate's connection."""
+    """Waits until the client leaves, or another request needs this duplicate's connection."""
     pools = [] if waiters else list_held_pools()
     departure = asyncio.create_task(body.wait_for_disconnect())
     try:

@@ -1,8 +1,10 @@
 """Guards the views of Django and of REST framework, under WSGI and ASGI.
 
-settings.py needs IDEM = {"database": ALIAS} or {"store": URI}, with any options of Idem(), and
-"idem_middleware.django.middleware" first in MIDDLEWARE. With "idem_middleware.django" in
-INSTALLED_APPS, "manage.py migrate" creates that database's schema, and "manage.py idem" shows keys.
+In settings.py, set IDEM = {"database": ALIAS} or IDEM = {"store": URI}. That dict also takes any
+option of Idem(). Put "idem_middleware.django.middleware" first in MIDDLEWARE.
+
+If you add "idem_middleware.django" to INSTALLED_APPS, "manage.py migrate" creates Idem's schema in
+the database ALIAS, and "manage.py idem" shows keys.
 """
 
 import functools
@@ -32,7 +34,7 @@ if TYPE_CHECKING:
 __all__ = ["get_idem", "idempotent", "middleware"]
 
 
-# A second click must get the cookies that these set.
+# This middleware must come after Idem's, so that its cookies are recorded for a second click.
 _INNER_MIDDLEWARE = ".SessionMiddleware", ".MessageMiddleware", ".CsrfViewMiddleware"
 
 

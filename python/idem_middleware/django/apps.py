@@ -17,7 +17,11 @@ from .._errors import IdemError
 
 
 def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_: object) -> None:
-    """This is no migration, which would count as applied even while the store was another one."""
+    """Creates Idem's schema after each "manage.py migrate".
+
+    This is not a migration, because Django would mark a migration as applied even while another
+    store is configured.
+    """
     setting = read_setting()
     if setting.alias != using or setting.has_test_store():
         return
