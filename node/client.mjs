@@ -450,7 +450,9 @@ class Slot {
     const restore = (/** @type {{ persisted: boolean }} */ event) => event.persisted && show();
     this.listeners.add(listener);
     page.addEventListener("pageshow", restore);
-    show();
+    // Within another listener, show() would wait for its turn.
+    if (this.calls.length > 0) this.call(listener, this.takeSnapshot());
+    else show();
     return () => {
       this.listeners.delete(listener);
       page.removeEventListener("pageshow", restore);
@@ -463,20 +465,31 @@ class Slot {
    */
   notify(answer, listeners = [...this.listeners]) {
     const isWithinListener = this.calls.length > 0;
-    const current = { ...this.load(), isSending: this.isSending, answer };
+    const current = this.takeSnapshot(answer);
     for (const listener of listeners) this.calls.push([listener, current]);
     if (isWithinListener) return;
-    for (const [listener, snapshot] of this.calls) {
-      try {
-        if (this.listeners.has(listener)) listener(snapshot);
-      } catch (error) {
-        // Report the error later, so that it stops neither the request nor the other listeners.
-        setTimeout(() => {
-          throw error;
-        });
-      }
-    }
+    for (const [listener, snapshot] of this.calls) if (this.listeners.has(listener)) this.call(listener, snapshot);
     this.calls = [];
+  }
+
+  /** @param {Answer} [answer] */
+  takeSnapshot(answer) {
+    return { ...this.load(), isSending: this.isSending, answer };
+  }
+
+  /**
+   * @param {(snapshot: Snapshot) => void} listener
+   * @param {Snapshot} snapshot
+   */
+  call(listener, snapshot) {
+    try {
+      listener(snapshot);
+    } catch (error) {
+      // Report the error later, so that it stops neither the request nor the other listeners.
+      setTimeout(() => {
+        throw error;
+      });
+    }
   }
 
   /** Answers a press that has changed nothing. A listener's own press gets no answer, because it would press again. */

@@ -342,6 +342,17 @@ test("a press in a listener that changes nothing does not call that listener aga
   assert.equal(listener.mock.callCount(), 1);
 });
 
+test("subscribe() calls its listener at once, also within another listener", async (t) => {
+  const tab = new Tab(t);
+  const form = await tab.open();
+  const views = [];
+  // This is how Svelte's get() reads a store.
+  form.subscribe(() => form.subscribe((view) => views.push(see(view)))());
+  form.send({ bags: 2 });
+  await tab.pass();
+  assert.deepEqual(views, ["ready", "sending locked 2", "ready"]);
+});
+
 test("a server renders a locked form, and neither reads nor keeps an order", async (t) => {
   const tab = new Tab(t);
   await tab.openPending(); // Newer versions of Node have a sessionStorage, which all users would share.
