@@ -213,7 +213,7 @@ function startTimer(ms, signal, callback) {
  * @typedef {{ key: string, url: string, method: string, body: string, savedAt: number }} Saved
  * @typedef {{ request?: Saved, confirmedAt?: number }} Entry what a slot holds: a request, or the last one's receipt
  * @typedef {{ state: "done" | "rejected" | "pending", response?: Response, value?: any, error?: unknown }} Answer
- * @typedef {Entry & { isSending: boolean, answer?: Answer }} Snapshot a slot at the time of a change
+ * @typedef {Entry & { isSending: boolean, answer?: Answer, isRestored?: boolean }} Snapshot a slot at one time
  */
 
 /** @type {any} The window, if this runs in a page. */
@@ -264,39 +264,43 @@ export function savedRequest(options) {
     // Leave a receipt, because a reload may have begun, and the next page must then confirm the request.
     if (answer.state === "done") slot.save({ confirmedAt: Date.now() });
     if (answer.state === "rejected") slot.save({});
-    slot.notify(answer);
+    slot.notify({ answer });
   }
 
   return {
     subscribe(listener) {
       let showsRequest = false;
-      return slot.listen(({ request, confirmedAt, isSending, answer }) => {
+      let shown = "";
+      return slot.listen(({ request, confirmedAt, isSending, answer, isRestored }) => {
+        const expired = Boolean(request && isExpired(request));
+        const current = JSON.stringify([request?.key, confirmedAt, isSending, expired]);
+        // A press that changes nothing gives no view, or a page that presses at each view would never stop.
+        if (current === shown && !answer && !isRestored) return;
+        shown = current;
         const locked = isSending || Boolean(request);
         const reset = showsRequest && !request && answer?.state !== "rejected";
         showsRequest = Boolean(request);
         /** @type {any} */
-        const view = { state: "ready", locked, reset, expired: false, confirmedAt };
-        if (request)
-          Object.assign(view, { state: "pending", data: readJson(request.body), expired: isExpired(request) });
+        const view = { state: "ready", locked, reset, expired, confirmedAt };
+        if (request) Object.assign(view, { state: "pending", data: readJson(request.body) });
         if (isSending) view.state = "sending";
         listener({ ...view, ...answer });
       });
     },
     send(data) {
       if (slot.listeners.size === 0) throw new TypeError("call subscribe() first, so that the page shows the answer");
-      if (slot.isSending || slot.load().request) return slot.refresh();
+      if (slot.isSending || slot.load().request) return slot.notify();
       if (!data || typeof data !== "object") throw new TypeError("savedRequest() needs an object to send, such as {}");
       const body = JSON.stringify(data, refuseLostContent);
       void run({ key: newKey(), url: new Request(url).url, method, body, savedAt: Date.now() }, true);
     },
     retry() {
       const { request } = slot.load();
-      if (slot.isSending || !request || isExpired(request)) slot.refresh();
+      if (slot.isSending || !request || isExpired(request)) slot.notify();
       else void run(request, false);
     },
     discard() {
-      if (slot.isSending || !slot.load().request) return slot.refresh();
-      slot.save({});
+      if (!slot.isSending && slot.load().request) slot.save({});
       slot.notify();
     },
   };
@@ -446,13 +450,14 @@ class Slot {
    * @param {(snapshot: Snapshot) => void} listener
    */
   listen(listener) {
-    const show = () => this.notify(undefined, [listener]);
-    const restore = (/** @type {{ persisted: boolean }} */ event) => event.persisted && show();
+    // The browser may have changed the fields of a restored page, so that page always gets a view.
+    const restore = (/** @type {{ persisted: boolean }} */ event) =>
+      event.persisted && this.notify({ isRestored: true }, [listener]);
     this.listeners.add(listener);
     page.addEventListener("pageshow", restore);
-    // Within another listener, show() would wait for its turn.
+    // Within another listener, notify() would wait for its turn.
     if (this.calls.length > 0) this.call(listener, this.takeSnapshot());
-    else show();
+    else this.notify({}, [listener]);
     return () => {
       this.listeners.delete(listener);
       page.removeEventListener("pageshow", restore);
@@ -461,20 +466,19 @@ class Slot {
 
   /**
    * Tells the listeners of a change. If a listener makes another change, as with retry(), that one is told afterwards.
-   * @param {Answer} [answer]
+   * @param {Pick<Snapshot, "answer" | "isRestored">} [news]
    */
-  notify(answer, listeners = [...this.listeners]) {
+  notify(news, listeners = [...this.listeners]) {
     const isWithinListener = this.calls.length > 0;
-    const current = this.takeSnapshot(answer);
+    const current = { ...this.takeSnapshot(), ...news };
     for (const listener of listeners) this.calls.push([listener, current]);
     if (isWithinListener) return;
     for (const [listener, snapshot] of this.calls) if (this.listeners.has(listener)) this.call(listener, snapshot);
     this.calls = [];
   }
 
-  /** @param {Answer} [answer] */
-  takeSnapshot(answer) {
-    return { ...this.load(), isSending: this.isSending, answer };
+  takeSnapshot() {
+    return { ...this.load(), isSending: this.isSending };
   }
 
   /**
@@ -490,10 +494,5 @@ class Slot {
         throw error;
       });
     }
-  }
-
-  /** Answers a press that has changed nothing. A listener's own press gets no answer, because it would press again. */
-  refresh() {
-    if (this.calls.length === 0) this.notify();
   }
 }

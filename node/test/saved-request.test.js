@@ -217,7 +217,7 @@ test("a second visit cannot start over while the first one retries, and gets its
   const second = show();
   second.discard();
   await tab.pass();
-  assert.deepEqual(second.views.map(see), ["sending locked 2", "sending locked 2", "done reset"]);
+  assert.deepEqual(second.views.map(see), ["sending locked 2", "done reset"]);
   assert.equal(see(first.view), "sending locked 2");
 });
 
@@ -244,7 +244,7 @@ test("a cached copy of the page sends nothing after another copy has started ove
   await tab.pass();
   cached.retry();
   await tab.pass();
-  assert.deepEqual([cached.views.map(see).slice(2), tab.sent.length], [["ready reset", "ready"], 1]);
+  assert.deepEqual([cached.views.map(see).slice(2), tab.sent.length], [["ready reset"], 1]);
 });
 
 test("a late answer to a discarded order does not confirm the next order", async (t) => {
@@ -340,6 +340,16 @@ test("a press in a listener that changes nothing does not call that listener aga
   const listener = t.mock.fn(form.retry);
   form.subscribe(listener);
   assert.equal(listener.mock.callCount(), 1);
+});
+
+test("a press that changes nothing gives no view, at which an effect of React or Vue would press again", async (t) => {
+  const tab = new Tab(t);
+  const form = await tab.openPending();
+  await tab.pass(23 * HOUR);
+  form.views.length = 0;
+  for (const press of [form.retry, form.retry, form.send, form.discard, form.discard, form.retry, form.send, form.send]) press({ bags: 3 });
+  assert.deepEqual(form.views.map(see), ["pending locked 2", "ready reset", "sending locked 3"]);
+  await tab.pass();
 });
 
 test("subscribe() calls its listener at once, also within another listener", async (t) => {
