@@ -1,10 +1,11 @@
 """Two requests without a key both run if they differ in a field or a cookie that matters."""
 import functools
 import gzip
+import uuid
 
 import pytest
 
-from harness.clicks import ALICE, RAN, REPLAYED, send
+from harness.clicks import ALICE, BOB, RAN, REPLAYED, send
 from harness.hooks import also_in_node, start_shop
 from harness.manual import find_recipe
 from harness.recipes import serve_lines
@@ -100,3 +101,15 @@ def test_a_route_can_compare_a_cookie_of_any_name(serve, tmp_path, key, lines):
     gateway = serve_lines(serve, tmp_path, lines)
     assert [send(gateway, cookie=f"{SIGNED_IN}; board={board}") for board in "122"] == [RAN, RAN, REPLAYED]
     assert [send(gateway, key=key, method=method) for method in ("POST", "DELETE")] == [RAN, "422 key-reused"]
+
+
+def test_a_form_with_a_new_csrf_token_is_replayed_only_to_its_caller(serve, tmp_path):
+    gateway = serve_lines(serve, tmp_path, find_recipe("text", "form-token"))
+    fields = b"csrfmiddlewaretoken", b"idempotency_key", b"amount"
+    forms = {"application/x-www-form-urlencoded": b"&".join(name + b"=%s" for name in fields),
+             "multipart/form-data; boundary=b": b"".join(PART % (name, b"%s") for name in fields) + b"--b--\r\n"}
+    for kind, form in forms.items():
+        key = str(uuid.uuid4()).encode()
+        orders = (ALICE, b"first", b"10"), (ALICE, b"second", b"10"), (ALICE, b"third", b"20"), (BOB, b"fourth", b"10")
+        seen = [send(gateway, "/orders", form % (token, key, amount), cookie, Content_Type=kind) for cookie, token, amount in orders]
+        assert seen == [RAN, REPLAYED, "422 key-reused", "409 caller-changed"], kind
