@@ -1,16 +1,19 @@
-// Keeps one connection of a pool free of the helper's transactions.
+// Keeps this package's transactions from taking the last connection of a pool.
 //
-// If they had all connections, work that also queries the pool would wait for ever, and the whole application with it.
-// The pool's size is not enough to know: Kysely and Prisma hide it, and a LISTEN client never returns its connection.
-// So more transactions than before begin their work only after a probe, a query on the pool, has passed beside them.
-// If the probe stalls, the newest transaction is rolled back while it is still empty, and queues again.
+// If transactions held all connections, work that also queries the pool would wait for ever, and block the whole
+// application. A limit based on the pool's size cannot prevent that: Kysely and Prisma hide the size, and a LISTEN
+// client never returns its connection.
+//
+// So before more transactions may work at once, a test query on the pool (the "probe") must finish while they hold
+// their connections. If the probe stalls, the newest transaction is rolled back before its work begins, and queues
+// again.
 //
 //   queued --> connecting --> connected --> working
 //      ^--------------------------'
 "use strict";
 const { clearInterval, clearTimeout, setInterval, setTimeout } = require("node:timers");
 
-// All copies of this package count together. Change the number if run() changes.
+// All copies of this package find a pool's Admission under this symbol. Raise the ".1" if run() changes.
 const ADMISSION = Symbol.for("idem-transaction.admission.1");
 const USUAL_SIZE = 10; // that of pg, on which Kysely and Prisma build
 const STALL_MS = 250;
@@ -19,9 +22,10 @@ const IDLE_MS = 1000;
 const CHECK_MS = 2500;
 // A wait of this length for a connection is logged.
 const LONG_WAIT_MS = 5000;
-// Those next in line for the free connection may exceed the pool's time limit by this, or by that limit if it is longer.
+// The longest extension of a wait in the queue: see #queue(). If the pool's waitMaxMs is longer, it is used instead.
 const EXTRA_WAIT_MS = 30_000;
-// A pool is deadlocked if it serves no query for this long, while as many queries wait as transactions run.
+// A pool counts as deadlocked if it serves no query for this long, and at least as many queries are waiting as
+// transactions are working.
 const DEADLOCK_MS = 30_000;
 const WARN_AGAIN_MS = 60_000;
 const CURE =
@@ -46,18 +50,18 @@ class Admission {
   #connected = new Set();
   /** @type {Set<Ticket>} */
   #working = new Set();
-  /** So many may work at once. One always may, so that a pool of one works. */
+  /** How many transactions may work at once. It is at least 1, so that a pool with one connection works. */
   #proven = 1;
-  /** So many may be past the queue. */
+  /** How many transactions may be connecting, connected or working. */
   #limit;
   #limitMax;
-  /** The next raise of the limit. */
+  /** The amount by which #limit is raised next. */
   #step = 1;
   /** @type {{ since: number, leastHeld: number } | undefined} The running probe. */
   #probe;
-  /** The limit after the last stall, and how long it is not raised. */
+  /** The last stall of the probe: the #limit that it led to, and how long to wait before raising #limit again. */
   #lastStall = { limit: 0, pauseMs: 0, at: 0 };
-  /** How long the pool has last taken to give a connection. A probe needs that time too. */
+  /** How long the last transaction waited for its connection. Up to CHECK_MS of it is added to the probe's timeout. */
   #connectMs = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #stallTimer;
@@ -108,8 +112,8 @@ class Admission {
   }
 
   /**
-   * Waits in the queue for as long as the pool itself would allow. A ticket gets extra time, once, if the connection
-   * that is kept free would have served it by then.
+   * Waits in the queue, for at most the pool's own wait limit. The wait is extended once if the ticket is probably
+   * still queued only because one connection is kept free.
    * @param {Ticket} ticket
    */
   async #queue(ticket) {
@@ -126,7 +130,8 @@ class Admission {
   }
 
   /**
-   * Estimates how many queued tickets the free connection would have begun: one more than each other has ended.
+   * Estimates how many queued tickets would have started if no connection were kept free. The estimate is 1 plus the
+   * average number of transactions that a connection has finished during the wait.
    * @param {number} endedBefore
    */
   #countHeldBack(endedBefore) {
@@ -137,7 +142,7 @@ class Admission {
   /** @type {<T>(ticket: Ticket, askedAt: number, work: () => Promise<T>) => Promise<T>} */
   async #admit(ticket, askedAt, work) {
     try {
-      // Its caller has given up, or the limit has fallen since it left the queue.
+      // The ticket's caller has given up, or #limit has fallen since the ticket left the queue.
       if (!this.#connecting.delete(ticket) || this.#held >= this.#limit) throw QUEUE_AGAIN;
       this.#connectMs = performance.now() - askedAt;
       await this.#wait(this.#connected, ticket);
@@ -146,14 +151,15 @@ class Admission {
         work().then(resolve, reject);
       });
     } finally {
-      this.#remove(ticket); // Before the commit, because a hook after it may begin another transaction.
+      // Remove the ticket before the commit, because an after-commit hook may begin another transaction.
+      this.#remove(ticket);
     }
   }
 
   /** @type {(stage: Set<Ticket>, ticket: Ticket) => Promise<unknown>} */
   #wait(stage, ticket) {
     if (!this.#checkTimer) {
-      // The application may have taken a connection for good in the meantime.
+      // After an idle period, probe again from the start: the application may have taken a connection permanently.
       if (performance.now() - this.#idleSince > IDLE_MS) this.#proven = 1;
       this.#checkTimer = setInterval(() => this.#check(), CHECK_MS).unref();
     }
@@ -179,7 +185,9 @@ class Admission {
     this.#idleSince = performance.now();
   }
 
-  /** Moves on every transaction that may, and probes for those that are connected and may not. */
+  /**
+   * Moves tickets to their next stage as far as the limits allow. Sends a probe if connected tickets must still wait.
+   */
   #advance() {
     const isPaused = performance.now() - this.#lastStall.at < this.#lastStall.pauseMs;
     if (this.#queued.size > 0 && this.#proven >= this.#limit && this.#limit < this.#limitMax && !isPaused) {
@@ -201,7 +209,7 @@ class Admission {
   async #sendProbe() {
     if (this.#probe) return;
     const probe = (this.#probe = { since: performance.now(), leastHeld: this.#held });
-    // An error counts too: it shows that a query on the pool ends.
+    // Even a failed probe shows that queries on the pool do not hang.
     await Promise.allSettled([this.#pool.probe()]);
     this.#probe = undefined;
     this.#proven = Math.max(this.#proven, probe.leastHeld);
@@ -210,7 +218,10 @@ class Admission {
     this.#advance();
   }
 
-  /** Lowers the limit. The probe may only be slow, so the limit stays for long only after repeated stalls. */
+  /**
+   * Lowers #limit after a stalled probe, and sends the newest connected ticket back to the queue. The probe may just
+   * have been slow, so #limit may rise again after a short pause. Repeated stalls lengthen that pause.
+   */
   #freeConnection() {
     const limit = this.#held - 1;
     const pauseMs = limit === this.#lastStall.limit ? Math.min(4 * this.#lastStall.pauseMs, PAUSE_MAX_MS) : STALL_MS;
@@ -222,23 +233,25 @@ class Admission {
   }
 
   /**
-   * Rolls back the newest of several transactions if the pool has run no query for long, so that the others can finish.
-   * That happens if something else has taken the free connection since their admission.
+   * Rolls back the newest of several working transactions if the pool has served no query for DEADLOCK_MS, so that the
+   * others can finish. This deadlock arises if other code takes the last connection while the transactions are working.
    * @param {number} now
    */
   #breakDeadlock(now) {
     const stuckSince = Math.max(this.#probe?.since ?? now, this.#workEndedAt);
-    const mayAllWait = (this.#pool.countWaiting?.() ?? 0) > this.#working.size; // The probe waits too.
+    // The probe is one of the waiting queries, hence ">" instead of ">=".
+    const mayAllWait = (this.#pool.countWaiting?.() ?? 0) > this.#working.size;
     if (!mayAllWait || this.#working.size < 2 || now - stuckSince < DEADLOCK_MS) return;
     [...this.#working].at(-1)?.reject(new Error(GIVEN_UP));
   }
 
-  /** Logs long waits, and ends those whose transactions can no longer commit. */
+  /** Warns of long waits for a connection, and rejects the waiting transactions that can no longer commit. */
   #check() {
     const now = performance.now();
     const isStuck = this.#probe !== undefined && now - this.#probe.since >= LONG_WAIT_MS;
     const waiting = [...this.#queued, ...this.#connecting];
-    const blocksQuery = isStuck && this.#pool.countWaiting?.() !== 1; // A probe that waits alone harms nobody.
+    // If only the probe waits for a connection, no query of the application is blocked.
+    const blocksQuery = isStuck && this.#pool.countWaiting?.() !== 1;
     if (
       (blocksQuery || waiting.some(({ since }) => now - since >= LONG_WAIT_MS)) &&
       now - this.#warnedAt >= WARN_AGAIN_MS

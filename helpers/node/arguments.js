@@ -19,7 +19,8 @@ function schemaOf(options = {}) {
   return schema;
 }
 
-// Takes the headers of Node, of fetch, and objects with names in any case.
+// Returns the header Idempotency-Claim. req.headers may come from Node or fetch, or be an object whose keys are in
+// upper or lower case.
 function claimOf(req) {
   if (!isObject(req?.headers)) refuse("req", "a request with headers", req);
   const fields = Symbol.iterator in req.headers ? [...req.headers] : Object.entries(req.headers);

@@ -1,4 +1,4 @@
-// Transactions of pg, Sequelize and Knex, and of the libraries of libraries.js.
+// Runs transactions with pg, Sequelize, Knex, and the libraries that libraries.js describes.
 "use strict";
 const { admissionOf } = require("./admission");
 const { isObject, refuse } = require("./arguments");
@@ -16,14 +16,16 @@ const FIND_CHANGES = "SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NUL
 const OTHERS = "Drizzle, Kysely, TypeORM or Prisma";
 const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
-// A scope tells idem-middleware that a job runs in a transaction. The scope of an outer transaction must stay in effect.
+// Runs work() in an async context that marks it as inside a transaction. idem-middleware checks that mark when a job
+// starts. The context of an outer transaction is kept, if there is one.
 const inScope = (db, work) => (scopes.getStore()?.running ? work() : noticingNested([db], work, false));
 
-// Runs work(tx), and then conclude(tx, its result, isLost). Commits if both resolve, and rolls back otherwise.
-// Once isTooLate() says that nothing can be committed any more, a wait for the pool ends with an error.
+// Runs work(tx), and then conclude(tx, the result of work, isLost). Commits if both resolve, and rolls back otherwise.
+// A wait for a connection fails once isTooLate() reports that the transaction can no longer commit.
 async function inTransaction(db, joins, work, conclude, isTooLate = () => false) {
   const [transact, pool] = recognize(db);
-  // Within another transaction, it takes the connection that was left free. In the queue, it could wait for its own caller.
+  // A transaction inside another skips the queue of admission.js, where it could wait for its own caller. It takes the
+  // connection that admission.js keeps free.
   if (scopes.getStore()?.running) return transact(db, joins, work, conclude);
   return admissionOf(pool).run((admit) => transact(db, joins, (tx) => admit(async () => work(tx)), conclude), isTooLate);
 }
@@ -41,17 +43,19 @@ function recognize(db) {
 async function inPlainTransaction(db, _joins, work, conclude) {
   const client = await db.connect();
   let committed = false;
-  // Without a listener, a lost connection ends the process. The next query reports it.
+  // Without an error listener, a lost connection would end the process. The next query reports the loss.
   client.on("error", ignore);
   try {
-    // BEGIN goes first and alone. Hooks and bound methods bypass the guard, Pgpool-II reads only a text's first statement,
-    // and PgBouncer assigns its connection only now.
+    // Send BEGIN first, as a query of its own, for three reasons. Queries from hooks and bound methods bypass
+    // guarded(). Pgpool-II reads only the first statement of a query. PgBouncer assigns a server connection only at
+    // this BEGIN.
     await client.query("BEGIN");
     const commit = await guarded(client, () => false, async (isLost) => conclude(client, await inScope(db, () => work(client)), isLost));
     await client.query(commit);
     committed = true;
   } finally {
-    // Closing rolls back. After ROLLBACK, what still runs of a failed Promise.all() would work in autocommit mode.
+    // Without a commit, close the connection, which rolls back. After a plain ROLLBACK, the remaining queries of a
+    // failed Promise.all() would run in autocommit mode.
     client.release(!committed);
     client.off("error", ignore);
   }
@@ -62,12 +66,14 @@ async function inManagedTransaction(db, joins, work, conclude) {
     const client = tx.sequelize ? tx.connection : await tx.client.acquireConnection();
     const commit = await guarded(client, () => hasEnded(tx),
       async (isLost) => conclude(tx, await joiningNested(db, tx, () => work(tx), joins), isLost));
-    const sql = `${commit} AND CHAIN`; // It leaves an empty transaction for the library to end.
+    const sql = `${commit} AND CHAIN`; // AND CHAIN leaves an empty transaction for Sequelize or Knex to end.
     await (tx.sequelize ? db.query(sql, { transaction: tx }) : tx.raw(sql));
   }
   let committed;
   const within = (tx) => (committed = workAndCommit(tx));
-  const separate = { transaction: null }; // For an older copy of this package, which does not see apart().
+  // apart() has no effect on an older copy of this package. This option stops such a copy from nesting our transaction
+  // in another.
+  const separate = { transaction: null };
   await apart(() => (db.Sequelize ? db.transaction(separate, within) : db.transaction(within, separate)));
   await committed; // Knex also resolves when the handler rolls back.
 }
@@ -83,7 +89,8 @@ async function inGatedTransaction(db, joins, work, conclude) {
   await apart(() => library.transact(db, gate, within)).finally(() => gate.end());
 }
 
-// Asks the server, because a library does not notice a COMMIT in SQL, and Drizzle not even its own.
+// Asks the server whether tx is open. Libraries do not notice a COMMIT in raw SQL, and Drizzle does not even notice its
+// own COMMIT.
 async function isOpen(tx) {
   try {
     await query(tx, "SAVEPOINT idem", []);

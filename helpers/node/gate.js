@@ -1,6 +1,7 @@
 // Decides which statements of a transaction are sent, so that its work commits with the record or not at all.
 //
-// It serves the libraries of libraries.js. guard.js needs the client of pg, which Kysely and Prisma keep private.
+// The libraries in libraries.js use this gate instead of guard.js. guard.js needs pg's client, which Kysely and Prisma
+// keep private.
 "use strict";
 const { EARLY } = require("./guard");
 const { endingOf } = require("./statements");
@@ -14,7 +15,7 @@ class Gate {
   closed = false;
   /** @type {"handler" | "library" | "nobody"} Tells which code would send a COMMIT or ROLLBACK now. */
   #owner = "handler";
-  /** @type {Error | undefined} It prevents the commit, even if the handler catches it. */
+  /** @type {Error | undefined} An error that prevents the commit, even if the handler catches it. */
   #failure;
   /** @type {Set<Promise<unknown>>} */
   #running = new Set();
@@ -22,7 +23,7 @@ class Gate {
   #query;
   /** @type {Promise<unknown> | undefined} */
   #probed;
-  /** The record was the last statement, and no statement has failed. That makes the PROBE needless. */
+  /** True if the last statement wrote the record, and no statement has failed. PROBE is then not needed. */
   #endsWithRecord = false;
   #hasSeenError = false;
 
@@ -38,7 +39,8 @@ class Gate {
     const ending = endingOf(sql);
     const isByLibrary = ending && this.#owner === "library";
     if (!isByLibrary && this.closed) this.#failure ??= new Error(ENDED);
-    // It may also come from a query that the handler did not await, with the library's COMMIT still to follow.
+    // This ROLLBACK may come from a query that the handler did not await, and not from the library. So make a later
+    // COMMIT fail.
     if (isByLibrary && ending === "rollback") this.#failure ??= new Error(ENDED);
     if (ending === "commit") await this.prepareCommit();
     else if (!isByLibrary && this.#failure) throw this.#failure;
@@ -56,7 +58,7 @@ class Gate {
     this.#endsWithRecord = this.#running.size === 0 && !this.#hasSeenError;
   }
 
-  /** Waits for the admitted work, because what runs after a ROLLBACK commits by itself. */
+  /** Refuses new statements, and waits for the running ones, because a statement after a ROLLBACK would autocommit. */
   async close() {
     this.closed = true;
     await Promise.allSettled(this.#running);

@@ -10,32 +10,36 @@ const DECLARE = `DECLARE idem_guard CURSOR WITH HOLD FOR SELECT current_setting(
 const DECLARE_IF_GONE = `DO $$ BEGIN
   IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard$${DECLARE}$guard$; END IF; END $$`;
 
-// DECLARE takes the transaction's snapshot, which fixes the isolation level and must follow LOCK TABLE. These statements take none.
+// Matches the statements that take no snapshot, and so may run before DECLARE. DECLARE takes the transaction's
+// snapshot, which fixes the isolation level and must come after LOCK TABLE.
 const PREAMBLE = /^(?:\s|--[^\n]*\n|\/\*[^*]*\*\/)*(?:SET|SHOW|LOCK|BEGIN|SAVEPOINT|RELEASE|ROLLBACK)\b(?!.*;\s*(?:COMMIT|END)\b)/is;
 const ROLLBACK_TO = /\bROLLBACK\s+(?:\w+\s+)?TO\b/i;
 const COMMIT = /^\s*(?:COMMIT|END)\b/i;
 const ROLLBACK = /^\s*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION))?\s*;?\s*$/i;
 const ignore = () => {};
 
-// Runs work(isLost), and guards a client of pg from its first query that takes a snapshot. Returns the SQL that commits.
-// The work may roll back and go on in a new transaction, unless isReturned() says that Sequelize or Knex returns the client to its pool.
-// isLost() tells whether a rollback has undone changes to rows, and the work has written nothing since.
+// Runs work(isLost), and returns the SQL that commits. The guard's cursor is declared on the pg client before the first
+// query that takes a snapshot.
+// The work may roll back and continue in a new transaction, unless isReturned() reports that Sequelize or Knex is
+// returning the client to its pool.
+// isLost() reports whether a rollback has undone changes to rows, and the work has written nothing since.
 async function guarded(client, isReturned, work) {
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
   let declared = false;
-  let mayBeGone = false; // A savepoint's rollback takes the cursors that were declared in it.
+  let mayBeGone = false; // The cursor may be gone: rolling back to a savepoint drops the cursors declared after it.
   let refused = false;
   let rolledBack = false;
   let nested = false; // The work has sent a BEGIN of its own after its first query.
   let attached = true;
   const seen = followRollbacks(client);
 
-  // After the failed COMMIT, the connection is in autocommit mode.
+  // Notes that the guard's cursor has made a COMMIT fail. Later queries are refused, because they would autocommit.
   const notice = (error) => (refused ||= Boolean(error.message?.includes(EARLY)));
-  // If it fails, so does the query behind it.
+  // Ignores errors, because the work's next query then fails too.
   const enqueue = (sql) => query.call(client, sql).catch(ignore);
-  // Without its BEGIN, the work would commit by itself. The client ends before the guard's own statement is answered.
+  // Begins a new transaction, so that the work does not autocommit. If BEGIN fails, the client is closed before the
+  // server answers the statement that the guard has queued next.
   const beginAgain = () => query.call(client, "BEGIN").catch(() => client.end(ignore));
 
   function detach() {
@@ -51,14 +55,14 @@ async function guarded(client, isReturned, work) {
 
   client.connection?.on("errorMessage", notice);
   const watching = (...args) => {
-    if (!attached) return query.apply(client, args); // A later guard may still hold this function.
+    if (!attached) return query.apply(client, args); // A later guarded() may still call this wrapper.
     const sql = args[0]?.text ?? args[0];
     if ((rolledBack || refused) && isReturned()) { // This is the query of another request.
       detach();
       return query.apply(client, args);
     }
     if (ROLLBACK.test(sql)) {
-      refused ||= nested; // It means to undo a part, and undoes all.
+      refused ||= nested; // After a nested BEGIN, the work means to undo only a part, but ROLLBACK undoes everything.
       declared = false;
       rolledBack = true;
       return query.apply(client, args);
@@ -74,20 +78,22 @@ async function guarded(client, isReturned, work) {
       mayBeGone = false;
     }
     mayBeGone ||= ROLLBACK_TO.test(sql);
-    refused = COMMIT.test(sql); // At once, because more queries may be queued before its error arrives.
+    // Refuse later queries now, because they may be queued before this COMMIT's error arrives.
+    refused = COMMIT.test(sql);
     return query.apply(client, args);
   };
   client.query = watching;
 
   async function isLost() {
     if (!seen.lost && !rolledBack) return false;
-    const { rowCount } = await client.query(FIND_WRITES); // It also waits for a ROLLBACK that nobody awaited.
+    // This query also waits for a ROLLBACK that the work did not await.
+    const { rowCount } = await client.query(FIND_WRITES);
     return seen.lost && rowCount === 0;
   }
 
   await work(isLost).finally(detach);
   if (refused) throw new Error(EARLY);
-  // After a failed query that nobody awaited, COMMIT alone would roll back and report no error.
+  // If a query that the work did not await has failed, COMMIT alone would silently roll back. SELECT 1 fails instead.
   if (!declared) return "SELECT 1; COMMIT";
   return `${mayBeGone ? `${DECLARE_IF_GONE}; ` : ""}CLOSE idem_guard; COMMIT`;
 }

@@ -7,15 +7,16 @@ const { prisma8 } = require("./prisma8");
 /** @typedef {import("./gate").Gate} Gate */
 /**
  * @typedef {object} Library
- * @property {(object: any) => unknown} owns Is it an instance or a transaction of this library?
- * @property {(object: any) => unknown} isTransaction If so, the server is asked whether it is open.
+ * @property {(object: any) => unknown} owns Is the object an instance or a transaction of this library?
+ * @property {(object: any) => unknown} isTransaction Is it a transaction? The server is then asked whether it is open.
  * @property {(object: any) => unknown} isPooled Does each of its transactions get a connection of its own?
  * @property {(db: any) => import("./pools").Pool} poolOf
  * @property {(db: any) => [object, ...string[]]} starters An object, and its methods that begin a transaction.
  * @property {(tx: any, sql: string, values: unknown[]) => Promise<unknown>} query
- *   Avoids the library's log and errors where it can: they show the values, and the claim is a secret.
+ *   Bypasses the library's log and errors where possible, because they show the values, and the claim is a secret.
  * @property {(db: any, gate: Gate, work: (tx: any) => Promise<void>) => Promise<void>} transact
- *   Runs work(tx) in a transaction whose statements pass the gate. It calls gate.prepareCommit(), or its COMMIT passes, too.
+ *   Runs work(tx) in a transaction whose statements pass the gate. It must call gate.prepareCommit(), unless its COMMIT
+ *   passes the gate too.
  */
 
 const ignore = () => {};
@@ -55,7 +56,7 @@ const drizzle = {
     try {
       await db.transaction(async (/** @type {any} */ tx) => {
         client = tx.session.client;
-        client.on?.("error", ignore); // Without a listener, a lost connection ends the process.
+        client.on?.("error", ignore); // Without an error listener, a lost connection would end the process.
         tx.session.client = behindGate(client, gate);
         await work(tx);
         await gate.prepareCommit();
@@ -75,7 +76,7 @@ const kysely = {
   starters: (db) => [db, "transaction", "startTransaction"],
   query: (tx, sql, parameters) =>
     tx.getExecutor().provideConnection((/** @type {any} */ connection) => {
-      // Kysely logs in a method that it sets on each connection.
+      // Kysely wraps executeQuery on each connection to log queries. Bypass that log by calling the prototype's method.
       const execute = Object.getPrototypeOf(connection).executeQuery ?? connection.executeQuery;
       const query = { kind: "RawNode", sqlFragments: [sql], parameters: [] };
       return execute.call(connection, { sql, parameters, query, queryId: { queryId: "idem" } });
@@ -115,7 +116,8 @@ const runnerOf = (object) => object.queryRunner ?? object;
 /** @type {Library} */
 const typeorm = {
   owns: (object) => (object.manager ?? object)["@instanceof"] === Symbol.for("EntityManager"),
-  isTransaction: (object) => runnerOf(object).isReleased === false, // It may have begun in SQL.
+  // Any unreleased QueryRunner may be in a transaction, because raw SQL can begin one.
+  isTransaction: (object) => runnerOf(object).isReleased === false,
   isPooled: (object) => object.createQueryRunner,
   poolOf: ofTypeorm,
   starters: (db) => [db.manager, "transaction"],
@@ -136,7 +138,7 @@ const typeorm = {
       return result;
     };
     try {
-      // If a savepoint is open, TypeORM ends only that.
+      // If the work leaves a savepoint open, TypeORM ends only that savepoint, and sends no COMMIT.
       await runner.manager.transaction(work);
       if (!committed) throw new Error("idem: a nested transaction is still open: end it before the handler ends");
     } finally {

@@ -1,5 +1,6 @@
-// With the option guard, makes a transaction that a handler begins with Sequelize or Knex a savepoint in the handler's.
-// The libraries would take another connection, and commit the work there without its response.
+// With the option "guard", a transaction that a handler begins with Sequelize or Knex becomes a savepoint of the
+// handler's own transaction. Otherwise these libraries would take another connection, and commit the work there without
+// the response.
 "use strict";
 
 // scopes holds the innermost transaction of the running handler: { db, tx, joins, parent, queue, manual, running, failure }.
@@ -17,7 +18,8 @@ const awaitsCommit = (tx) => Boolean(tx.sequelize) && !hasEnded(tx) && tx._after
 const countQuery = (tx) => void queryCounts.set(tx, (queryCounts.get(tx) ?? 0) + 1);
 const queriesOf = (scope) => (scope ? (queryCounts.get(scope.tx) ?? 0) + queriesOf(scope.parent) : 0);
 
-// A savepoint has the level of its transaction, which can be raised until the first query.
+// Raises the isolation level of tx if necessary, because a savepoint has no level of its own. The level can be raised
+// only before the transaction's first query.
 async function requireLevel(tx, level) {
   const run = async (sql) =>
     tx.sequelize ? tx.sequelize.query(sql, { transaction: tx, plain: true, raw: true }) : (await tx.raw(sql)).rows[0];
@@ -48,7 +50,8 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
       return rollback.apply(child, args).finally(noticeLoss);
     };
     if (!tx.sequelize) return child;
-    // Sequelize would run these hooks at the end of the savepoint, and never releases it, so that READ ONLY would stay in effect.
+    // Move afterCommit hooks to the outer transaction, because Sequelize would run them when the savepoint ends. Also
+    // release the savepoint, which Sequelize never does. Otherwise READ ONLY would stay in effect.
     const { commit } = child;
     child.afterCommit = (hook) => tx.afterCommit(hook);
     child.commit = async () => {
@@ -62,11 +65,13 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
   return work ? begin((child) => joiningNested(db, adopt(child), () => work(child), true, scope)) : adopt(await begin());
 }
 
-// Savepoints of one transaction take turns, because a rollback would undo the work of the others, too.
+// Runs the savepoints of one transaction one after another, because rolling one back would also undo the work of the
+// others.
 function join(scope, options, work) {
   const joined = scope.queue.then(() => savepoint(scope, options, work));
   scope.queue = joined.then(ignore, ignore);
-  if (!work) { // The caller ends it, and may want another one before that.
+  // Remember a savepoint that has no callback. The caller ends it by hand, and may begin another transaction first.
+  if (!work) {
     scope.manual = {};
     joined.then((child) => (scope.manual = child), () => (scope.manual = undefined));
   }
@@ -84,7 +89,7 @@ function prepare(db) {
   function transaction(...args) {
     const scope = scopes.getStore();
     const options = args.find((argument) => argument && typeof argument === "object") ?? {};
-    // Knex copies its methods into each transaction, hence the look at "this".
+    // Check "this" too, because Knex copies its methods into each transaction.
     if (!scope?.running || scope.db !== db || this !== db || hasEnded(scope.tx) || options.transaction !== undefined
         || options.readOnly) {
       return begin.apply(this, args);
@@ -104,7 +109,8 @@ function prepare(db) {
   Object.defineProperty(db, "transaction", { value: transaction, configurable: true, writable: true });
 }
 
-// While work() runs, its calls of db.transaction() join tx, or else cause a warning. The result waits for those that join.
+// Runs work(). If "joins" is set, a db.transaction() in work() normally becomes a savepoint of tx, and the returned
+// promise waits for those savepoints. Otherwise such a call causes a warning.
 function joiningNested(db, tx, work, joins, parent) {
   prepare(db);
   if (!tx.sequelize) {
@@ -124,7 +130,8 @@ function joiningNested(db, tx, work, joins, parent) {
   });
 }
 
-// For the libraries of libraries.js. While work() runs, its calls of these methods of db are refused, or else cause a warning.
+// Runs work() for a library of libraries.js. If work() calls one of the given methods of db to begin another
+// transaction, the call throws if "refuses" is set, and causes a warning otherwise.
 async function noticingNested([db, ...methods], work, refuses) {
   for (const method of prepared.has(db) ? [] : methods) {
     const begin = db[method];
@@ -145,7 +152,8 @@ async function noticingNested([db, ...methods], work, refuses) {
   return scopes.run(scope, async () => work()).finally(() => (scope.running = false));
 }
 
-// The helper's own transaction never joins another. A pool may run a callback in the context of an earlier request.
+// Calls begin() outside any handler's async context, so that the helper's own transaction never joins another. This is
+// needed because a pool may run a callback in the context of an earlier request.
 const apart = (begin) => scopes.run(undefined, begin);
 
 module.exports = { apart, awaitsCommit, hasEnded, joiningNested, noticingNested };

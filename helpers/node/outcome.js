@@ -1,4 +1,5 @@
-// Decides whether a response below 500 is rolled back. src/http/rollback.h describes the header with the route's rules.
+// Decides whether to roll back the work after a response below 500. The route's rules come in the header
+// Idempotency-Rollback, which src/http/rollback.h describes.
 "use strict";
 const { createHash } = require("node:crypto");
 const { unescape } = require("node:querystring");
@@ -74,7 +75,8 @@ const CONDITIONS = {
  */
 function applyRules(answer, claim) {
   const [digest, ...rules] = String(answer.req.headers["idempotency-rollback"] ?? "").split(",");
-  // An older gateway passes a client's header on. No client knows the claim.
+  // Trust the header only if it begins with the claim's hash, which no client knows. An older gateway does not remove
+  // this header if a client sends it.
   if (!claim || rules.length === 0 || digest !== createHash("sha256").update(claim).digest("hex")) return "";
   for (const rule of rules) {
     const [outcome, ...words] = rule.trim().split(" ");
@@ -89,8 +91,9 @@ function applyRules(answer, claim) {
 }
 
 /**
- * Asks the handler's own header, then idem-middleware's option outcome, and then the route's rules. If one of the last
- * two decides, its outcome is added to the response.
+ * Returns whether the work must be rolled back. Asks, in this order, the handler's header Idempotency-Outcome,
+ * idem-middleware's option "outcome", and the route's rules. The first clear answer counts. For a rollback, sets
+ * Idempotency-Outcome unless the handler has set it.
  * @type {(req: Request, res: Response, response: { status: number, body: Buffer }, claim: string,
  *   hasWritten: () => Promise<boolean>) => Promise<boolean>}
  */
@@ -106,7 +109,7 @@ async function rollsBack(req, res, { status, body }, claim, hasWritten) {
   const answer = { req, res, status, body };
   if (!decides(outcome)) outcome = applyRules(answer, claim);
   if (answer.leadsToLogin && (await hasWritten())) {
-    // as after a sign-up
+    // Commit the work despite a redirect to the login page, because the handler has written data, as in a sign-up.
     res.setHeader(OUTCOME, "executed");
     return false;
   }

@@ -4,12 +4,13 @@
 /**
  * @typedef {object} Pool
  * @property {any} owner The same object for all instances that share the pool.
- * @property {number} [size] Undefined: the library does not tell.
+ * @property {number} [size] Undefined if the library hides it.
  * @property {number} [waitMaxMs] How long the pool lets a caller wait for a connection. 0: without a limit.
  * @property {() => Promise<unknown>} probe Runs a query on a free connection.
- * @property {() => number | undefined} [countWaiting] How many wait for a connection, the probe included.
- * @property {boolean} [endsWaits] The library limits each wait by default. Running work then keeps its connection,
- *   because a savepoint could still use it after a rollback.
+ * @property {() => number | undefined} [countWaiting] How many queries wait for a connection, including the probe.
+ * @property {boolean} [endsWaits] True if the library has a default timeout for getting a connection. admission.js then
+ *   does not abort running work that can no longer commit, because a savepoint could still use the connection after a
+ *   rollback.
  */
 
 const PROBE = "SELECT 1 AS idem_has_connection";
@@ -54,7 +55,10 @@ const ofKysely = (db) => ({
   probe: async () => db.connection().execute(async () => {}),
 });
 
-/** @type {(db: any) => Pool} An application can extend its client anew for each request. */
+/**
+ * The pool's owner is the root client, because an application can extend its client anew for each request.
+ * @type {(db: any) => Pool}
+ */
 function ofPrisma(db) {
   if (db.$parent && db.$parent !== db) return ofPrisma(db.$parent);
   return { owner: db, probe: async () => db.$executeRawUnsafe(PROBE) };

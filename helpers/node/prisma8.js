@@ -1,17 +1,19 @@
-// Prisma 8, which shares no member with Prisma 7.
+// Supports Prisma 8, whose client has no member in common with that of Prisma 7.
 //
-// Its middleware is fixed when the client is made, so only the raw SQL of execute() passes the gate. The models cannot
-// end a transaction, and Prisma itself refuses their statements once it has ended.
+// Prisma 8's middleware cannot change after the client is created, so only raw SQL sent with execute() goes through
+// gate.js. That is enough: Prisma's models cannot end a transaction, and Prisma refuses their queries after the
+// transaction has ended.
 "use strict";
 const { PROBE } = require("./pools");
 const { endingOf } = require("./statements");
 
-// After a failed statement, COMMIT alone would roll back and report no error. Both are one text, so that no statement of
-// a model can come between them. It leaves an empty transaction for Prisma to end.
+// After a failed statement, COMMIT alone would silently roll back, but SELECT 1 fails. Both statements are sent as one
+// query, so that no query of a Prisma model can come between them. AND CHAIN leaves an empty transaction for Prisma to
+// end.
 const CHECK_AND_COMMIT = "SELECT 1; COMMIT AND CHAIN";
 
 /**
- * The plans of query(), whose caller passes the gate.
+ * The query plans that query() has built. execute() skips the gate for them, because query()'s caller handles the gate.
  * @type {WeakSet<object>}
  */
 const ownPlans = new WeakSet();
@@ -28,14 +30,18 @@ async function query(tx, sql, values) {
   return (await tx.execute(plan)).affectedRows;
 }
 
-/** @type {(tx: any, gate: import("./gate").Gate) => unknown} Changes a transaction and its savepoints, and returns it. */
+/**
+ * Makes the raw SQL of tx and of its savepoints pass the gate. Returns tx.
+ * @type {(tx: any, gate: import("./gate").Gate) => unknown}
+ */
 function putBehindGate(tx, gate) {
   const { execute, transaction } = tx;
   tx.execute = async (/** @type {any} */ plan, /** @type {unknown[]} */ ...rest) => {
     const send = () => execute.call(tx, plan, ...rest);
     if (plan?.ast?.kind !== "raw-query" || ownPlans.has(plan)) return send();
     const { sql } = tx.toSql(plan);
-    // A ROLLBACK only closes the gate, and Prisma rolls back later. The models would write in autocommit mode meanwhile.
+    // Close the gate instead of sending a ROLLBACK, after which Prisma's models would write in autocommit mode. Prisma
+    // rolls back later.
     return gate.pass(sql, endingOf(sql) ? async () => ({ affectedRows: 0 }) : send);
   };
   tx.transaction = (/** @type {(inner: unknown) => unknown} */ work, /** @type {unknown[]} */ ...rest) =>

@@ -17,7 +17,7 @@ async function record(tx, claim, response, options) {
 }
 
 /**
- * Fails for a forged claim, whose rules must not roll work back.
+ * Rejects if the claim is forged, because the rules that came with a forged claim must not roll work back.
  * @type {(tx: object, claim: string, options?: Options) => Promise<void>}
  */
 async function confirm(tx, claim, options) {

@@ -2,7 +2,8 @@
 "use strict";
 const { bytesOf } = require("./arguments");
 
-// writeHead() takes an object, pairs, or names and values in turn. They replace earlier headers of those names.
+// Sets the headers given to writeHead(): an object, a list of pairs, or a flat list of names and values. They replace
+// earlier headers with the same names.
 function setHeaders(res, headers) {
   let list = Array.isArray(headers) ? headers : Object.entries(headers);
   if (Array.isArray(list[0])) list = list.flat();
@@ -20,7 +21,7 @@ function hold(res) {
   let ended, whenSent, failure, settle;
   const settled = new Promise((resolve) => (settle = resolve));
 
-  // It does not throw: an exception in a stream's callback would end the process.
+  // Notes the failure instead of throwing, because an exception in a stream's callback would end the process.
   function fail(reason) {
     failure ??= reason;
     settle();
@@ -75,7 +76,8 @@ function hold(res) {
       await settled;
       if (failure) throw typeof failure === "string" ? new Error(`idem: ${failure}`) : failure;
       const headers = Object.entries(res.getHeaders())
-        // Middleware that has announced an encoding applies it to what send() passes on, and not to the record.
+        // Omit a Content-Encoding that earlier middleware has set. The recorded body is not encoded: that middleware
+        // only encodes what send() writes later.
         .filter(([name, value]) => name !== "content-encoding" || value !== earlierHeaders[name])
         .map(([name, value]) => [name, [value].flat().map(String)]); // As Node sends them.
       return { status: Number(res.statusCode), headers, body: Buffer.concat(chunks) };

@@ -6,10 +6,12 @@ const CHANGED_ROWS = /^(?:INSERT|UPDATE|DELETE|MERGE) .*[1-9]/;
 const FIND_WRITES = `SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'
   AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)`;
 
-// In the result, idle says that the server has no transaction, and lost that a rollback has undone changes to rows.
+// Returns an object that is kept up to date. Its "idle" means that no transaction is open, and its "lost" means that a
+// rollback has undone changes to rows.
 function followRollbacks(client) {
   let wrote = false;
-  let undone = false; // The server also says ROLLBACK for a savepoint.
+  // True if a ROLLBACK has followed a write. The server also reports ROLLBACK TO SAVEPOINT as "ROLLBACK".
+  let undone = false;
   function onCommand({ text }) {
     wrote ||= CHANGED_ROWS.test(text);
     if (text !== "ROLLBACK") return;
@@ -19,7 +21,8 @@ function followRollbacks(client) {
   function onReady({ status }) {
     seen.idle = status === "I";
     if (!seen.idle) return;
-    seen.lost = !wrote && (seen.lost || undone); // The INSERT of "ROLLBACK; INSERT" is committed.
+    // A write after the rollback, as in "ROLLBACK; INSERT", is committed, so the work does not count as lost.
+    seen.lost = !wrote && (seen.lost || undone);
     wrote = undone = false;
   }
   client.connection?.on("commandComplete", onCommand).prependListener("readyForQuery", onReady);

@@ -49,7 +49,8 @@ function beginningsOf(sql) {
 }
 
 /**
- * Tells how a text of SQL ends its transaction. A statement behind a rollback commits by itself.
+ * Returns how the SQL ends its transaction, if at all. A rollback followed by another statement counts as "commit",
+ * because that statement autocommits.
  * @param {string} sql
  * @returns {"commit" | "rollback" | undefined}
  */

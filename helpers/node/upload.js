@@ -1,9 +1,9 @@
 // Waits for a request's body before its transaction begins, so that a slow upload holds no connection of the pool.
 "use strict";
 
-// The handler of a larger body begins early, and reads the rest at its own pace.
+// If a body is larger than this, its handler starts before the upload ends, and reads the rest at its own pace.
 const BUFFERED_MAX = 16 * 1024 * 1024;
-// A chunk costs about so many bytes besides its own.
+// The approximate memory overhead of each chunk, in bytes.
 const CHUNK_COST = 128;
 
 /**
