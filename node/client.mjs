@@ -1,10 +1,10 @@
-// Sends a write from a browser or from Node, and retries it with one Idempotency-Key. It has two demands:
+// Sends a write request from a browser or from Node, and retries it with the same Idempotency-Key. This requires that:
 //
 // * Idem guards the route. Without a guard, each retry runs again.
 // * The route answers with data, such as JSON, and without a redirect.
 //
 // A form calls savedRequest(), which also keeps the request across a reload. Other code calls send().
-// This file needs no other, so you can copy it. Idem's docs/guides/clients.md has a whole form that uses it.
+// This file has no imports, so you can copy it. Idem's docs/guides/clients.md has a complete form that uses it.
 // SPDX-License-Identifier: MIT
 
 const PAUSES_MS = [500, 1000, 2000, 4000, 8000, 16_000];
@@ -17,8 +17,9 @@ const RETRY_FOR_MS = 23 * 60 * 60 * 1000;
 const DOUBLE_CLICK_MS = 500;
 const FORM_OPTIONS = ["user", "name", "url", "method", "headers", "credentials", "timeout", "retryFor"];
 
-// These statuses refuse the request's content. Others, such as 403 and 404, can come from a login or a proxy after a
-// lost success. That includes our first attempt, because a browser silently resends it if its connection breaks.
+// These statuses reject the request's content. Other statuses, such as 403 and 404, prove nothing: a login or a proxy
+// can send them for the retry of a request that has succeeded. Even our first attempt may be such a retry, because a
+// browser silently resends a request if its connection breaks.
 const CONTENT_REFUSED = [400, 402, 413, 414, 415, 422, 431];
 const TRY_LATER = [408, 425, 429];
 // After these errors of Idem, an earlier attempt may have run.
@@ -33,7 +34,8 @@ const UNSURE_CODES = [
 const PAGE_MARKUP = /<(!doctype|html|body|form|meta|script)\b/i;
 
 /**
- * Counts the attempts with the latest keys of newKey(). Any other key may have been sent before, as before a reload.
+ * The number of attempts for each key that newKey() has recently made. A key that is missing here may already have been
+ * sent, for example before a reload.
  * @type {Map<string, number>}
  */
 const attempts = new Map();
@@ -110,8 +112,8 @@ function checkArguments(url, { key, body, mode, timeout, fetch } = {}) {
 }
 
 /**
- * Decides what a response proves. "needs-replay" means that it counts only if Idem replays it to one more attempt,
- * because a login or a proxy may have sent it, and they know nothing of earlier attempts.
+ * Decides what a response proves. "needs-replay" means: send the request once more, and trust the response only if Idem
+ * replays it. Otherwise the response may come from a login or a proxy, which know nothing of earlier attempts.
  * @param {Response} response
  * @param {string} text the response's body
  * @param {Headers} sent the request's headers
@@ -124,9 +126,9 @@ function judge({ ok, status, headers, redirected }, text, sent, isOnlyAttempt) {
   if (isRedirect || status === 401) return "pending";
   if (ok) {
     if (!namesHtml(headers.get("Content-Type")) || namesHtml(sent.get("Accept"))) return "done";
-    // Many frameworks give any response that type, but no login page is JSON.
+    // Many frameworks label every response as HTML. A body that is JSON cannot be a login page.
     if (readJson(text) instanceof Object) return "done";
-    // The gateway stands before the login, so it can even replay a login page.
+    // Even a replay may be a login page, because the gateway runs in front of the login.
     if (PAGE_MARKUP.test(text)) return "pending";
     return isReplay || status === 201 || status === 204 ? "done" : "needs-replay";
   }
@@ -223,7 +225,7 @@ const page = globalThis;
 const slots = new Map();
 
 /**
- * A message on this channel drops the page's other copies from the Back button's cache. Firefox would restore them
+ * A message on this channel evicts other copies of this page from the back/forward cache. Firefox would restore them
  * with an outdated sessionStorage.
  * @type {BroadcastChannel | undefined}
  */
@@ -244,7 +246,7 @@ export function savedRequest(options) {
    */
   async function run(request, isNew) {
     const isSaved = () => slot.load().request?.key === request.key;
-    // A form that the user has left does not retry, because another user may sign in.
+    // Stop retrying once the user has left the form, because another user may sign in.
     const maySend = (/** @type {boolean} */ isRetry) =>
       isSaved() && !isExpired(request) && (!isRetry || slot.listeners.size > 0);
     slot.save({ request });
@@ -252,16 +254,16 @@ export function savedRequest(options) {
     slot.notify();
     const [answer] = await Promise.all([
       sendSaved(request, options, maySend).catch(
-        // This press has sent nothing, but an earlier one may have.
+        // This call of run() has sent nothing. But an earlier call may have sent the request, unless it is new.
         (error) => /** @type {Answer} */ ({ state: isNew ? "rejected" : "pending", error }),
       ),
       // The second half of a double click must find the form locked, even after a quick answer.
       new Promise((resolve) => setTimeout(resolve, DOUBLE_CLICK_MS)),
     ]);
     slot.isSending = false;
-    // If nobody sees the answer, the request stays pending, and "Try again" gets the answer's replay.
+    // If no listener can show the answer, the request stays pending, and "Try again" later gets a replay.
     if (slot.listeners.size === 0 || !isSaved()) return slot.notify();
-    // Leave a receipt, because a reload may have begun, and the next page must then confirm the request.
+    // Save the time of the success. If a reload has begun, the reloaded page must show the confirmation.
     if (answer.state === "done") slot.save({ confirmedAt: Date.now() });
     if (answer.state === "rejected") slot.save({});
     slot.notify({ answer });
@@ -410,7 +412,7 @@ function findSlot(name) {
   return slot;
 }
 
-/** One form's entry in sessionStorage. All visits to that form within a page share its slot. */
+/** One form's entry in sessionStorage. Within one page load, all instances of that form share one Slot. */
 class Slot {
   /** @param {string} name */
   constructor(name) {
