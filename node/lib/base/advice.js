@@ -1,11 +1,11 @@
-// Keeps an error in code that only advises from stopping the application.
+// Runs checks that only give warnings. An error in such a check must not stop the application.
 "use strict";
 const { warn } = require("./report");
 
 /**
- * Runs a check, and turns its error into a warning. Refuse an unsafe guard outside of it.
+ * Runs a check, and turns its error into a warning. So do not use it for a check that must refuse an unsafe guard.
  * @param {import("../options/options").Settings} settings
- * @param {string} task Completes "Idem could not".
+ * @param {string} task Completes the sentence "Idem could not ...".
  * @param {() => void} check
  */
 function advise(settings, task, check) {

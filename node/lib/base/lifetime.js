@@ -1,7 +1,12 @@
-// Undoes at the last close() what this copy of the package has changed in the process.
+// When the last Idem object is closed, undoes the changes that this copy of the package has made to the process. If a
+// job's transaction is still running, that cleanup waits for it.
 "use strict";
 
-/** @typedef {{ inner: any }} Link What a wrapper calls. Another copy changes it to take its own wrapper out. */
+/**
+ * "inner" is the function that a wrapper calls. If that is the wrapper of another copy of this package, that copy
+ * removes it by changing "inner".
+ * @typedef {{ inner: any }} Link
+ */
 
 const LINK = Symbol.for("idem-middleware.link");
 /** @type {WeakSet<Link>} */
@@ -28,7 +33,8 @@ function removeUser() {
 }
 
 /**
- * It does not keep the target alive, provided that undo() refers to it only by its parameter.
+ * Calls undo(target) when the last Idem object is closed. The target can still be garbage-collected, provided that
+ * undo() refers to it only through its parameter.
  * @type {<T extends object>(target: T, undo: (target: T) => void) => void}
  */
 function undoAtLastClose(target, undo) {
@@ -53,7 +59,10 @@ function wrapMethod(object, name, makeWrapper) {
   object[name][LINK] = link;
 }
 
-/** @type {(object: any, name: string) => void} A wrapper stays if another package has put its own around it. */
+/**
+ * Undoes wrapMethod(), unless an unrelated package has wrapped the method since then.
+ * @type {(object: any, name: string) => void}
+ */
 function unwrapMethod(object, name) {
   const found = findWrapper(object, name);
   if (!found) return;

@@ -7,7 +7,7 @@ const { REPLY } = require("./wire");
 const requests = channel("idem:request");
 const warnings = channel("idem:warning");
 const REPEAT_MS = 60_000;
-// An operator needs the id of each such key.
+// These warnings are printed separately for each key, because an operator needs every key's id.
 const ABOUT_ONE_KEY = ["in-doubt", "doubt-found"];
 const ALERTS = [...ABOUT_ONE_KEY, "store"];
 /** @type {Set<string>} */
@@ -32,8 +32,8 @@ class IdemError extends Error {
   /**
    * @param {import("../..").ErrorCode} code
    * @param {string} message
-   * @param {number} status Express and Fastify answer with it, and with the headers. An error that a handler can throw
-   *   must keep 500, or its response would say that the request has had no effect.
+   * @param {number} status Express and Fastify answer with this status and the error's headers. Use 500 if a handler
+   *   can throw the error, because another status would say that the request has had no effect.
    */
   constructor(code, message, status = 500) {
     super(`idem: ${message}`);
@@ -49,22 +49,26 @@ class IdemError extends Error {
   }
 }
 
-/** @type {(other: Error, error: IdemError) => Error} Gives the other error all that callers expect of this one. */
+/**
+ * Copies the properties of "error" to "other", and makes "other" satisfy instanceof IdemError.
+ * @type {(other: Error, error: IdemError) => Error}
+ */
 function makeStandIn(other, error) {
   standIns.add(other);
   return Object.assign(other, error, { isTemporary: error.isTemporary });
 }
 
 /**
- * Frameworks take an error such as undefined or "route" for an order to go on.
+ * Wraps a thrown value that is not an object, because frameworks treat undefined or "route" as a signal to continue.
  * @param {unknown} thrown
  */
 const toError = (thrown) => (typeof thrown === "object" && thrown !== null ? thrown : new Error(String(thrown)));
 
 /**
- * Publishes a warning, and prints it unless that was done within the last minute.
+ * Publishes a warning on the diagnostics channel. Also prints it, unless it was printed within the last minute.
  * @param {import("../..").WarningEvent} event
- * @param {boolean} isRepeat A driver says so of its own warnings. A process can have several drivers.
+ * @param {boolean} isRepeat The driver has marked the warning as a repeat. This function also looks for repeats itself,
+ *   because a process can have several drivers.
  */
 function publishWarning(event, isRepeat) {
   const { code, message, id, error } = event;
@@ -78,13 +82,14 @@ function publishWarning(event, isRepeat) {
   recent.add(line);
   const detail = error instanceof Error ? error.stack : id && `The key's id is ${id}.`;
   process.emitWarning(message, { type: "IdemWarning", code, detail: detail || undefined });
-  // --no-warnings removes Node's own listener. Programs use it against deprecations, and still need their alerts.
+  // Print the warnings in ALERTS even with --no-warnings, which removes Node's own listener. Programs use that flag to
+  // hide deprecations, but still need these warnings.
   if (ALERTS.includes(code) && process.listenerCount("warning") === 0 && !warnings.hasSubscribers)
     console.error(`[${code}] IdemWarning: ${message}${detail ? `\n${detail}` : ""}`);
 }
 
 /**
- * Gives a warning in words that are only for Node. Its code needs a row in src/warnings/warnings.def.
+ * Emits a warning whose message is specific to Node. The warning's code needs a row in src/warnings/warnings.def.
  * @param {import("../options/options").Settings} settings
  * @param {import("../..").WarningCode} code
  * @param {string} message
@@ -95,9 +100,9 @@ function warn({ options }, code, message, about) {
 }
 
 /**
- * Gives a warning in the words of its row in src/warnings/warnings.def.
+ * Emits a warning with the message from a row of src/warnings/warnings.def.
  * @param {import("../options/options").Settings} settings
- * @param {string} row Its name.
+ * @param {string} row The row's name.
  * @param {{ subject?: string, detail?: string, id?: string, error?: unknown }} [particulars]
  */
 function warnByRow(settings, row, { subject = "", detail = "", ...about } = {}) {
@@ -111,7 +116,8 @@ function refuse(fault) {
 }
 
 /**
- * Says once that the level was forgotten. It is not published, because older programs raise alerts from that channel.
+ * Warns once if the option "defaults" is missing. This warning is not published on the diagnostics channel, where it
+ * would trigger the alerts of existing programs.
  * @param {import("../..").Options} options
  */
 function nameMissingLevel({ defaults, silence }) {
@@ -125,7 +131,7 @@ function nameMissingLevel({ defaults, silence }) {
 }
 
 /**
- * @param {import("./wire").Reply} reply The last one of its exchange.
+ * @param {import("./wire").Reply} reply The last reply of the exchange.
  * @param {boolean} executed
  * @param {unknown} request
  */

@@ -11,14 +11,14 @@ const { OUTCOMES } = require("./wire");
 /** @typedef {{ status: number, reason: string, headers: Headers }} Head */
 
 const ABOUT_BODY = /^(content-(?!security).*|etag|last-modified|location|transfer-encoding)$/;
-// fetch() asks only for codings that it decodes.
+// The content codings that fetch() decodes. It asks servers for no others.
 const DECODED_BY_FETCH = ["gzip", "x-gzip", "deflate", "br"];
 if (Number.parseInt(process.versions.undici ?? "") >= 7) DECODED_BY_FETCH.push("zstd");
 
 /** @param {import("node:http").OutgoingHttpHeader | undefined} value */
 const toList = (value) => (Array.isArray(value) ? value : value === undefined ? [] : [String(value)]);
 
-/** Returns the symbol of Node's private table of headers, if that still has the entries of the type Headers. */
+/** Returns the symbol under which Node privately stores a message's headers, if their format still matches Headers. */
 function findTableSymbol() {
   const sample = /** @type {any} */ (new OutgoingMessage());
   sample.setHeader("Name", "value");
@@ -121,7 +121,10 @@ function checkStatus(status) {
 /** @param {number} status */
 const hasBody = (status) => status !== 204 && status !== 304;
 
-/** @type {(value: any) => value is globalThis.Response} Frameworks replace or extend that class. */
+/**
+ * Avoids instanceof, because frameworks replace or extend the class Response.
+ * @type {(value: any) => value is globalThis.Response}
+ */
 const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typeof value.status === "number";
 
 /** @type {(response: globalThis.Response) => boolean} fetch() decodes a body, but keeps the headers of its encoded form. */
@@ -143,10 +146,11 @@ function listWebHeaders(response) {
 const isEventStream = (headers) => /^text\/event-stream\s*(;|$)/i.test(String(headers.get("content-type")?.[1]));
 
 /**
- * Gives the message the headers of a response that route() or ask() got, and returns its status and body.
+ * Takes a response that route()'s handler or ask() has returned. Sets its headers on res, and returns its status and
+ * body.
  * @param {import("node:http").OutgoingMessage} res
  * @param {import("../..").Response} returned
- * @param {any} [request] Express's setting "json replacer" applies, because it may hide members.
+ * @param {any} [request] Supplies Express's setting "json replacer", which may hide members of a JSON body.
  * @returns {{ status: number, body: import("./wire").Bytes | NodeJS.ReadableStream }}
  */
 function applyReturned(res, returned, request) {
@@ -187,14 +191,15 @@ async function applyWhole(res, returned, request) {
  */
 function applyReply(res, { status, reason, fields, body }) {
   res.statusCode = status;
-  if (reason && !("stream" in res) && /^\d+ [\t -~\x80-\xff]+$/.test(reason)) res.statusMessage = reason.slice(4); // HTTP/2 has none.
+  // HTTP/2 has no reason phrase.
+  if (reason && !("stream" in res) && /^\d+ [\t -~\x80-\xff]+$/.test(reason)) res.statusMessage = reason.slice(4);
   mergeHeaders(res, fields);
   if (hasBody(status)) res.setHeader("Content-Length", body.length);
 }
 
 /**
- * Completes a transaction's record for its first client, with the headers that the application has set after the commit.
- * Any other reply stays as it is.
+ * Returns the reply with the headers that the application has set after the commit. Only a record that this request's
+ * own transaction has committed is changed.
  * @param {import("./wire").Reply} reply
  * @param {Pick<Head, "status" | "headers"> | undefined} head The head of the application's response.
  * @param {Headers} earlier
@@ -251,7 +256,7 @@ function chooseOutcome(settings, { status, headers }, body) {
 }
 
 /**
- * Describes a handler's response to the driver, which judges it.
+ * Describes a handler's response for the driver, which decides its outcome.
  * @param {import("../options/options").Settings} settings
  * @param {Head} head
  * @param {Headers} earlier
@@ -260,16 +265,17 @@ function chooseOutcome(settings, { status, headers }, body) {
  */
 function describeResponse(settings, head, earlier, { body, size, hasEnded, isForeign }) {
   const { status, reason, headers } = head;
-  // The option is promised whole responses.
+  // The option "outcome" must be called only for a complete response.
   const asksOption =
     hasEnded && settings.options.outcome && !(hasBody(status) && size < Number(headers.get("content-length")?.[1]));
   const outcome = asksOption ? chooseOutcome(settings, head, body) : "";
   /** @type {import("../engine/exchange").ResponseRecording} */
   const recording = { status, reason, fields: [], earlier: [], body, size, hasEnded, isForeign, outcome };
-  // This form needs no iterators.
+  // Unlike for...of, forEach() allocates no iterator.
   headers.forEach((header, lower) => {
     const before = earlier.get(lower);
-    // The driver would only drop such a header, and sending a dozen of them twice costs a fifth more CPU.
+    // Skip a header that the handler has not changed, because the driver would drop it anyway. Sending a dozen such
+    // headers in "fields" and "earlier" costs 20% more CPU.
     if (before?.[1] === header[1] && lower !== "content-type" && lower !== "content-length") return;
     addLines(recording.fields, header);
     if (before) addLines(recording.earlier, before);

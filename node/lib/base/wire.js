@@ -56,7 +56,7 @@ const SHORT_TEXT = 32;
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
-/** @typedef {Bytes | Bytes[]} Name A scope, a key or a step. It is empty if it names nobody. */
+/** @typedef {Bytes | Bytes[]} Name A scope, a key or a step. An empty name means that the value is missing. */
 /** @typedef {string[]} Fields Names and values in turn. */
 
 /**
@@ -67,13 +67,13 @@ const EMPTY = Buffer.alloc(0);
  * @property {import("../..").Outcome | undefined} outcome
  * @property {number} status
  * @property {boolean} isRepeat
- * @property {number} answer For the caller of a job.
- * @property {number} result Of the last reply, for counters.js; otherwise 0.
+ * @property {number} answer One of ANSWER: what the caller of a job gets.
+ * @property {number} result In an exchange's last reply, an index into RESULTS of counters.js; otherwise 0.
  * @property {string} id
  * @property {import("../..").ProblemCode | ""} code
  * @property {string} reason
  * @property {Fields} fields
- * @property {string} coding Of a body that must be decoded for its client, or "".
+ * @property {string} coding The body's content coding if it must be decoded for the client; otherwise "".
  * @property {Buffer} body
  */
 
@@ -132,7 +132,10 @@ class Writer {
     return this;
   }
 
-  /** @param {string} text Returns false if it is not ASCII. */
+  /**
+   * Copies the text into the buffer. Returns false if the text is not ASCII.
+   * @param {string} text
+   */
   #copyAscii(text) {
     const { buffer, length } = this;
     for (let i = 0; i < text.length; i++) {
@@ -143,7 +146,7 @@ class Writer {
     return true;
   }
 
-  /** Begins bytes, whose length close() fills in. */
+  /** Begins a byte string with a placeholder for its length, which close() fills in. */
   open() {
     return this.number(0).length;
   }
@@ -184,7 +187,8 @@ class Writer {
   fields(fields) {
     if (fields.length === 0) return this.number(0);
     const text = fields.join("");
-    // Only a program can make such a header. Latin-1 would drop bits of it, and so make different values equal.
+    // Characters beyond Latin-1 can only come from code, not from the network. Encode such a text as UTF-8, because
+    // Latin-1 would drop bits, and so make different values equal.
     if (BEYOND_LATIN1.test(text)) {
       return this.fields(
         fields.map((each) => (BEYOND_LATIN1.test(each) ? Buffer.from(each).toString("latin1") : each)),
@@ -263,7 +267,8 @@ class Reader {
       coding: this.text(),
       body: this.bytes(),
     };
-    this.#at = end; // Trailers of another host's record can follow, which Node does not send.
+    // Skip any trailers, because this package does not send them. Records from other Idem products can have trailers.
+    this.#at = end;
     return reply;
   }
 }

@@ -28,7 +28,8 @@ function readDigest(error) {
 }
 
 /**
- * Returns what Next.js knows of the current request. Its bundles share that through such modules.
+ * Returns Next.js's state for the current request, from the AsyncLocalStorage that the given module exports. Next.js's
+ * bundles share their state through such modules.
  * @type {(file: string, name: string) => any}
  */
 function findState(file, name) {
@@ -40,8 +41,8 @@ function findState(file, name) {
 }
 
 /**
- * Keeps back a request's calls of after() while guarded work runs. Once the client has left, such a call would make
- * cookies() read-only, and Next.js 15 would never run its task.
+ * Delays a request's calls of Next.js's after() while guarded work runs. If the client has left, an immediate after()
+ * would make cookies() read-only, and Next.js 15 would never run the task.
  */
 class Hold {
   #running = 0;
@@ -55,7 +56,7 @@ class Hold {
    */
   constructor(context, hasLeft) {
     const after = context.after.bind(context);
-    // Some of its servers throw for a request that is closed already.
+    // In some of Next.js's servers, onClose() throws if the request is already closed.
     const closed = Promise.allSettled([hasLeft || new Promise((resolve) => context.onClose(resolve))]);
     this.#context = Object.assign(context, {
       onClose: (/** @type {() => void} */ listener) => void closed.then(listener),
@@ -68,7 +69,10 @@ class Hold {
     });
   }
 
-  /** @param {Promise<unknown>} work A server that stops waits for it, also without its client. */
+  /**
+   * Delays after() until the work ends. A server that shuts down waits for the work, even if the client has left.
+   * @param {Promise<unknown>} work
+   */
   add(work) {
     const release = () => {
       if (--this.#running === 0) for (const call of this.#calls.splice(0)) call();
@@ -77,7 +81,8 @@ class Hold {
     try {
       this.#context.waitUntil(work.then(release, release));
     } catch {
-      // The server has stopped waiting. The work has begun, so its caller must still get the result.
+      // waitUntil() throws if the server has stopped waiting for background work. Ignore the error, because the work
+      // has begun, and its caller needs the result.
     }
   }
 }

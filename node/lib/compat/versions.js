@@ -16,7 +16,10 @@ const checked = new Set();
 /** Returns a require() that finds the application's packages, which a strict package manager hides from this one. */
 const makeAppRequire = () => createRequire(resolve(require.main?.filename ?? process.argv[1] ?? "index.js"));
 
-/** @type {(name: string) => string | undefined} A package need not export its package.json. */
+/**
+ * Reads package.json as a file, because a package need not export it.
+ * @type {(name: string) => string | undefined}
+ */
 function findVersion(name) {
   for (const directory of makeAppRequire().resolve.paths?.(name) ?? []) {
     try {

@@ -9,7 +9,10 @@ const CERTIFICATE = /-----BEGIN (TRUSTED )?CERTIFICATE-----[^-]+-----END (TRUSTE
 // OpenSSL finds a certificate in a directory only under the hash of its subject.
 const HASHED_NAME = /^[0-9a-f]{8}\.\d+$/;
 
-/** @type {<T>(read: () => T[]) => T[]} Like Node, it goes on without what it cannot read. */
+/**
+ * Returns [] if read() throws, because Node also skips certificates that it cannot read.
+ * @type {<T>(read: () => T[]) => T[]}
+ */
 function tryReading(read) {
   try {
     return read();
@@ -18,7 +21,10 @@ function tryReading(read) {
   }
 }
 
-/** @type {(path: string | undefined) => string[]} Omits a damaged certificate, for which OpenSSL would refuse all. */
+/**
+ * Omits damaged certificates, because a single one would make OpenSSL refuse the whole list.
+ * @type {(path: string | undefined) => string[]}
+ */
 function readCertificates(path) {
   const texts = path ? tryReading(() => readFileSync(path, "latin1").match(CERTIFICATE) ?? []) : [];
   return texts.filter((text) => tryReading(() => [new X509Certificate(text)]).length > 0);
@@ -29,7 +35,7 @@ function usesOpenssl() {
   return words.some((word) => /^--use[-_]openssl[-_]ca$/.test(word));
 }
 
-/** Node never lists these, because OpenSSL reads them on demand. */
+/** Lists OpenSSL's default certificate authorities. Node never lists them, because OpenSSL reads them on demand. */
 function listOpensslAuthorities() {
   const { SSL_CERT_FILE = "/etc/ssl/cert.pem", SSL_CERT_DIR = "/etc/ssl/certs" } = process.env;
   const hashed = SSL_CERT_DIR.split(delimiter).flatMap((directory) =>
@@ -40,7 +46,11 @@ function listOpensslAuthorities() {
   return [SSL_CERT_FILE, ...hashed].flatMap(readCertificates);
 }
 
-/** @returns {string[]} Node 22.15 and later list them, with --use-system-ca and tls.setDefaultCACertificates(). */
+/**
+ * Node 22.15 and later can list the trusted certificate authorities, including those from --use-system-ca and
+ * tls.setDefaultCACertificates().
+ * @returns {string[]}
+ */
 function listNodeAuthorities() {
   const list = Reflect.get(tls, "getCACertificates");
   if (list) return list("default");

@@ -5,22 +5,27 @@ const { checkFiles, loadAddon } = require("../addons");
 const { listAuthorities } = require("./authorities");
 
 /**
- * Gets the driver's messages, a report of the store, or null if messages were lost. Never called from inside send().
+ * A callback that gets the driver's messages as a Buffer, a store's report as a string, or null if messages were lost.
+ * It is never called from inside send().
  * @typedef {(message: Buffer | string | null) => void} Receive
  */
 
 /**
  * @typedef {object} Binding
- * @property {string} [whyWasm] Is set if an addon could have run instead.
+ * @property {string} [whyWasm] Why WebAssembly is used instead of the addon. It is set only if an addon could have run.
  * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
  * @property {(input: Buffer) => Buffer} compute Calls idem_channel_compute().
  * @property {(uri: string, receive: Receive) => Promise<any>} open Resolves to a handle.
  * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
- * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it does not.
- * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits so long for background work.
- * @property {(handle: any) => void} stop Closes synchronously and briefly.
- * @property {(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean) => Promise<string>} [init] Creates PostgreSQL's schema, or rejects with a text.
- * @property {(contentType: Buffer) => object} beginSummary This and the next two make a struct idem_body_summary.
+ * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it
+ *   does not.
+ * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits up to graceMs for
+ *   background work.
+ * @property {(handle: any) => void} stop Closes synchronously, with only a short wait.
+ * @property {(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean) =>
+ *   Promise<string>} [init] Creates PostgreSQL's schema, or rejects with a string.
+ * @property {(contentType: Buffer) => object} beginSummary With extendSummary() and endSummary(), hashes a body into a
+ *   struct idem_body_summary.
  * @property {(body: any, chunk: Uint8Array) => void} extendSummary
  * @property {(body: any) => Buffer} endSummary
  */
@@ -48,7 +53,10 @@ function loadWasm(uri, { cause, fix, isExpected }) {
   return Object.setPrototypeOf(own, wasm);
 }
 
-/** A process must open an LMDB directory only once, and each copy of the addon knows only what it has opened itself. */
+/**
+ * Lets only one copy of this package use LMDB. A process must not open an LMDB directory twice, and each copy of the
+ * addon knows only the directories that it has opened itself.
+ */
 function reserveLmdb() {
   const ours = join(__dirname, "../..");
   const first = Reflect.get(globalThis, LMDB_OWNER) ?? ours;
@@ -67,7 +75,10 @@ function releaseLmdb() {
 /** @type {(addon: Binding) => Binding} Reserves LMDB while a store is open. */
 function withReservation(addon) {
   const handles = new Set();
-  /** @param {unknown} handle A store can be stopped while it closes. */
+  /**
+   * Releases each handle only once, because stop() can be called while close() runs.
+   * @param {unknown} handle
+   */
   const release = (handle) => void (handles.delete(handle) && releaseLmdb());
   /** @type {Pick<Binding, "open" | "close" | "stop">} */
   const own = {

@@ -19,9 +19,10 @@ const SMALL_BYTES = 64 * 1024;
  * @property {(reply: import("../base/wire").Reply) => void} receive
  * @property {() => void} withdraw
  * @property {() => void} [giveUp]
- * @property {(wasOpen: boolean) => import("../base/wire").Reply} findStandIn Returns its last reply if there is no driver.
+ * @property {(wasOpen: boolean) => import("../base/wire").Reply} findStandIn Returns the reply that ends the exchange
+ *   if the driver is unavailable.
  */
-/** @typedef {{ noteEnd(): void }} Owner Is told of the end of each of its exchanges. */
+/** @typedef {{ noteEnd(): void }} Owner Its noteEnd() is called whenever one of its exchanges ends. */
 
 /** @type {Set<Channel>} */
 const running = new Set();
@@ -30,7 +31,7 @@ const stopAll = () => running.forEach((channel) => channel.stop());
 class Channel {
   /** @type {import("./binding").Binding | undefined} */
   binding;
-  /** What the store has last said about a trouble. */
+  /** The store's latest report of a problem. */
   lastReport = "";
   /** The number of engines that use it. */
   users = 0;
@@ -62,7 +63,8 @@ class Channel {
     this.opened.catch((error) => {
       this.hasEnded = true;
       if (this.#active > 0) warn(this.settings, "store", `Requests and jobs are refused. ${error.message}`);
-      // Node prints a warning in the next tick. An uncaught refusal would end a script before that.
+      // Refuse the exchanges only after Node has printed the warning, which it does in the next tick. Otherwise an
+      // uncaught refusal would end a script first.
       setImmediate(() => this.#answerAll(false));
     });
   }
@@ -126,7 +128,7 @@ class Channel {
    * @param {number} command
    * @param {number} number
    * @param {(out: Writer) => void} [writeRest]
-   * @param {boolean} [mayThrow] The caller copes with a command that cannot be encoded. Otherwise that stops the channel.
+   * @param {boolean} [mayThrow] Throw if the command cannot be encoded, instead of stopping the channel.
    */
   send(command, number, writeRest, mayThrow = false) {
     const out = this.#outbox;
@@ -169,7 +171,8 @@ class Channel {
         lastBody = reply.body;
       }
       this.#dispatch(reply);
-      // This handler starts before the next one counts as started, so if it exits, that one's key is not in doubt.
+      // Let this exchange's handler start before the next exchange is marked as executing. Otherwise a handler that
+      // exits the process would leave the next exchange's key in doubt.
       if (reply.type === REPLY.EXECUTE) await undefined;
     }
   };
@@ -196,7 +199,7 @@ class Channel {
   }
 
   /**
-   * After a lost message the two sides disagree about their exchanges, so all of them end.
+   * Ends all exchanges, because JavaScript and the driver disagree about their state once a message is lost.
    * @param {unknown} [error]
    */
   #fail(error) {
@@ -246,12 +249,12 @@ class Channel {
     if (this.#handle) this.binding?.stop(this.#takeHandle());
   }
 
-  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
+  /** @param {number} graceMs How long the driver may keep retrying failed writes of records. */
   async close(graceMs) {
     const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
     if (!this.#handle && !this.hasEnded) await Promise.race([Promise.allSettled([this.opened]), abandoned]);
     if (this.#handle) await Promise.race([this.binding?.close(this.#handle, graceMs), abandoned]);
-    this.#takeHandle(); // only now, so that an exit can stop the wait
+    this.#takeHandle(); // Keep the handle until now, so that stop() can cut the wait short if the process exits.
   }
 }
 

@@ -1,4 +1,5 @@
-// One Idem object's use of a store: when it opens the store, what it needs of it, and when it lets it go.
+// Manages one Idem object's use of a store: opens the store, checks that it suits the routes, and closes it unless
+// another Idem object still uses it.
 "use strict";
 const { AsyncResource } = require("node:async_hooks");
 const cluster = require("node:cluster");
@@ -34,7 +35,7 @@ const findFault = ({ store, replicas }) => store || (mayHaveReplicas() ? replica
 
 class Engine {
   counters = new Counters();
-  /** @type {Map<string, string>} The source of the work, by the ids of recent jobs. */
+  /** @type {Map<string, string>} Maps the key id of each recent job to the source code of its function. */
   recentWork = new Map();
   /** @type {Set<() => void>} Each gives up a job that has exceeded its timeout. */
   lateJobs = new Set();
@@ -42,7 +43,7 @@ class Engine {
   hasDeadline = false;
   /** @type {Channel | undefined} */
   #channel;
-  /** @type {Settings["faults"]} Those of all routes. */
+  /** @type {Settings["faults"]} The reasons why the store does not suit some route, collected from all routes. */
   #faults;
   #active = 0;
   /** @type {Promise<void> | undefined} */
@@ -74,8 +75,8 @@ class Engine {
   }
 
   /**
-   * Throws if the store does not fit a route. Before its first use, ready() and requests fail instead, since a build
-   * loads the routes without the real store.
+   * Throws if the store is in use and does not suit the route. If the store is not in use yet, the error is deferred to
+   * ready() and to requests, because a build tool loads the routes without the real store.
    * @param {Settings} settings
    */
   addRoute(settings) {
@@ -148,7 +149,7 @@ class Engine {
     await channel.close(graceMs);
   }
 
-  /** @param {number} graceMs How long the driver may go on with records that the store has failed to take. */
+  /** @param {number} graceMs How long the driver may keep retrying failed writes of records. */
   close(graceMs) {
     return (this.#closing ??= this.#close(graceMs).finally(removeUser));
   }

@@ -14,13 +14,13 @@ const { RESULTS } = require("./counters");
  * @property {import("../base/wire").Fields} fields
  * @property {import("../options/names").Scope} scope
  * @property {import("../options/names").Scope} formerScope
- * @property {string} user The names from the application's login.
+ * @property {string} user The logged-in user's ids and other names, from findUser().
  * @property {Bytes[] | { summary: Buffer, start?: Buffer }} body
- * @property {string | undefined} key This and the next two are what the options have computed, if anything.
+ * @property {string | undefined} key "key", "operation" and "label" are set only if an option has computed them.
  * @property {Bytes | undefined} operation
  * @property {string | undefined} label
- * @property {string} [peer] This and the next are for a contract.
- * @property {Buffer} [unpacked]
+ * @property {string} [peer] The client's address. It is set only if the route has a contract.
+ * @property {Buffer} [unpacked] The decompressed body. It is set only if the route has a contract.
  */
 
 /**
@@ -30,19 +30,19 @@ const { RESULTS } = require("./counters");
  * @property {number} status 0: there is no response.
  * @property {string} reason
  * @property {import("../base/wire").Fields} fields
- * @property {import("../base/wire").Fields} earlier Those of them that the response had before the handler.
+ * @property {import("../base/wire").Fields} earlier The values that these headers had before the handler ran.
  * @property {Bytes | undefined} body Undefined: it is not kept.
  * @property {number} size The size of all that was written.
  * @property {boolean} hasEnded
  * @property {boolean} [isForeign] The status is that of another API's error.
- * @property {string} outcome The one that the user has chosen, or "".
+ * @property {string} outcome What the option "outcome" has returned, or "".
  *
  * @typedef {object} JobRecording
  * @property {boolean} isBytes
  * @property {Bytes | undefined} body Undefined: it is not kept.
  * @property {boolean} [isDenied] The work has called notExecuted().
- * @property {boolean} [isHarmless]
- * @property {string[]} [errorNames] If it has thrown.
+ * @property {boolean} [isHarmless] The work's error has had no effect.
+ * @property {string[]} [errorNames] Set if the work has thrown.
  */
 
 /** @typedef {(attempt: import("../..").Attempt) => Promise<Recording | "not-executed" | undefined>} Ask */
@@ -98,7 +98,7 @@ function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome
 }
 
 /**
- * Tells the driver's detectors of a request that has passed for lack of a key.
+ * Tells the driver that a request has passed unguarded because it had no key. The driver uses that for its warnings.
  * @param {import("./engine").Engine} engine
  * @param {import("../options/options").Settings} settings
  * @param {number} status
@@ -116,7 +116,7 @@ class Exchange {
   stage = "claiming";
   /** @type {((reply: Reply) => void) | undefined} Gets LATE and CLOSE. */
   onTimeout;
-  /** A second guard has stopped the request before any code of the application. */
+  /** True if a second guard has refused the request, and no application code ran between the two guards. */
   hasRunNothing = false;
   #engine;
   #settings;
@@ -124,7 +124,7 @@ class Exchange {
   #number;
   #request;
   #isAsking = false;
-  /** The size of the body that it has brought to a lane. */
+  /** The size of the response body that this exchange has sent or queued through a Lane. */
   #laneBytes = 0;
   /** @type {import("./lane").Waiter | undefined} */
   #waiter;
@@ -164,7 +164,7 @@ class Exchange {
   }
 
   /**
-   * After the last reply, the number belongs to another exchange.
+   * Sends a command, unless the last reply has arrived. After that, another exchange may have this exchange's number.
    * @param {number} command
    * @param {(out: import("../base/wire").Writer) => void} [writeRest]
    * @param {boolean} [mayThrow]
@@ -228,7 +228,7 @@ class Exchange {
     else if (this.stage === "executing") this.onTimeout?.(reply);
   }
 
-  /** Whether its request goes on without a claim. */
+  /** Whether the driver has let the request pass unguarded. */
   get hasPassed() {
     return this.#last?.type === REPLY.PASS;
   }
@@ -302,7 +302,7 @@ class Exchange {
     this.#send(COMMAND.LEAVE);
   }
 
-  /** Starts the time that a stream may go on without its client. */
+  /** Starts the timer that limits how long a stream may continue after its client has left. */
   linger() {
     this.#send(COMMAND.LINGER);
   }

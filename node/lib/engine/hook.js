@@ -13,7 +13,10 @@ function describeRequest(request) {
   return { method, path: String(originalUrl).replace(/^https?:\/\/[^/]*|\?.*/g, "") };
 }
 
-/** Its methods take what the options' functions get of a request, or a job. Call them in the context of that. */
+/**
+ * Calls the listeners. In each method, "request" is a job, or the request object that options such as scope() get. Call
+ * the methods in the async context of that request or job.
+ */
 class Hook {
   #listeners;
 
@@ -50,7 +53,8 @@ class Hook {
   }
 
   /**
-   * Reports what has ended before the driver saw it: with an error, or because its client has left.
+   * Reports a request or job that has ended before it reached the driver, because of an error or because its client has
+   * left.
    * @type {(settings: Settings, request: unknown, error?: unknown) => void}
    */
   reportEarlyEnd(settings, request, error) {

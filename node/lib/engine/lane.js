@@ -1,14 +1,16 @@
 // Lets responses into the engine only as fast as the store takes them.
 //
 // The engine copies a body several times, and the store's timeout runs while a write is queued. So a burst of large
-// responses would exhaust both. A response that waits here still counts as executing, and its lease is renewed.
+// responses would exhaust memory and cause timeouts. A response that waits here still counts as executing, and its
+// lease is renewed.
 "use strict";
 // Not the globals, which a test's fake timers replace.
 const { clearInterval, setInterval, setTimeout } = require("node:timers");
 
 const ROOM_BYTES = 2 * 1024 * 1024;
 const REMIND_MS = 1000;
-// The engine keeps a failed write and repeats it, so its room stays taken for this long.
+// After a failed write, the response's size still counts against ROOM_BYTES for this long, because the engine keeps
+// retrying the write.
 const FAILED_WRITE_MS = 1000;
 // A response stops waiting if nothing was recorded for this long. A shorter hiccup must not let the whole queue in.
 const OUTAGE_MS = 10_000;
@@ -32,7 +34,10 @@ class Lane {
     return this.#usedBytes === 0 || this.#usedBytes + size <= ROOM_BYTES;
   }
 
-  /** @param {number} size Takes that much room, or returns false if the response must wait(). */
+  /**
+   * Reserves "size" bytes of ROOM_BYTES. Returns false if it cannot, and the caller must then call wait().
+   * @param {number} size
+   */
   tryEnter(size) {
     if (this.#waiters.size > 0 || !this.#hasRoom(size)) return false;
     this.#usedBytes += size;
@@ -43,7 +48,8 @@ class Lane {
   wait(waiter) {
     const periodMs = Math.max(1, Math.min(REMIND_MS, waiter.timeoutMs / 3));
     let records = this.#records;
-    let idleMs = 0; // Periods are counted, so that a stall of this process does not look like an outage.
+    // Add up timer periods instead of reading a clock, so that a stall of this process does not look like an outage.
+    let idleMs = 0;
     const check = () => {
       idleMs = records === this.#records ? idleMs + periodMs : 0;
       records = this.#records;

@@ -1,7 +1,8 @@
-// A guard that returns a promise, for frameworks whose outer layers go on after the handler: Koa and NestJS.
+// The guard for Koa and NestJS. It returns a promise, because their outer layers (middleware or interceptors) continue
+// after the handler.
 //
-// A record has the response as those layers have left it. So they also finish after a replay or a refusal, but what
-// they then send is replaced by that answer. Otherwise an envelope would be put around a body twice.
+// The response is recorded after those layers have changed it. The layers also run after a replay or a refusal, but
+// Idem's answer then replaces what they send. Otherwise a layer that wraps the body would wrap a replayed body twice.
 "use strict";
 const { warn } = require("../base/report");
 const { ABOUT_BODY, applyReply, getHeaders, listFields } = require("../base/response");
@@ -16,7 +17,8 @@ const { guardRequest } = require("../http/request");
 
 /**
  * @typedef {object} Admission
- * @property {boolean} runs Whether to call the handler. The others are for outer layers, if not.
+ * @property {boolean} runs Whether to call the handler. If not, the other properties describe Idem's answer for the
+ *   outer layers.
  * @property {number} [status] Undefined: there is nothing to send any more.
  * @property {Reply["code"]} [code] The code of a refusal.
  * @property {unknown} [value] Stands for the handler's result.
@@ -35,7 +37,8 @@ async function parseBody({ fields, body }) {
 }
 
 /**
- * Gives the response the reply's head. What outer layers have just set replaces the record's older values, unless it is about their body.
+ * Sets the reply's status and headers on the response. A header that outer layers have just set wins over the recorded
+ * value, unless it describes the body.
  * @type {(res: Response, reply: Reply, earlier: Headers) => void}
  */
 function mergeHead(res, reply, earlier) {
@@ -56,7 +59,8 @@ function mergeHead(res, reply, earlier) {
 }
 
 /**
- * An error handler sends such a status when a serializer fails on the replayed value. It may also be a denial, so it stands.
+ * Warns if outer middleware has turned a replay into a 400 or 422, as when a serializer fails on the replayed value.
+ * That error is still sent, because the middleware may be denying the replay on purpose.
  * @type {(settings: import("../options/options").Settings, reply: Reply, status: number) => void}
  */
 function warnOfInvalidReplay(settings, { id }, status) {
@@ -109,7 +113,8 @@ function admit(engine, settings, req, res, view) {
         resolve({ runs: true });
       },
       fail: reject,
-      takeOver: () => void Promise.resolve({ runs: false }).then(resolve), // unless answer() follows
+      // Resolve one microtask later, so that answer() wins if it is called next.
+      takeOver: () => void Promise.resolve({ runs: false }).then(resolve),
       answer(reply) {
         answerLast(settings, res, reply, view.getHeaders?.() ?? getHeaders(res));
         resolve(parseBody(reply).then((value) => ({ runs: false, status: reply.status, code: reply.code, value })));

@@ -32,7 +32,7 @@ function avoidHiddenClasses(res) {
  */
 function makeGuard(engine, settings, run = runNext) {
   return function idemGuard(req, res, next) {
-    // A test's stand-in for a response is no known framework's.
+    // A test's mock response matches no known framework, so assume Express if next is a function.
     const fits = (findFramework([req, res]) ?? (typeof next === "function" && "express")) === "express";
     if (!fits || (run === runNext && typeof next !== "function"))
       return refuseCall(settings, run === runNext ? "idem.guard()" : "idem.route()", [req, res, next]);
@@ -64,7 +64,7 @@ function runNext(execution, _req, _res, next) {
 }
 
 /**
- * pipeline() stops other sources only at their next chunk.
+ * Converts the body to a Node stream, because pipeline() can stop other kinds of sources only at their next chunk.
  * @param {any} body
  * @returns {NodeJS.ReadableStream}
  */
@@ -121,7 +121,7 @@ function sendReturned(settings, res, returned, execution) {
     execution.takeHead({ status, reason: "", headers: getHeaders(res) });
     execution.takeEnd(body);
   } else {
-    execution?.capture(); // A form's record needs what earlier middleware adds on the way out.
+    execution?.capture(); // For a form, also record what earlier middleware adds while the response is sent.
     res.end(body);
   }
 }

@@ -76,7 +76,7 @@ function noteDroppedStream(request, reply, payload, done) {
  * @param {(options?: import("../..").Options, outer?: Settings, isShared?: boolean) => Settings} configure
  */
 function makePlugin(engine, configure) {
-  const SETTINGS = Symbol("idem.settings"); // Inner contexts inherit it.
+  const SETTINGS = Symbol("idem.settings"); // Fastify's child contexts inherit the property with this name.
   /** @type {(app: any, options: import("../..").Options, ...more: unknown[]) => Promise<void>} */
   async function plugin(app, options, ...more) {
     if (findFramework([app, options])) return refuseCall(engine.settings, "idem.fastify", [app, options, ...more]);
@@ -93,7 +93,8 @@ function makePlugin(engine, configure) {
             `idem: ${route.method} ${route.url} would not be guarded: add its method to the option methods`,
           );
         }
-        // Later plugins add their hooks first. Fastify passes a route twice if it has a second path.
+        // after() lets later plugins add their hooks first. Remove any guard that the route already has, because
+        // Fastify calls onRoute twice for a route with two paths.
         this.after(() => {
           const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
           route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];

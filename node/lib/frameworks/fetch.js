@@ -1,4 +1,4 @@
-// Takes a Request of the Fetch standard to its verdict. request.js does the same for Node's own requests.
+// Guards a handler that takes a Request of the Fetch standard. request.js does the same for Node's own requests.
 "use strict";
 const { IdemError, warn } = require("../base/report");
 const { isWebResponse } = require("../base/response");
@@ -37,7 +37,10 @@ function describe({ method, url, headers }) {
   return { method, url: pathname + search, headers: { host, ...Object.fromEntries(headers) } };
 }
 
-/** @type {(request: Request, framework: Framework, settings: Settings) => Promise<Uint8Array[]>} Reads a copy, and leaves the body to the handler. */
+/**
+ * Reads a copy of the body, so that the handler can still read the original.
+ * @type {(request: Request, framework: Framework, settings: Settings) => Promise<Uint8Array[]>}
+ */
 async function readBody(request, framework, settings) {
   const limit = settings.maxBody;
   if (Number(request.headers.get("content-length")) > limit) throw tooLarge(settings);
@@ -59,7 +62,7 @@ async function readBody(request, framework, settings) {
 }
 
 /**
- * Gives the handler the headers that a gateway would send, and none of a client's.
+ * Sets the request headers that a gateway would give the handler, and removes any values that the client sent for them.
  * @type {(request: Request, verdict?: Reply) => Request}
  */
 function tellHandler(request, verdict) {
@@ -88,11 +91,13 @@ function tellHandler(request, verdict) {
 }
 
 /**
- * Returns the response that frameworks make of what the application throws on purpose. Of an error, only the status is known.
+ * Predicts the response that frameworks send when the application throws a Response, a redirect or an HTTP error. For
+ * an error, only the status can be predicted.
  * @type {(error: any) => Response | undefined}
  */
 function readThrown(error) {
-  if (isWebResponse(error)) return error.url ? undefined : error.clone(); // One with a URL is another API's.
+  // A Response with a URL came from another API.
+  if (isWebResponse(error)) return error.url ? undefined : error.clone();
   const status = error?.status ?? error?.statusCode;
   if (status >= 300 && status <= 308 && typeof error.location === "string")
     return new Response(null, { status, headers: { location: error.location } });
@@ -105,7 +110,7 @@ function foreseeResponse(request, error) {
   try {
     return readDigest(error) ?? (isFromNext(request) ? undefined : readThrown(error)) ?? failure;
   } catch {
-    return failure; // The framework cannot send it either.
+    return failure; // The framework cannot make a response from this error either.
   }
 }
 
@@ -181,7 +186,7 @@ async function guardFetch(engine, settings, request, framework) {
   } catch (error) {
     engine.hook?.reportEarlyEnd(settings, framework.args[0], error);
     if (!(error instanceof IdemError) || error.status === 500) throw error;
-    // These frameworks would ignore the error's status.
+    // Return a response instead of throwing, because frameworks with fetch handlers would ignore the error's status.
     return makeResponse(error.status, "", toHeaderMap(framework.earlier.values(), error.headers ?? {}), error.message);
   }
 }

@@ -9,7 +9,8 @@ const { guardFetch } = require("./fetch");
 const { findFramework, refuseCall } = require("./wiring");
 
 /**
- * Hono would drop the handler's response after ours, so a late handler's client is answered on Node's socket, or waits.
+ * After a handler's timeout, writes the reply directly to Node's socket. If Idem returned a Response instead, Hono
+ * would drop the handler's later response. Returns false if it cannot write, and the client then keeps waiting.
  * @type {(c: any, reply: import("../base/wire").Reply, earlier: import("../base/response").Headers) => boolean}
  */
 function dismiss({ env }, reply, earlier) {

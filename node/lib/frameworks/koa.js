@@ -18,7 +18,7 @@ function makeKoa(engine, settings) {
       get session() {
         return ctx.session;
       },
-    }; // Reading a session can create one.
+    }; // "session" is a getter, because reading ctx.session can create a session.
     const { runs, status, value } = await admit(engine, settings, ctx.req, ctx.res, {
       args: [ctx],
       login,

@@ -33,13 +33,16 @@ function findHttpException() {
     try {
       return load("@nestjs/common").HttpException;
     } catch {
-      // A bundle hides it. Clients still get the right answers, but Nest logs them.
+      // In a bundle, @nestjs/common cannot be loaded. Clients still get the right answers, but Nest logs Idem's errors.
     }
   }
   return undefined;
 }
 
-/** @param {IdemError} error Nest and its usual filters take every other class for a crash. */
+/**
+ * Converts the error to an HttpException, because Nest and its usual filters treat any other class as a crash.
+ * @param {IdemError} error
+ */
 function toHttpError(error) {
   return HttpException ? makeStandIn(new HttpException(error.message, error.status), error) : error;
 }
@@ -50,9 +53,13 @@ function isRoute({ prototype }, name) {
   return typeof method === "function" && metadata.hasMetadata("path", method);
 }
 
-/** @param {Function} type A class without methods can be the base of controllers. */
+/**
+ * Also accepts a class without methods, because it can be the base class of controllers.
+ * @param {Function} type
+ */
 function mayBeController(type) {
-  const names = Object.getOwnPropertyNames(type.prototype); // The constructor has a controller's path.
+  // The names include "constructor", so isRoute() also finds the path of a controller class.
+  const names = Object.getOwnPropertyNames(type.prototype);
   const isBase = names.length === 1 && !metadata.hasOwnMetadata("__injectable__", type);
   return isBase || names.some((name) => isRoute(type, name));
 }
@@ -124,12 +131,15 @@ async function intercept(engine, settings, context, next) {
   return [value]; // RxJS takes an array for an Observable.
 }
 
-/** @type {(controller: Function, own: Options | undefined) => Function} A handler has its own options, and a controller none. */
+/**
+ * "own" holds the options of a decorated handler. It is undefined if the decorator is on the controller.
+ * @type {(controller: Function, own: Options | undefined) => Function}
+ */
 function makeInterceptor(controller, own) {
   class IdemInterceptor {
     #guard;
 
-    /** @param {Guards} [guards] A controller's unit test has none, or a mock. */
+    /** @param {Guards} [guards] In a controller's unit test, this is missing or is a mock. */
     constructor(guards) {
       if (!(guards?.engine instanceof Engine)) return;
       const { engine, configure } = guards;
@@ -218,7 +228,7 @@ function makeModule(Idem, createIdem, getGuards) {
       };
       const wrap = (/** @type {any} */ idem) => {
         const { engine, configure } = getGuards(idem);
-        readTimeout(engine.settings, timeout); // so that a wrong one stops the start
+        readTimeout(engine.settings, timeout); // Check closeTimeout now, so that an invalid value fails at startup.
         return {
           engine,
           configure,
@@ -239,7 +249,11 @@ function makeModule(Idem, createIdem, getGuards) {
       return { module: IdemModule, global: true, imports: imports ?? [], providers, exports: [Idem, GUARDS] };
     }
 
-    /** @param {any} consumer Node announces neither HTTP/2 requests nor those of Fastify's inject(). */
+    /**
+     * Notes each request's arrival in a Fastify hook, because Node's diagnostics channel reports neither HTTP/2
+     * requests nor those from Fastify's inject().
+     * @param {any} consumer
+     */
     configure(consumer) {
       const announce = async (/** @type {any} */ { raw }) => noteArrival({ request: raw });
       consumer.getHttpAdapter().getInstance().addHook?.("onRequest", announce);

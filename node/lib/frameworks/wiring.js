@@ -1,4 +1,4 @@
-// Recognizes a guard that another framework calls than the one it was made for.
+// Detects that a guard made for one framework is called by another.
 "use strict";
 const { IdemError, warn } = require("../base/report");
 
@@ -32,7 +32,7 @@ function passError(error, res, next) {
 }
 
 /**
- * Fails a request in the way of the framework that has made the call, and names that framework's form.
+ * Fails the request in the way that the calling framework expects. The error says how to use Idem with that framework.
  * @type {(settings: import("../options/options").Settings, name: string, args: any[]) => undefined}
  */
 function refuseCall(settings, name, args) {

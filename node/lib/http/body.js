@@ -1,7 +1,8 @@
 // Gets a request's body as the client sent it, before or after a parser reads it.
 //
-// A parser unpacks the bytes and drops them, but the fingerprint needs them, as in the gateway. So they are noted on
-// their way into the request's stream, which stays unread. Its route is not known then, so a large body is only hashed.
+// The fingerprint needs the raw bytes, as in the gateway, but a parser discards them. So the class Tap collects the
+// bytes as they enter the request's stream, without consuming the stream. The route is not known at that point, so a
+// large body is only hashed.
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { IncomingMessage } = require("node:http");
@@ -11,9 +12,9 @@ const { IdemError } = require("../base/report");
 const { expectForms, forgetForms } = require("./session");
 const { getState } = require("./state");
 
-// A chunk costs about so many bytes besides its own, which must not get around the limit.
+// The approximate memory overhead of each chunk, in bytes. It is counted so that tiny chunks cannot evade the limit.
 const CHUNK_COST = 128;
-// As IDEM_ROUTE_JSON_MAX: no route reads a longer body as JSON.
+// Equals IDEM_ROUTE_JSON_MAX. A longer body is only hashed, because no route reads it as JSON.
 const HELD_MAX = 1024 * 1024;
 const arrivals = channel("http.server.request.start");
 
@@ -53,8 +54,9 @@ class Tap {
     this.limit = largestLimit;
     this.#type = req.headers["content-type"];
     const push = req.push;
-    // V8 puts a function that is assigned straight to a property into its old generation. There it would keep the
-    // request alive until a full collection, so every such function of a request gets a name first.
+    // Assign this function, like any other that a request holds, to a variable first. If it were assigned directly to a
+    // property, V8 would allocate it in the old generation. It would then keep the request alive until a full garbage
+    // collection.
     /** @type {Request["push"]} */
     const tapped = (chunk, encoding) => {
       if (!this.isOver) this.#note(typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk);
@@ -100,7 +102,7 @@ function noteArrival({ request }) {
 
 /** @param {import("../engine/binding").Binding} binding */
 function startTapping(binding) {
-  summarizer ??= binding; // A summary must end in the engine that has begun it.
+  summarizer ??= binding; // Keep the first binding, because a summary must be finished by the engine that began it.
   if (isTapping) return;
   isTapping = true;
   arrivals.subscribe(noteArrival);
@@ -147,7 +149,7 @@ async function awaitBody(req, noted, settings) {
   await new Promise((resolve) => {
     const wake = () => resolve(undefined);
     req.once("close", (noted.wake = wake));
-    // Other streams than Node's own stop when their buffer is full, unless more than that is asked for.
+    // A stream other than Node's IncomingMessage would stop when its buffer is full, so ask it for more than the limit.
     const early = req.read(req instanceof IncomingMessage ? 0 : limit + 1);
     if (early) req.unshift(early);
     if (req.httpVersionMajor === 1) req.socket?.resume?.(); // Node pauses it when the request's buffer is full.

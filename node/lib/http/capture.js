@@ -91,7 +91,8 @@ class Capture {
   }
 
   #beginBody() {
-    if (!this.headersSent) this.#res.writeHead(this.#res.statusCode); // By way of later middleware, as Node does it.
+    // Call res.writeHead() as Node does, so that later middleware's wrappers run.
+    if (!this.headersSent) this.#res.writeHead(this.#res.statusCode);
   }
 
   /** @type {(chunk: unknown, encoding?: unknown, callback?: unknown) => boolean} */

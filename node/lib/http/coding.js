@@ -37,8 +37,10 @@ async function decode(settings, reply) {
 }
 
 /**
- * Returns undefined if the body is not compressed, is damaged or is too long. Its own bytes count then.
- * @type {(coding: string | undefined, body: import("../engine/exchange").Identity["body"]) => Promise<Buffer | undefined>}
+ * Decompresses a request's body. Returns undefined if the body is not compressed, is damaged or is too long. The raw
+ * bytes are then used instead.
+ * @type {(coding: string | undefined, body: import("../engine/exchange").Identity["body"]) => Promise<Buffer |
+ *   undefined>}
  */
 async function unpack(coding, body) {
   if (!coding || /^identity$/i.test(coding) || !Array.isArray(body)) return undefined;

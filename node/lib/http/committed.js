@@ -8,14 +8,17 @@ const { DECODED_MAX, decodeBody } = require("./coding");
 /** @typedef {import("../base/response").Head} Head */
 /** @typedef {import("../base/wire").Reply} Reply */
 
-/** @type {(reply: Reply) => boolean} Tells whether an execution's last reply has the record of its own transaction. */
+/**
+ * Returns whether an execution's last reply holds the record that the execution's own transaction has committed.
+ * @type {(reply: Reply) => boolean}
+ */
 const isCommitted = ({ type, code, fields }) => type === REPLY.REPLACE && !code && fields[0] !== "Idempotent-Replayed";
 
-/** The body as the application's last layer has left it. */
+/** The response body after all of the application's middleware has run. */
 class FinalBody {
   /** The application has written all of it. */
   isWhole = false;
-  /** @type {Buffer[]} They end after DECODED_MAX bytes, because a stream can be endless. */
+  /** @type {Buffer[]} No chunks are added beyond DECODED_MAX bytes, because a stream can be endless. */
   #chunks = [];
   #size = 0;
 
@@ -25,7 +28,11 @@ class FinalBody {
     this.#size += chunk.length;
   }
 
-  /** @type {(head: Head | undefined, reply: Reply) => boolean} Tells whether a stream of it may end normally. */
+  /**
+   * Returns whether a streamed response may end normally: the body is complete, and the transaction has committed a
+   * record with the same status.
+   * @type {(head: Head | undefined, reply: Reply) => boolean}
+   */
   isConfirmed(head, reply) {
     return this.isWhole && isCommitted(reply) && reply.status === head?.status;
   }

@@ -1,7 +1,8 @@
-// Tells a request that its connection is closing, and lets it delay that.
+// Notifies a request that its connection is about to close, and lets the request delay the close.
 //
 // Handlers and pipes stop when their connection closes, which would leave the key in doubt or record half a response.
-// Express closes the connection if a handler throws after its answer, which may still be waiting for the store.
+// Express also closes the connection if a handler throws after answering, while that answer may still be waiting for
+// the store.
 "use strict";
 const { Socket } = require("node:net");
 const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("../base/lifetime");
@@ -35,14 +36,20 @@ class Connection {
     undoAtLastClose(socket, restoreSocket);
   }
 
-  /** On a socket that has ended, Express's parsers skip the body, sendFile() never answers, and compression stalls. */
+  /**
+   * Makes an ended socket look open while it has watchers. Otherwise Express's parsers would skip the body, sendFile()
+   * would never answer, and compression would stall.
+   */
   #hideEnd() {
     const open = { configurable: true, get: () => this.watchers.length > 0, set() {} };
     Object.defineProperty(this.socket, "readable", open);
     if (!this.socket.writable) Object.defineProperty(this.socket, "writable", open).write = () => true;
   }
 
-  /** @param {Buffer} bytes The last that the client gets. Handlers do not notice. */
+  /**
+   * Sends these last bytes to the client, and ends the socket without letting handlers notice.
+   * @param {Buffer} bytes
+   */
   hangUp(bytes) {
     this.socket.end(bytes);
     this.#hideEnd();
@@ -59,7 +66,10 @@ class Connection {
   }
 }
 
-/** @param {Socket} socket If it has a watcher, that one's removal restores it. */
+/**
+ * Undoes the changes to the socket. If the socket still has watchers, remove() calls this again after the last watcher.
+ * @param {Socket} socket
+ */
 function restoreSocket(socket) {
   const connection = connections.get(socket);
   if (!connection || connection.watchers.length > 0) return;

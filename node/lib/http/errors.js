@@ -1,4 +1,4 @@
-// Tells the application's own errors from those of other APIs, whose status says nothing about this request.
+// Distinguishes the application's own errors from those of other APIs, whose status says nothing about this request.
 "use strict";
 const { isInUse, undoAtLastClose, unwrapMethod, wrapMethod } = require("../base/lifetime");
 const { getState } = require("./state");
@@ -6,7 +6,10 @@ const { getState } = require("./state");
 /** @typedef {import("./execution").Execution} Execution */
 /** @typedef {(error: unknown, req: object, res: unknown, next: (error: unknown) => void) => unknown} ErrorHandler */
 
-/** @type {WeakMap<object, number>} The length of each stack of Express when it was last searched. */
+/**
+ * Maps an Express router's stack to the length that it had at the last search for error handlers.
+ * @type {WeakMap<object, number>}
+ */
 const searched = new WeakMap();
 /** @type {WeakSet<object>} */
 const addedLayers = new WeakSet();
@@ -24,18 +27,19 @@ const hasOnly = (object, ...names) => Object.keys(object ?? {}).join() === names
  * @param {any} error
  */
 function isFromLogin(error) {
-  // express-oauth2-jwt-bearer. A received response has more headers, or has their names in lower case.
+  // express-oauth2-jwt-bearer sets only this header. Another API's response would have more headers, or lower-case
+  // names.
   if (hasOnly(error.headers, "WWW-Authenticate")) return true;
   // express-jwt and express-jwt-permissions
   if (error.name === "UnauthorizedError" && error.code && error.inner) return findStatus(error.inner) === undefined;
-  // Passport. The message of an ordinary Error is not enumerable.
+  // Passport's error has exactly these enumerable properties. In an ordinary Error, "message" is not enumerable.
   if (error.name === "AuthenticationError") return hasOnly(error, "name", "message", "status");
   return error.code === "FAST_JWT_MISSING_SIGNATURE"; // The other codes of @fastify/jwt begin with FST_.
 }
 
 /**
- * Tells whether an error has a status that may be another API's. An error with `expose`, as from http-errors, or with
- * `isOperational`, and those of Boom, Fastify, h3, Hono and NestJS were made for this request's client.
+ * Returns whether an error's status may come from another API. These errors count as the application's own: those with
+ * `expose` (as from http-errors) or `isOperational`, and those of Boom, Fastify, h3, Hono and NestJS.
  * @param {any} error
  */
 function isForeign(error) {
@@ -60,7 +64,10 @@ function noteError(request, error) {
   if (execution) execution.hasForeignError ||= isForeign(error);
 }
 
-/** @type {(request: object, status: number) => void} The handler has returned, and outer layers go on. */
+/**
+ * Notes the status with which the handler has returned, before outer layers can change it.
+ * @type {(request: object, status: number) => void}
+ */
 function noteReturn(request, status) {
   const { execution } = getState(request);
   if (execution) execution.hasSucceeded = status < 400;
@@ -105,7 +112,8 @@ function wrapErrorHandlers(router) {
 
 /** @type {(app: any, stack: any[]) => void} The added handler sees the errors that go to Express's own handler. */
 function addLastHandler(app, stack) {
-  // Other error handlers may follow it, or two copies of this package would take turns at adding theirs.
+  // Do not add another handler if ours is followed only by error handlers. Otherwise two copies of this package would
+  // keep adding their handlers in turn.
   if (addedLayers.has(stack.findLast((layer) => addedLayers.has(layer) || !handlesErrors(layer)))) return;
   const { length } = stack;
   app.use(passOn);
@@ -135,12 +143,12 @@ const describeWatched = (name) => ({
     watchApplication(this);
   },
 });
-// V8 would keep a request alive for long if it had accessors of its own.
+// All requests share these accessors, because V8 is slow to free a request that has its own accessor functions.
 const WATCHED = { route: describeWatched("route"), next: describeWatched("next") };
 
 /**
- * Express shows middleware no error of a later handler, so the application's error handlers report them.
- * The request may yet reach a mounted application, which shows when it sets req.next.
+ * Wraps the application's error handlers to see their errors, because an Express middleware cannot see the errors of
+ * later handlers. Also watches req.next, which Express sets when the request enters a mounted application.
  * @type {(req: any, execution: Execution) => void}
  */
 function expectExpressErrors(req, execution) {

@@ -1,12 +1,14 @@
 // One run of an HTTP handler: collects its response, has it recorded, and sends the client what the driver decides.
 //
-// The handler goes from its head through chunks to its end. Apart from that, #sent says what the client has got:
+// The handler's output arrives through takeHead(), takeChunk() and takeEnd(). Separately, #sent tracks what the client
+// has received:
 //
 //   nothing -- an event stream, a large body, or the option stream --> stream
-//   nothing -- REPLACE, FAIL, or a response that was sent past Idem -> other
+//   nothing -- REPLACE, FAIL, or a response that has bypassed Idem --> other
 //
-// RELEASE sends all that the client lacks. Any other last reply cuts a stream off, unless its transaction has committed.
-// After LATE, or once the client has left, the handler's output is only recorded.
+// If the driver replies RELEASE, the rest of the response is sent. Any other final reply aborts a stream, unless the
+// handler's transaction has committed. After the reply LATE (a timeout), or once the client has left, the handler's
+// output is recorded but not sent.
 "use strict";
 const { warn } = require("../base/report");
 const {
@@ -37,7 +39,10 @@ function isBeyondAscii(text) {
 class Execution {
   /** The handler has thrown another API's error. */
   hasForeignError = false;
-  /** The handler has returned a success, so the error of an outer layer does not say that nothing was done. */
+  /**
+   * True if the handler has returned a status below 400. A later error from outer middleware then does not prove that
+   * the request had no effect.
+   */
   hasSucceeded = false;
   /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
   #sent = "nothing";
@@ -51,9 +56,13 @@ class Execution {
   /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
   #chunks = [];
   #size = 0;
-  /** @type {Bytes | undefined} What the client still lacks, once the handler has ended. */
+  /** @type {Bytes | undefined} The part of the body that is still unsent when the handler ends. */
   #rest;
-  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  /**
+   * The last byte of a stream with a Content-Length. Like the stream's end, it is held back until the store has
+   * answered.
+   * @type {Buffer | undefined}
+   */
   #finalByte;
   #progressAt = 0;
   /** @type {FinalBody | undefined} Only with a transaction. */
@@ -80,7 +89,8 @@ class Execution {
     this.#connection = connection;
     /** @param {Reply} reply */
     const onTimeout = (reply) => (reply.type === REPLY.CLOSE ? res.destroy() : this.answer(reply));
-    exchange.onTimeout = onTimeout; // Named first: see Tap in body.js.
+    // Assigned through a variable, so that V8 frees the request sooner: see Tap in body.js.
+    exchange.onTimeout = onTimeout;
     if (connection?.delayed) this.delaysClose(true);
   }
 
@@ -105,7 +115,7 @@ class Execution {
     if (this.#head && (this.#size > maxResponse || streams)) this.#beginStream(this.#head);
     if (this.#size > maxResponse) this.#chunks = [];
     else this.#chunks.push(chunk);
-    // Only a full response makes pipeline() stop a generator.
+    // Return false, as for a full buffer, because only that makes pipeline() stop a generator.
     if (this.#sent === "stream" && this.#res.destroyed) return false;
     if (this.#clientLeft || this.#sawClose) return true;
     if (performance.now() - this.#progressAt > timeout / 100) {
@@ -132,7 +142,8 @@ class Execution {
         ? last
         : Buffer.concat([...this.#chunks, typeof last === "string" ? Buffer.from(last) : last]);
     const res = /** @type {import("../base/response").Response & { stream?: { destroyed: boolean } }} */ (this.#res);
-    // An error page within a response, which Node would have refused.
+    // Detect an error page that was written after the response had begun. Without Idem, Node would have refused the
+    // page.
     const isMixed =
       (res.statusCode >= 400 && res.statusCode !== status) ||
       !Object.is(Number(res.getHeader("content-length") ?? length), length);
@@ -164,7 +175,8 @@ class Execution {
     if (!head) return this.#exchange.settle(NO_RESPONSE);
     const isForeign = this.hasForeignError || (this.hasSucceeded && head.status >= 400);
     const recording = describeResponse(this.#settings, head, this.#earlier, { body, size, hasEnded, isForeign });
-    // Before a string, Node would send the headers as UTF-8, and so differently from their replay.
+    // If a header is not ASCII, send the body as a Buffer. With a string body, Node would encode the headers as UTF-8,
+    // and they would differ from their replay.
     if (typeof this.#rest === "string" && recording.fields.some(isBeyondAscii)) this.#rest = Buffer.from(this.#rest);
     this.#exchange.settle(recording);
   }
@@ -187,7 +199,10 @@ class Execution {
     return false;
   }
 
-  /** The close stops a pipe, and a later pipeline() destroys its source. Neither ends the response. */
+  /**
+   * Settles the execution in two cases where res.end() is never called: the closed connection stops a pipe, or it makes
+   * a later pipeline() destroy its source.
+   */
   #watchPipes() {
     this.#res.once("unpipe", (source) => source.readableEnded || this.#settle(false));
     this.#res.once("pipe", (source) => source.once("close", () => source.readableAborted && this.#settle(false)));
@@ -200,7 +215,8 @@ class Execution {
   // ---- to the client ----
 
   /**
-   * Undoes what was done to the response after the handler's head, which Node would have refused.
+   * Resets the response to the given head. This undoes any changes made after the handler wrote its head. Without Idem,
+   * Node would have refused those changes.
    * @param {Head} head
    */
   #restore({ status, reason, headers }) {
@@ -244,17 +260,19 @@ class Execution {
     this.#restore({ status: reply.status, reason: "", headers: this.#earlier });
     applyReply(res, reply);
     capture.isOpen = this.#rest !== undefined;
-    // Earlier middleware that wraps end() may still set headers there.
+    // If the handler has ended, let end() write the head, because earlier middleware that wraps end() may still set
+    // headers.
     if (!capture.isOpen) capture.callReal("writeHead", reply.status);
     capture.callReal("end", reply.body);
     if (capture.isOpen) return;
-    // The handler goes on, and Node would throw at its headers.
+    // The handler is still running, and Node would throw if it set a header now. So make these methods do nothing.
     for (const name of ["setHeader", "setHeaders", "appendHeader", "removeHeader"])
       Object.assign(res, { [name]: () => res });
   }
 
   /**
-   * Answers past the response, which the handler and other middleware still need. Where that is impossible, the client waits.
+   * Writes the reply directly to the socket, because the handler and other middleware still need the response object.
+   * If that is impossible, the client keeps waiting.
    * @param {Reply} reply
    */
   #dismissClient(reply) {

@@ -15,8 +15,8 @@ const { unpack } = require("./coding");
  * How a framework shows a request to its application.
  * @typedef {object} View
  * @property {[any, ...any[]]} args What the options' functions get.
- * @property {object} [login] Where logins leave their user, if not in the first of those.
- * @property {string} [target] As the client sent it, if the request's has been changed.
+ * @property {object} [login] The object on which login middleware stores the user, if that is not args[0].
+ * @property {string} [target] The URL as the client sent it, in case the request's URL has been rewritten.
  */
 
 /** @type {(value: any) => boolean} Awaiting any other value would cost a promise and a turn of the microtask queue. */
@@ -32,10 +32,11 @@ const passesKeyless = (settings, req) => settings.keylessMethods.includes(req.me
 const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUrl ?? req.url}`;
 
 /**
- * Lists the headers as earlier middleware has left them.
+ * Lists the request's headers, including changes by earlier middleware.
  * @param {Settings} settings
  * @param {Request} req
- * @param {string} [key] As it was before the options' functions ran.
+ * @param {string} [key] The result of findKey(). It replaces the key's header, which an option's function may have
+ *   changed since.
  */
 function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
   const fields = [];
@@ -67,7 +68,8 @@ function findKey({ options, keyHeader, rules }, req, { args }) {
 }
 
 /**
- * Without a key or a scope, the driver refuses the request, so the rest is computed only for a contract.
+ * Gathers what the driver needs to identify a request. On a route without a contract, it returns early if the key or
+ * the scope is missing, because the driver then refuses the request.
  * @param {Settings} settings
  * @param {Request} req
  * @param {View} view
@@ -112,7 +114,8 @@ async function identify(settings, req, view, key, readBody) {
   if (options.fingerprint) {
     const operation = await options.fingerprint(...args);
     if (typeof operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
-    identity.operation = Buffer.from(operation); // A fingerprint is no name, so it may hold any word.
+    // Pass bytes, so that words such as "undefined" are not refused, as they are in a key.
+    identity.operation = Buffer.from(operation);
   }
   let body = /** @type {any} */ (readBody(req, settings));
   if (isThenable(body)) body = await body;
@@ -147,8 +150,10 @@ async function ask(settings, request, attempt) {
 
 /** @type {(engine: import("../engine/engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
 function reportKeyless(engine, settings, req, view, status) {
-  if (!settings.contract) engine.counters.requests.bypass++; // Otherwise its exchange has counted it.
-  const line = settings.options.label ? "" : formatLine(req, view); // With that option, paths may hold secrets.
+  // With a contract, the request's Exchange has already counted the bypass.
+  if (!settings.contract) engine.counters.requests.bypass++;
+  // With the option "label", omit the path, which may hold secrets.
+  const line = settings.options.label ? "" : formatLine(req, view);
   if (!isOptional(settings, req)) noteKeyless(engine, settings, status, line, listRequestFields(settings, req));
 }
 

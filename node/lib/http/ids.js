@@ -1,4 +1,4 @@
-// The id of a running request, which keys the jobs of its handler.
+// Gives a running request an id, which its handler can use as the key of the jobs that it starts.
 "use strict";
 const { randomBytes } = require("node:crypto");
 const { toObject } = require("../base/wire");

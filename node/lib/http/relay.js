@@ -24,8 +24,8 @@ const { FinalBody } = require("./committed");
  * @typedef {object} Result What a handler has produced.
  * @property {Response} response
  * @property {boolean} [isForeign] Its status is that of another API's error.
- * @property {boolean} [isSent] Something has answered the client past Idem.
- * @property {string[]} [cookies] The framework adds these later.
+ * @property {boolean} [isSent] Other code has already answered the client, bypassing Idem.
+ * @property {string[]} [cookies] The cookies that the framework will add to the response later.
  */
 
 /** @type {(...sources: unknown[]) => HeaderMap} A later source replaces the fields of an earlier one, except for cookies. */
@@ -66,7 +66,11 @@ class Relay {
   #chunks = [];
   /** @type {ReadableStreamDefaultController | undefined} Is set while the client reads a stream. */
   #client;
-  /** @type {Buffer | undefined} The byte that completes a stream's Content-Length. Like the end, it waits for the store. */
+  /**
+   * The last byte of a stream with a Content-Length. Like the stream's end, it is held back until the store has
+   * answered.
+   * @type {Buffer | undefined}
+   */
   #finalByte;
   #isStream = false;
   #clientLeft = false;
@@ -100,7 +104,8 @@ class Relay {
 
   /**
    * @param {Promise<Result>} result
-   * @param {(reply: Reply) => boolean} [dismiss] Tries to answer LATE past the framework, if that cannot take a Response yet.
+   * @param {(reply: Reply) => boolean} [dismiss] Tries to send the reply LATE directly to the client. It is for a
+   *   framework that cannot take a Response while the handler runs.
    * @returns {Promise<Response>}
    */
   run(result, dismiss) {
@@ -111,7 +116,8 @@ class Relay {
       if (!dismiss) this.#answer(toResponse(reply, this.#earlier));
       this.leave();
     };
-    this.#exchange.onTimeout = onTimeout; // Named first: see Tap in body.js.
+    // Assigned through a variable, so that V8 frees the request sooner: see Tap in body.js.
+    this.#exchange.onTimeout = onTimeout;
     result
       .then((produced) => this.#record(produced))
       .catch((error) => {
@@ -222,7 +228,7 @@ class Relay {
           this.leave();
         },
       },
-      // So a slow client never delays a response that fits into a record.
+      // Buffer up to maxResponse, so that a slow client never delays a response that fits into a record.
       new ByteLengthQueuingStrategy({ highWaterMark: this.#settings.maxResponse + 1 }),
     );
     for (const chunk of this.#chunks) this.#client?.enqueue(chunk);
@@ -231,7 +237,7 @@ class Relay {
 
   /** @param {Buffer} chunk */
   async #pass(chunk) {
-    if (!this.#client) return setImmediate(); // An endless source would block the event loop.
+    if (!this.#client) return setImmediate(); // Yield, or an endless source would block the event loop.
     this.#client.enqueue(chunk);
     if (Number(this.#client.desiredSize) <= 0) await new Promise((resolve) => (this.#resume = resolve));
   }

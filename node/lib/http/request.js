@@ -1,4 +1,4 @@
-// Takes an HTTP request to its verdict, for every framework.
+// Guards one of Node's HTTP requests, in any framework: asks the driver, and then runs the handler or answers.
 "use strict";
 const { advise } = require("../base/advice");
 const { IdemError, toError, warn } = require("../base/report");
@@ -23,11 +23,12 @@ const { markGuarded, refuseSecondGuard } = require("./twice");
  * @typedef {import("./identity").View & Hooks} Framework
  *
  * @typedef {object} Hooks
- * @property {(execution?: Execution) => void} run Calls the handler. Without an execution, it is unguarded.
+ * @property {(execution?: Execution) => void} run Calls the handler. Without an execution, the handler runs unguarded.
  * @property {(error: unknown) => void} fail Gives an error to the application. The handler is not called.
- * @property {() => import("../base/response").Headers} [getHeaders] Returns the headers so far, if the response does not have them.
+ * @property {() => import("../base/response").Headers} [getHeaders] Returns the response headers set so far, if the
+ *   framework keeps them outside Node's response.
  * @property {() => void} [takeOver] Is called before Idem ends the request without the handler.
- * @property {(reply: import("../base/wire").Reply) => void} [answer] Sends that answer in its own way.
+ * @property {(reply: import("../base/wire").Reply) => void} [answer] Sends Idem's answer in the framework's own way.
  */
 
 /** @type {(settings: Settings, request: any) => void} */
@@ -47,7 +48,7 @@ function checkUploads(settings, { file, request, files = request?.files }) {
 }
 
 /**
- * Gives the handler the headers that a gateway would send, and none of a client's.
+ * Sets the request headers that a gateway would give the handler, and removes any values that the client sent for them.
  * @param {import("node:http").IncomingHttpHeaders} headers
  * @param {import("../base/wire").Reply} [verdict]
  */

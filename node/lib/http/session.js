@@ -1,8 +1,8 @@
-// Gives a second click the session of the first, for the contract double-submit.
+// For the contract double-submit, gives the second click of a double click the same session as the first.
 //
-// Middleware before the guard wraps the response's methods: it sets its cookie in writeHead(), and saves its session in
-// end(). Both must happen before a duplicate is answered. So each response gets a layer when it arrives, beneath all
-// such wrappers, and a form's response is captured there.
+// Session middleware before the guard wraps the response's methods: it sets its cookie in writeHead(), and saves its
+// session in end(). Both must happen before a duplicate is answered. So the class Layer wraps those methods first, as
+// soon as the request arrives, and therefore runs after all such wrappers. A form's response is captured in that Layer.
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { warn } = require("../base/report");
@@ -19,10 +19,10 @@ const listCookies = (res) => [res.getHeader("set-cookie") ?? []].flat().map(Stri
 const nameOf = (cookie) => cookie.split("=", 1)[0];
 
 class Layer {
-  /** @type {Record<string, Function>} A Capture replaces these instead of the response's own. */
+  /** @type {Record<string, Function>} A Capture replaces these methods, instead of those of the response. */
   methods = {};
   isCaptured = false;
-  /** @type {string[] | undefined} Whatever is sent in the end gets these. */
+  /** @type {string[] | undefined} The cookies to set on whichever response is finally sent. */
   cookies;
 
   /** @param {any} res */
@@ -32,7 +32,8 @@ class Layer {
       /** @param {unknown[]} args */
       const leave = (...args) => {
         if (name === "writeHead") this.#restoreCookies(res);
-        return (own ?? Object.getPrototypeOf(res)[name]).apply(res, args); // Express changes the prototype later.
+        // Look the method up at each call, because Express changes the response's prototype later.
+        return (own ?? Object.getPrototypeOf(res)[name]).apply(res, args);
       };
       /** @param {unknown[]} args */
       const enter = (...args) => {
@@ -59,7 +60,7 @@ function addLayer({ request, response }) {
   if (request.method !== "GET" && request.method !== "HEAD") response[LAYER] = new Layer(response);
 }
 
-/** From now on, responses get their layer. */
+/** From now on, adds a Layer to each response, except for GET and HEAD. */
 function expectForms() {
   arrivals.subscribe(addLayer);
 }
@@ -72,10 +73,11 @@ function forgetForms() {
 const findMethods = (res) => (res[LAYER]?.isCaptured ? res[LAYER].methods : res);
 
 /**
- * Prepares the execution of a form.
+ * Prepares to record a form's response with the cookies of earlier middleware.
  * @param {import("../options/options").Settings} settings
  * @param {Response} res
- * @param {import("../base/response").Headers} earlier Its cookies are removed, so that they count as the handler's.
+ * @param {import("../base/response").Headers} earlier The headers from before the handler. Set-Cookie is removed from
+ *   them, so that those cookies count as the handler's.
  */
 function captureSession(settings, res, earlier) {
   earlier.delete("set-cookie");
@@ -90,12 +92,13 @@ function captureSession(settings, res, earlier) {
 }
 
 /**
- * Prepares the answer to a duplicate. Its session is from before the first click has ended, and must not undo that.
+ * Prepares the answer to a duplicate. The duplicate loaded its session before the first request ended, so it must not
+ * overwrite the first request's session or cookies.
  * @type {(req: any, res: Response, reply: import("../base/wire").Reply) => void}
  */
 function keepFirstSession(req, res, { fields }) {
   if (res[LAYER]) res[LAYER].cookies = fields.filter((_, i) => i % 2 === 1 && /^set-cookie$/i.test(fields[i - 1]));
-  if (!req.sessionStore || typeof req.session?.save !== "function") return; // These are from express-session.
+  if (!req.sessionStore || typeof req.session?.save !== "function") return; // Only express-session is handled.
   const value = (/** @type {(() => void) | undefined} */ done) => done?.();
   Object.defineProperty(req.session, "save", { configurable: true, writable: true, value });
 }

@@ -2,9 +2,9 @@
 "use strict";
 
 const STATE = Symbol("idem.state");
-/** On a handler's headers: the least status whose work idem-transaction must not commit. */
+/** A property of the request's headers: the lowest status for which idem-transaction must not commit the work. */
 const ROLLS_BACK_FROM = Symbol.for("idem.rollsBackFrom");
-/** On a handler's headers: a function that tells idem-transaction what the option outcome makes of a response. */
+/** A property of the request's headers: a function with which idem-transaction applies the option "outcome". */
 const JUDGE = Symbol.for("idem.judge");
 
 class State {

@@ -1,13 +1,15 @@
-// Refuses a request at its second guard, which would wait for the first.
+// Refuses a request that reaches a second guard, where it would wait for the claim that it took at the first guard.
 //
-// The first guard holds the key, and may release it only if nothing ran between the two. The call stack proves that:
-// middleware in between would be on it, or would have left the first guard's call by waiting for something.
+// The first guard may release the key only if no application code ran between the two guards. The call stack shows
+// whether any did. Synchronous middleware in between is still on the stack. If the middleware has awaited something,
+// the first guard is no longer on the stack.
 "use strict";
 const { dirname } = require("node:path");
 const { IdemError } = require("../base/report");
 const { getState } = require("./state");
 
-// The files that only pass a request on. A bundled router is not recognized, so its keys are kept.
+// Matches the source files of routers, which only pass a request on. A bundled router counts as application code, so
+// the key is not released.
 const ROUTER =
   /\/node_modules\/(router\/(lib\/)?\w+|express\d?\/lib\/(application|express|router\/\w+)|koa-compose\/index|@koa\/router\/\w+\/\w+|hono\/dist\/(cjs\/)?(compose|hono-base))\.m?js$/;
 
@@ -32,11 +34,11 @@ function listCalls() {
 }
 
 function comesStraightFromGuard() {
-  if (process.versions.bun) return false; // Its stack lacks functions that end in a call.
+  if (process.versions.bun) return false; // Bun's stack omits functions that end in a tail call.
   for (const call of listCalls()) {
     const file = call.getFileName() ?? "";
     if (file === __filename && call.getFunctionName() === leaveGuard.name) return true;
-    if (!file && call.getFunctionName() === "Promise") continue; // as in admit()
+    if (!file && call.getFunctionName() === "Promise") continue; // new Promise(), as in admit()
     if (!file.startsWith(dirname(__dirname)) && !ROUTER.test(file.replaceAll("\\", "/"))) return false;
   }
   return false;

@@ -1,4 +1,5 @@
-// Adds Idem's own cookie to unguarded responses, once a route has the contract double-submit. src/http/visitor.h decides to which.
+// Adds Idem's own cookie to unguarded responses, once a route has the contract double-submit. src/http/visitor.h
+// decides which responses get it.
 "use strict";
 const { channel } = require("node:diagnostics_channel");
 const { getState } = require("./state");
@@ -93,7 +94,10 @@ function forgetVisitors(engine) {
   skipsWrites = false;
 }
 
-/** A guard for web Requests, as in Hono, cannot mark Node's request. So from now on, only a GET can get the cookie. */
+/**
+ * From now on, only responses to GET can get the cookie. Guards for the Fetch API, as in Hono, need this because they
+ * cannot set isRecorded for Node's request.
+ */
 function skipWrites() {
   skipsWrites = true;
 }

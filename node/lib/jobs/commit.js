@@ -10,7 +10,11 @@ const { joinState } = require("./transaction");
 
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 
-/** @param {Settings} settings With memory:, which is for tests, the driver records the result after the commit. */
+/**
+ * Returns false for the store "memory:", which is for tests. With that store, the driver records the result after the
+ * commit.
+ * @param {Settings} settings
+ */
 const recordsInDatabase = ({ storeKind }) => storeKind !== "memory";
 
 function loadHelper() {
@@ -49,7 +53,7 @@ function addTransaction({ transaction: db, codec }, settings, exchange, verdict,
         throw error;
       });
     };
-    addUser(); // The work can outlast the timeout of close().
+    addUser(); // Delay the package's cleanup, because the work can outlast the timeout of close().
     joinState();
     const workIn = async (/** @type {unknown} */ tx) => work(run, tx);
     await inTransaction(db, true, workIn, conclude, isTooLate).finally(removeUser);

@@ -37,7 +37,8 @@ const OF_ROUTES_TOO = [
 const OPTIONS = [...OF_ROUTES_TOO, "notExecuted", "firstResult", "step", "retryOn", "retryUnsent", "codec"];
 
 const RECENT_MAX = 4096;
-// Late work counts as hung after a route's ten minutes, or sooner if its timeout is very short.
+// After its timeout, a job is given up after at most ten more minutes, which is also the default for routes. The extra
+// time is also limited to LATE_MAX_TIMEOUTS times the job's timeout.
 const LATE_MAX_MS = 10 * 60 * 1000;
 const LATE_MAX_TIMEOUTS = 100;
 
@@ -61,7 +62,10 @@ function configure(engine, job) {
   return settings;
 }
 
-/** @type {(job: Job, settings: Settings) => void} Jobs have no start, so the first such job warns. */
+/**
+ * Warns once if retryOn or retryUnsent has no effect. Jobs are not declared at startup, so the first such job warns.
+ * @type {(job: Job, settings: Settings) => void}
+ */
 function nameIdleRetry({ transaction, repeatable, retryOn, retryUnsent }, settings) {
   if (!transaction || repeatable || !(retryOn || retryUnsent) || hasNamedIdleRetry) return;
   hasNamedIdleRetry = true;
@@ -127,7 +131,11 @@ async function askRetryOn({ retryOn }, settings, error) {
   }
 }
 
-/** @type {(job: Job) => Job} A redirect is a success, which a retryOn that accepts most errors would repeat. */
+/**
+ * Hides Next.js's redirect() and similar errors from retryOn. A redirect means success, but a retryOn that accepts most
+ * errors would let the job run again.
+ * @type {(job: Job) => Job}
+ */
 function hideNavigation(job) {
   const { retryOn } = job;
   return retryOn ? { ...job, retryOn: (error) => !isNavigation(error) && retryOn(error) } : job;
@@ -141,7 +149,8 @@ async function describeError(job, settings, error, isDenied) {
   }
   const isUndone = Boolean(job.transaction) && job.repeatable !== true;
   const isHarmless = !isDenied && (isUndone || (await askRetryOn(job, settings, error)));
-  // A digest is no valid JSON, so readResult() can tell it from every result.
+  // For Next.js's redirect() and similar errors, record error.digest. A digest is not valid JSON, so readResult() can
+  // distinguish it from any result.
   const body = isNavigation(error) ? error.digest : undefined;
   return { isBytes: false, body, isDenied, isHarmless, errorNames: listErrorNames(error) };
 }
@@ -183,10 +192,11 @@ const mayRunAfterDoubt = ({ repeatable, transaction, inDoubt, ask }) =>
   Boolean(repeatable || transaction || inDoubt === "retry" || ask);
 
 /**
- * Resolves to the execution's last reply, and leaves the key in doubt at the timeout. If a doubt would let the next
- * delivery run beside the work, it rejects instead: the work keeps its key, and its late result is still recorded.
- * @type {(engine: import("../engine/engine").Engine, job: Job, settings: Settings, verdict: Reply, exchange: Exchange) =>
- *   Promise<Reply>}
+ * Resolves to the execution's last reply. At the timeout, the key is normally left in doubt. But some jobs may run
+ * again after a doubt, and would then run twice at once. For those jobs the promise rejects instead, the work keeps its
+ * claim, and its late result is still recorded.
+ * @type {(engine: import("../engine/engine").Engine, job: Job, settings: Settings, verdict: Reply,
+ *   exchange: Exchange) => Promise<Reply>}
  */
 function waitForEnd(engine, job, { timeout }, { id }, exchange) {
   return new Promise((resolve, reject) => {
@@ -199,7 +209,7 @@ function waitForEnd(engine, job, { timeout }, { id }, exchange) {
       const message = `The job has exceeded its timeout, and is still running. Deliver it again. The key's id is ${id}.`;
       reject(Object.assign(new IdemError("in-progress", message), { id }));
     };
-    // The engine's own timeout would also count the time for which other jobs keep this one from starting.
+    // Use our own timer, because the engine's timeout would also run while other jobs keep this job from starting.
     let timer = setTimeout(mayRunAfterDoubt(job) ? dismissCaller : giveUp, timeout);
     exchange
       .end()
@@ -234,7 +244,8 @@ async function runJob(engine, job, work) {
   if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
   else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
   if (job.retryUnsent) work = releaseIfUnsent(work);
-  // Programs that use Idem.open() may rely on retryOn to release the key of a redirect.
+  // Do this only for createIdem(). Programs that use Idem.open() may rely on retryOn to release the key after a
+  // redirect.
   if (engine.isLazy) job = hideNavigation(job);
   if (verdict.type === REPLY.PASS)
     return chooseResult(job, settings, await execute(job, settings, verdict, work, () => {}), verdict);
@@ -244,14 +255,14 @@ async function runJob(engine, job, work) {
   const working = execute(job, settings, verdict, work, (recording) => {
     endedInTime = exchange.stage === "executing";
     exchange.settle(recording);
-    engine.flush(); // The next job may block for long, or crash.
+    engine.flush(); // Send the result now, because the next job may block for long, or crash.
   });
   working.catch(() => {}); // The error is thrown below, once the key is settled.
   const reply = await ending.finally(() => {
     const message = "A job has thrown after its timeout, so its caller did not get the error.";
     if (!endedInTime) working.catch((error) => warn(settings, "not-sent", message, { id: verdict.id, error }));
   });
-  // A driver that was lost has not heard of the work's error.
+  // If the driver has failed, the reply does not include the work's error. So rethrow that error here.
   if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
   return reply.answer === ANSWER.OWN
     ? chooseResult(job, settings, await working, reply)

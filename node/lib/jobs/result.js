@@ -35,7 +35,7 @@ const serialize = (value, replacer = refuseOpaque) =>
 const isForm = (value) => value?.[Symbol.toStringTag] === "FormData";
 
 /**
- * Returns a form's fields as a value for JSON. Stored fingerprints depend on it.
+ * Returns a form's fields as a value for JSON. Stored fingerprints depend on this format.
  * @param {FormData} form
  */
 async function listForm(form) {
@@ -89,7 +89,10 @@ const restore = (stored, codec) => (codec ? codec.decode(stored) : stored);
 /** @type {(isBytes: boolean, body: Bytes, codec?: Codec) => unknown} */
 const decodeResult = (isBytes, body, codec) => restore(parseResult(isBytes, body), codec);
 
-/** @type {(result: unknown, settings: Settings, codec?: Codec) => import("../..").Response} Makes a record that is written past the driver. */
+/**
+ * Converts a job's result to the response that a transaction or resolve() records.
+ * @type {(result: unknown, settings: Settings, codec?: Codec) => import("../..").Response}
+ */
 function toResponse(result, settings, codec) {
   const { isBytes, body } = encodeResult(result, settings, codec);
   return { ...settings.rules.describeRecord(isBytes), body };
@@ -117,7 +120,10 @@ function listErrorNames(error) {
   return names.filter((name) => typeof name === "string" || typeof name === "number").map(String);
 }
 
-/** @type {(reply: import("../base/wire").Reply, settings: Settings, codec?: Codec) => unknown} Reads any answer but the job's own. */
+/**
+ * Returns or throws what the reply holds for a job's caller. It handles every answer except ANSWER.OWN.
+ * @type {(reply: import("../base/wire").Reply, settings: Settings, codec?: Codec) => unknown}
+ */
 function readResult({ answer, id, fields, body }, settings, codec) {
   /** @type {(code: any, text: string, thrown?: string) => IdemError} */
   const explain = (code, text, thrown) => Object.assign(new IdemError(code, text), { id: id || undefined, thrown });

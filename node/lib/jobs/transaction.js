@@ -1,7 +1,7 @@
-// The state of this package's copy of idem-transaction, in place of its shared.js.
+// Replaces shared.js in this package's copy of the helper idem-transaction.
 //
-// All copies of that helper share their state in a global. The helper has no close(), so it keeps the global for ever.
-// This copy looks the state up at each use, and so can remove the global if nobody else has taken it.
+// All copies of that helper share their state in a global. The standalone helper has no close(), so it never removes
+// the global. This copy looks the state up at each use, so it can remove the global if no other copy uses it.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { undoAtLastClose } = require("../base/lifetime");
@@ -20,7 +20,10 @@ const ownState = {
   ...members,
   members,
   users: new Set(),
-  /** Only the helper itself reads this, when it is loaded. */
+  /**
+   * Only the standalone idem-transaction calls this getter, when it is loaded. That package then stays in "users" for
+   * ever.
+   */
   get scopes() {
     this.users.add("idem-transaction");
     return members.scopes;
@@ -35,7 +38,10 @@ function leaveState(state) {
   Reflect.deleteProperty(globalThis, KEY);
 }
 
-/** Call it before each transaction. A state that the helper has made has no users. */
+/**
+ * Registers this copy as a user of the shared state. Call it before each transaction. If the standalone
+ * idem-transaction has created the state, the state has no "users" and is never removed.
+ */
 function joinState() {
   if (!(KEY in globalThis)) Reflect.set(globalThis, KEY, ownState);
   const state = Reflect.get(globalThis, KEY);
@@ -44,7 +50,10 @@ function joinState() {
   undoAtLastClose(state, leaveState);
 }
 
-/** @param {string} name Returns an object with the methods of that member of the current state. */
+/**
+ * Returns a proxy that forwards method calls to the named member of the current state.
+ * @param {string} name
+ */
 function forwardMember(name) {
   /** @type {(target: object, method: string) => Function} */
   function get(_target, method) {

@@ -1,14 +1,15 @@
 // The option retryUnsent: proves that none of a job's HTTP requests has reached a server.
 //
-// The thrown error cannot prove that. It is the same if the job's first request was answered, and only a redirect, a
-// client's own retry or a later call was refused. So this file watches the requests. It counts those of the whole
-// process, because a pool or a queue makes a job's request in another job's context.
+// A connection error from the job does not prove that. The first request may have been answered, and the error may come
+// from a redirect, an HTTP client's own retry or a later call. So this file watches the requests. It counts those of
+// the whole process, because a pool or a queue can send one job's request in another job's async context.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { subscribe, unsubscribe } = require("node:diagnostics_channel");
 const { setTimeout: sleep } = require("node:timers/promises");
 
-// fetch() uses undici, and other clients use node:http. Node 20 lacks "created", and "start" needs a whole body.
+// fetch() uses undici, and other clients use node:http. Both "created" and "start" are needed: Node 20 lacks "created",
+// and "start" fires only once the whole body is written.
 const CHANNELS = [
   "undici:request:create",
   "http.client.request.created",
@@ -22,7 +23,8 @@ const PAUSE_MS = 5;
 const PAUSES_MAX = 200;
 
 /**
- * A job's view of the requests that the process has made while it ran. They are numbered from first to below end.
+ * Tracks the requests that the process has made while one job ran. Requests are numbered, and the range includes
+ * "first" but not "end".
  * @typedef {{ first: number, end: number, unrefused: number, codes: Set<unknown> }} Watch
  */
 

@@ -16,8 +16,9 @@ const COUNTERS = [
   { name: UNFINISHED, help: "Failures of repeatable work." },
   { name: KEYLESS, help: "Writes that lack a key." },
 ];
-// The samples of src/host/metrics.c, because prom-client must know each name before a scrape. All workers of a cluster
-// see one store, so an AggregatorRegistry must take their worst value instead of the sum.
+// The samples of src/host/metrics.c, listed here because prom-client must know each name before a scrape. The second
+// column tells an AggregatorRegistry how to merge the values of a cluster's workers. All workers see the same store, so
+// samples of the store's state use the worst value, not the sum.
 const SAMPLES = [
   ["idempotency_store_up", "min", "Whether the store answers."],
   ["idempotency_store_full", "max", "Whether the store refuses new keys for lack of room."],
@@ -38,8 +39,8 @@ const READ_MS = 3000;
 const EXPORTER = Symbol.for("idem-middleware.exporter.1");
 
 /**
- * Returns the name under which a sample is registered. Its real name stays free, because the recipe of earlier releases
- * registers that during a scrape, which would then fail.
+ * Returns the alias under which a sample is registered. Applications that copied the Prometheus example of earlier
+ * releases register the real name during a scrape. That scrape would fail if the name were taken.
  * @param {string} name
  */
 const toAlias = (name) => `idem_exports_${name}`;
@@ -70,7 +71,7 @@ async function readSafely(engine) {
 
 /** The metrics of all Idem objects that share a registry. */
 class Exporter {
-  /** @type {Map<string, any>} It lacks the counters that the application has registered itself. */
+  /** @type {Map<string, any>} Our counters by name, except those that the application has registered itself. */
   #counters = new Map();
   /** @type {{ engine: Engine, uri: string }[]} The newest is last. */
   #stores = [];
@@ -128,7 +129,10 @@ class Exporter {
     if (taken) this.#nameRecipe(taken.name);
   }
 
-  /** Returns the newest open engine of each kind of store, since only the kind is a label. If all are closed, they are down. */
+  /**
+   * Returns the newest open engine for each kind of store, because the metrics' labels distinguish only the kinds. If
+   * no engine is open, returns closed engines, whose stores are reported as down.
+   */
   #chooseEngines() {
     const open = this.#listOpen();
     const stores = open.length > 0 ? open : this.#stores;

@@ -58,7 +58,10 @@ function applyAnswer(reply, { status = reply.status, headers = {}, body }) {
   return { ...reply, status, fields: listFields(getHeaders(message)), body: Buffer.from(bytes) };
 }
 
-/** @type {(settings: import("./options").Settings, reply: Reply) => Reply} The reply has the code of a problem. */
+/**
+ * Applies the option "answers" to a reply that has a problem code.
+ * @type {(settings: import("./options").Settings, reply: Reply) => Reply}
+ */
 function changeAnswer(settings, reply) {
   const { answers } = settings.options;
   if (!answers) return reply;

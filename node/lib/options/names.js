@@ -1,4 +1,5 @@
-// Turns JavaScript's values into scopes and keys. The driver joins them, and refuses those built from a missing value.
+// Turns JavaScript values into scopes and keys. The driver joins their parts, and refuses a scope or key that was built
+// from a missing value, such as "user:undefined".
 "use strict";
 const { isUint8Array } = require("node:util").types;
 
@@ -13,7 +14,8 @@ const TRUST = new Map([
 const NO_SCOPE = { name: undefined, trust: 0 };
 const CREDENTIAL_NAME = /token|secret|session|key|password|jwt|^(sid|jti)$/i;
 const NAME = /^[^\t\n]{1,255}$/;
-// The driver judges every name at BEGIN. It is asked at once about these, so that no other option is called in vain.
+// The driver checks every scope and key when an exchange begins. One that matches this pattern is checked earlier, so
+// that the functions of other options are not called in vain.
 const SUSPECT = /undefined|null|\[object /;
 
 /** @type {(part: import("../base/wire").Bytes) => boolean} */
@@ -56,7 +58,8 @@ function joinNames(values) {
 }
 
 /**
- * Returns what logins usually leave in a request, one name in each line: the user's ids, a tab, and other names such as the account's.
+ * Returns the names that login middleware usually stores on a request: the user's ids, then a tab, then other names
+ * such as the account's. Each of the two lists has one name per line.
  * @param {any} request
  */
 function findUser(request) {

@@ -10,21 +10,22 @@ const { digestSource } = require("./sources");
 /** @typedef {{ rules: import("./rules").Rules, layers: Layer[] }} Outer What a route or a job inherits from. */
 
 /**
- * A route's options that count, and those of the driver's settings that JavaScript needs.
+ * The options in effect for a route, and those of the driver's settings that JavaScript needs.
  * @typedef {Outer & Resolved & { options: Options }} Settings
  *
  * @typedef {object} Resolved
  * @property {number} route Requests with the same number share their warnings.
  * @property {Buffer} encoded
- * @property {{ isForForms: boolean, needsVisitorCookie: boolean } | undefined} contract With one, the driver finds the key.
+ * @property {{ isForForms: boolean, needsVisitorCookie: boolean } | undefined} contract With a contract, the driver
+ *   finds the key.
  * @property {string[]} idle The warnings about the last layer's options that have no effect.
  * @property {import("./rules").Checked["standIns"]} standIns
  * @property {string} storeKind
  * @property {Record<"store" | "replicas" | "transaction", string>} faults Why the store does not fit, or "".
  * @property {string} unreadableResult
  * @property {string[]} methods
- * @property {string[]} optionalMethods Those of them whose requests are not expected to have a key.
- * @property {string[]} keylessMethods Those of them whose requests need no exchange without a key.
+ * @property {string[]} optionalMethods The guarded methods whose requests are not expected to have a key.
+ * @property {string[]} keylessMethods The guarded methods for which a request without a key passes at once.
  * @property {string} keyHeader In lower case.
  * @property {boolean} isForJobs
  * @property {boolean} isRepeatable
@@ -32,9 +33,9 @@ const { digestSource } = require("./sources");
  * @property {boolean} needsScope
  * @property {boolean} streams
  * @property {boolean} needsUser
- * @property {boolean} needsOrigin Until addOrigin() is called.
+ * @property {boolean} needsOrigin addOrigin() must still be called.
  * @property {boolean} watchesErrors
- * @property {boolean} returnsRecord To the first caller of a job, too.
+ * @property {boolean} returnsRecord A job's first caller also gets the recorded result, not the original.
  * @property {number} lease In milliseconds, like the timeout.
  * @property {number} timeout
  * @property {number} maxBody In bytes, like maxResponse.
@@ -47,7 +48,7 @@ const { digestSource } = require("./sources");
 const CALLBACK = { expected: "a function", accepts: (value) => typeof value === "function" };
 /** @type {Type} */
 const FLAG = { expected: "true or false", accepts: (value) => typeof value === "boolean" };
-/** @type {Type} The driver says what it expects. */
+/** @type {Type} Accepts any value, because the driver checks it and writes the error message. */
 const TEXT = { expected: "", accepts: () => true };
 /** @type {Type} */
 const LIST = {
@@ -130,7 +131,10 @@ const OPTIONS = new Map([...NAMES].map(([option, name]) => [name, option])).set(
 const CONSTANT_FUNCTION = /^[\w\s(),]*=>([\s[\],]|"[^"\\]*"|'[^'\\]*'|`[^`$\\]*`)+$/;
 
 const JOB_CACHE_MAX = 256;
-/** @type {WeakMap<Outer, Map<string, Settings>>} Each job has options of its own, which are mostly the same. */
+/**
+ * Caches the settings of jobs. Each job brings its own options, but most jobs have the same ones.
+ * @type {WeakMap<Outer, Map<string, Settings>>}
+ */
 const jobCaches = new WeakMap();
 let routes = 0;
 
@@ -236,7 +240,8 @@ function resolve(use, { rules, layers }) {
 }
 
 /**
- * Adds to a route what only JavaScript can tell about the functions that count.
+ * Adds digests of the functions scope, key and fingerprint to the route's encoded settings, because the driver cannot
+ * inspect JavaScript functions.
  * @param {Settings} settings
  * @param {string} origin The result of digestOrigin(), or "".
  */
@@ -244,7 +249,7 @@ function describeFunctions(settings, origin) {
   const { scope, formerScope = scope, key, fingerprint } = settings.options;
   if (!scope) return;
   const fields = ["sources", [...[scope, key, fingerprint].map(digestSource), origin].join(" ").trimEnd()];
-  // A constant is no credential, however long it is.
+  // Turn off the check for new credentials, because a constant scope is not a credential, even if it is long.
   if ([scope, formerScope].every((each) => CONSTANT_FUNCTION.test(String(each))))
     fields.push("new_credential", "execute");
   settings.encoded = settings.rules.check(USE.REQUESTS, [
@@ -260,7 +265,10 @@ function configureRoute(outer, own) {
   return settings;
 }
 
-/** @type {(outer: Outer, own: Layer, hasBytes?: boolean) => Settings} Jobs share the result, so it has none of their functions. */
+/**
+ * Returns a job's settings. They are cached and shared between jobs, so they hold none of the job's own functions.
+ * @type {(outer: Outer, own: Layer, hasBytes?: boolean) => Settings}
+ */
 function configureJob(outer, own, hasBytes = false) {
   const cache = jobCaches.get(outer) ?? new Map();
   const key = JSON.stringify([hasBytes, own.fields]);
@@ -272,7 +280,10 @@ function configureJob(outer, own, hasBytes = false) {
   return settings;
 }
 
-/** @type {(outer: Outer, timeout: Options["timeout"]) => number} Returns it in milliseconds. */
+/**
+ * Checks a timeout, and returns it in milliseconds.
+ * @type {(outer: Outer, timeout: Options["timeout"]) => number}
+ */
 const readTimeout = ({ rules }, timeout) => resolve(USE.JOBS, { rules, layers: [toLayer({ timeout })] }).timeout;
 
 /** @type {(settings: Settings, origin: string) => void} Completes a route's settings at its first request. */

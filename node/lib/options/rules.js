@@ -24,7 +24,10 @@ class Rules {
     return this.#binding.compute(out.written);
   }
 
-  /** @type {(name: number, write: (out: Writer) => unknown) => Reader} Calls a function whose result begins with its refusal. */
+  /**
+   * Calls a driver function whose result begins with an error message. Throws that message unless it is empty.
+   * @type {(name: number, write: (out: Writer) => unknown) => Reader}
+   */
   #computeOrThrow(name, write) {
     const result = new Reader(this.#compute(name, write));
     const fault = result.bytes();
@@ -32,7 +35,10 @@ class Rules {
     return result;
   }
 
-  /** @type {(name: number, write: (out: Writer) => unknown) => Buffer | undefined} For callbacks, where a trap would end the process. */
+  /**
+   * Returns undefined instead of throwing. It is for callbacks, where a WebAssembly trap would end the process.
+   * @type {(name: number, write: (out: Writer) => unknown) => Buffer | undefined}
+   */
   #tryToCompute(name, write) {
     try {
       return this.#compute(name, write);
@@ -64,7 +70,10 @@ class Rules {
     };
   }
 
-  /** @type {(what: string, name: import("../base/wire").Name, isScope: boolean) => Buffer} Throws if it was built from a missing value. */
+  /**
+   * Returns a scope, key or step as the driver encodes it. Throws if it was built from a missing value.
+   * @type {(what: string, name: import("../base/wire").Name, isScope: boolean) => Buffer}
+   */
   joinName(what, name, isScope) {
     return this.#computeOrThrow(FUNCTION.NAME, (out) => out.number(isScope).bytes(what).name(name)).bytes();
   }
@@ -83,7 +92,10 @@ class Rules {
     return { code: result.text(), message: result.bytes().toString() };
   }
 
-  /** @param {string} sentence A store's report. The result is empty if it reports no fault. */
+  /**
+   * Turns a store's report into a warning's message. Returns "" if the report is not about a fault.
+   * @param {string} sentence
+   */
   wordReport(sentence) {
     const words = this.#tryToCompute(FUNCTION.REPORT, (out) => out.bytes(sentence));
     return words ? new Reader(words).bytes().toString() : sentence;
@@ -93,7 +105,8 @@ class Rules {
   makeVisitorCookie(status, hasTls, target, request, response) {
     /** @param {Writer} out */
     const write = (out) => out.number(status).number(hasTls).bytes(target).fields(request).fields(response);
-    return this.#tryToCompute(FUNCTION.VISITOR_COOKIE, write)?.toString("latin1") ?? ""; // A later response brings it.
+    // If this fails, a later response sets the cookie.
+    return this.#tryToCompute(FUNCTION.VISITOR_COOKIE, write)?.toString("latin1") ?? "";
   }
 }
 

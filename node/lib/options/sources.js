@@ -6,7 +6,8 @@ const { isProxy } = require("node:util").types;
 
 // A comment, a property, a string, or a piece of a template's text.
 const SOURCE_TOKEN = /\/\/.*|\/\*[^]*?\*\/|\.[\w$]+|"[^"]*"|'[^']*'|[`}][^`{}()\n]*?(\$\{|`)/g;
-// With a condition or an edit of its text, a function's result for one caller says little about the next one's.
+// Matches the source of a function that has a condition or edits a string. Such a function's result for one caller says
+// little about other callers.
 const VARIES =
   /\?(?!\.)|\|\||\b(if|switch|toLowerCase|toUpperCase|trim|slice|substring|split|replace|replaceAll|normalize)\b/;
 const FIELDS_MAX = 256;
@@ -38,16 +39,17 @@ function* listValues(value, path, depth) {
 }
 
 /**
- * Returns a digest of where a request's scope came from, such as "shop:" and user.id, or "" if that proves nothing.
- * The result is the same for all callers, and for all ways to write the function.
- * @type {(option: unknown, scope: import("../base/wire").Bytes, view: import("../http/identity").View, headers: object) => string}
+ * Returns a digest of where a request's scope came from, such as the constant "shop:" followed by user.id. Returns ""
+ * if the origin cannot be determined reliably. The digest depends neither on the caller nor on how scope() is written.
+ * @type {(option: unknown, scope: import("../base/wire").Bytes, view: import("../http/identity").View, headers: object)
+ *   => string}
  */
 function digestOrigin(option, scope, { args, login = args[0] }, headers) {
   if (VARIES.test(String(option))) return "";
   const logins = ["user", "auth", "session"].map((name) => Object.getOwnPropertyDescriptor(login, name)?.value);
   const ofLogin = [...listValues([...logins, args[1]], "login", 3)];
   const ofHeaders = [...listValues(headers, "headers", 1)];
-  let isAmbiguous = false; // as for user 1 of tenant 1
+  let isAmbiguous = false; // A part of the scope matches several values, as for user 1 of tenant 1.
   /** @param {string} part */
   const findPath = (part) => {
     const values = ofLogin.some(([, text]) => text === part) ? ofLogin : ofHeaders;

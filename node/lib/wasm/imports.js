@@ -47,7 +47,7 @@ function makeImports(getMemory) {
       if (kind === DIGEST.RANDOM) {
         crypto.randomFillSync(view(out, length));
       } else if (kind === DIGEST.SHA256 && crypto.hash) {
-        // hash() came with Node 20.12. A string costs it less than a Buffer.
+        // crypto.hash() exists since Node 20.12. It returns a string more cheaply than a Buffer.
         getMemory().write(crypto.hash("sha256", view(data, length), "binary"), out, "binary");
       } else {
         hash(kind, context, view(data, length))?.copy(getMemory(), out);

@@ -1,5 +1,5 @@
-// The engine as WebAssembly, with the functions of the addon. It has the addon's stores, except LMDB, from the same
-// sources. This folder serves the engine's messages with Node's sockets, with pg, and with node:sqlite.
+// The engine as WebAssembly, with the same interface as the addon. It is built from the same sources, and has every
+// store except LMDB. This folder does the engine's I/O with Node's sockets, pg and node:sqlite.
 "use strict";
 const { AsyncResource } = require("node:async_hooks");
 const { setImmediate } = require("node:timers");
@@ -10,11 +10,14 @@ const summaries = require("./summaries");
 const { Reader, Writer } = require("../base/wire");
 const { WorkerEngine } = require("./worker");
 
-/** A memory store needs no thread, since nobody else can see its leases. */
+/**
+ * Runs a memory store on the calling thread. It needs no worker thread to renew leases, because no other thread or
+ * process can see them.
+ */
 class LocalEngine extends Instance {
   /** @param {import("../engine/binding").Receive} receive */
   constructor(receive) {
-    // As with the addon, no reply arrives in the AsyncLocalStorage of some other request.
+    // Bind the async context, as the addon does, so that no reply arrives in another request's AsyncLocalStorage.
     const bound = AsyncResource.bind(receive);
     super(
       (message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message),
@@ -44,7 +47,7 @@ let computer;
 /** @param {Buffer} input */
 function compute(input) {
   const module = computer ?? new Module();
-  computer = undefined; // in case it traps
+  computer = undefined; // If the step traps, the next call must create a new module.
   const answer = new Reader(module.step([new Writer(256).number(IN.COMPUTE).number(0).bytes(input).written]).messages);
   computer = module;
   const [type, , result] = [answer.number(), answer.number(), answer.bytes()];

@@ -1,4 +1,5 @@
-// Runs the engine for one store on the calling thread: it takes the steps, and hands each message to its reader.
+// Runs the WebAssembly engine for one store on the calling thread. It calls the engine's step(), and dispatches the
+// messages that the engine returns.
 "use strict";
 const { hostname } = require("node:os");
 // Not the globals, which a test's fake timers replace.
@@ -13,7 +14,7 @@ const { Database } = require("./sqlite");
 
 const HEAD_BYTES = 12;
 const NEWS_BYTES = 64 * 1024;
-// The engine's clocks stand still in a step, so a step begins no more commands after so many bytes.
+// A step() takes no further commands after this many bytes, because the engine's clocks stand still during a step.
 const COMMAND_BYTES = 1024 * 1024;
 // Of other variables, the engine only needs to know whether they are set.
 const READ_VARIABLES = /^(PG.*|IDEM_CENSUS)$/;
@@ -190,7 +191,7 @@ class Instance {
       else this.#answer(type === OUT.DONE, Buffer.from(rest));
     }
     passReplies(messages.length);
-    // A statement waits for the disk, which must not delay those replies.
+    // Run SQLite's statements last, because they wait for the disk, which must not delay the replies above.
     for (const [type, rest] of forDatabase) this.#database.obey(type, rest);
   }
 

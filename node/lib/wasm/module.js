@@ -1,4 +1,4 @@
-// An instance of the closed engine, which takes messages and returns messages. wasm/engine.h describes it.
+// An instance of the WebAssembly engine, which takes messages and returns messages. wasm/engine.h describes it.
 "use strict";
 const { readFileSync } = require("node:fs");
 const { join } = require("node:path");
@@ -26,8 +26,9 @@ class Module {
     this.#memory.length > 0 ? this.#memory : (this.#memory = Buffer.from(this.#exports.memory.buffer));
 
   /**
-   * Returns messages, which last until the next step, and the time by which that is due. If it throws, drop the module.
-   * @param {Uint8Array[]} parts Together they are whole messages.
+   * Runs one step. Returns the engine's messages, which are valid until the next step, and the time at which the next
+   * step is due. If this method throws, discard the module.
+   * @param {Uint8Array[]} parts When joined, they must form complete messages.
    */
   step(parts) {
     let at = this.#exports.reserve(parts.reduce((sum, part) => sum + part.length, INPUT_HEAD_BYTES));

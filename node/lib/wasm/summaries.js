@@ -1,4 +1,4 @@
-// Hashes large bodies as they arrive, with the addon's functions for that.
+// Hashes large bodies as they arrive. These are the WebAssembly versions of the addon's summary functions.
 "use strict";
 const { Reader, Writer } = require("../base/wire");
 const { IN } = require("./messages");

@@ -1,4 +1,4 @@
-// The settings and errors of TLS, for both kinds of server.
+// TLS settings and errors, for both Redis and PostgreSQL.
 "use strict";
 const { X509Certificate } = require("node:crypto");
 const { readFileSync } = require("node:fs");
@@ -18,7 +18,10 @@ function readPem(option, path) {
   }
 }
 
-/** The application's, since this thread has neither its flags nor what it has given to node:tls. */
+/**
+ * The certificate authorities that the application trusts. They are passed in, because this worker thread has neither
+ * the application's flags nor its settings of node:tls.
+ */
 let authorities = "";
 
 /** @param {string} text */
@@ -28,7 +31,7 @@ const getAuthorities = () => authorities;
 /** @param {tls.SecureContextOptions} options */
 function makeContext(options) {
   try {
-    // An empty text would stand for this thread's own authorities.
+    // If "ca" is empty, pass []. Otherwise Node would trust this thread's default certificate authorities.
     return tls.createSecureContext({ minVersion: "TLSv1.2", ...options, ca: options.ca || [] });
   } catch (/** @type {any} */ error) {
     throw new Error(`cannot use the certificate, key or settings for TLS: ${error.reason ?? error.message}`, {
@@ -63,12 +66,13 @@ function classifyDistrust({ code, message }) {
 }
 
 /**
- * Returns an error as the fault of wasm/engine.h.
+ * Converts an error to the code and the message that wasm/engine.h calls a "fault".
  * @type {(error: any, socket?: import("node:net").Socket) => { code: string, words: string }}
  */
 function describeFault(error, socket) {
   const words = error.reason ? `TLS: ${error.reason}` : error.message.replace(/; if the root CA.*/, "");
-  // Without checks, a socket has this property too, but goes on.
+  // Check that authorizationError is this very error. A socket that does not verify certificates also sets that
+  // property, but stays open.
   const distrust = Reflect.get(socket ?? {}, "authorizationError");
   const isDistrust = distrust && distrust === (error.code || error.message);
   return { code: isDistrust ? classifyDistrust(error) : String(error.code ?? ""), words };

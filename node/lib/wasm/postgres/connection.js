@@ -1,4 +1,4 @@
-// The engine's connections to PostgreSQL. Each sends one query at a time, and never connects again or repeats one.
+// The engine's connections to PostgreSQL. Each sends one query at a time, never reconnects, and never repeats a query.
 "use strict";
 const { Reader } = require("../../base/wire");
 const { IN, OUT } = require("../messages");
@@ -14,7 +14,10 @@ const NULL = 0xffff_ffff;
 /** @typedef {import("../../base/wire").Writer} Writer */
 /** @typedef {Record<string, string>} Report */
 /** @typedef {{ names: string[], rows: (Buffer | undefined)[][] }} Table */
-/** @typedef {{ report?: Report, table?: Table }} Result A command has neither. */
+/**
+ * @typedef {{ report?: Report, table?: Table }} Result An error has a report, and rows come as a table. Other results
+ *   have neither.
+ */
 
 /** @param {Report} report */
 function formatReport({ S: severity, M: message, D: detail, H: hint }) {
@@ -106,7 +109,7 @@ class Connection {
       parameters.push({ type, isBinary, value: length === NULL ? undefined : message.bytes(length) });
     }
     this.#send((wire) => {
-      // These messages come first, so the order holds even if pg should queue its own.
+      // Write our own messages before calling pg, so that the order holds even if pg queues its messages.
       wire.stream.write(encodeStatement(text, parameters, wantsBinary));
       wire.describe({ type: "P" });
       wire.execute();

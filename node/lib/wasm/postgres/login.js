@@ -1,4 +1,5 @@
-// Logs in through pg, by libpq's rules. The store recognizes some of libpq's messages, so these repeat their words.
+// Logs in through pg, by libpq's rules. The errors here copy libpq's wording, because the store recognizes some of
+// libpq's messages.
 "use strict";
 const { clearTimeout, setTimeout } = require("node:timers");
 const { describeFault } = require("../tls");
@@ -34,7 +35,7 @@ class Login {
     return this.#settings.hostaddr || this.#settings.host;
   }
 
-  /** Resolves to pg's Connection. With "allow" and "prefer", a refusal leads to the other choice about TLS. */
+  /** Resolves to pg's Connection. With sslmode "allow" or "prefer", a refused login is retried with TLS toggled. */
   async run() {
     const mode = this.#host.startsWith("/") ? "disable" : this.#settings.sslmode;
     const wantsTls = mode !== "disable" && mode !== "allow";
@@ -118,7 +119,10 @@ class Login {
     if (name === "readyForQuery") progress.isReady = true;
   }
 
-  /** Asks the server to end the running statement. If that fails, it ends when the server misses the connection. */
+  /**
+   * Asks the server to cancel the running statement. If that fails, the statement ends when the server notices that the
+   * connection is gone.
+   */
   cancelStatement() {
     const { port, processID, secretKey } = this.client;
     const wire = new (loadPg().Connection)();

@@ -8,7 +8,8 @@ function loadPg() {
   const need = 'without the addon, PostgreSQL needs the package "pg" 8.6 or later: run "npm install pg"';
   let pg;
   try {
-    // Tracers follow this plain call, and bundlers accept a missing package only inside "try".
+    // Keep this a plain require(), which dependency tracers can follow. Bundlers accept a missing package only inside
+    // "try".
     // @ts-ignore It is optional.
     pg = require("pg");
   } catch (/** @type {any} */ error) {

@@ -1,4 +1,4 @@
-// Decides what TLS checks of a server, by libpq's rules.
+// Decides how TLS verifies a PostgreSQL server, by libpq's rules.
 "use strict";
 const { isIP } = require("node:net");
 const { makeContext, makeOptions, getAuthorities, readPem } = require("../tls");
@@ -7,7 +7,8 @@ const { findUserFile } = require("./settings");
 /** @type {(certificate: import("node:crypto").X509Certificate, host: string) => boolean} */
 function isMadeFor(certificate, host) {
   if (!isIP(host)) return Boolean(certificate.checkHost(host, { partialWildcards: false }));
-  // An address may also be written as a name. The subject counts only if the certificate lists no addresses.
+  // A certificate may also list an IP address as a DNS name. The subject is checked only if the certificate lists no IP
+  // addresses.
   const subject = certificate.subjectAltName?.includes("IP Address:") ? "never" : "always";
   return Boolean(certificate.checkIP(host) ?? certificate.checkHost(host, { subject, wildcards: false }));
 }
@@ -21,7 +22,8 @@ function loadSecurity(settings) {
   }
 
   const { host, sslmode, sslrootcert } = settings;
-  // Anybody can get a certificate from a public authority, so those count only where the name is checked.
+  // Anybody can get a certificate from a public authority. So those authorities are trusted only with verify-full,
+  // which checks the host name.
   const own = sslrootcert === "system" ? undefined : read("sslrootcert", "root.crt");
   const ca = own ?? (sslmode === "verify-full" ? getAuthorities() : undefined);
   // In every mode, a root certificate is used if there is one.
