@@ -22,11 +22,11 @@ struct engine {
 	struct idem_timer drain_poll;
 	uint32_t polls_left;
 	napi_threadsafe_function receive;
-	unsigned users;         /* of this structure: receive, and the handle in JavaScript */
-	napi_deferred deferred; /* of open(), and later of close() */
+	unsigned users;         /* reference count: "receive" and the JavaScript handle each hold one */
+	napi_deferred deferred; /* settles the promise of open(), and later that of close() */
 	bool is_disposed;
 
-	/* Opening, which blocks, in Node's pool of threads. */
+	/* For opening the store, which blocks, and so runs in Node's thread pool. */
 	napi_async_work work;
 	char *uri;
 	struct host_trust trust;
@@ -95,7 +95,10 @@ run_commands(struct job *job)
 	free(parcel);
 }
 
-/* Waits for the guards' background work.  In Node's pool of threads, that would hold up process.exit(). */
+/*
+ * Polls until the guards' background work has ended, or the grace time is over.  Waiting in Node's thread
+ * pool instead would delay process.exit().
+ */
 static void
 poll_drain(struct idem_timer *timer)
 {
@@ -151,7 +154,10 @@ open_store(napi_env env, void *data)
 
 /* ---- on JavaScript's thread ---- */
 
-/* It is also a cleanup hook.  Those run last to first, so the thread ends before engine->receive does. */
+/*
+ * This function is also a cleanup hook.  Hooks run in reverse order, so the engine's thread ends before
+ * engine->receive is destroyed.
+ */
 static void
 close_store(void *data)
 {

@@ -1,4 +1,4 @@
-/* Hashes a large body as it arrives, on JavaScript's thread, so that nobody has to hold its bytes. */
+/* Hashes a large body as it arrives, on JavaScript's thread, so that its bytes need not be kept in memory. */
 #include "../../src/engine/body.h"
 #include "addon.h"
 

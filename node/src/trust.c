@@ -20,7 +20,7 @@ struct list {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct list *lists;
 
-/* Returns NULL if the system has no such files. */
+/* Writes the text to a new file in memory.  Returns NULL if that fails, as on a system without such files. */
 static struct list *
 add_list(const char *text)
 {
@@ -55,7 +55,7 @@ find_file(const char *text)
 	return list != NULL ? list->path : NULL;
 }
 
-/* Looks where libpq does. */
+/* Returns whether libpq's default file of authorities, ~/.postgresql/root.crt, exists. */
 static bool
 has_libpq_file(void)
 {
