@@ -14,7 +14,7 @@ SOURCES = {
     "src/warnings/warnings.def": 'WARNING(EMPTY, "empty", .node = "the scope "\n"names WORD in route {user_option}")',
     "python/idem_middleware/_http/guard.py": 'raise TypeError("the scope " f"names WORD in route {route.name!r}")',
     "helpers/python/finish.py": 'EMPTY = ("the scope "\n"names WORD in route {}")',
-    "node/lib/http/request.js": 'text.replace(/["`/]/g, ""); fail(\'the scope \' +\n`names WORD in route ${name({ route })}`);',
+    "node/lib/http/request.js": 'text.replace(/[`"/]/g, ""); fail(\'the scope \' +\n`names WORD in route ${name({ route })}`);',
     "node/index.js": '// it\'s `\nfail("the scope " + `names WORD in route ${route}`);',
     "go/internal/driver/route.go": "quote := '\"'\nfmt.Errorf(`the scope ` +\n\"names WORD in route %q\", route)",
 }
