@@ -11,7 +11,6 @@ import contextlib
 import functools
 import os
 import queue
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -22,12 +21,10 @@ from ._warnings import Line, give_to_logger, print_instead
 UNWRITTEN_MAX = 1000
 # A request or job waits for the log until the oldest unwritten line is this old. It waits longer
 # where an unwritten line would be lost: AWS Lambda freezes an instance after its request, and a
-# child process may skip atexit after its job.
+# worker may skip atexit after its job.
 PATIENCE_SECONDS, LONG_PATIENCE_SECONDS = 1, 5
 # flush() gives up when a single line has taken this long.
 HUNG_SECONDS = 10
-
-_importing_process = os.getpid()
 
 
 class _Entry(NamedTuple):
@@ -126,7 +123,7 @@ class LogThread:
         oldest = self._find_awaitable_entry()
         if not oldest:
             return 0
-        may_be_lost = self._is_lambda or (has_job_alert and _is_child())
+        may_be_lost = self._is_lambda or has_job_alert
         seconds = LONG_PATIENCE_SECONDS if may_be_lost else PATIENCE_SECONDS
         return max(0, oldest.added_at + seconds - time.monotonic())
 
@@ -168,13 +165,6 @@ class LogThread:
 
     def _count_new_drops(self) -> int:
         return self._drops - self._reported_drops
-
-
-def _is_child() -> bool:
-    """Tells whether this process is a worker of multiprocessing, or a fork since Idem's import."""
-    multiprocessing = sys.modules.get("multiprocessing")
-    is_worker = bool(multiprocessing and multiprocessing.parent_process())
-    return is_worker or os.getpid() != _importing_process
 
 
 def _add_drops(line: Line, drops: int) -> Line:
