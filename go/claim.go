@@ -98,8 +98,8 @@ func (w *work) judgeTransaction(status int, response *driver.Response) {
 	case w.usesHelper.Load():
 	case response.Status >= http.StatusInternalServerError:
 		w.route.logger.Warn("not-finished", "A handler with the option Transaction has failed "+
-			"outside of ExactlyOnce. Its retry runs, "+
-			"and repeats whatever it has committed by itself. "+
+			"outside of ExactlyOnce. A retry runs the handler again, "+
+			"and repeats whatever the handler has committed by itself. "+
 			"Use GuardTx instead of the option.", nil)
 	case w.route.isOrdinary && (status < http.StatusMultipleChoices || status == http.StatusSeeOther):
 		// Warn only for a memory: store. With PostgreSQL, the driver itself notices the missing

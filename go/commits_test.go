@@ -147,7 +147,7 @@ func TestOnlyASuccessCommits(t *testing.T) {
 		{steps: "INSERT INTO entries VALUES ('; commit;')", status: "201", wanted: "201 201 replayed 1"},
 		{drivers: "pgx", steps: "batch COMMIT, query write", status: "201", wanted: failed},
 
-		{steps: "begin, beside write, rollback", status: "201", wanted: failed, logs: "beside that transaction"},
+		{steps: "begin, beside write, rollback", status: "201", wanted: failed, logs: "outside that transaction"},
 		{steps: "begin, beside write, commit", status: "201", wanted: "201 201 replayed 1"},
 		{steps: "write, begin, beside SELECT count(*) FROM entries, rollback", status: "201", wanted: "201 201 replayed 1"},
 		{drivers: "pgx", steps: "query write, violate, commit", status: "201", wanted: failed},
@@ -194,7 +194,7 @@ func TestAContextHasItsTransactionUntilTheCommit(t *testing.T) {
 		return nest(), nil
 	}))
 	_, isOpen := idem.DBFrom(kept)
-	expect(t, list(strings.Contains(said, "would commit by itself"), isOpen, nest()), list(true, false, "ran"))
+	expect(t, list(strings.Contains(said, "would commit separately"), isOpen, nest()), list(true, false, "ran"))
 	_, err := idem.DB(new(http.Request).WithContext(kept)).Exec("SELECT 1")
 	expect(t, err, "sql: database is closed")
 
@@ -279,7 +279,7 @@ func TestPreparedStatementsAndQueriesRunInTheTransaction(t *testing.T) {
 			must(must(db.Prepare("INSERT INTO entries VALUES ($1)")).Exec("a"))
 			must(0, must(db.Prepare(hasWritten)).QueryRow().Scan(&after))
 			_, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelSerializable})
-			expect(t, list(before, after, strings.Contains(fmt.Sprint(err), "use idem.Isolated")), list(false, true, true))
+			expect(t, list(before, after, strings.Contains(fmt.Sprint(err), "set the level with idem.Isolated")), list(false, true, true))
 			return nil, failure
 		})
 		expect(t, b.takeEntries(), entries)

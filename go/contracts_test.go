@@ -97,7 +97,7 @@ func TestSessionsOutsideTheGuardOfAFormAreReported(t *testing.T) {
 	s.log.await(t, "code=cookies-unseen")
 	s = start(t, setup{options: forForms, with: []idem.Option{idem.Transaction()}, hasNoUser: true, outer: sessions}, created)
 	s.send(s.click("sessionid=" + rand.Text()))
-	s.log.await(t, "only if that does not use the same pool")
+	s.log.await(t, "If your session middleware does not use the same pool")
 }
 
 func TestTheOrderOfHeadersDoesNotTellClicksApart(t *testing.T) {

@@ -61,8 +61,8 @@ func findPool(db Database) (pool, error) {
 		return pool{}, errors.New("a *sql.Conn has only one transaction at a time: use its *sql.DB")
 	case sqlPool:
 		if isWithinTransaction(db) {
-			return pool{}, errors.New("the database is the transaction of other work, " +
-				"which commits later: use its pool")
+			return pool{}, errors.New("the database argument is the transaction of another handler or job, " +
+				"which commits later: pass the pool instead")
 		}
 		return pool{sql: db}, nil
 	case interface{ DB() (*sql.DB, error) }:
@@ -94,9 +94,10 @@ func hasResolver(db any) bool {
 
 func (p pool) warnOfResolver(r *route) {
 	if p.hasResolver {
-		r.logger.Warn("not-finished", "GORM's plugin dbresolver sends statements past Idem's "+
-			"transaction, so rows stay after a failure, and a retry writes them again. Give GuardTx, "+
-			"OnceTx and their work a *gorm.DB without that plugin (docs/packages/go-frameworks.md).", nil)
+		r.logger.Warn("not-finished", "GORM's plugin dbresolver sends statements outside Idem's "+
+			"transaction, so a failure does not roll their rows back, and a retry writes them again. "+
+			"Give GuardTx, OnceTx and their work a *gorm.DB without that plugin "+
+			"(docs/packages/go-frameworks.md).", nil)
 	}
 }
 

@@ -48,8 +48,8 @@ func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, erro
 	return body, nil
 }
 
-var errMalformed = errors.New("a form had no fields after middleware before the guard had parsed " +
-	"it, so it got 400. Either its client has sent a malformed form, " +
+var errMalformed = errors.New("a request got 400, because middleware before the guard had parsed " +
+	"its form and found no fields. Either the client has sent a malformed form, " +
 	"or other middleware had read the body first, and must restore r.Body")
 
 // hasFailedToParse reports whether middleware has tried to parse a form, and has found no field.

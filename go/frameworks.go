@@ -75,7 +75,7 @@ func leadsToFibersAdapter(callers []uintptr) bool {
 	}
 }
 
-const outerWriterFix = "A handler has answered through a writer from before the guard, " +
+const outerWriterFix = "A handler has answered through a ResponseWriter other than the guard's, " +
 	"so its response cannot be recorded, and its key is in doubt. " +
 	"Give the handler the writer and the request that the guard passes on. For Huma, " +
 	"docs/packages/go-frameworks.md has a recipe."
@@ -152,15 +152,15 @@ type ginWriter interface {
 	WriteHeaderNow()
 }
 
-const bypassFix = "A handler has answered through Gin's own writer, past the guard. " +
-	"Its response cannot be recorded, and Gin would run it again after a replay. " +
+const bypassFix = "A handler has answered through Gin's own writer instead of the guard's. " +
+	"Its response cannot be recorded, and Gin would run the handler again after a replay. " +
 	"So this guard now fails on all of Gin's routes. Use idemgin.Wrap, as in docs/packages/go-frameworks.md. " +
 	forwardFix
 
 const forwardFix = "If a route forwards with Gin's HandleContext, guard only its target."
 
-var errAnswered = errors.New("the response has begun before the guard, " +
-	"so a retry runs the handler again: put the guard before it")
+var errAnswered = errors.New("the response was begun before the guard ran, " +
+	"so a retry runs the handler again: put the guard before the code that writes the response")
 
 // noteBypass warns that a handler has bypassed the guard by using Gin's own writer. It also makes
 // checkGin stop all further requests.
@@ -169,7 +169,7 @@ var errAnswered = errors.New("the response has begun before the guard, " +
 // stopped even there: its client got a success although the work was rolled back.
 func (r *route) noteBypass(ctx context.Context) {
 	if adapter.IsAttached(ctx) && !r.hasTransaction {
-		r.logger.Warn("sent-past", "A handler has answered through Gin's own writer, "+
+		r.logger.Warn("sent-past", "A handler has answered through Gin's own writer instead of the guard's, "+
 			"so its response cannot be recorded, and its key is in doubt. "+forwardFix, nil)
 		return
 	}

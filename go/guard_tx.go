@@ -158,9 +158,10 @@ func (x *transactor) commits(t *transaction, from host, r *http.Request, held *h
 // directly. A 4xx causes no warning, because it often comes before any use of the database.
 func (x *transactor) watchUse(t *transaction, response *pendingResponse) {
 	if !t.isTaken.Load() && response.status/100 != 4 {
-		x.route.logger.Warn("not-finished", "A handler behind GuardTx has not taken its "+
-			"transaction, and a retry can repeat what it writes elsewhere. "+
-			"Let it begin with idem.Tx(r) or idem.DB(r), or give it Guard instead.", nil)
+		x.route.logger.Warn("not-finished", "A handler behind GuardTx has not used the guard's "+
+			"transaction, so a retry can repeat what the handler writes elsewhere. "+
+			"Call idem.Tx(r) or idem.DB(r) at the start of the handler, and write through the result. "+
+			"Or use Guard instead of GuardTx.", nil)
 	}
 }
 

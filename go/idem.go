@@ -56,12 +56,12 @@ func open(uri string, options []Option) (*Idem, error) {
 	}
 	if own.hasTransaction {
 		return nil, errors.New("with the option Transaction, a handler without ExactlyOnce can " +
-			"run twice: give it to With, for the routes that need it")
+			"run twice: pass the option to With instead of Open, for the routes that need it")
 	}
 	if own.ask != nil || own.askJob != nil {
-		return nil, errors.New("the function of Ask or AskJob would answer for all work, " +
-			"and so could let some run twice: give it to With, " +
-			"for the routes or jobs that it knows")
+		return nil, errors.New("the function of Ask or AskJob would answer for all routes or jobs, " +
+			"and so could let some run twice: pass the option to With instead of Open, " +
+			"for the routes or jobs that the function can check")
 	}
 	s := newStore(uri, own.hooks)
 	i, err := s.derive([]*layer{recommended, own})
@@ -70,7 +70,7 @@ func open(uri string, options []Option) (*Idem, error) {
 	}
 	if i.requests.Values["repeatable"] == "on" {
 		return nil, errors.New("the option Repeatable would let every handler run twice: " +
-			"give it to With, for each route or job whose work is safe to repeat")
+			"pass the option to With instead of Open, for each route or job whose work is safe to repeat")
 	}
 	if err := i.requests.refuse("store_fault"); err != nil {
 		return nil, err
@@ -99,7 +99,8 @@ func seemsReplicated() bool {
 func (i *Idem) With(options ...Option) *Idem {
 	own, err := makeLayer(options)
 	if err == nil && own.hooks != nil {
-		err = errors.New("the option OnResult sees all requests and jobs of a store: give it to Open")
+		err = errors.New("the option OnResult sees all requests and jobs of a store: " +
+			"pass the option to Open instead of With")
 	}
 	if err == nil {
 		i, err = i.store.derive(append(slices.Clip(i.layers), own))

@@ -167,7 +167,7 @@ func TestAJobInheritsNothingThatCouldRunItTwice(t *testing.T) {
 	job := newJob()
 	run(t, i, job, "", io.EOF)
 	expect(t, run(t, i.With(idem.User(userID)), job, "again", nil), "outcome-unknown")
-	expect(t, run(t, i.With(idem.Transaction()), job, "again", nil), "error: idem: the option Transaction is only for guards: give Once an Idem without it")
+	expect(t, run(t, i.With(idem.Transaction()), job, "again", nil), "error: idem: the option Transaction is only for HTTP guards: give Once an Idem without that option")
 	expect(t, run(t, i.With(idem.Required(false)), job, "again", nil), `error: idem: a job has no option "required": remove it`)
 	expect(t, run(t, i.With(idem.Set("in-doubt", "retry")), job, "again", nil), "again")
 }

@@ -55,7 +55,7 @@ func TestWrongOptionsAreRefusedWithTheirFix(t *testing.T) {
 	if said := catchPanic(func() { i.With(idem.Transaction()) }); !strings.Contains(said, "needs a PostgreSQL store") {
 		t.Error(said)
 	}
-	if _, err := idem.Open("memory:", idem.Transaction()); !strings.Contains(fmt.Sprint(err), "give it to With") {
+	if _, err := idem.Open("memory:", idem.Transaction()); !strings.Contains(fmt.Sprint(err), "pass the option to With") {
 		t.Error(err)
 	}
 	if said := catchPanic(func() { i.Guard(http.NotFoundHandler()) }); !strings.Contains(said, "give Open the option User") {

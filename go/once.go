@@ -27,7 +27,7 @@ type Job struct {
 	Input any
 }
 
-var errGivenUp = errors.New("idem: the work has exceeded its time, or Idem was closed")
+var errGivenUp = errors.New("idem: the work has exceeded its timeout, or Idem was closed")
 
 // Once runs work at most once for the job's key, and returns its result to every call. While work runs,
 // other calls wait for it, for at most the time that [Wait] sets.
@@ -228,7 +228,8 @@ func readResult[T any](reply *driver.Reply) (T, error) {
 		*data = slices.Clone(reply.Body) // Replies can share their body.
 	} else if len(reply.Body) > 0 {
 		if err := json.Unmarshal(reply.Body, &result); err != nil {
-			detail := fmt.Sprintf("The job is done, but its record is no %v: %v. The key's id is %s.",
+			detail := fmt.Sprintf("The job is done, but its record cannot be decoded as %v: %v. "+
+				"The key's id is %s.",
 				reflect.TypeFor[T](), err, reply.ID)
 			return zero, &Error{Code: "response-not-kept", Detail: detail, ID: reply.ID}
 		}

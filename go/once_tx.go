@@ -29,8 +29,8 @@ func OnceTx[T, Handle any](
 		return zero, fmt.Errorf("idem: %w", err)
 	}
 	if outer := findTransaction(ctx); outer != nil && !outer.isOver.Load() {
-		return zero, errors.New("idem: OnceTx would commit by itself, " +
-			"within the transaction of GuardTx or of another job: write in that transaction, " +
+		return zero, errors.New("idem: OnceTx must not run within the transaction of GuardTx or of " +
+			"another job, because it would commit separately: write in that transaction, " +
 			"or use Guard or Once for the outer work, with the option Repeatable")
 	}
 	if given, taken := source.handleType(), reflect.TypeFor[Handle](); !given.AssignableTo(taken) {

@@ -76,7 +76,8 @@ func (c *caller) asFormer(l *layer) error {
 
 func (c *caller) check(options string, earlier *caller) error {
 	if earlier != nil {
-		return fmt.Errorf("give only one %s: it takes several functions, as in User(tenantID, userID)", options)
+		return fmt.Errorf("give only one option %s: for a name of several parts, "+
+			"pass several functions, as in User(tenantID, userID)", options)
 	}
 	isNil := func(part func(*http.Request) string) bool { return part == nil }
 	if slices.ContainsFunc(c.parts, isNil) {

@@ -26,7 +26,7 @@ const (
 	pieceSize = 64 << 10
 )
 
-var errOver = errors.New("idem: the handler has returned, so its response is complete")
+var errOver = errors.New("idem: the response cannot be changed after the guarded handler has returned")
 
 // A recorder is the ResponseWriter of a guarded handler. It holds the response back until the response
 // is stored, except for a stream. It has no Unwrap or Hijack method, because those would let the
@@ -484,8 +484,8 @@ func (rec *recorder) warnOfUnseenCookie() {
 	// GuardTx needs different advice. If it shares a pool with the session middleware, each request
 	// would hold one connection while waiting for a second.
 	if rec.route.hasTransaction {
-		fix = "Put GuardTx outside the middleware of your sessions only if that does not use the " +
-			"same pool. Otherwise silence this warning."
+		fix = "If your session middleware does not use the same pool as GuardTx, " +
+			"put GuardTx outside that middleware. Otherwise silence this warning."
 	}
 	rec.route.logger.Warn("cookies-unseen", "Middleware outside the guard has set a cookie that "+
 		"Idem cannot record, so a second click lacks it. "+fix, nil)

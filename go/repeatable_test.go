@@ -36,6 +36,6 @@ func TestARepeatableRouteRunsAgainAfterAPanic(t *testing.T) {
 func TestOpenRefusesRepeatable(t *testing.T) {
 	for _, option := range []idem.Option{idem.Repeatable(), idem.Set("repeatable", "on")} {
 		_, err := idem.Open("memory:", option)
-		expect(t, strings.Contains(fmt.Sprint(err), "give it to With"), true)
+		expect(t, strings.Contains(fmt.Sprint(err), "pass the option to With"), true)
 	}
 }

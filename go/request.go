@@ -26,8 +26,8 @@ const (
 var (
 	errTooLarge = errors.New("the body exceeds MaxBody")
 	errConsumed = errors.New("middleware before the guard has read the body, " +
-		"so different requests would look equal: put the guard before it, " +
-		"or let it restore r.Body. If it changes the body, let it set r.ContentLength")
+		"so different requests would look equal: put the guard before that middleware, " +
+		"or make the middleware restore r.Body. If it changes the body, it must also set r.ContentLength")
 )
 
 // readBody returns the body that the handler gets, which is never nil, and the one that the driver

@@ -98,11 +98,11 @@ func TestAHookThatPanicsChangesNoResponse(t *testing.T) {
 
 func TestOptionsInTheWrongPlaceAreRefused(t *testing.T) {
 	_, err := idem.Open("memory:", idem.AskJob(func(context.Context, idem.Job, idem.Attempt) (any, error) { return nil, nil }))
-	expect(t, strings.Contains(fmt.Sprint(err), "give it to With"), true)
+	expect(t, strings.Contains(fmt.Sprint(err), "pass the option to With"), true)
 	_, err = idem.Open("memory:", idem.Ask(func(*http.Request, idem.Attempt) (*idem.Response, error) { return nil, nil }))
-	expect(t, strings.Contains(fmt.Sprint(err), "give it to With"), true)
+	expect(t, strings.Contains(fmt.Sprint(err), "pass the option to With"), true)
 	i, _ := open(t, "memory:")
-	defer func() { expect(t, strings.Contains(fmt.Sprint(recover()), "give it to Open"), true) }()
+	defer func() { expect(t, strings.Contains(fmt.Sprint(recover()), "pass the option to Open"), true) }()
 	i.With(idem.OnResult(new(results).add))
 }
 

@@ -83,7 +83,8 @@ func (s *store) makeJobRoute(layers []*layer, hasTransaction bool) (*route, erro
 	var ask func(context.Context, Job, Attempt) (any, error)
 	for _, each := range layers[firstLayerOfWith:] {
 		if each.hasTransaction {
-			return nil, errors.New("the option Transaction is only for guards: give Once an Idem without it")
+			return nil, errors.New("the option Transaction is only for HTTP guards: " +
+				"give Once an Idem without that option")
 		}
 		own = append(own, each.settings...)
 		if each.askJob != nil {

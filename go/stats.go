@@ -110,7 +110,7 @@ func (i *Idem) query(ctx context.Context, message uint32, answer any) error {
 		return err
 	}
 	if reply.Status != http.StatusOK {
-		return &Error{Code: codeUnavailable, Detail: "Idem's engine has stopped."}
+		return &Error{Code: codeUnavailable, Detail: "Idem was closed, ran out of memory or crashed."}
 	}
 	return json.Unmarshal(reply.Body, answer)
 }

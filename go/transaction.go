@@ -18,18 +18,18 @@ var (
 	errEndedInSQL = errors.New("the work must not send COMMIT or ROLLBACK, " +
 		"because Idem commits it together with its record: use the methods Begin, " +
 		"Commit and Rollback")
-	errOverlap = errors.New("the work has begun a second transaction beside its first. " +
-		"Idem makes both savepoints on one connection, so end the first before")
-	errBeside = errors.New("a Rollback of the work has also undone a write beside that " +
-		"transaction, because both share one connection: write before its Begin, " +
-		"or after its Rollback")
+	errOverlap = errors.New("the work has begun a second transaction while its first is open. " +
+		"Both would be savepoints on one connection, so end the first before you begin the second")
+	errBeside = errors.New("the work has rolled back a transaction, and with it a write made " +
+		"outside that transaction, because both share one connection: write before the " +
+		"transaction's Begin, or after its Rollback")
 	errClosed   = errors.New("the work has used a transaction after its Commit or Rollback: call idem.Tx again")
 	errLeftOpen = errors.New("the work has succeeded, but has left a transaction of its own " +
 		"open: call Commit or Rollback")
-	errUndone = errors.New("the work has succeeded, but has rolled its writes back: " +
-		"call Commit first, or call Begin for the part that may be rolled back")
-	errCaught = errors.New("the work has gone on after a failed statement, " +
-		"which undoes all its writes: call Begin for the part that may fail")
+	errUndone = errors.New("the work reports success, but has rolled its writes back: " +
+		"call Commit before Rollback, or call Begin for the part that may be rolled back")
+	errCaught = errors.New("the work has continued after a failed statement, but that failure undoes " +
+		"all its writes: return the error, or call Begin to get a savepoint for the part that may fail")
 )
 
 // A session is an open transaction of pgx or of database/sql.
@@ -232,10 +232,11 @@ func (t *transaction) finish(
 	case hasSQLState(err, noCursor):
 		return errEndedInSQL
 	case hasSQLState(err, noSchema, noFunction):
-		return fmt.Errorf("cannot write the record, which needs Idem's store in the database of the work: %w", err)
+		return fmt.Errorf("cannot write the record: Idem's store must be in the database "+
+			"that the work uses: %w", err)
 	case hasSQLState(err, noPermission):
-		return fmt.Errorf("cannot write the record: end a SET LOCAL ROLE, "+
-			"or let the role call Idem's finish(): %w", err)
+		return fmt.Errorf("cannot write the record, because the role lacks a permission: undo any "+
+			"SET LOCAL ROLE before the work returns, or allow the role to call Idem's finish(): %w", err)
 	case err != nil:
 		return fmt.Errorf("cannot commit: %w", err)
 	}

@@ -17,8 +17,8 @@ import (
 func Tx(r *http.Request) pgx.Tx {
 	tx, ok := findHandle[pgx.Tx](r.Context())
 	if !ok {
-		panic("idem: Tx needs GuardTx with a pgxpool, which gives a GET no transaction. " +
-			"With database/sql or GORM, use DB.")
+		panic("idem: Tx found no transaction. The handler must be behind GuardTx with a pgxpool, " +
+			"and a GET has no transaction even there. With database/sql or GORM, use DB.")
 	}
 	return tx
 }

@@ -21,8 +21,8 @@ import (
 func DB(r *http.Request) *sql.DB {
 	db, ok := findHandle[*sql.DB](r.Context())
 	if !ok {
-		panic("idem: DB needs GuardTx with database/sql or GORM, " +
-			"which gives a GET no transaction. With a pgxpool, use Tx.")
+		panic("idem: DB found no transaction. The handler must be behind GuardTx with database/sql " +
+			"or GORM, and a GET has no transaction even there. With a pgxpool, use Tx.")
 	}
 	return db
 }
@@ -148,8 +148,8 @@ func (c *sqlRelay) checkIsolation(ctx context.Context, wanted sql.IsolationLevel
 	case err != nil && c.owner.isPostgres:
 		return err
 	case err == nil && level != "serializable" && level != spellLevel(wanted):
-		return fmt.Errorf("idem: the work asks for the level %v within a transaction that is %s: "+
-			"use idem.Isolated", wanted, level)
+		return fmt.Errorf("idem: the work asks for the isolation level %v, but Idem's transaction "+
+			"is %s: set the level with idem.Isolated", wanted, level)
 	}
 	return nil
 }

@@ -20,7 +20,8 @@ func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
 	if comesStraightFromGuard() {
 		w.Header().Set(outcomeHeader, "not-executed")
 	} else {
-		err = fmt.Errorf("%w. Code between the two may have had an effect, so the key is not released", err)
+		err = fmt.Errorf("%w. Code between the two guards may have had an effect, "+
+			"so the key is not released", err)
 	}
 	g.refuseMistake(w, r, err)
 }

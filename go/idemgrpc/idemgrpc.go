@@ -85,13 +85,13 @@ func Wrap(guard func(http.Handler) http.Handler, method string, more ...string) 
 func checkMethod(name string) {
 	parts := strings.Split(name, "/")
 	if len(parts) != 3 || parts[0] != "" || parts[1] == "" || parts[2] == "" {
-		panic(fmt.Sprintf(`idem: %q is no full name of a method: write it as "/shop.Payments/Charge"`, name))
+		panic(fmt.Sprintf(`idem: %q is not a full method name: write it as "/shop.Payments/Charge"`, name))
 	}
 	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(parts[1]))
 	service, isService := found.(protoreflect.ServiceDescriptor)
 	if err != nil || !isService { // A service can also be written by hand.
-		slog.Warn("idem: no generated code has this method's service. "+
-			"Check its spelling, because a wrong name guards nothing.", "method", name)
+		slog.Warn("idem: this method's service is not in any generated protobuf code. "+
+			"Check the name's spelling, because a wrong name guards nothing.", "method", name)
 		return
 	}
 	method := service.Methods().ByName(protoreflect.Name(parts[2]))

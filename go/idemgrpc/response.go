@@ -71,7 +71,7 @@ func (r *response) Write(data []byte) (int, error) {
 func asMessage(value any) (proto.Message, error) {
 	message, ok := value.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is no message of google.golang.org/protobuf", value)
+		return nil, fmt.Errorf("%T is not a proto.Message of google.golang.org/protobuf", value)
 	}
 	return message, nil
 }
@@ -148,7 +148,8 @@ func (r *response) explain() error {
 	code, isKnown := refusals[problem.Code]
 	switch {
 	case r.status < http.StatusMultipleChoices:
-		code, text = codes.AlreadyExists, "response-not-kept: The call has succeeded, but its record is no message."
+		code, text = codes.AlreadyExists, "response-not-kept: The call has succeeded, "+
+			"but its record is not a gRPC reply."
 	// A 504 means that the handler timed out. It has ended by now, so a retry can get its reply.
 	case r.status == http.StatusGatewayTimeout:
 		code = codes.Unavailable

@@ -93,7 +93,7 @@ func TestPostgresRefusesACommitWithinOtherSQL(t *testing.T) {
 func TestAHandlerThatFailsOutsideItsTransactionIsWarnedOf(t *testing.T) {
 	s, log := openBank(t, "postgres", "pgx").serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(500) })
 	s.post()
-	log.await(t, "has not taken its transaction")
+	log.await(t, "has not used the guard's transaction")
 
 	alone := setup{uri: findURI(t, "postgres"), with: []idem.Option{idem.Transaction()}}
 	s = start(t, alone, func(_ *service, w http.ResponseWriter, _ *http.Request) { w.WriteHeader(500) })
@@ -164,13 +164,13 @@ func TestWhatASavepointCannotDoIsRefused(t *testing.T) {
 		return err
 	}
 	for words, said := range map[string]string{
-		"done":               withDB(t, idem.Isolated(b.db, sql.LevelSerializable), serialize),
-		"use idem.Isolated":  withDB(t, b.db, serialize),
-		"second transaction": withDB(t, b.db, overlap),
-		"of other work":      withDB(t, b.db, func(db *sql.DB) error { return errors.New(withDB(t, db, nil)) }),
-		"must take a pgx.Tx": withDB(t, &pgxpool.Pool{}, nil),
-		"not *sql.Tx":        withDB(t, &sql.Tx{}, nil),
-		"is nil":             withDB(t, (*sql.DB)(nil), nil),
+		"done":                             withDB(t, idem.Isolated(b.db, sql.LevelSerializable), serialize),
+		"set the level with idem.Isolated": withDB(t, b.db, serialize),
+		"second transaction":               withDB(t, b.db, overlap),
+		"of another handler or job":        withDB(t, b.db, func(db *sql.DB) error { return errors.New(withDB(t, db, nil)) }),
+		"must take a pgx.Tx":               withDB(t, &pgxpool.Pool{}, nil),
+		"not *sql.Tx":                      withDB(t, &sql.Tx{}, nil),
+		"is nil":                           withDB(t, (*sql.DB)(nil), nil),
 	} {
 		if !strings.Contains(said, words) {
 			t.Errorf("%q lacks %q", said, words)

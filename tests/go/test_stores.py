@@ -93,7 +93,7 @@ def test_variables_and_service_files_complete_the_uri(keys, postgres_logins, tmp
     check({"postgres://?service=shop": WORKS, "postgres://?service=both": WORKS, "postgres://?service=none": "unable to find service",
            "postgres://:s3cret@/?service=shop": "password authentication failed"}, **files)
     check({"postgres://?service=named": WORKS}, **files, PGHOSTADDR="127.0.0.1")
-    check({"postgres://?service=address": "hostaddr needs a host"}, **files, PGHOST=str(tmp_path))
+    check({"postgres://?service=address": "hostaddr also needs the parameter host"}, **files, PGHOST=str(tmp_path))
     check({"postgres://?schema=idem": WORKS}, **files, PGSERVICE="shop", PGUSER="another")  # The file precedes the variables.
 
 
@@ -278,6 +278,6 @@ def test_a_trap_refuses_requests_and_the_next_request_opens_the_store_again(uri,
         assert describe(running.read()) == "502"
     assert describe(service.post("/a?gate", f"running-{key}")) == "409 outcome-unknown"
     assert describe(service.post("/a", f"trapping-{key}")) == "201" and service.count() == 3
-    assert "the engine has trapped" in service.said()
+    assert "the engine has crashed" in service.said()
     service.process.terminate()
     assert service.process.wait(30) == 0

@@ -39,9 +39,9 @@ func Reader[Call any](name string, read func(*Call, *http.Request) string) func(
 			return read(call, r)
 		}
 		if !hasWarned.Swap(true) {
-			message := "idem: an option from " + name + " finds nothing, because " +
-				"the request has not passed " + name + ".Wrap. Use Wrap for this route, " +
-				"or give it other options through With."
+			message := "idem: an option from " + name + " finds no value, because " +
+				"the request has not gone through " + name + ".Wrap. Use Wrap for this route, " +
+				"or give the route other options through With."
 			safelog.Write(r.Context(), slog.Default(), slog.LevelWarn, message, "code", "caller-not-found")
 		}
 		return ""

@@ -189,8 +189,8 @@ func (c *Channel) report(message string) {
 func (c *Channel) End(err error) {
 	c.finishOpening(err)
 	if err != nil {
-		c.logger.Warn("stopped", "Idem ran out of memory or crashed. "+
-			"The next request or job opens the store again.", err)
+		c.logger.Warn("stopped", "Idem ran out of memory or crashed, so its running requests and jobs "+
+			"have failed. Look for keys in doubt. The next request or job opens the store again.", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -110,7 +110,7 @@ func applyOption(config *pgconn.Config, name string) error {
 	case "hostaddr":
 		// For a Unix socket, pgconn would not call LookupFunc, and so would ignore hostaddr.
 		if network, _ := pgconn.NetworkAddress(config.Host, config.Port); network == "unix" {
-			return errors.New("with a service, hostaddr needs a host beside it")
+			return errors.New("with a PostgreSQL service file, hostaddr also needs the parameter host")
 		}
 		config.LookupFunc = func(context.Context, string) ([]string, error) {
 			return []string{value}, nil

@@ -43,7 +43,7 @@ func (m *module) step(
 ) (output wire.Reader, wait time.Duration, err error) {
 	defer func() {
 		if trap := recover(); trap != nil {
-			err = fmt.Errorf("the engine has trapped: %v", trap)
+			err = fmt.Errorf("the engine has crashed: %v", trap)
 		}
 	}()
 	size := int32(inputHeadSize + len(messages))

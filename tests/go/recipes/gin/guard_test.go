@@ -87,7 +87,7 @@ func TestMistakesInGinAreLoud(t *testing.T) {
 			statuses = append(statuses, response.Code)
 		}
 		i.Close(t.Context())
-		if fmt.Sprint(statuses, charges) != "[200 200 200 201 201 500] 1" || !strings.Contains(said.String(), "code=sent-past") || !strings.Contains(said.String(), "put the guard before it") {
+		if fmt.Sprint(statuses, charges) != "[200 200 200 201 201 500] 1" || !strings.Contains(said.String(), "code=sent-past") || !strings.Contains(said.String(), "put the guard before the code that writes") {
 			t.Error(hasLeft, statuses, charges, said.String())
 		}
 	}
