@@ -12,8 +12,8 @@ const (
 	// A longer wait for a connection is logged.
 	connectionPatience = 5 * time.Second
 	longWait           = "A transaction has waited five seconds for a connection of your pool. " +
-		"If work within such a transaction also uses the pool, it can wait until its context ends: " +
-		"give it the transaction, and put Idem after middleware that uses the database. " +
+		"Work that uses the pool from within its transaction can block until its context ends: " +
+		"send its queries through the transaction, and put Idem after middleware that uses the database. " +
 		"Otherwise enlarge the pool."
 
 	// No pool signals that the application has returned a connection, so the first waiter polls at

@@ -208,14 +208,15 @@ func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
 
 // recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.
 func (o Options) recordFailure(db *sql.DB, r *http.Request) error {
-	const ended = "the handler must not commit, and must answer with an error after a rollback"
+	const ended = "the transaction has ended early: the handler must not commit, and must answer with an error after a rollback"
 	if o.Guard { // Options.Guard has prevented any commit.
 		return errors.New(ended)
 	}
 	failure := hold(http.Header{})
 	fail(failure)
 	if err := o.recordAlone(db, r, failure); err != nil {
-		return fmt.Errorf("the transaction has ended early, and no 500 is recorded: %w", err)
+		return fmt.Errorf("the handler has ended its transaction and may have committed, "+
+			"but the 500 for its retries could not be recorded: %w", err)
 	}
 	return errors.New(ended + ": retries get this 500")
 }

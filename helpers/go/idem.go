@@ -87,7 +87,8 @@ func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Hea
 		return false, fmt.Errorf("recording the response: %w", err)
 	}
 	if from.claim == "" {
-		logFailure(r, "the request has no claim, so a retry would repeat its work")
+		logFailure(r, "the request has no claim from Idem, so a retry would repeat its work: "+
+			"check that the request has a key, and that Idem sends the header Idempotency-Claim (a dry run does not)")
 	}
 	return from.claim != "", nil
 }

@@ -6,7 +6,9 @@
 const { EARLY } = require("./guard");
 const { endingOf } = require("./statements");
 
-const ENDED = "idem: the transaction has ended: await every query, and answer with an error after a rollback";
+const ENDED =
+  "idem: the transaction has ended: the handler must await every query, " +
+  "and must answer with an error after a rollback";
 // After a failed query, COMMIT would roll back and report no error. This statement fails instead.
 const PROBE = "SELECT 1 AS idem_can_commit";
 

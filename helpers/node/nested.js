@@ -29,7 +29,7 @@ async function requireLevel(tx, level) {
   if (wanted <= LEVELS.indexOf(shown.transaction_isolation)) return;
   await run(`SET TRANSACTION ISOLATION LEVEL ${LEVELS[wanted]}`).catch((cause) => {
     const remedy = `begin the handler with SET TRANSACTION ISOLATION LEVEL ${level}`;
-    throw new Error(`idem: this transaction joins that of the handler, so ${remedy}`, { cause });
+    throw new Error(`idem: a nested transaction is part of the handler's, and cannot raise its isolation level: ${remedy}`, { cause });
   });
 }
 
@@ -40,7 +40,8 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
   function noticeLoss() {
     if (queriesOf(scope) === queriesBefore) return;
     for (let outer = scope; outer; outer = outer.parent) {
-      outer.failure = "a nested transaction was rolled back, and with it the queries that the outer one ran meanwhile: await it first";
+      outer.failure = "a nested transaction was rolled back, and with it the queries that the outer one ran meanwhile: "
+        + "await the nested transaction before you use the outer one";
     }
   }
   function adopt(child) {
@@ -101,7 +102,8 @@ function prepare(db) {
       return begin.apply(this, args);
     }
     if (hasOpenSavepoint(scope)) {
-      process.emitWarning("idem: a transaction beside another open one commits apart from the response, so a retry may repeat it");
+      process.emitWarning("idem: a transaction that begins while another nested one is open commits apart from the response, "
+        + "so a retry may repeat it: commit or roll back the open one first");
       return begin.apply(this, args);
     }
     return join(scope, options, args.find((argument) => typeof argument === "function"));

@@ -12,7 +12,12 @@ async function record(tx, claim, response, options) {
   const sql = `SELECT "${schemaOf(options)}".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $5::text <> ''`;
   await query(tx, sql, [claim, ...valuesOf(response), claim]);
   gates.get(tx)?.noteRecord?.(); // The gate may be that of an older copy of this package.
-  if (!claim) process.emitWarning("idem: the request has no claim, so a retry would repeat its work");
+  if (!claim) {
+    process.emitWarning(
+      "idem: the request has no claim from Idem, so a retry would repeat its work: " +
+        "check that the request has a key, and that Idem sends the header Idempotency-Claim (a dry run does not)",
+    );
+  }
   return Boolean(claim);
 }
 

@@ -76,7 +76,7 @@ def test_an_argument_of_another_type_is_refused_by_name(shop, wrong, message):
 @pytest.mark.parametrize("name, do, message", [
     case("django-plain", "dict", "must be a response, not dict"),
     *(case("django-plain", do, "its work is rolled back") for do in ("broken", "invalid", "rollback")),
-    *(case(name, "beside", "await it first") for name in ("orm-knex", "orm-sequelize")),
+    *(case(name, "beside", "await the nested transaction") for name in ("orm-knex", "orm-sequelize")),
     *(case(name, "late", "begin the handler with SET TRANSACTION") for name in ("orm-knex", "orm-sequelize")),
     case("node-pg", "array", "body must be a string or a Uint8Array, not Array"),
     case("java-jdbc", "dict", "must return a Response, not null"),

@@ -129,7 +129,8 @@ final class Database
         }
         $recorded = $record->claim() !== '';
         if (!$recorded) {
-            error_log('idem: the request has no claim, so a retry would repeat its work');
+            error_log('idem: the request has no claim from Idem, so a retry would repeat its work: '
+                . 'check that the request has a key, and that Idem sends the header Idempotency-Claim (a dry run does not)');
         }
         return $recorded;
     }

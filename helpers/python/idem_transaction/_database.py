@@ -11,7 +11,8 @@ from typing import Any
 CLAIM_HEADER = "Idempotency-Claim"
 STREAMED = "a streamed response cannot be recorded: return the whole body"
 LOST = "the view reports success, but its work is rolled back: answer with an error, or roll back to a savepoint"
-UNSEEN = "the view has ended its transaction where the helper cannot see it, and may have committed work. Retries get a 500"
+UNSEEN = ("the view has ended its transaction without the helper, and may have committed work. Retries get a 500. "
+          "Leave the commit to the helper")
 IDLE, FAILED = 0, 3  # libpq's PQTRANS_IDLE and PQTRANS_INERROR
 IN_FAILED_TRANSACTION = "25P02"
 
@@ -44,7 +45,8 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
         "body": body.encode() if isinstance(body, str) else body,
     })
     if not claim:
-        warn("idem: the request has no claim, so a retry would repeat its work")
+        warn("idem: the request has no claim from Idem, so a retry would repeat its work: "
+             "check that the request has a key, and that Idem sends the header Idempotency-Claim (a dry run does not)")
     return bool(claim)
 
 

@@ -86,7 +86,8 @@ class Guard:
             return
         # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
         if self.declared and transaction_status(self.driver_connection()) == IDLE:
-            raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back")
+            raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back: "
+                             "do not send COMMIT or ROLLBACK in SQL")
         if not PREAMBLE.match(text):
             if not self.declared or self.may_be_gone:
                 self.execute(DECLARE_IF_GONE if self.declared else DECLARE)

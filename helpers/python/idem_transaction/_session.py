@@ -37,7 +37,7 @@ class SharedSession(Generic[AnySession]):
     def _enter(self, is_async: bool) -> AnySession:
         if hasattr(self.db, "sync_session") != is_async:
             raise TypeError('idem: write "with open_session()" for a Session, and "async with" for an AsyncSession. '
-                            "exactly_once() must make the same kind.")
+                            "Use the form that fits the kind of session that exactly_once() creates.")
         self.users += 1
         return cast(AnySession, self.db)
 

@@ -100,7 +100,8 @@ public final class Idem {
             statement.setString(5, claim);
             statement.execute();
             if (claim.isEmpty()) {
-                LOG.log(Level.WARNING, "idem: the request has no claim, so a retry would repeat its work");
+                LOG.log(Level.WARNING, "idem: the request has no claim from Idem, so a retry would repeat its work: "
+                        + "check that the request has a key, and that Idem sends the header Idempotency-Claim (a dry run does not)");
             }
             return !claim.isEmpty();
         }
