@@ -57,5 +57,5 @@ for (const [name, make] of Object.entries(APPLICATIONS)) {
 test("a request that has passed no guard has no id", (t) => {
   const idem = createIdem({ store: "memory:" });
   t.after(() => idem.close());
-  for (const request of [undefined, "a", new Request("http://shop.example")]) assert.throws(() => idem.requestId(request), /passed no guard/);
+  for (const request of [undefined, "a", new Request("http://shop.example")]) assert.throws(() => idem.requestId(request), /not gone through a guard/);
 });

@@ -180,7 +180,8 @@ function applyReturned(res, returned, request) {
 async function applyWhole(res, returned, request) {
   const { status, body } = applyReturned(res, returned, request);
   if (typeof body === "string" || isUint8Array(body)) return { status, body };
-  if (!isWebResponse(returned)) throw new TypeError("idem: ask() and resolve() cannot take a stream");
+  if (!isWebResponse(returned))
+    throw new TypeError("idem: a response from ask() or for resolve() must have its whole body, not a stream");
   return { status, body: Buffer.from(await returned.arrayBuffer()) };
 }
 

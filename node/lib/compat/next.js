@@ -104,7 +104,8 @@ function watchCookies(settings, request) {
   const cookies = findState("work-unit-async-storage.external.js", "workUnitAsyncStorage")?.mutableCookies;
   if (!Array.isArray(cookies?.[CHANGED])) {
     const message =
-      "Idem cannot see Next's cookies() here, so replays lack those cookies. Set them on the response. Then silence this warning.";
+      "Idem cannot see cookies that are set with Next's cookies() here, so replays lack them. " +
+      "Set them on the response instead, and then silence this warning.";
     warn(settings, "cookies-unseen", message);
     return () => [];
   }

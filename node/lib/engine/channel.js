@@ -204,7 +204,8 @@ class Channel {
    */
   #fail(error) {
     const message =
-      "Idem ran out of memory or crashed. With createIdem(), the next request opens the store again. " +
+      "Idem ran out of memory or crashed, so its running requests and jobs have failed. Look for keys in doubt. " +
+      "With createIdem(), the next request opens the store again. " +
       "With Idem.open(), all requests are refused until you restart the process.";
     warn(this.settings, "stopped", message, { error });
     this.hasEnded = true;

@@ -183,7 +183,7 @@ class Exchange {
       warn(
         this.#settings,
         "result-not-kept",
-        "A body or a job's result could not be copied, so its duplicates get response-not-kept.",
+        "A response's body or a job's result could not be copied for its record, so retries get response-not-kept.",
         { error },
       );
       this.#respond({ ...recording, body: undefined });

@@ -66,8 +66,9 @@ function mergeHead(res, reply, earlier) {
 function warnOfInvalidReplay(settings, { id }, status) {
   if (status !== 400 && status !== 422) return;
   const message =
-    `A layer around the guard has answered a replay with ${status}, although the first request has succeeded. ` +
-    "If it needs your handler's own object, as a serializer can, put it after the guard. To deny a replay, answer 403.";
+    `Middleware around the guard has answered a replay with ${status}, although the first request has succeeded. ` +
+    "If that middleware, such as a serializer, needs the original object that your handler returned, " +
+    "put the middleware after the guard. To deny a replay, answer 403.";
   warn(settings, "wrong-form", message, { id });
 }
 

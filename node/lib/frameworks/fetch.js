@@ -48,7 +48,7 @@ async function readBody(request, framework, settings) {
   if (known === undefined && request.bodyUsed) {
     throw new IdemError(
       "body-unavailable",
-      "the request's body was read before the guard: read request.clone() there, or put the guard first",
+      "the request's body was read before the guard: make the earlier code read request.clone(), or put the guard first",
     );
   }
   const reader = (known === undefined ? request.clone() : new Response(known)).body?.getReader();
@@ -134,7 +134,13 @@ async function execute(relay, settings, request, framework) {
   };
   const response = await relay.run(produce(), framework.dismiss);
   if (thrown && relay.isOriginal) throw thrown.error;
-  if (thrown) warn(settings, "not-sent", "A handler has thrown, but its client got another answer.", thrown);
+  if (thrown)
+    warn(
+      settings,
+      "not-sent",
+      "A handler has thrown this error, but its client got another answer from Idem instead.",
+      thrown,
+    );
   return response;
 }
 

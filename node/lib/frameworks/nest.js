@@ -121,7 +121,7 @@ async function intercept(engine, settings, context, next) {
   if (runs) return watchResult(next.handle(), req, res);
   if (!status || status >= 400) {
     const error = status
-      ? new IdemError(code || "replayed", `the request gets ${code || "a recorded error"}`, status)
+      ? new IdemError(code || "replayed", `Idem answers the request with ${code || "a recorded error"}`, status)
       : new IdemError("withdrawn", "the request has ended before its handler was called", 400);
     state.failure = { error: toHttpError(error) };
     throw state.failure.error;

@@ -182,7 +182,8 @@ function readBody(req, settings) {
       return [Buffer.from(event.body, event.isBase64Encoded ? "base64" : "utf8")];
     throw new IdemError(
       "body-unavailable",
-      "the request's body arrived unseen: create guards before the server listens, or give the body " +
+      "the request's body arrived before Idem could watch it: " +
+        "create guards before the server listens, or give the body " +
         "parser { verify: idem.keepBody } and put it before the guard",
       500,
     );

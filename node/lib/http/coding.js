@@ -17,7 +17,7 @@ const DECODERS = new Map([
 /** @type {(coding: string, body: Buffer) => Promise<Buffer>} */
 async function decodeBody(coding, body) {
   const decoder = DECODERS.get(coding.toLowerCase());
-  if (!decoder) throw new Error("this version of Node has no decoder for it");
+  if (!decoder) throw new Error("this version of Node has no decoder for the response's Content-Encoding");
   return promisify(decoder)(body, { maxOutputLength: DECODED_MAX });
 }
 

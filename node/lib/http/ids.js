@@ -26,8 +26,8 @@ function getRequestId(request) {
   if (!id) {
     // With a random id, each retry would repeat the jobs.
     throw new TypeError(
-      "idem: requestId() got a request that has passed no guard. " +
-        "Guard the route, and pass the handler's own request, or its context in Hono and Koa.",
+      "idem: requestId() got a request that has not gone through a guard. " +
+        "Guard the route, and pass the handler's own request (in Hono and Koa, its context).",
     );
   }
   return (id.text ??= randomBytes(16).toString("hex"));

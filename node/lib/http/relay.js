@@ -148,8 +148,8 @@ class Relay {
   async #record({ response, isForeign, isSent, cookies = [] }) {
     if (isSent) {
       const message =
-        "A response was sent while the handler ran, so its key is in doubt. " +
-        "Return the response, and use Idem's option timeout instead of Hono's timeout().";
+        "A response has bypassed Idem while the handler was running, so the key is in doubt. " +
+        "Return the response from the handler, and use Idem's option timeout instead of Hono's timeout().";
       warn(this.#settings, "sent-past", message);
       return this.#exchange.settle(NO_RESPONSE);
     }

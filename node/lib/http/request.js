@@ -152,7 +152,11 @@ async function guardRequest(engine, settings, req, res, framework) {
     if (typeof key === "object") key = await key;
     if (key !== undefined || !passesKeyless(settings, req)) {
       if (res.headersSent && !res.writableEnded)
-        throw new IdemError("headers-sent", "the response has begun: put the guard before what begins it", 500);
+        throw new IdemError(
+          "headers-sent",
+          "the response was begun before the guard ran: put the guard before the code that writes the response",
+          500,
+        );
       engine.refuseIfClosed();
       advise(settings, "look for saved uploads", () => checkUploads(settings, framework.args[0]));
       const identity = await identify(settings, req, framework, key, readBody);

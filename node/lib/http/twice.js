@@ -50,7 +50,8 @@ function refuseSecondGuard(request) {
   if (!exchange || exchange.hasPassed) return;
   let message = "a request has reached a second guard, which would wait for the first: use one for each route";
   if (comesStraightFromGuard()) exchange.hasRunNothing = true;
-  else message += ". Code between the two may have had an effect, so the key keeps this error until you resolve it";
+  else
+    message += ". Code between the two guards may have had an effect, so the key keeps this error until you resolve it";
   throw new IdemError("guarded-twice", message);
 }
 

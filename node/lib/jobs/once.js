@@ -54,7 +54,7 @@ function configure(engine, job) {
     throw new TypeError("idem: the option retryOn must be a function of the error");
   if (typeof retryUnsent !== "boolean") throw new TypeError("idem: the option retryUnsent must be true or false");
   if (transaction !== undefined && Object(transaction) !== transaction)
-    throw new TypeError("idem: a job's option transaction is its database, such as a Pool of pg");
+    throw new TypeError("idem: a job's option transaction must be its database, such as a Pool of pg");
   const options = /** @type {any} */ ({ ...own, contract: contract ?? undefined });
   if (transaction && recordsInDatabase(engine.settings)) options.transaction = true;
   const settings = configureJob(engine.settings, toLayer(options, OPTIONS), isUint8Array(input));
@@ -104,7 +104,7 @@ async function ask(job, settings, attempt) {
   if (!answer) return undefined;
   if (answer === "not-executed") return answer;
   if (typeof answer !== "object" || !Object.hasOwn(answer, "result"))
-    throw new TypeError('idem: a job\'s ask() returns { result }, "not-executed" or undefined');
+    throw new TypeError('idem: a job\'s ask() must return { result }, "not-executed" or undefined');
   return toRecording(answer.result, settings, job.codec);
 }
 
@@ -114,7 +114,7 @@ function compareWork({ recentWork }, settings, { type, id }, work) {
   const source = `${work.name} ${work}`;
   if (type === REPLY.REPLACE && (recentWork.get(id) ?? source) !== source) {
     const message =
-      "once() skipped a function, because its key was used for a different one. " +
+      "once() skipped a function, because its key was already used for a different function. " +
       'If they are two steps of a job, name the later one: once({ ...job, step: "ship" }, ship).';
     return warn(settings, "step-missing", message, { id });
   }
@@ -206,7 +206,7 @@ function waitForEnd(engine, job, { timeout }, { id }, exchange) {
       if (engine.isClosed && !engine.hasDeadline) return giveUp();
       engine.lateJobs.add(giveUp);
       timer = setTimeout(giveUp, Math.min(LATE_MAX_MS, LATE_MAX_TIMEOUTS * timeout));
-      const message = `The job has exceeded its timeout, and is still running. Deliver it again. The key's id is ${id}.`;
+      const message = `The job has exceeded its timeout, and is still running. Deliver the job again after a pause. The key's id is ${id}.`;
       reject(Object.assign(new IdemError("in-progress", message), { id }));
     };
     // Use our own timer, because the engine's timeout would also run while other jobs keep this job from starting.

@@ -26,7 +26,10 @@ async function call(engine, command, write) {
     channel.send(command, number, write);
   });
   if (type === REPLY.FAIL)
-    throw new IdemError("unconfirmed", "Idem was closed or has run out of memory. Read the key again.");
+    throw new IdemError(
+      "unconfirmed",
+      "Idem was closed or has run out of memory, so any change may or may not have been made. Read the key to find out.",
+    );
   const answer = body.length > 0 ? JSON.parse(body.toString()) : undefined;
   if (status >= 400)
     throw new IdemError(answer.code, answer.detail.replace(/See the error log.*/, "See Idem's warnings."));
@@ -47,7 +50,8 @@ function request(engine, method, path, { query = {}, etag = "", body } = {}) {
 /** @type {(rules: import("../options/rules").Rules, scope: unknown) => string} */
 function spellScope(rules, scope) {
   const text = rules.joinName("scope", toScope(rules, "scope", scope).name, true).toString();
-  if (text === "") throw new TypeError("idem: the scope names nobody");
+  if (text === "")
+    throw new TypeError('idem: the scope is empty, has an empty part, or has a placeholder such as "undefined"');
   return text;
 }
 
@@ -70,7 +74,7 @@ async function getKey(engine, name) {
   try {
     if (typeof name === "string" && ID.test(name)) return await request(engine, "GET", `keys/${name}`);
     const key = toName(rules, "key", name?.key);
-    if (key === "") throw new TypeError("idem: name a key by its id of 64 digits, or by its scope and key");
+    if (key === "") throw new TypeError("idem: get() needs a key's id of 64 hexadecimal digits, or { scope, key }");
     const parts = name.step === undefined ? { key } : { parts: [key, toName(rules, "step", name.step)] };
     return await request(engine, "POST", "keys/lookup", { body: { scope: spellScope(rules, name.scope), ...parts } });
   } catch (error) {
@@ -97,7 +101,10 @@ async function spellResponse(engine, answer) {
 /** @type {(engine: Engine, key: Pick<Key, "id" | "etag">, answer: unknown, options?: object) => Promise<void>} */
 async function resolveKey(engine, key, answer, query) {
   if (!ID.test(key?.id) || typeof key.etag !== "string")
-    throw new TypeError("idem: resolve() takes the key as get() or list() gave it, before you checked the work");
+    throw new TypeError(
+      "idem: resolve() needs the key's object from get() or list(), with its id and etag. " +
+        "Get that object before you check whether the work was done",
+    );
   const { id, etag } = key;
   const body = answer === "not-executed" ? undefined : await spellResponse(engine, answer);
   await request(engine, body ? "PUT" : "DELETE", `keys/${id}`, { query, etag, body });

@@ -106,7 +106,7 @@ class Exporter {
     this.#hasNamedRecipe = true;
     const message =
       `The option prometheus leaves out the metrics that the application has registered itself, such as ${name}. ` +
-      "Remove the pasted recipe for Prometheus: its counters, its hook and its gauges.";
+      "Remove your own code for these metrics: its counters, its hook and its gauges.";
     warn(newest.engine.settings, "option-ignored", message);
   }
 

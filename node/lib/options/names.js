@@ -26,7 +26,7 @@ function toText(what, value) {
   if (value === undefined || value === null) return "";
   if (Number.isSafeInteger(value) || typeof value === "bigint") return String(value);
   if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) return value;
-  throw new TypeError(`idem: ${what} must be a well-formed string or a safe integer, and no object`);
+  throw new TypeError(`idem: ${what} must be a well-formed string or a safe integer, not an object`);
 }
 
 /** @type {(what: string, value: unknown) => import("../base/wire").Bytes} */

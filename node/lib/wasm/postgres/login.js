@@ -111,7 +111,7 @@ class Login {
       progress.isBound = Boolean(this.client.enableChannelBinding) && mechanisms.includes("SCRAM-SHA-256-PLUS");
     }
     if (this.#settings.channel_binding === "require" && !progress.isBound)
-      throw new Error('channel_binding=require needs TLS, a SCRAM login, and "pg" 8.14 or later');
+      throw new Error('channel_binding=require needs TLS, a SCRAM login, and the package "pg" 8.14 or later');
     if (name === "authenticationCleartextPassword" || name === "authenticationMD5Password")
       if (progress.isBound) throw new Error("the server has asked for the password twice");
     if (name === "authenticationSASLFinal") progress.awaitsProof = false;
