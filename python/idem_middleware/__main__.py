@@ -151,7 +151,7 @@ def spell_scope(given: argparse.Namespace) -> str | None:
     if parts is None:
         return None
     if not all(parts):
-        raise ValueError("the scope names nobody")
+        raise ValueError("the scope is empty, or has an empty part")
     return (
         str(parts[0])
         if len(parts) == 1

@@ -54,7 +54,9 @@ def _call(store: Store, command: int, rest: bytes = b"") -> Any:
     reply = exchange.wait()
     if reply.kind == Kind.FAIL:
         raise IdemError(
-            "unconfirmed", "Idem was closed or has run out of memory. Read the key again."
+            "unconfirmed",
+            "Idem was closed or has run out of memory, so any change may or may not have been "
+            "made. Read the key to find out.",
         )
     answer = json.loads(reply.body or b"null")
     if reply.status >= 400:

@@ -105,13 +105,13 @@ class Task(Job):
             )
             return (
                 f"has ended with Ignore or replace(), so {state}. If its work is done, "
-                "return instead. Or move the work into a function with idem.once(), "
+                "let the task return instead. Or move the work into a function with idem.once(), "
                 "and call that from a plain task."
             )
         if self._retries_another_key(call):
             return (
-                "has raised a retry with another key, "
-                "so its own key stays unfinished, and a transaction is rolled back. "
+                "has called retry() with arguments that give another key, "
+                "so its own key stays unfinished, and any transaction is rolled back. "
                 "If its work is done, call retry() with throw=False, and return."
             )
         if self._always_runs_again or self.is_harmless(error):

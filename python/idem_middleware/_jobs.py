@@ -204,8 +204,8 @@ class Job:
             each.name not in known and each.default is each.empty for each in parameters
         ):
             raise TypeError(
-                f"idem: the parameters of the option {option} must have "
-                f"names from {self._work_name}(): {', '.join(known)}"
+                f"idem: the option {option} must be a function whose parameters are named "
+                f"like those of {self._work_name}(): {', '.join(known)}"
             )
         names = [each.name for each in parameters if each.name in known]
         return lambda arguments: function(**{name: arguments[name] for name in names})

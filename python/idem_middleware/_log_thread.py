@@ -154,7 +154,7 @@ class LogThread:
         entry, drops = self._unwritten[0], self._count_new_drops()
         line, is_shown = _add_drops(entry.line, drops), True
         if entry.is_from_handler:  # The handler would call another job for this line, without end.
-            print_instead(line, "a handler of logging has called this job")
+            print_instead(line, "printed here, because a logging handler has called this job")
         else:
             # No signal reaches this thread, so even SystemExit is the handler's own failure.
             is_shown = give_to_logger(line, BaseException)

@@ -130,7 +130,9 @@ def _spell(name: str, value: object) -> str:
         return str(value)
     if isinstance(value, list | tuple | set | frozenset) and all(map(_is_word, value)):
         return " ".join(value)
-    raise TypeError(f"idem: the option {name} cannot be this {type(value).__name__}")
+    raise TypeError(
+        f"idem: the option {name} cannot take this value of type {type(value).__name__}"
+    )
 
 
 def make_layer(options: Mapping[str, object], known: type) -> Fields:

@@ -45,7 +45,8 @@ def _is_field(name: object, value: object) -> bool:
 def check_answers(answers: object) -> None:
     if not isinstance(answers, Mapping) or answers.keys() - {"default", *CODES}:
         raise TypeError(
-            f"idem: the option answers must be a dict for some of default, {', '.join(CODES)}"
+            "idem: the option answers must be a dict whose keys are among: "
+            f"default, {', '.join(CODES)}"
         )
     for code, answer in answers.items():
         if not isinstance(answer, Mapping) or answer.keys() - OwnAnswer.__annotations__.keys():

@@ -30,8 +30,9 @@ _COUNTERS: Final[dict[str, tuple[str, list[str]]]] = {
     _KEYLESS: ("Writes that lack a key.", []),
 }
 _RECIPE_REMAINS: Final = (
-    "The option prometheus does not count {}, because the application has registered the same. "
-    "Remove the pasted recipe for Prometheus: its counters, its hook and its collector."
+    "The option prometheus does not count {}, because the application has registered the same "
+    "metrics itself. Remove your own code for these metrics: its counters, "
+    "its hook and its collector."
 )
 _STORE_REPLACED: Final = (
     "Two different {} stores share a registry, so the option prometheus reports only the newer "

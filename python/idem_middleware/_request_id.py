@@ -30,7 +30,8 @@ def request_id() -> str:
     if not found or not found.has_passed_guard:
         raise RuntimeError(
             "idem: request_id() was called outside a guard: call it in a function that has "
-            "@idempotent(). Give the id as an argument to a thread, a stream or a queue's task."
+            "@idempotent(). If a thread, a stream or a queue's task needs the id, "
+            "pass it as an argument."
         )
     if not found.text:
         drawn = secrets.token_hex(16)

@@ -36,7 +36,8 @@ def _make_adapter(declared: Any) -> "TypeAdapter[Any]":
     except Exception as error:
         raise TypeError(
             "idem: the option returns must be a type that Pydantic can read from JSON, such as "
-            "a model or a dataclass. Define it, and the types of its fields, above the job."
+            "a model or a dataclass. Define that type, and the types of its fields, "
+            "before the job's function."
         ) from error
     return adapter
 
@@ -80,7 +81,9 @@ def _compare(original: Any, copy: Any, path: str) -> None:
         for key, item in original.items():
             _compare(item, copy[key], f"{path}[...]")
     elif not _is_equal(original, copy):
-        raise TypeError(f"idem: with the option returns, {path} does not come back equal from JSON")
+        raise TypeError(
+            f"idem: with the option returns, {path} changes when it is stored as JSON and read back"
+        )
 
 
 class Returns:
@@ -115,7 +118,7 @@ class Returns:
             reason = str(error).removeprefix("idem: ")
             raise IdemError(
                 "response-not-kept",
-                f"The job has run, but {reason}. Let the type accept the stored result, "
-                'or record another with the command "resolve --replace".',
+                f"The job has run, but {reason}. Make the type in the option returns accept the "
+                'stored result, or record another result with the command "resolve --replace".',
             ) from None
         return result

@@ -12,8 +12,8 @@ from ._transaction._outcome import OUTCOME_HEADER, ROLLBACK_HEADER, rolls_back
 from ._wire import Reply, find_field
 
 _NESTED = (
-    "idem: a job's transaction cannot be nested within another. "
-    "With ATOMIC_REQUESTS, give its view the decorator @transaction.non_atomic_requests."
+    "idem: a job's transaction cannot be nested within another transaction. With ATOMIC_REQUESTS, "
+    "give the view that calls the job the decorator @transaction.non_atomic_requests."
 )
 
 

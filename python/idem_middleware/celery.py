@@ -62,8 +62,8 @@ def once(
             task = find_task(work)
             if task is None:
                 raise TypeError(
-                    f"idem: call the task {work.__name__} itself, "
-                    "and not its run(), or put @app.task above once()"
+                    f"idem: {work.__name__}() was called outside its Celery task: "
+                    "call the task itself instead of its run(), or put @app.task above once()"
                 )
             delivered, default_key = find_delivery(task)
             request = delivered.request

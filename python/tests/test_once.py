@@ -238,7 +238,7 @@ def test_mistakes_are_refused_at_the_start_by_name(idem, queue):
         "silence": {"silence": ["no-such-warning"]},
         "option retry_on": {"retry_on": lambda error: True},
         "option key must be a function": {"key": "order"},
-        "option key must have names from ship(): order": {"key": lambda item: item},
+        "option key must be a function whose parameters are named like those of ship(): order": {"key": lambda item: item},
         "option input": {"input": False},
         "option transaction": {"transaction": "yes"},
         "needs the parameter db": {"transaction": dict},

@@ -112,7 +112,7 @@ def test_a_time_is_kept_in_the_hour_that_its_zone_repeats(idem, queue):
 @pytest.mark.parametrize(
     ("returns", "result", "words"),
     [
-        (Receipt, GiftReceipt(amount=1, greeting="s3cret"), "result does not come back"),
+        (Receipt, GiftReceipt(amount=1, greeting="s3cret"), "result changes when it is stored"),
         (Receipt, {"amount": "s3cret"}, "does not fit"),
         (list[Excluded], [Excluded(card="s3cret")], "result[0].card"),
         (Private, Private().with_card("s3cret"), "result._card"),

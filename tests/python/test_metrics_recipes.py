@@ -144,7 +144,7 @@ def test_each_series_of_the_pasted_recipe_comes_once(pasted_series, tmp_path, se
     assert list_series(done.stdout) == pasted_series
     assert 'idempotency_requests_total{result="executed"} 1.0' in done.stdout
     # Only warnings from before the import of tools reach stderr.
-    assert ("Remove the pasted recipe" in done.stderr) == ("both" in setup)
+    assert ("Remove your own code for these metrics" in done.stderr) == ("both" in setup)
 
 
 PRELOADED = """

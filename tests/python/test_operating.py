@@ -30,7 +30,7 @@ def test_a_mistake_is_named_and_shows_no_password(tmp_path):
         (["list"], 2, "IDEM_STORE_URI"),
         (["list", "memory:"], 2, "only its own process"),
         (["list", f"lmdb:{tmp_path}"], 2, "use redis://HOST"),
-        (["list", absent, "--job", ""], 2, "names nobody"),
+        (["list", absent, "--job", ""], 2, "the scope is empty"),
         (["list", absent], 3, "No such file or directory"),
         (["init", f"postgres://me:s3cret@/shop?host={tmp_path}"], 3, "No such file or directory"),
         (["init", absent, "--role", "shop"], 2, "postgres://"),

@@ -58,11 +58,11 @@ FILTERED = "{'name': 'Ada'}"
 
 # The library, a pattern for the internal's name in its code and its files' names, a program, and a part of its output.
 CASES = [
-    ("fastapi", r"\boriginal_route\b", FASTAPI, "FastAPI hides"),
-    ("fastapi", r"\boriginal_router\b", FASTAPI, "FastAPI hides"),
-    ("fastapi", r"\biter_route_contexts\b", FASTAPI, "FastAPI hides"),
-    ("fastapi", r"dependant\.scope\b|path: str \| None = None\n +scope\b|= Dependant\([^)]*?\bscope(?==)", FASTAPI, "FastAPI hides"),
-    ("ninja", r"\bOperation\b", NINJA, "django-ninja hides"),
+    ("fastapi", r"\boriginal_route\b", FASTAPI, "cannot inspect the routes"),
+    ("fastapi", r"\boriginal_router\b", FASTAPI, "cannot inspect the routes"),
+    ("fastapi", r"\biter_route_contexts\b", FASTAPI, "cannot inspect the routes"),
+    ("fastapi", r"dependant\.scope\b|path: str \| None = None\n +scope\b|= Dependant\([^)]*?\bscope(?==)", FASTAPI, "cannot inspect the routes"),
+    ("ninja", r"\bOperation\b", NINJA, "cannot inspect the operations"),
     ("flask_login", r"(from \.|^)utils\b", LOGIN, "below the decorators"),
     ("apiflask", r"\b(scaffold|_response)\b", SCHEMA.format("app.output(Public)"), FILTERED),
     ("flask_restx", r"\bmarshalling\b", SCHEMA.format("flask_restx.marshal_with(dict(name=flask_restx.fields.String))"), FILTERED),

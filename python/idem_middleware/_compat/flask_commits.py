@@ -13,7 +13,8 @@ from .._warnings import warn
 
 _POSTPONED: Final = (
     "A decorator's commit() takes effect only when all decorators have returned, because the "
-    "transaction waits for a schema. Put @idempotent() above the schema's decorator."
+    "transaction stays open until a schema has formatted the view's result. "
+    "Put @idempotent() above the schema's decorator."
 )
 
 

@@ -50,7 +50,8 @@ def _check_test_store(store: Store) -> Store:
     """
     if not store.is_memory:
         raise ImproperlyConfigured(
-            f"{NO_MIDDLEWARE}. A test needs the store memory:, or Client instead of RequestFactory."
+            f"{NO_MIDDLEWARE}. In a test, use the store 'memory:', "
+            "or Django's Client instead of RequestFactory."
         )
     return store
 

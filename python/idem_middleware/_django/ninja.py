@@ -35,8 +35,8 @@ def _check_version(router_class: Any) -> None:
     if not _is_registered(router_class().post("/")(lambda request: None)):
         log(
             "wrong-form",
-            "This version of django-ninja hides its operations, "
-            "so a guard above @api.post() would go unnoticed. Upgrade Idem.",
+            "Idem cannot inspect the operations of this version of django-ninja, "
+            "so a guard misplaced above @api.post() would go unnoticed. Upgrade Idem.",
         )
 
 
@@ -102,7 +102,7 @@ def _find_operation() -> Any:
     for frame, _ in traceback.walk_stack(inspect.currentframe()):
         if is_operation(operation := frame.f_locals.get("self")):
             return operation
-    raise TypeError("idem: this guarded view must return a response")
+    raise TypeError("idem: this guarded view must return an HttpResponse")
 
 
 def render(request: Any, result: Any, arguments: dict[str, Any]) -> Any:

@@ -68,7 +68,7 @@ class Module:
         with _lock:
             output: bytes = _library.idem_step(self._handle, data, len(data))
         if not output:
-            raise RuntimeError("idem: the engine has trapped, or is out of memory")
+            raise RuntimeError("idem: the engine has crashed, or is out of memory")
         return output
 
     def __del__(self, free: object = _library.idem_free) -> None:

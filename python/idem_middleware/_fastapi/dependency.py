@@ -67,7 +67,7 @@ def _raise_pending_errors() -> None:
     # OutcomeWatch looks for run_endpoint_function() in tracebacks.
     if not lists or None in lists or not hasattr(routing, "run_endpoint_function"):
         raise RuntimeError(
-            "idem: this version of FastAPI hides whether it has skipped a permission check, "
+            "idem: cannot tell whether this version of FastAPI has skipped a permission check, "
             "so nothing is replayed: use @idempotent() as a decorator, or upgrade Idem"
         )
     if errors := [error for each in lists for error in each]:

@@ -32,9 +32,9 @@ _NOT_INHERITED = (
     "Guard them all with idempotent(...).include_router(app, router)."
 )
 _UNREADABLE = (
-    "This version of FastAPI hides its routes or their dependencies. So a misplaced guard can go "
-    "unnoticed, OpenAPI can lack the key, and too many duplicates can wait. "
-    "Upgrade FastAPI and Idem."
+    "Idem cannot inspect the routes or their dependencies in this version of FastAPI. "
+    "So a misplaced guard can go unnoticed, the OpenAPI schema can lack the key's header, "
+    "and too many duplicates can wait at once. Upgrade FastAPI and Idem."
 )
 
 

@@ -53,8 +53,9 @@ def _guard_route(guard: FastapiGuard, route: Any, dependencies: Sequence[Any]) -
         if find_mounted(route) or (is_write and not hasattr(route.endpoint, "idem_claims")):
             log(
                 "wrong-form",
-                f"A router's guard does not reach {route}, which belongs to Starlette. "
-                "Give its writes their own @idempotent(), and add it to the application itself.",
+                f"A router's guard does not cover {route}, which is not a FastAPI route. "
+                "Put @idempotent() on that route's handlers that write, "
+                "and add the route to the application instead of the router.",
             )
         return route
     if not is_write or _has_own_guard(route, dependencies):

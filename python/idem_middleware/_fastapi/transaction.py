@@ -15,7 +15,8 @@ from .._warnings import warn
 
 _CLAIM_LOST = "ID003"  # the SQLSTATE of idem.finish()
 _EARLY_SNAPSHOT = (
-    'A transaction did not find its claim. Above the isolation level "read committed", '
+    "A transaction could not record its response, because it did not find the key's claim. "
+    'Above the isolation level "read committed", '
     "that happens whenever a dependency uses the transaction before the guard. "
     "If so, give that dependency its own session, or list idempotent() before it in dependencies."
 )

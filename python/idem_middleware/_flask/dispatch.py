@@ -11,8 +11,8 @@ from .placement import check_replacements
 from .request import TRACKED, TrackedFlaskRequest
 
 EXPECTS_RESPONSE = (
-    "A decorator above the guard has taken the view's result for a response. "
-    "Let it call make_response() on that result."
+    "A decorator above the guard treats the view's return value as a Response. "
+    "Make that decorator call make_response() on the value first."
 )
 
 

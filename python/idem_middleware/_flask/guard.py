@@ -104,8 +104,8 @@ def _run_transaction(
                 return tracked.conclude(response)
         if not tracked.is_dispatching:
             raise TypeError(
-                "idem: this transaction would commit before its schema: "
-                "call install() for this application too"
+                "idem: this transaction would commit before a schema has formatted the view's "
+                "result: call install() for this application too"
             )
         tracked.transaction.outlast_decorators(route)
         return result  # dispatch() concludes the transaction.

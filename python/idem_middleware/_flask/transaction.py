@@ -84,8 +84,8 @@ class Transaction:
         """Takes over an inner guard's key, if the outer guard began the transaction without one."""
         if session is not self.session:
             raise TypeError(
-                "idem: a guard lies within one whose transaction has another session: "
-                "give both the same"
+                "idem: two nested guards use different sessions for their transactions: "
+                "give both guards the same session"
             )
         self._guard.detach()
         self._begin(verdict)

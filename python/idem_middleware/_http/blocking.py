@@ -23,7 +23,8 @@ from .tracked import HANDLER_FIELDS, BodyCutOffError, BodyTooLargeError, Tracked
 CHUNK_BYTES = 64 * 1024
 _WAIVED = (
     "A request without a key has passed a guard that requires one, "
-    "because an outer guard does not. Give both guards the same option required."
+    "because an outer guard does not require one. "
+    "Give the option required the same value in both guards."
 )
 _QUOTED = re.compile(rb'"(?:[^"\\]|\\.)*"')
 
@@ -166,8 +167,8 @@ class TrackedBlockingRequest(TrackedRequest):
         """
         if self.run and needs_transaction and not self.has_transaction:
             raise TypeError(
-                "idem: a guard with a transaction lies within one without: "
-                "give the option to the outer guard"
+                "idem: a guard with a transaction is nested in a guard without one: "
+                "give the option transaction to the outer guard"
             )
         return self.run is not None
 

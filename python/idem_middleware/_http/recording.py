@@ -170,6 +170,6 @@ class ResponseRecording:
         if reply.kind != Kind.RELEASE:
             raise IdemError(
                 reply.code.decode() or "outcome-unknown",
-                "a stream was cut off, because its record is missing or is another",
+                "a stream was cut off, because the store has not confirmed it as the key's record",
             )
         return self.final_byte

@@ -48,7 +48,7 @@ def warn_of_wrappers(route: Route, view: object, callers: Iterable[FrameType]) -
     for frame in callers:
         if not is_known(frame):
             message = (
-                f"A transaction has recorded the data of {view} before {frame.f_code.co_name}() "
+                f"A transaction has recorded the result of {view} before {frame.f_code.co_name}() "
                 f"in line {frame.f_code.co_firstlineno} of {read_module(frame)} could change it. "
                 "If that function filters or formats data, put @idempotent() above it. "
                 'Otherwise give the guard silence=["check-skipped"].'

@@ -39,8 +39,9 @@ _HIDDEN_EXTENSIONS = (
 )
 _FAILED_AFTER_RESPONSE = (
     "A request failed in or after its background tasks, so a commit after a dependency's yield "
-    "may be missing. Its response was recorded before, and is replayed. If a dependency commits, "
-    'write Depends(get_db, scope="function"), or commit in the route\'s function.'
+    "may be missing. Its response was already recorded, and retries get it. "
+    'If a dependency commits, write Depends(get_db, scope="function"), '
+    "or commit in the route's function."
 )
 
 Call = Callable[[Callable[..., Any]], Awaitable[Any]]

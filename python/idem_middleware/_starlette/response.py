@@ -199,7 +199,9 @@ class Responder:
             self._raises_from = self._raises_from or time.monotonic() + _DISCONNECT_SECONDS
             if time.monotonic() < self._raises_from:
                 return
-            raise ConnectionResetError("idem: this stream has lost its client, or its key")
+            raise ConnectionResetError(
+                "idem: this stream was stopped, because it has lost its client or its key's claim"
+            )
         self._held.append(chunk)
         self._held_size += len(chunk)
         self._has_ended = is_last or self._ends_before_tasks(recording)
