@@ -27,7 +27,7 @@ struct uri_option {
 #define URI_OPTION(text)                                                                                     \
 	.name = (text), .nested_cure = "the option " text " would be read as a part of what stands before "  \
 				       "it: write \"?\" before the first option, and \"&\" before each "     \
-				       "other one; to keep it as a part of a Redis prefix or password, "     \
+				       "other one; if it really belongs to a Redis prefix or password, "     \
 				       "write its \"=\" as %3D"
 
 /* The options of every kind of store. */

@@ -30,8 +30,9 @@ report_full(struct lmdb_env *env)
 	(void)mdb_env_info(env->mdb, &info); /* cannot fail here */
 	if (env->room.disk && env->room.for_others > 0)
 		(void)idem_say(why, sizeof why, 0,
-		               "%s: new keys are refused: a store without a size leaves the last %" PRIu64
-		               " MB of its file system free: free some space, or set a size",
+		               "%s: new keys are refused: its file system is nearly full, and a store "
+		               "without a size leaves the last %" PRIu64
+		               " MB free: free some space, or give the store a size",
 		               env->path, env->room.disk_bytes >> 20);
 	else if (env->room.disk)
 		(void)idem_say(

@@ -57,7 +57,7 @@ check_data(struct lmdb_env *env, bool create, bool alone, bool *ret_new, char *w
 	if (rc == ENOENT)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
 		                "%s/data.mdb: it was removed while it was in use: put it back, or stop all "
-		                "processes that use it, empty the directory and lose its keys",
+		                "processes that use it and empty the directory, which loses all keys",
 		                env->path);
 	if (rc != 0)
 		return idem_lmdb_why(why, cap, env->path, "data.mdb", rc);
@@ -230,7 +230,7 @@ say_not_started(const struct lmdb_env *env, int rc, int status, char *why, size_
 	if (rc == EAGAIN) /* claim_process_id() */
 		return idem_say(
 			why, cap, IDEM_E_UNAVAILABLE,
-			"%s: a process in another PID namespace (container) uses it under the same "
+			"%s: a process in another PID namespace (container) uses the store under the same "
 			"process id, %d, and LMDB cannot tell the two apart: run both in one container "
 			"(docker exec, kubectl exec), or let the containers share a PID namespace",
 			env->path, (int)getpid());
@@ -244,8 +244,8 @@ say_not_started(const struct lmdb_env *env, int rc, int status, char *why, size_
 		                env->path, IDEM_LMDB_VERSION);
 	if (rc == MDB_INVALID) /* idem_lmdb_meta_get() */
 		return idem_say(why, cap, IDEM_E_CORRUPT,
-		                "%s/data.mdb: it is another store than the one that was in use: restore "
-		                "that file, or restart all processes that use it",
+		                "%s/data.mdb: it is another store than the one that was in use: restore the "
+		                "original file, or restart all processes that use the directory",
 		                env->path);
 	return idem_lmdb_why(why, cap, env->path, "data.mdb", rc);
 }
@@ -505,8 +505,8 @@ join_team(struct lmdb_env *env)
 	if (rc == 0 || atomic_load(&env->report_count) > 0)
 		return;
 	(void)idem_say(why, sizeof why, 0,
-	               "%s: processes cannot share commits, so several are slower than one: allow %zu MB of "
-	               "System V shared memory (%s)",
+	               "%s: processes cannot share commits, so several processes are slower than one: let "
+	               "them allocate %zu MB of System V shared memory (%s)",
 	               env->path, (sizeof(struct team) >> 20) + 1, strerror(rc));
 	idem_lmdb_report(env, TROUBLE_NONE, why);
 }

@@ -91,8 +91,8 @@ set_aside(struct lmdb_env *env, char *why, size_t cap)
 	if (rename(from, to) == -1)
 		return errno == ENOENT ? IDEM_OK : idem_lmdb_why(why, cap, env->path, "data.mdb", errno);
 	(void)idem_say(env->report, sizeof env->report, 0,
-	               "%s: the machine stopped while the store was used with sync=process: the store "
-	               "starts empty, and the old file was moved to %s",
+	               "%s: the machine stopped while the store was used with sync=process, so its file may "
+	               "be damaged: the store starts empty, and the old file was moved to %s",
 	               env->path, name);
 	atomic_fetch_add(&env->report_count, 1);
 	return IDEM_OK;
@@ -158,8 +158,8 @@ join(const struct lmdb_env *env, char *why, size_t cap)
 	if (atomic_load(&run->index_session) == 0)
 		return idem_say(
 			why, cap, IDEM_E_UNAVAILABLE,
-			"%s/idem.run: the disk failed to write it: it is recreated once no process uses the "
-			"directory",
+			"%s/idem.run: the disk failed to write this file: stop all processes that use the "
+			"directory, and the next start recreates the file",
 			env->path);
 	return IDEM_OK;
 }

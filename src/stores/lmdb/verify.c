@@ -150,7 +150,9 @@ check_counts(struct lmdb_store *store, MDB_txn *txn, void *data)
 		rc = count_payloads(store->env, txn, &count);
 	if (rc != 0)
 		return wrong(census, mdb_strerror(rc));
-	return payloads.ms_entries == count ? IDEM_OK : wrong(census, "some responses belong to no record");
+	return payloads.ms_entries == count ? IDEM_OK
+	                                    : wrong(census, "the file has leftover responses that "
+	                                                    "no key refers to");
 }
 
 int

@@ -62,9 +62,8 @@ cure(int rc)
 	case ENOTRECOVERABLE:
 		return "it was overwritten: stop all processes that use the directory, then start them again";
 	case MDB_INVALID:
-		return "it is no file of LMDB's, or its beginning was overwritten: restore a backup, or move "
-		       "it away "
-		       "and lose its keys";
+		return "it is not an LMDB file, or its beginning was overwritten: restore a backup, or move "
+		       "the file away, which loses all keys";
 	case MDB_CORRUPTED:
 	case MDB_PAGE_NOTFOUND:
 	case MDB_INCOMPATIBLE:
@@ -99,12 +98,13 @@ idem_lmdb_why(char *why, size_t cap, const char *path, const char *file, int rc)
 
 	if ((rc == EACCES || rc == EPERM) && faccessat(AT_FDCWD, path, F_OK, AT_EACCESS) == -1)
 		return idem_say(why, cap, IDEM_E_UNAVAILABLE,
-		                "%s: permission denied: let user id %u pass the directories above it", path,
-		                (unsigned)geteuid());
+		                "%s: permission denied: give user id %u execute (x) permission on the parent "
+		                "directories",
+		                path, (unsigned)geteuid());
 	if ((rc == EACCES || rc == EPERM) && has_other_owner(path, &owner))
 		return idem_say(
 			why, cap, IDEM_E_UNAVAILABLE,
-			"%s%s%s: permission denied: user id %u has the directory: run as that user, too, or "
+			"%s%s%s: permission denied: user id %u owns the directory: run as that user, or "
 			"choose another directory",
 			path, slash, file, (unsigned)owner);
 	if (rc == EACCES || rc == EPERM)

@@ -368,9 +368,9 @@ report_finish_without_work(struct call *call, const PGresult *result, int row)
 		return;
 	idem_id_text(&call->io->id, id);
 	idem_report(&call->core->reporter, TROUBLE_NO_WORK,
-	            "the backend finished key %s in a transaction that wrote nothing else: "
-	            "if it did any work, a crash can repeat it: "
-	            "turn its autocommit off, and use one connection",
+	            "the backend finished key %s in a transaction that wrote nothing else: if it did any "
+	            "work outside that transaction, a crash can repeat the work: turn the backend's "
+	            "autocommit off, and use one connection for the work and idem.finish()",
 	            id);
 }
 
@@ -479,7 +479,7 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 		if (call->io->write.state == IDEM_STORED)
 			idem_postgres_survey_note_record(shared, &call->io->id, &call->io->write,
 			                                 call->io->write.retain_ms);
-		idem_recovered(&shared->core.reporter, TROUBLE_FULL, "%s: new keys are taken again",
+		idem_recovered(&shared->core.reporter, TROUBLE_FULL, "%s: new keys are accepted again",
 		               batch->link.base.server);
 		idem_server_store_finish(call, IDEM_OK);
 		break;

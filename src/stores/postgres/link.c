@@ -143,11 +143,11 @@ handle_schema(struct link *link, enum ending ending, const PGresult *result)
 	}
 	if (link->shared->has_worked && !is_text(result, 0, schema)) {
 		idem_report(&link->shared->core.reporter, TROUBLE_SCHEMA,
-		            "%s: schema=public has meant \"%s\" so far, but Idem's tables were created in "
-		            "\"public\" or removed from it: undo that, or name the schema with the keys in "
-		            "the URI",
+		            "%s: schema=public has meant \"%s\" so far, but Idem's tables have since been "
+		            "created in \"public\" or removed from it: undo that, or set schema= in the URI "
+		            "to the schema that holds the keys",
 		            link->base.server, schema);
-		idem_postgres_fail(link, "schema=public has changed its meaning");
+		idem_postgres_fail(link, "schema=public now selects a different schema than before");
 		return;
 	}
 	(void)snprintf(schema, SCHEMA_MAX + 1, "%s", is_text(result, 0, "public") ? "public" : "idem");
@@ -231,12 +231,11 @@ idem_postgres_report_old_primary(struct postgres_shared *shared, const char *ser
                                  const struct lineage *lineage, bool has_moved)
 {
 	idem_report(&shared->core.reporter, TROUBLE_OLD_PRIMARY,
-	            "%s: it is on timeline %u, and another server was promoted to timeline %u: %s, or "
-	            "make it a standby",
+	            "%s: a server reached at this address is on timeline %u, but another server was promoted "
+	            "to timeline %u: %s, or make it a standby",
 	            server, (unsigned)lineage->timeline, (unsigned)shared->newest.timeline,
-	            has_moved ? "this means the previous server behind this address, which now leads to the "
-	                        "promoted one: stop the previous server"
-	                      : "stop it");
+	            has_moved ? "the address now leads to the promoted server: stop the old server"
+	                      : "stop the old server");
 }
 
 static void

@@ -202,9 +202,8 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 		               PQport(conn));
 	} else if (facts.read_only && must_write) {
 		(void)snprintf(ret->why, sizeof ret->why,
-		               "%s:%s: session is read-only: it is a standby, or "
-		               "default_transaction_read_only is on "
-		               "for this role: name all hosts in the URI, or turn that off",
+		               "%s:%s: session is read-only: if the server is a standby, name all hosts in "
+		               "the URI; if default_transaction_read_only is on for this role, turn it off",
 		               PQhost(conn), PQport(conn));
 		ret->unheard = false;
 	} else {

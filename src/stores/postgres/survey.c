@@ -118,8 +118,8 @@ check_data(struct link *link, const PGresult *result, int64_t started_us)
 	if (missing && started_us != survey->started_us)
 		idem_server_store_report_data_lost(
 			link->base.core, link->base.server,
-			"a recorded response is gone after a failover, a restore or a restart: "
-			"only a synchronous standby has all keys");
+			"a recorded response is gone after a failover, a restore or a restart: fail over "
+			"only to a synchronous standby, because others can lack keys");
 	else if (missing && table_file != survey->table_file)
 		idem_server_store_report_data_lost(
 			link->base.core, link->base.server,

@@ -237,7 +237,9 @@ check_conninfo(const struct parse *parse)
 	}
 	for (PQconninfoOption *option = found; option->keyword != NULL && rc == IDEM_OK; option++) {
 		if (strcmp(option->keyword, "replication") == 0 && option->val != NULL)
-			rc = wrong(parse, "replication", "the store needs an ordinary connection");
+			rc = wrong(parse, "replication",
+			           "remove that option, because the store needs an "
+			           "ordinary connection");
 		else if (strcmp(option->keyword, "password") == 0 && option->val != NULL &&
 		         parse->uri->password_file[0] != '\0')
 			rc = wrong(parse, "two passwords", "give either a password or password_file");

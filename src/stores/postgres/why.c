@@ -60,7 +60,8 @@ static const struct cure {
 	{"42883", "the schema \"$\" lacks a function: create the schema with idem init or postgres.sql"},
 	{"42P01", "the schema \"$\" lacks a table: create the schema with idem init or postgres.sql"},
 	{"42501", "the role may not use the schema \"$\": grant it access with idem init --role ROLE"},
-	{"25006", "it is a standby, or read-only: name all hosts in the URI"},
+	{"25006", "the server is a standby, or read-only: name all hosts in the URI, so that Idem can find "
+                  "the primary"},
 	{"53100", "its disk is full: new keys are refused until there is room"},
 };
 

@@ -82,7 +82,7 @@ check(const char *text, uint64_t timeout_ms, struct redis_uri *uri, struct tls *
 	if (uri->wait_ms >= timeout_ms)
 		rc = idem_say(why, cap, IDEM_E_INVALID,
 		              "wait_replicas waits for %llu ms, and the store's timeout is %llu ms: raise "
-		              "the timeout",
+		              "the timeout above that wait",
 		              (unsigned long long)uri->wait_ms, (unsigned long long)timeout_ms);
 	if (rc == IDEM_OK)
 		rc = idem_redis_login_check(&uri->login, why, cap);

@@ -479,7 +479,8 @@ check_tls(const struct parse *parse)
 		return wrong(parse, "only one of cert and key", "give both, or none");
 	if (uri->verify == VERIFY_CA && uri->ca == NULL)
 		return wrong(parse, "verify=ca without ca",
-		             "anybody can get a certificate that the system trusts: give ca=FILE too");
+		             "verify=ca does not check the server's name, and anybody can get a certificate "
+		             "that the system trusts: give ca=FILE too");
 	if (uri->verify == VERIFY_NONE && uri->ca != NULL)
 		return wrong(parse, "verify=none together with ca",
 		             "write verify=ca to check the authority but not the name");

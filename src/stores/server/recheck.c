@@ -58,9 +58,10 @@ idem_server_store_report_other_server(struct server_store *core, const char *ser
 {
 	idem_server_store_report_server_changed(
 		core, server,
-		was_promoted ? "it was promoted, and the previous server still takes writes: stop that one"
-			     : "new connections reach it, so the open ones leave the previous server: stop "
-			       "that one, or point the proxy back at it");
+		was_promoted ? "it was promoted, and the previous server still takes writes: stop the "
+			       "previous server"
+			     : "new connections reach this server, so Idem moves its open connections here "
+			       "too: stop the previous server, or point the proxy back at it");
 	core->recheck.found_another = true;
 }
 

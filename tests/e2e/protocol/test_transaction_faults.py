@@ -220,4 +220,4 @@ def test_a_finish_apart_from_the_work_is_warned_of_by_database_and_gateway(execu
     run.finish(status=status)
     assert ("Turn autocommit off" in run.sql.warnings) == warned
     assert run.commit().status == status
-    assert ("turn its autocommit off" in run.gateway.log()) == warned
+    assert ("turn the backend's autocommit off" in run.gateway.log()) == warned

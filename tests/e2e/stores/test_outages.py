@@ -385,7 +385,7 @@ def test_a_full_server_takes_no_new_keys_and_keeps_what_it_has_promised(served, 
     server.make_room()
     recovered(gateway, key)
     assert tally.count("/a") == 1 and tally.count("/b") == 1
-    assert "new keys are refused" in gateway.log() and "new keys are taken again" in gateway.log()
+    assert "new keys are refused" in gateway.log() and "new keys are accepted again" in gateway.log()
 
 
 # The wire

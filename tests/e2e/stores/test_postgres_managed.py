@@ -87,7 +87,7 @@ def test_nothing_is_left_in_a_pooled_session(served, tally, key, server, pooled)
 def test_a_promotion_is_noticed_behind_a_pooler(served, tally, key, server, pooled, options):
     standby = Standby(server)
     gateway = served(uri_of(pooled(standby), more=options))
-    refuses(gateway, tally, key, "it is a standby")
+    refuses(gateway, tally, key, "the server is a standby")
     standby.promote()
     recovers(gateway, key, 10)
     standby.stop()

@@ -179,7 +179,7 @@ def test_a_new_shard_runs_no_batch_and_ends_them(own, served):
     gateway = served(uri_of(proxy))
     execute(gateway)
     proxy.width = 2
-    wait_until(lambda: execute(gateway, 10) and "if a proxy has gained a shard" in gateway.log(), what="the warning")
+    wait_until(lambda: execute(gateway, 10) and "if a shard was added behind a proxy" in gateway.log(), what="the warning")
     proxy.batches = 0
     assert_executes_once(gateway)
     assert proxy.batches == 0

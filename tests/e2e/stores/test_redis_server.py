@@ -52,7 +52,7 @@ def uri_of(server, who="", more="", scheme="redis"):
 def test_a_server_that_may_drop_keys_is_used_and_warned_of(served, redis, tally, key, policy):
     gateway = served(uri_of(redis("--maxmemory-policy", policy)))
     works(gateway, tally, key)
-    assert f"its maxmemory-policy {policy} drops keys that are promised" in gateway.log()
+    assert f"its maxmemory-policy {policy} can evict keys before their ttl ends" in gateway.log()
     assert gateway.log().count("set it to noeviction") == 1
 
 
@@ -62,7 +62,7 @@ def test_a_server_that_begins_to_drop_keys_is_warned_of(served, redis, tally, ke
     gateway = served(uri_of(server))
     request(gateway, "/a", key)
     server.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
-    wait_until(lambda: "its maxmemory-policy allkeys-lru drops keys that are promised" in gateway.log())
+    wait_until(lambda: "its maxmemory-policy allkeys-lru can evict keys before their ttl ends" in gateway.log())
     server.cli("CONFIG", "SET", "maxmemory-policy", "noeviction")
     wait_until(lambda: "its maxmemory-policy is noeviction" in gateway.log())
 

@@ -168,7 +168,7 @@ TEST(a_file_that_is_missing_is_missed)
 	bench_fill(&bench);
 	bench_close(&bench);
 	assert_int_equal(unlink(bench.data), 0);
-	assert_refused(&bench, IDEM_E_UNAVAILABLE, "empty the directory and lose its keys");
+	assert_refused(&bench, IDEM_E_UNAVAILABLE, "empty the directory, which loses all keys");
 	(void)snprintf(name, sizeof name, "%s/idem.run", bench.world.path);
 	assert_int_equal(unlink(name), 0);
 	bench_open(&bench);

@@ -23,7 +23,7 @@ TEST(the_error_says_to_run_as_the_owner)
 	assert_int_equal(seteuid(65534), 0);
 	assert_int_equal(idem_lmdb_open(&options, &store, why, sizeof why), IDEM_E_UNAVAILABLE);
 	assert_int_equal(seteuid(0), 0);
-	assert_non_null(strstr(why, "user id 33 has the directory: run as that user"));
+	assert_non_null(strstr(why, "user id 33 owns the directory: run as that user"));
 	assert_null(strstr(why, "chown"));
 
 	bench_open(&bench);

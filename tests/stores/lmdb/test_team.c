@@ -449,5 +449,5 @@ TEST_F(without_shared_memory_a_process_works_alone_and_says_so)
 	has_no_memory = true;
 	bench_open(&bench);
 	assert_int_equal(crowd_ask(actor, 1), NOTE_NOTHING);
-	assert_non_null(strstr(bench.world.report, "allow 17 MB of System V shared memory"));
+	assert_non_null(strstr(bench.world.report, "let them allocate 17 MB of System V shared memory"));
 }

@@ -217,7 +217,8 @@ TEST(an_old_primary_that_comes_back_is_not_used_while_the_newer_one_is_away)
 	paid = pay(&pair);
 	postgres_server_start_again(&pair.scene.world.postgres);
 	postgres_server_end(&pair.newer, SIGQUIT);
-	scene_await_report(&pair.scene, "it is on timeline 1, and another server was promoted to timeline 2");
+	scene_await_report(&pair.scene, "a server reached at this address is on timeline 1, but another "
+	                                "server was promoted to timeline 2");
 	for (int i = 0; i < 10; i++) {
 		assert_true(actor_claim(&pair.scene.actor, &paid, NULL) < 0);
 		scene_run(&pair.scene, 100);

@@ -154,7 +154,7 @@ TEST(a_standby_that_is_all_there_is_is_named)
 	               "postgres://gateway@/postgres?host=%s&port=%u&target_session_attrs=any",
 	               standby.directory, standby.port);
 	scene_open_uri(&scene, uri);
-	scene_await_report(&scene, "it is a standby, or read-only: name all hosts in the URI");
+	scene_await_report(&scene, "the server is a standby, or read-only: name all hosts in the URI");
 	assert_int_equal(scene_claim(&scene), IDEM_E_UNAVAILABLE);
 	scene_close(&scene);
 	postgres_server_free(&standby);

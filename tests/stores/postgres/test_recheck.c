@@ -83,8 +83,8 @@ TEST(a_standby_is_followed_only_after_its_promotion_and_the_old_primary_never_ag
 
 	proxy_aim(proxied.proxy, primary->port);
 	proxied_check(&proxied);
-	scene_assert_reported(&proxied.scene, "it is on timeline 1");
-	scene_assert_reported(&proxied.scene, "timeline 2: stop it");
+	scene_assert_reported(&proxied.scene, "a server reached at this address is on timeline 1");
+	scene_assert_reported(&proxied.scene, "timeline 2: stop the old server");
 	proxied_assert_at_postgres(&proxied, &standby);
 	proxied_close(&proxied);
 	scene_free(&proxied.scene);
@@ -169,8 +169,9 @@ TEST(nobody_is_told_to_stop_the_server_that_a_proxy_now_leads_to)
 	proxy_aim(proxied.proxy, standby.port);
 	scene_use_all_connections(&proxied.scene);
 	scene_await_report(&proxied.scene,
-	                   "it is on timeline 1, and another server was promoted to timeline 2: "
-	                   "this means the previous server behind this address");
+	                   "a server reached at this address is on timeline 1, but another server was "
+	                   "promoted to timeline 2: the address now leads to the promoted server: stop the "
+	                   "old server");
 	proxied_close(&proxied);
 	scene_free(&proxied.scene);
 	postgres_server_free(&standby);

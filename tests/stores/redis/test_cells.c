@@ -246,7 +246,8 @@ TEST(of_another_type_is_an_error_that_names_the_key)
 		freeReplyObject(command(cells, makers[i], cells->name));
 		open_anew(cells);
 		assert_int_equal(ask(cells), IDEM_E_CORRUPT);
-		assert_reported(cells, "has another type: give the store its own prefix");
+		assert_reported(cells,
+		                "has a Redis type that Idem does not expect: give the store its own prefix");
 		assert_int_equal(number(cells, "EXISTS"), 1);
 	}
 	cells_free(cells);
@@ -276,8 +277,8 @@ TEST(a_string_of_another_program_is_an_error_that_names_the_key)
 
 	for (size_t i = 0; i < sizeof values / sizeof *values; i++)
 		assert_error(cells, values[i], strlen(values[i]), IDEM_E_CORRUPT,
-		             "is no cell: give the store its own prefix");
-	assert_error(cells, zeros, sizeof zeros, IDEM_E_CORRUPT, "is no cell");
+		             "has a value that Idem did not write: give the store its own prefix");
+	assert_error(cells, zeros, sizeof zeros, IDEM_E_CORRUPT, "has a value that Idem did not write");
 	cells_free(cells);
 }
 
@@ -309,8 +310,8 @@ TEST(half_a_cell_is_never_an_answer_and_never_free)
 	struct cells *cells = cells_make("", "idem:");
 	char *value = make_answer(cells);
 
-	assert_error(cells, value, 7, IDEM_E_CORRUPT, "is a damaged cell");
-	assert_error(cells, value, HEAD_LEN - 1, IDEM_E_CORRUPT, "is a damaged cell");
+	assert_error(cells, value, 7, IDEM_E_CORRUPT, "has a damaged value");
+	assert_error(cells, value, HEAD_LEN - 1, IDEM_E_CORRUPT, "has a damaged value");
 	for (size_t len = 0; len < HEAD_LEN; len++) {
 		put(cells, value, len);
 		assert_int_equal(ask(cells), IDEM_E_CORRUPT);
@@ -341,7 +342,7 @@ TEST(a_damaged_head_is_never_an_answer)
 	value[HEAD_LEN - 1] = ' ';
 	put(cells, value, HEAD_LEN + 10);
 	assert_int_equal(ask(cells), IDEM_E_CORRUPT);
-	assert_reported(cells, "is a damaged cell: inspect it, then delete it");
+	assert_reported(cells, "has a damaged value: inspect it, then delete it");
 	free(value);
 	cells_free(cells);
 }

@@ -281,7 +281,7 @@ TEST(of_a_full_server_what_was_promised_is_still_kept)
 	assert_int_equal(actor_claim(&scene.actor, &requests[3], NULL), IDEM_IN_PROGRESS);
 	(void)redis_server_say(&scene.world.redis, "CONFIG SET maxmemory 0");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
-	scene_assert_reported(&scene, "new keys are taken again");
+	scene_assert_reported(&scene, "new keys are accepted again");
 	assert_null(strstr(scene.world.report, "cannot use the server"));
 	scene_free(&scene);
 }
@@ -293,7 +293,8 @@ TEST(a_server_that_drops_keys_is_reported)
 
 	begin(&scene, more, "");
 	assert_int_equal(scene_claim(&scene), IDEM_EXECUTE);
-	scene_assert_reported(&scene, "its maxmemory-policy allkeys-lru drops keys that are promised");
+	scene_assert_reported(&scene,
+	                      "its maxmemory-policy allkeys-lru can evict keys before their ttl ends");
 	scene_assert_reported(&scene, "set it to noeviction");
 	scene_free(&scene);
 }

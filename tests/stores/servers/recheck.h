@@ -6,7 +6,7 @@
 #include "../tools/server_scene.h"
 
 #define ANOTHER_SERVER "it is another server than before"
-#define STILL_WRITABLE "the previous server still takes writes: stop that one"
+#define STILL_WRITABLE "the previous server still takes writes: stop the previous server"
 #define UNCHECKED "cannot check that new connections reach the same server"
 
 struct proxied {

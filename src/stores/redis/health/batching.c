@@ -61,7 +61,7 @@ idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info)
 		return "INFO does not show run_id";
 	if (uri->batch == BATCH_AUTO && !idem_redis_loads_all_transactions(info))
 		return "for more speed, add batch=on to the URI, but only if the server's user \"default\" "
-		       "may write the keys, now and later (docs/operate/redis.md)";
+		       "has permission to write Idem's keys, and will keep it (docs/operate/redis.md)";
 	return NULL;
 }
 
@@ -196,8 +196,8 @@ handle_reply(struct command *command, const redisReply *reply)
 	} else if (reply->type == REDIS_REPLY_ERROR) {
 		batching->state = BATCHING_UNCHECKED;
 	} else if (!shows_own_server(link, reply)) {
-		give_up(link, "the connection now reaches another server; if a proxy has gained a shard, "
-		              "the latest keys can be executed again: set batch=off");
+		give_up(link, "the connection now reaches another server; if a shard was added behind a "
+		              "proxy, requests with the latest keys can be executed again: set batch=off");
 	} else if (batching->pending == 0 && batching->state == BATCHING_LOADING) {
 		batching->state = BATCHING_ON;
 		batching->was_on = true;

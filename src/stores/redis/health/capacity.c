@@ -25,15 +25,14 @@ read_policy(struct node *node, const char *info)
 	capacity->surveyed = true;
 	capacity->eviction = eviction;
 	if (eviction == IDEM_EVICTION_POSSIBLE && !was_reported)
-		idem_report(
-			&shared->core.reporter, TROUBLE_POLICY,
-			"%s: its maxmemory-policy %s drops keys that are promised, and their requests can "
-			"be executed again: set it to noeviction%s",
-			server, policy,
-			shared->uri.refuses_before_eviction
-				? "; until then new keys are refused from " REFUSE_PERCENT
-				  " % of maxmemory on"
-				: ", or add evicting=refuse to the URI");
+		idem_report(&shared->core.reporter, TROUBLE_POLICY,
+		            "%s: its maxmemory-policy %s can evict keys before their ttl ends, and their "
+		            "requests can be executed again: set it to noeviction%s",
+		            server, policy,
+		            shared->uri.refuses_before_eviction
+		                    ? "; until then new keys are refused from " REFUSE_PERCENT
+		                      " % of maxmemory on"
+		                    : ", or add evicting=refuse to the URI");
 	if (eviction == IDEM_EVICTION_UNKNOWN && !was_reported)
 		idem_report(&shared->core.reporter, TROUBLE_POLICY_HIDDEN,
 		            "%s: whether it evicts keys cannot be checked, because %s", server,

@@ -28,14 +28,15 @@ warn_of_replicas(struct link *link, const char *info)
 		return;
 	if (idem_redis_info_is(info, "aof_enabled", "0"))
 		idem_report(&shared->core.reporter, TROUBLE_RESTART,
-		            "%s: if it restarts before a replica takes over, it loses its keys, and its "
-		            "replicas then lose them too: set appendonly yes and appendfsync always "
-		            "with CONFIG SET, then in redis.conf (a restart to turn it on loses all keys)",
+		            "%s: if this server restarts before a replica takes over, it loses its keys, and "
+		            "its replicas then lose them too: set appendonly yes and appendfsync "
+		            "always with CONFIG SET, then in redis.conf (restarting to turn appendonly on "
+		            "loses all keys)",
 		            link->base.server);
 	if (shared->uri.plan == PLAN_CLUSTER && idem_redis_info_field(info, "min_slaves_good_slaves") == NULL)
 		idem_report(&shared->core.reporter, TROUBLE_SLOTS,
-		            "%s: slots can move to it while it has no replica, and are lost with it: set "
-		            "min-replicas-to-write to %u",
+		            "%s: cluster slots can move to this master while it has no replica, and their "
+		            "keys are lost if it fails: set min-replicas-to-write to %u",
 		            link->base.server, shared->uri.wait_replicas);
 }
 

@@ -101,8 +101,9 @@ handle_rights_reply(struct command *command, const redisReply *reply)
 	} else if (strstr(reply->str, "+set") == NULL &&
 	           (strstr(reply->str, "+pttl") != NULL || strstr(reply->str, "+del") != NULL)) {
 		idem_report(&link->shared->core.reporter, TROUBLE_RIGHTS,
-		            "%s: replays need PTTL, and releases DEL: grant the user%s", link->base.server,
-		            reply->str);
+		            "%s: replays need the command PTTL, and releases need DEL: grant the "
+		            "user%s",
+		            link->base.server, reply->str);
 	}
 	idem_redis_link_mark_up(link);
 }

@@ -93,10 +93,10 @@ handle_wait_reply(struct command *command, const redisReply *reply)
 		idem_recovered(&shared->core.reporter, TROUBLE_REPLICAS,
 		               "enough replicas acknowledge writes again");
 	else if (reply != NULL && reply->type == REDIS_REPLY_INTEGER)
-		idem_report(
-			&shared->core.reporter, TROUBLE_REPLICAS,
-			"%lld replicas have what was written, and wait_replicas wants %u: keys are refused",
-			reply->integer, shared->uri.wait_replicas);
+		idem_report(&shared->core.reporter, TROUBLE_REPLICAS,
+		            "%lld replicas have acknowledged a write, but wait_replicas wants %u: keys are "
+		            "refused until enough replicas do",
+		            reply->integer, shared->uri.wait_replicas);
 	else if (reply != NULL)
 		idem_report(&shared->core.reporter, TROUBLE_RIGHTS, "WAIT: %s",
 		            reply->str != NULL ? reply->str : "?");

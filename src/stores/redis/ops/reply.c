@@ -27,7 +27,7 @@ report_server(struct swap *swap, unsigned kind, const char *error)
 		idem_report(&swap->base.core->reporter, kind, "%s: %s", swap->sent_on->base.server, error);
 }
 
-static const char damaged[] = "is a damaged cell: inspect it, then delete it";
+static const char damaged[] = "has a damaged value: inspect it, then delete it";
 
 static void
 report_cell(struct swap *swap, const char *what)
@@ -53,7 +53,8 @@ handle_error(struct swap *swap, struct link *link, const char *error)
 		report_server(swap, TROUBLE_FULL, error);
 		idem_redis_swap_finish(swap, IDEM_E_FULL);
 	} else if (starts_with(error, "WRONGTYPE")) {
-		report_cell(swap, "is no cell, but has another type: give the store its own prefix");
+		report_cell(swap, "has a Redis type that Idem does not expect: give the store its own "
+		                  "prefix");
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	} else if (starts_with(error, "READONLY")) {
 		idem_redis_swap_finish(swap, IDEM_E_UNAVAILABLE);
@@ -122,7 +123,7 @@ handle_applied(struct swap *swap, const redisReply *reply)
 {
 	swap->base.io->applied = true;
 	idem_redis_witness_remove(swap->sent_on->base.user_data, &swap->base.io->expect);
-	idem_recovered(&swap->base.core->reporter, TROUBLE_FULL, "new keys are taken again");
+	idem_recovered(&swap->base.core->reporter, TROUBLE_FULL, "new keys are accepted again");
 	idem_recovered(&swap->base.core->reporter, TROUBLE_REFUSED, "commands succeed again");
 	if (reply->elements > 2 && is_text(reply->element[2]))
 		report_publish_error(swap, reply->element[2]->str);
@@ -187,7 +188,7 @@ handle_foreign_key(struct swap *swap, const redisReply *reply)
 		                  "hosts");
 		idem_redis_swap_finish(swap, IDEM_E_VERSION);
 	} else {
-		report_cell(swap, "is no cell: give the store its own prefix");
+		report_cell(swap, "has a value that Idem did not write: give the store its own prefix");
 		idem_redis_swap_finish(swap, IDEM_E_CORRUPT);
 	}
 }

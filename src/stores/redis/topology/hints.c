@@ -101,8 +101,8 @@ static void
 handle_acknowledgement(struct hints *hints, struct subscription *sub)
 {
 	if (hints->refused) {
-		idem_connection_fail(&hints->link.base, "other subscriptions were rejected: subscribing to "
-		                                        "all again");
+		idem_connection_fail(&hints->link.base, "the server accepts subscriptions again after "
+		                                        "rejecting some: reconnecting to renew them all");
 		return;
 	}
 	hints->acknowledged++;
