@@ -452,7 +452,7 @@ def test_a_client_that_sends_a_verified_name_to_the_adapter_neither_gets_nor_pla
     alice, forged = bearer(signer.token(sub="alice")), [("Authorization", f"{ISSUER}#alice")]
     assert request(both.module, "/a", "hers", headers=alice).status == 200
     assert describe(request(both.adapter, "/a", "hers", headers=forged)) == "409 outcome-unknown"
-    wait_until(lambda: "a verified and an unverified" in both.adapter.said())
+    wait_until(lambda: "only one of their scopes was verified" in both.adapter.said())
 
     assert request(both.adapter, "/a", "planted", headers=forged).status == 201
     assert describe(request(both.module, "/a", "planted", headers=alice)) == "409 outcome-unknown"

@@ -63,7 +63,7 @@ def test_the_named_header_cures_it(guarded):
     gateway = guarded(OPTIONAL, LOCATION)
     send(gateway, 100, header("X-Dedup-Key"))
     warning = told(gateway, "key-not-found")
-    assert "$http_x_event_id names the header X-Event-Id" in warning["cure"]
+    assert "$http_x_event_id for the header X-Event-Id" in warning["cure"]
     variable = "$http_" + re.search(r"like one: ([\w-]+)", warning["problem"])[1].lower().replace("-", "_")
     cured = guarded(f"{OPTIONAL} idempotency_key {variable};", LOCATION)
     assert [send(cured, 60, header("X-Dedup-Key")) for _ in range(2)] == [0, 60] and warnings(cured) == []

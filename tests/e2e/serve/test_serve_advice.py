@@ -86,7 +86,7 @@ def tokens(tmp_path):
 def test_webhooks_get_a_scope_that_no_other_path_has(serve, path):
     stem, scope = path.rstrip("/"), "$http_authorization required"
     words = ["--contract", f"{path} stripe-webhooks", "--contract", f"{stem}/admin off"]
-    words += advice(notes(*words, "--scope", scope), "have no credentials, add (.*)")
+    words += advice(notes(*words, "--scope", scope), "carry no credentials, add (.*)")
     assert notes(*words, "--scope", scope) == ""
     served = serve(*words, scope=scope).ready()
     takes_webhooks(served, path, f"{stem}/a")
@@ -98,7 +98,7 @@ def test_webhooks_get_a_scope_that_no_other_path_has(serve, path):
 def test_webhooks_need_no_token_and_every_other_path_does(serve, tokens, key, more):
     option, callers = tokens
     words = [*option, *more, "--contract", "/hooks stripe-webhooks"]
-    words += advice(notes(*words), "if they have none, add (.*)")
+    words += advice(notes(*words), "if the webhooks carry none, add (.*)")
     assert notes(*words) == ""
     served = serve(*words, scope=None).ready()
     takes_webhooks(served, "/hooks", "/hooks/a")
@@ -108,7 +108,7 @@ def test_webhooks_need_no_token_and_every_other_path_does(serve, tokens, key, mo
 
 def test_webhooks_are_freed_from_a_former_scope_that_needs_the_token(serve, tokens):
     words = [*tokens[0], "--contract", "/hooks stripe-webhooks", "--set", "former_scope=$idempotency_caller"]
-    takes_webhooks(serve(*words, *advice(notes(*words), "they have none, add (.*)"), scope=None).ready(), "/hooks")
+    takes_webhooks(serve(*words, *advice(notes(*words), "the webhooks carry none, add (.*)"), scope=None).ready(), "/hooks")
 
 
 def test_webhooks_are_freed_from_a_scope_that_needs_whoami(serve, tally):

@@ -190,7 +190,7 @@ def test_what_nothing_guards_is_told_and_warned_of(nginx):
     gateway = nginx("location / { return 204; } location = /policy { idempotency_policy /a; }")
     assert told(gateway) == {"prefix": "/a", "guarded": False}
     assert "They are not guarded" in policy(gateway, accept="text/html").body.decode()
-    assert '"idempotency_policy" of "/a" finds nothing guarded there' in gateway.read("stderr")
+    assert '"idempotency_policy" of "/a" finds nothing guarded at that path' in gateway.read("stderr")
 
 
 # For people

@@ -174,7 +174,7 @@ IN_REQUESTS = [
          [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")]),
     Case("sender-token", "names the sender", "idempotency_contract cloudevents; SCOPE <<$http_authorization>>$http_ce_source>> required;",
          [call(who="Bearer opaque", ce_id="1", ce_source="/shop", ce_specversion="1.0")]),
-    Case("scope-too-late", "where the key is claimed", "proxy_pass API/?h=X-Accel-Redirect:@app&; <<>>SCOPE $http_a;>> | location @app { idempotency keys; SCOPE $http_a; PASS }",
+    Case("scope-too-late", "which claims the key", "proxy_pass API/?h=X-Accel-Redirect:@app&; <<>>SCOPE $http_a;>> | location @app { idempotency keys; SCOPE $http_a; PASS }",
          [call(A=name) for name in "ab"]),
     Case("not-enforced", 'remove "observe"', "| location /b { idempotency keys <<observe>>>>; proxy_pass API/?h=X-Accel-Redirect:@app&; } location @app { idempotency keys; PASS }",
          [call("/b")]),
