@@ -10,7 +10,8 @@
 	"The request may still be running or queued behind a proxy. Wait until the backend has finished or " \
 	"stopped it."
 #define PARTLY_DONE                                                                                          \
-	"A part of the work may be done. A retry needs no release, which would also admit another body."
+	"A part of the work may be done. You need not release the key for a retry to run. A release would "  \
+	"also let a request with another body use the key."
 #define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
 /*
  * The advice begins with "If", because "idem setup" may already have written a line "probe", and Idem refuses
@@ -30,14 +31,15 @@ const struct idem_cause idem_causes[] = {
          .file_cure = "Set or raise \"late\", so that Idem records a late response."},
 	{IDEM_CAUSE_RESET,
          .advice = {"The backend closed the connection without a response.", STILL_QUEUED,
-                    "Restart the backend without closing its socket. Give Idem a probe, and end connections "
-                    "early with \"--upstream-idle 50ms\" and \"--upstream-age 2s\". If the backend keeps no "
-                    "connections, as uWSGI, use \"--upstream-idle 0\" instead. " FAILED_TASK},
+                    "Restart the backend without closing its socket. Give Idem a probe (a health check), and "
+                    "let Idem end its connections early with \"--upstream-idle 50ms\" and \"--upstream-age "
+                    "2s\". If the backend keeps no connections open, like uWSGI, use \"--upstream-idle 0\" "
+                    "instead. " FAILED_TASK},
          .file_cure = "See the backend's log for a crash. Let it finish its requests before it stops, and "
                       "restart it without closing its socket. " ADD_PROBE
-                      " If it does not yet end connections early, add \"upstream-idle 50ms\" and "
-                      "\"upstream-age 2s\". If it keeps no connections, as uWSGI, write \"upstream-idle 0\" "
-                      "instead. " FAILED_TASK},
+                      " If Idem does not yet end its connections early, add \"upstream-idle 50ms\" and "
+                      "\"upstream-age 2s\". If the backend keeps no connections open, like uWSGI, write "
+                      "\"upstream-idle 0\" instead. " FAILED_TASK},
 	{IDEM_CAUSE_REFUSED_STREAM,
          .advice = {"The backend sent HTTP/2's REFUSED_STREAM, which HAProxy also sends after an execution.",
                     STILL_QUEUED,
@@ -57,20 +59,19 @@ const struct idem_cause idem_causes[] = {
          .file_cure = "See the error log. For large headers, write \"set proxy_buffer_size=128k\"."},
 	{"status-502",
          .advice = {"A proxy behind Idem answered 502.", STILL_QUEUED,
-                    "Give Idem a probe, so that it holds requests during a restart. Or let "
-                    "that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
-                    "nothing. gateway/backends.md in the manual has both."},
+                    "Give Idem a probe (a health check), so that Idem holds requests while the backend "
+                    "restarts. Or let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
+                    "nothing to the backend. gateway/backends.md in the manual explains both."},
          .file_cure = "Let that proxy send \"Idempotency-Outcome: not-executed\" when it has sent "
-                      "nothing. " ADD_PROBE " "
-                      "A probe must reach the backend through that proxy. "
-                      "gateway/backends.md in the manual has both."},
+                      "nothing. " ADD_PROBE " A probe must reach the backend through that proxy. "
+                      "gateway/backends.md in the manual explains both."},
 	{"status-503",
          .advice = {"The backend or a proxy behind Idem answered 503.", STILL_QUEUED,
-                    "Give Idem a probe, so that it holds requests during a restart. Let a server that sheds "
-                    "load send \"Idempotency-Outcome: not-executed\". gateway/backends.md in the manual has "
-                    "both."},
+                    "Give Idem a probe (a health check), so that Idem holds requests while the backend "
+                    "restarts. Let a server that sheds load send \"Idempotency-Outcome: not-executed\". "
+                    "gateway/backends.md in the manual explains both."},
          .file_cure = "Let a server that sheds load send \"Idempotency-Outcome: not-executed\". " ADD_PROBE
-                      " gateway/backends.md in the manual has both."},
+                      " gateway/backends.md in the manual explains both."},
 	{"status-504",
          .advice = {"A proxy behind Idem stopped waiting.", STILL_QUEUED,
                     "Make that proxy wait longer than Idem's timeout and idempotency_late together."},
@@ -82,15 +83,16 @@ const struct idem_cause idem_causes[] = {
 	{IDEM_CAUSE_NO_RESULT,
          .advice = {"The response to a JSON-RPC call ended without its result.", STILL_RUNNING,
                     "Let the server keep the stream open until it has sent the result. If it answers 202 and "
-                    "sends the result elsewhere, make that \"executed\" with idempotency_outcome."},
+                    "sends the result elsewhere, let idempotency_outcome count the 202 as \"executed\"."},
          .file_cure = "Let the server keep the stream open until it has sent the result. If it answers 202 "
-                      "and sends the result elsewhere, let Idem ask for the result with \"ask /PATH\"."},
+                      "and sends the result elsewhere, let Idem ask the server for the result with \"ask "
+                      "/PATH\"."},
 	{IDEM_CAUSE_BACKEND_SAID,
          .advice = {"The backend sent \"Idempotency-Outcome: unknown\".", STILL_RUNNING,
                     "See the backend's log. If it is another gateway, resolve the key there too."}},
 	{IDEM_CAUSE_CONFIGURED,
          .advice = {"idempotency_outcome gave \"unknown\" for the response.", STILL_RUNNING, SAY_OUTCOME},
-         .file_meaning = "A line \"outcome\" calls the response unknown."},
+         .file_meaning = "An \"outcome\" line of the configuration gave \"unknown\" for the response."},
 	{IDEM_CAUSE_EARLIER_ATTEMPT,
          .advice = {"The last attempt gave no final response, and an earlier one may have been executed.",
                     "The earlier attempt may still be running. Wait until the backend has finished or "
@@ -104,10 +106,9 @@ const struct idem_cause idem_causes[] = {
          .advice =
                  {"The work of a job threw an error.",
                   "It may have had an effect before that, or something that it called may still be running.",
-                  "Name the errors that have no effect in the job's retryOn (in Python, retry_on), or in "
-                  "Node give it retryUnsent. Or "
-                  "resolve its doubts, and then give it a transaction, or make it repeatable if it is safe "
-                  "to run again."}},
+                  "If an error means that nothing was done, name it in the job's option retryOn (in Python, "
+                  "retry_on), or in Node use retryUnsent. Or resolve the job's keys in doubt, and then give "
+                  "the job a transaction, or make it repeatable if it is safe to run again."}},
 	{IDEM_CAUSE_UNFINISHED, .advice = {"Repeatable work has failed, or a transaction was rolled back. "
                                            "The next retry runs it again.",
                                            PARTLY_DONE,
@@ -120,8 +121,9 @@ const struct idem_cause idem_causes[] = {
                     "hand, and resolve the key."}},
 	{IDEM_CAUSE_GATEWAY_STOPPED,
          .advice = {"The gateway or program ended the request before it had an outcome.", STILL_RUNNING,
-                    "Give a stopping gateway more time than the slowest request: worker_shutdown_timeout, or "
-                    "--shutdown-timeout. In Node, await idem.close() before the process exits."},
+                    "Give a stopping gateway more time than the slowest request: raise "
+                    "worker_shutdown_timeout or --shutdown-timeout. In Node, await idem.close() before the "
+                    "process exits."},
          .file_cure = "Give a stopping gateway more time than the slowest request: raise or remove "
                       "\"shutdown-timeout\"."},
 	{IDEM_CAUSE_GATEWAY_DIED,

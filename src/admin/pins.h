@@ -6,9 +6,8 @@
 #include <idem/store.h>
 
 #define IDEM_PINS_NOT_SEARCHED                                                                               \
-	"the store could not be searched for the key's pin, so a retry with a new credential is refused "    \
-	"only "                                                                                              \
-	"until the key's old ttl ends"
+	"the store could not be searched for the key's pin, so the pin was not renewed: a retry with a new " \
+	"credential is refused only until the key's old ttl ends"
 
 /* The caller zeroes it, sets the first members, and must not move it. */
 struct idem_pin_renewal {

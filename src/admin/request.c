@@ -101,7 +101,8 @@ parse_query(struct idem_admin_request *request, char *query, struct idem_admin_a
 		if (text == NULL || text[0] == '\0')
 			return IDEM_ADMIN_INVALID(refusal, "The parameter \"%.40s\" has no value.", name);
 		decode(text, true);
-		fault = count < PARAMETERS_MAX ? take_parameter(request, name, text) : "is one too many";
+		fault = count < PARAMETERS_MAX ? take_parameter(request, name, text)
+		                               : "exceeds the limit on the number of parameters";
 		for (size_t i = 0; i < count; i++)
 			if (is(names[i], name))
 				fault = "is given twice";

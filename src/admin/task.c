@@ -121,9 +121,10 @@ may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 	return obstacle == IDEM_OBSTACLE_NONE ||
 	       idem_admin_refuse(&task->answer, 409, "encrypted",
 	                         task->has_keyring
-	                                 ? "This gateway cannot decrypt the key, so others may be unable to "
-	                                   "replay its record. Correct its key_file, or add force=true if "
-	                                   "all gateways have that file's first key."
+	                                 ? "This gateway cannot decrypt the key's data, so other gateways "
+	                                   "may be unable to replay a record that this one writes. Correct "
+	                                   "its key_file, or add force=true if all gateways have that file's "
+	                                   "first encryption key."
 	                                 : "The key is encrypted, and this gateway would record in plain "
 	                                   "text. Add key_file to its store.");
 }
@@ -196,7 +197,8 @@ take_read(struct idem_admin_task *task, const struct idem_io *io, struct idem_io
 		idem_admin_refuse(&task->answer, 404, "no-such-key",
 		                  "No such key was found, but its request may have been executed. The key "
 		                  "may have expired or been released. A lookup needs the exact scope and "
-		                  "namespace, and \"unverified\" for an unverified or fallback scope.");
+		                  "namespace, and the member \"unverified\" for an unverified or fallback "
+		                  "scope.");
 	else if (!io->want_payload ||
 	         memcmp(&seen->fingerprint, &io->write.fingerprint, IDEM_FINGERPRINT_LEN) != 0)
 		idem_prepare_read(&io->id, &seen->fingerprint, next);
@@ -332,8 +334,9 @@ idem_admin_task_start(struct idem_admin_task *task)
 	else
 		idem_prepare_read(&task->request.id, NULL, &task->io);
 	if (rc == IDEM_E_INVALID)
-		IDEM_ADMIN_INVALID(&task->answer, "The cursor is not the \"next\" of a listing with these "
-		                                  "filters and this token. Start again without it.");
+		IDEM_ADMIN_INVALID(&task->answer, "The cursor must be the \"next\" value of a listing with "
+		                                  "the same filters and admin token. Start again without a "
+		                                  "cursor.");
 	else if (rc != IDEM_OK)
 		idem_admin_fail(&task->answer, rc);
 	set_timer(task, 0);
