@@ -192,7 +192,9 @@ unpack_members(struct format *format, json_t *object, json_error_t *error)
 	}
 	if (object->type == IDEM_JSON_OBJECT && object->count == 2 * found)
 		return 0;
-	(void)snprintf(error->text, sizeof error->text, "It is no object, or has unknown members");
+	(void)snprintf(error->text, sizeof error->text,
+	               "The JSON value is not an object, or has unknown "
+	               "members");
 	return -1;
 }
 

@@ -56,7 +56,7 @@ take_notice(PGconn *conn, struct idem_bytes in)
 
 	/* The unreadable notice might be a WARNING, which makes a write's outcome uncertain. */
 	if (notice == NULL)
-		note_loss(conn, idem_bytes_of("a notice cannot be read"));
+		note_loss(conn, idem_bytes_of("a notice from PostgreSQL cannot be read"));
 	else if (conn->receive_notice != NULL)
 		conn->receive_notice(conn->notice_data, notice);
 	PQclear(notice);
@@ -116,7 +116,7 @@ PQgetResult(PGconn *conn)
 	if (rest.len > 0) {
 		result = result_read(&rest);
 		if (result == NULL) {
-			note_loss(conn, idem_bytes_of("a result cannot be read"));
+			note_loss(conn, idem_bytes_of("a result from PostgreSQL cannot be read"));
 			fail_if_lost(conn);
 		}
 	}

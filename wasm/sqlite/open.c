@@ -72,7 +72,7 @@ static const char *
 find_path_fault(const char *path, bool is_windows)
 {
 	if (strstr(path, ":memory:") != NULL)
-		return "SQLite's :memory: would lose the keys, and tests can use the store \"memory:\"";
+		return "SQLite's :memory: would lose the keys (in tests, use the store \"memory:\")";
 	if (path[0] == '/' && path[1] == '/')
 		return "the path begins with several slashes, like a database's URL";
 	if (!is_windows && (has_drive(path) || has_drive(path + 1)))

@@ -186,7 +186,7 @@ finish_swap(struct sqlite_store *self, struct call *call, struct idem_bytes *res
 	 * rows.
 	 */
 	if (call->io != NULL && memcmp(&row.id, &call->io->id, sizeof row.id) != 0) {
-		report(self, SQLITE_TROUBLE_OTHER, "its result is out of order");
+		report(self, SQLITE_TROUBLE_OTHER, "the statement returned its rows in an unexpected order");
 		row.verdict = SQL_CONFLICT;
 		status = IDEM_E_INDOUBT;
 	} else if (row.verdict == SQL_NO_ROOM) {
