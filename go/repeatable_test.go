@@ -18,7 +18,7 @@ func TestARepeatableJobRunsAgainWithTheSameInputOnly(t *testing.T) {
 	expect(t, run(t, i, job, "", io.EOF), "error: EOF")
 	expect(t, run(t, i, other, "other", nil), "key-reused")
 	_, err := idem.Once(t.Context(), plain, job, returning("", nil))
-	expect(t, strings.Contains(fmt.Sprint(err), "gets the option Repeatable"), true)
+	expect(t, strings.Contains(fmt.Sprint(err), "use the option Repeatable"), true)
 	expect(t, list(run(t, i, job, "second", nil), run(t, i, job, "third", nil)), list("second", "second"))
 }
 

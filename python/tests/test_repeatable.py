@@ -69,7 +69,7 @@ def test_an_inner_job_keeps_its_doubt_and_names_the_choice(idem, queue):
     pay = make_job(idem, f"{queue}-pay", [TimeoutError])
     checkout = idem.once(queue, key=by_order, repeatable=True)(lambda order: pay(order))
     assert name_failure(checkout, 1) == "TimeoutError"
-    with pytest.raises(IdemError, match=r"A row gets the option transaction.*the option repeatable.*keeps this default"):
+    with pytest.raises(IdemError, match=r"rows, use the option transaction.*the option repeatable.*keep this default"):
         checkout(1)
 
 
@@ -84,5 +84,5 @@ def test_an_unhandled_error_of_a_route_runs_again(open_shop):
 def test_it_is_refused_for_an_instance_and_beside_a_contradiction(idem, queue):
     with pytest.raises(TypeError, match="give it to each route or job"):
         Idem("memory:", repeatable=True)
-    with pytest.raises((TypeError, ValueError), match="cannot stand beside"):
+    with pytest.raises((TypeError, ValueError), match="cannot be combined with"):
         make_job(idem, queue, [], repeatable=True, in_doubt="reject")

@@ -28,13 +28,14 @@ idem_strerror(int status)
 	case IDEM_E_SYSTEM:
 		return "a system call failed";
 	case IDEM_E_LOST:
-		return "the claim is lost or finished";
+		return "the claim on the key was lost, or is already finished";
 	case IDEM_E_FORKED:
 		return "the handle was opened before fork(): open one in each process";
 	case IDEM_E_ENCRYPTED:
-		return "not possible with records that are encrypted by key_file";
+		return "this operation is not possible with records that are encrypted by key_file";
 	case IDEM_E_ROUTED:
-		return "only a gateway may replay this record, because it has internal redirects";
+		return "only a gateway may replay this record, because the record has nginx's internal "
+		       "redirects";
 	default:
 		return "unknown status";
 	}

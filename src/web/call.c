@@ -193,7 +193,8 @@ admit(struct idem_web_call *call, struct idem_bytes body)
 	if (is_whole(&call->bridge, body))
 		return true;
 	idem_service_report_seldom(&call->web->service, &call->web->partial_body_ms,
-	                           "Cannot guard a part of a body: pass all its bytes to idem_web_begin().");
+	                           "Cannot guard a request with only a part of its body: pass the whole body "
+	                           "to idem_web_begin().");
 	idem_bridge_refuse_setup(&call->bridge);
 	return false;
 }

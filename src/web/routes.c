@@ -29,7 +29,7 @@ check_settings(const struct route *route, struct idem_option_fault *fault)
 
 	if (given->is_repeatable == true && given->retries_doubts == false)
 		return idem_service_refuse_line(fault, "repeatable",
-		                                "runs a key in doubt again, so it cannot stand beside "
+		                                "runs a key in doubt again, so it cannot be combined with "
 		                                "in-doubt=reject; set only one of them");
 	if (idle == NULL)
 		return true;

@@ -363,7 +363,7 @@ TEST_F(each_language_has_its_own_words_for_a_missing_value)
 	assert_has(join(true, LIST("acme:None")), "!it contains \"None\"");
 	assert_has(join(true, LIST("acme", "user-AnonymousUser")),
 	           "!a part of it contains \"AnonymousUser\"");
-	assert_has(join(false, LIST("<shop.User object at 0x7f3a>")), "no object");
+	assert_has(join(false, LIST("<shop.User object at 0x7f3a>")), "not an object");
 	assert_string_equal(join(true, LIST("Bearer None")), "");
 	assert_string_equal(join(true, LIST("Bearer undefined")), "");
 	assert_string_equal(join(true, LIST("acme", "None")), "");
@@ -549,7 +549,7 @@ TEST_F(the_uri_decides_what_a_store_can_do)
 	assert_has(get_value("replica_fault"), "the option local_store");
 	assert_has(get_value("transaction_fault"), "needs a PostgreSQL");
 	assert_string_equal(check(IDEM_USE_REQUESTS, "postgres://db/shop?key_file=/k", NOTHING, options), "");
-	assert_has(get_value("transaction_fault"), "without key_file");
+	assert_has(get_value("transaction_fault"), "must have no key_file");
 	assert_string_equal(check(IDEM_USE_REQUESTS, "postgres://db/shop", NOTHING, options), "");
 	assert_string_equal(get_value("store"), "postgres");
 	assert_string_equal(get_value("replica_fault"), "");
@@ -631,8 +631,9 @@ TEST_F(a_refused_job_is_told_which_option_helps)
 	assert_string_equal(check(IDEM_USE_JOBS, "", NOTHING, LIST("wait", "0")), "");
 	assert_int_equal(begin_job().type, IDEM_REPLY_EXECUTE);
 	assert_has(begin_job().text, "raise the option wait");
-	assert_has(begin(LIST("jobs", "ship"), LIST("order", "7"), IDEM_PIECE_LAST, "[]").text,
-	           "set the job's input to only what is equal in every delivery. That helps only new keys");
+	assert_has(
+		begin(LIST("jobs", "ship"), LIST("order", "7"), IDEM_PIECE_LAST, "[]").text,
+		"limit the job's input to what stays the same in every delivery. That helps only new keys");
 }
 
 TEST_F(only_a_harmless_error_releases_a_job)

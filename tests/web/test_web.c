@@ -261,7 +261,7 @@ TEST_F(a_part_of_a_body_is_refused_and_an_empty_or_unpacked_body_is_not)
 	assert_int_equal(
 		post("/a", "Idempotency-Key:1\nContent-Type:multipart/form-data; boundary=b", "alice", ""),
 		500);
-	assert_says(reports, "pass all its bytes");
+	assert_says(reports, "pass the whole body");
 	assert_int_equal(executions, 0);
 	assert_int_equal(post("/a", "Idempotency-Key:1\nContent-Type:multipart/form-data", "alice", ""), 201);
 	assert_int_equal(

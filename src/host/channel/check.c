@@ -62,7 +62,8 @@ add_store(struct values *values, const struct idem_settings *settings, const cha
 		"{replicated}, each process would have its own memory: store and execute each key "
 		"again. Use Redis or PostgreSQL, or set the option {option_local_store} to "
 		"\"allow\". On one machine with a lasting disk, " IDEM_SQLITE_EXAMPLE " needs no server.";
-	static const char unwritable[] = "the option transaction needs a PostgreSQL store without key_file";
+	static const char unwritable[] = "the option transaction needs a PostgreSQL store, and that store "
+					 "must have no key_file";
 	const struct store_kind *kind = idem_kind_find(uri);
 	bool is_private = settings->refuses_local_store && kind != NULL && kind->in_region;
 	bool is_unwritable = settings->sends_claim && uri[0] != '\0' &&

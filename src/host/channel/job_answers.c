@@ -9,12 +9,13 @@ static const char *const job_details[IDEM_PROBLEM_COUNT] = {
 	[IDEM_PROBLEM_KEY_MISSING] = "A job needs a key, such as the id of the message.",
 	[IDEM_PROBLEM_SCOPE_MISSING] = "A job needs a scope, such as the name of the queue.",
 	[IDEM_PROBLEM_KEY_REUSED] =
-		"The job's key was used before with another input. If this is other work, give it its own "
-		"key. If it is the same work, set the job's input to only what is equal in every delivery. "
-		"That helps only new keys, and older ones then get this error until their ttl ends.",
+		"The job's key was used before with another input. If this is different work, give it its "
+		"own key. If it is the same work, limit the job's input to what stays the same in every "
+		"delivery. That helps only new keys: keys used before the change then get this error until "
+		"their ttl ends.",
 	[IDEM_PROBLEM_IN_PROGRESS] =
-		"Another call still has the job's key. Keep the message, and try it again later. To wait "
-		"longer for that call's result, raise the option {option_wait}.",
+		"Another call still has the job's key. Keep the queue's message, and deliver it again later. "
+		"To wait longer for that call's result, raise the option {option_wait}.",
 	[IDEM_PROBLEM_OUTCOME_UNKNOWN] = "A run of the job has no known result, and may have had an effect. "
 					 "Check that, and {resolve}.",
 	[IDEM_PROBLEM_RESPONSE_NOT_KEPT] =
@@ -108,7 +109,8 @@ explain_failure(const struct channel_exchange *exchange, struct job_answer *answ
 		            "The job has exceeded its timeout, or Idem was closed. Deliver it again.");
 	else
 		begin_error(answer, "outcome-unknown",
-		            "The job has exceeded its timeout, or Idem was closed or has run out of memory.");
+		            "The job has exceeded its timeout, or Idem was closed or has run out of memory. "
+		            "The job may have had an effect.");
 }
 
 static void
@@ -132,10 +134,10 @@ offer_choice(const struct idem_route *route, struct job_answer *answer)
 	    !idem_bytes_is(answer->fields[0].value, idem_problem_name(IDEM_PROBLEM_OUTCOME_UNKNOWN)))
 		return;
 	write_advice(answer, route,
-	             " To let retries finish such a job, resolve its doubts, and then choose by its "
-	             "effect. A row gets {protect_row}. "
-	             "A mail, or a call with the provider's own key, gets the option {repeatable}. "
-	             "Money without such a key keeps this default.");
+	             " To let retries finish such a job, resolve its keys in doubt, and then choose by what "
+	             "it does. If it writes database rows, use {protect_row}. If it sends a mail, or calls a "
+	             "provider with that provider's own idempotency key, use the option {repeatable}. If it "
+	             "moves money without such a key, keep this default.");
 }
 
 /*

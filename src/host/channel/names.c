@@ -200,7 +200,7 @@ read_part(struct idem_bytes *in, uint32_t form, const struct name_rules *rules, 
 	}
 	if (form != IDEM_NAME_BYTES && has_object(row, part)) {
 		(void)snprintf(why, NAME_FAULT_SIZE,
-		               "%s%.*s must be a well-formed string or a safe integer, and no object", lead,
+		               "%s%.*s must be a well-formed string or a safe integer, not an object", lead,
 		               what_len, what);
 		return false;
 	}
@@ -208,8 +208,8 @@ read_part(struct idem_bytes *in, uint32_t form, const struct name_rules *rules, 
 	if (word != NULL) {
 		(void)snprintf(
 			why, NAME_FAULT_SIZE,
-			"%s%.*s contains \"%s\", so a part seems to be missing. If the word is meant, pass a "
-			"scope as %s, or a key's hash",
+			"%s%.*s contains \"%s\", so a part seems to be missing. If the word is intended, "
+			"pass a scope as %s, or hash a key before you pass it",
 			lead, what_len, what, word, row->bytes);
 		return false;
 	}

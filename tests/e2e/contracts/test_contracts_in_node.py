@@ -151,7 +151,7 @@ def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
     ({"contract": "stripe"}, "which is for an API and not for webhooks"),
     ({"contract": "draft"}, "scope is required"),
     ({"contract": "double-submit", "eventId": "body=/id"}, "eventId needs a contract for webhooks"),
-    ({**OTHER_SENDER, "key": "X-Id"}, "no option key"),
+    ({**OTHER_SENDER, "key": "X-Id"}, "cannot be combined with the option key"),
     *(({**OTHER_SENDER, "eventId": text}, "eventId must be like") for text in ("", "/id", "body=id", "$cookie_a", "$host", "or form=a", "form=a or", "body=/~*")),
     *(({**OTHER_SENDER, "ignore": texts}, "ignore must be a list") for texts in (["a"], ["/a/*/b"], ["/a~*"], ["/~*a"], ["/a"] * 65)),
     ({"ignore": ["/a"], "fingerprintBody": "raw"}, "ignore compares bodies as JSON"),
