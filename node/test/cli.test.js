@@ -18,9 +18,9 @@ function mockStore() {
   };
 }
 
-function run(words, setup = "") {
+function run(words, setup = "", input = "") {
   const program = `(${mockStore})(); ${setup}; require("../lib/cli");`;
-  return spawnSync(process.execPath, ["-e", program, "cli", ...words], { cwd: __dirname, encoding: "utf8", timeout: 120_000 });
+  return spawnSync(process.execPath, ["-e", program, "cli", ...words], { cwd: __dirname, input, encoding: "utf8", timeout: 120_000 });
 }
 
 test("a listing reads all keys, and shows its progress only on a terminal", () => {
@@ -34,4 +34,11 @@ test("a listing reads all keys, and shows its progress only on a terminal", () =
 test("a wrong directory does not look like an empty store", () => {
   const { status, stderr } = run(["list", `sqlite:${__dirname}?timeout=1s`]);
   assert.deepEqual([status, stderr], [3, `idem: there is no store in ${__dirname}\n`]);
+});
+
+test("a refusal names the flag, and not the parameter of the admin API", () => {
+  for (const [words, flag] of [[["0", "--retry"], "--replace"], [["1", "--response=-"], "--force"]]) {
+    const { status, stderr } = run(["resolve", "--store=mock:", "--scope=orders", "--yes", ...words], "", '{"status": 503}');
+    assert.deepEqual([status, stderr.includes(flag), stderr.includes("=true")], [1, true, false], stderr);
+  }
 });

@@ -54,3 +54,9 @@ test("a store that does not open refuses a job under Jest's fake timers too", ()
   const { stdout } = spawnSync(process.execPath, ["-e", script], { cwd: __dirname, encoding: "utf8" });
   assert.equal(stdout, "store-unavailable\n");
 });
+
+test("a store that is down points to the warnings, and not to the gateway's tools", async (t) => {
+  const { message } = await create(t, "unix:/none?timeout=100ms").get("0".repeat(64)).catch((error) => error);
+  assert.match(message, /See Idem's warnings\.$/);
+  assert.doesNotMatch(message, /error log|idem doctor/);
+});

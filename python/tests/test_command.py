@@ -66,3 +66,17 @@ def test_a_result_needs_consent_and_replaces_another_only_on_request(run, divide
     assert (run(*resolve, "0", "--yes"), divide(0)) == (0, 7)
     assert (run(*resolve, "1", "--yes"), divide(1)) == (1, 1)
     assert (run(*resolve, "1", "--yes", "--replace"), divide(1)) == (0, 7)
+
+
+def test_a_refusal_names_the_flag_and_not_the_parameter_of_the_admin_api(run, divide, tmp_path, capsys):
+    (tmp_path / "response").write_text('{"status": 503}')
+    for words, flag in ((["1", "--retry"], "--replace"), (["0", f"--response={tmp_path}/response"], "--force")):
+        assert run("resolve", "--job=divide", "--yes", *words) == 1
+        said = capsys.readouterr().err
+        assert flag in said and "=true" not in said, said
+
+
+def test_a_store_that_is_down_points_to_the_warnings_and_not_to_the_gateways_tools(tmp_path, capsys):
+    assert execute(make_parser().parse_args(["list", "--store", f"unix:{tmp_path}/none?timeout=100ms"])) == 3
+    said = capsys.readouterr().err
+    assert "See Idem's warnings." in said and "error log" not in said and "idem doctor" not in said, said

@@ -48,3 +48,10 @@ def test_postgres(keys, request):
            uri("service=shop"): '"service" needs the addon',
            uri("gssencmode=require"): "gssencmode must be one of disable, prefer"}, like_addon=False)
     check({uri("sslmode=require"): "PGSERVICE needs the addon"}, like_addon=False, PGSERVICE="shop")
+
+
+def test_an_untrusted_certificate_gets_only_the_cure_that_works(keys, request):
+    """Newer versions of Node add their own advice to the error, which the part node-newest sees."""
+    _, without_file = start_redis(keys, request)
+    said, = try_uris([without_file], **WASM)
+    assert "set ca=FILE" in said and "--use-system-ca" not in said, said

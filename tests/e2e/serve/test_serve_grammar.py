@@ -321,3 +321,13 @@ def test_h_helps_and_abbreviations_keep_their_meaning():
     printed = idem("serve", "-u", "http://a", "--m", "/m", "--o", "--log-f", "json", "--log-secret", "/s", "--ttl=7d", "--print-config")
     for line in ('load_module "/m"', "keys observe", "escape=json", 'log_secret "/s"', "idempotency_ttl 7d"):
         assert line in printed
+
+
+@pytest.mark.parametrize("line,cure", [("ttl 7days", "such as 30s, 7d or 64k"), ("store unix:/none.sock?password_file={}", "into a store-file")])
+def test_an_error_of_the_module_is_followed_by_its_cure(tmp_path, line, cure):
+    """idem serve recognizes these errors by their words."""
+    (tmp_path / "password").touch(0o000)
+    (tmp_path / "idem.conf").write_text(f"upstream http://unix:{tmp_path}/api\n{line.format(tmp_path / 'password')}\nlisten unix:{tmp_path}/gateway\n")
+    store = () if line.startswith("store") else ("--store", "memory:?size=1m")
+    idem("serve", "--config", "idem.conf", "--check", *store, code=2, cwd=tmp_path)
+    assert cure in idem.said
