@@ -24,7 +24,8 @@ ngx_http_idempotency_set_admin(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         || !ngx_http_idempotency_after(&value[2], "token_file=", &path)
         || path.len == 0)
     {
-        return "takes a store's name and \"token_file=FILE\"";
+        return "must have two arguments: a store's name and "
+               "\"token_file=FILE\"";
     }
 
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);

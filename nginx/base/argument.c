@@ -383,8 +383,8 @@ ngx_http_idempotency_check_alone(ngx_conf_t *cf, char *directive,
     }
 
     ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                       "\"%s\" stands beside another directive that answers "
-                       "in location \"%V\", it must have a location of its own",
+                       "\"%s\" must have a location of its own, but another "
+                       "directive also handles the requests of location \"%V\"",
                        directive, &clcf->name);
 
     return NGX_CONF_ERROR;

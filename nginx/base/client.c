@@ -261,7 +261,7 @@ ngx_http_idempotency_client_timer(ngx_event_t *ev)
         ngx_log_error(NGX_LOG_WARN, c->log, 0,
                       "idempotency: a stopping worker waits for a late "
                       "response, until \"idempotency_late\" or "
-                      "\"worker_shutdown_timeout\" is over");
+                      "\"worker_shutdown_timeout\" expires");
     }
 
     left = NGX_HTTP_IDEMPOTENCY_SHUTDOWN_POLL;
@@ -277,8 +277,8 @@ ngx_http_idempotency_client_timer(ngx_event_t *ev)
     } else if (left <= 0) {
         ngx_log_error(NGX_LOG_WARN, c->log, 0,
                       "idempotency: a stream is cut off, because its client "
-                      "has left and \"linger\" of \"idempotency_stream\" is "
-                      "over");
+                      "has left and the \"linger\" time of "
+                      "\"idempotency_stream\" has expired");
 
     } else if (!(u && u->peer.connection && u->peer.connection->close)) {
         ngx_add_timer(ev, (ngx_msec_t) left);

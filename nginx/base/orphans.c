@@ -221,8 +221,8 @@ ngx_http_idempotency_orphans_event(ngx_event_t *ev)
 
     ngx_log_error(NGX_LOG_INFO, ev->log, 0,
                   "idempotency: closing a connection gracefully, because %ui "
-                  "cancelled requests are still being executed and it has no "
-                  "stream left", orphans->count);
+                  "cancelled requests are still being executed and the "
+                  "connection has no free stream left", orphans->count);
 
     orphans->shutdown(orphans->connection);
 }

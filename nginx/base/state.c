@@ -91,7 +91,8 @@ ngx_http_idempotency_transition(ngx_http_request_t *r,
 
     if (!(table[to].from & (1 << from))) {
         ngx_log_error(NGX_LOG_ALERT, r->connection->log, 0,
-                      "idempotency: invalid transition from \"%s\" to \"%s\"",
+                      "idempotency: internal error: invalid transition from "
+                      "\"%s\" to \"%s\"",
                       table[from].name, table[to].name);
     }
 }

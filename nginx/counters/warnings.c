@@ -114,7 +114,8 @@ ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
 
         if (fd[i] == -1 || fcntl(fd[i], F_SETFL, O_APPEND) == -1) {
             ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
-                          "idempotency: \"idem doctor\" will miss warnings");
+                          "idempotency: cannot share warnings, so \"idem "
+                          "doctor\" will miss warnings");
         }
     }
 
@@ -356,7 +357,8 @@ ngx_http_idempotency_tell_doctor(ngx_http_idempotency_warnings_t *set,
                != text.len)
         {
             ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
-                          "idempotency: \"idem doctor\" will miss warnings");
+                          "idempotency: cannot share warnings, so \"idem "
+                          "doctor\" will miss warnings");
         }
     }
 

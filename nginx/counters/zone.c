@@ -286,10 +286,10 @@ ngx_http_idempotency_take_row(ngx_http_idempotency_table_t *table,
     if (i == n) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: nothing is counted for store \"%V\" in "
-                      "server \"%V\", because all %ui rows are taken; "
-                      "restart nginx to let go of those of former "
-                      "configurations, or give server blocks a common "
-                      "first name", &row->store, &row->zone, n);
+                      "server \"%V\", because all %ui rows of counters are "
+                      "taken; restart nginx to free the rows of former "
+                      "configurations, or give server blocks the same first "
+                      "\"server_name\"", &row->store, &row->zone, n);
         return;
     }
 

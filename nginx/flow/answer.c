@@ -110,9 +110,11 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 
         if (ngx_http_idempotency_log_due(&logged)) {
             ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                          "idempotency: a %V passes unguarded instead of "
-                          "getting \"%s\", because that method is lenient; "
-                          "\"idempotency_defaults 0.4\" refuses it",
+                          "idempotency: a %V request passes unguarded instead "
+                          "of getting the error \"%s\", because that method is "
+                          "\"lenient\" (see \"idempotency_methods\"); set "
+                          "\"idempotency_defaults 0.4\" to refuse such "
+                          "requests",
                           &ctx->method, idem_problem_name(problem->code));
         }
 

@@ -268,8 +268,8 @@ ngx_http_idem_serve_check_alias(ngx_http_request_t *r,
 
     if (ngx_http_idempotency_log_due(&logged)) {
         ngx_log_error(NGX_LOG_WARN, r->connection->log, 0,
-                      "idempotency: dropped a request header that could pass "
-                      "for \"%V\"", &name);
+                      "idempotency: dropped a request header that the backend "
+                      "could mistake for \"%V\"", &name);
     }
 
     return NGX_DECLINED;

@@ -42,7 +42,8 @@ ngx_http_idem_serve_set_json(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         }
 
         if (value[i].data[0] != '$') {
-            return "has an argument that is no variable";
+            return "has an argument that must be a variable, but does not "
+                   "begin with \"$\"";
         }
 
         value[i].data++;

@@ -62,7 +62,8 @@ ngx_http_idem_serve_set_options(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     options->piece_len = ngx_atoi(value[1].data, value[1].len);
 
     if (options->piece_len == NGX_ERROR || options->text.len == 0) {
-        return "needs a length and a text";
+        return "needs a number as its length, followed by a text that is not "
+               "empty";
     }
 
     p = ngx_pnalloc(cf->pool, options->text.len);

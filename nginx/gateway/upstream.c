@@ -118,8 +118,9 @@ ngx_http_idem_serve_check_upstream(ngx_conf_t *cf,
     }
 
     ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
-                  "an upstream that is given by name takes no \"server\", "
-                  "\"zone\" or balancing method; give its addresses instead");
+                  "an upstream that is given by name cannot have \"server\", "
+                  "\"zone\" or a balancing method; to use those, give the "
+                  "upstream's addresses instead of its name");
 
     return NGX_ERROR;
 }

@@ -482,8 +482,8 @@ ngx_http_idempotency_body_read(ngx_http_request_t *r, ngx_buf_t *b, off_t pos,
 
     if ((size_t) n != size) {
         ngx_log_error(NGX_LOG_CRIT, r->connection->log, 0,
-                      "idempotency: the file of the request's body "
-                      "\"%V\" ends too early", &b->file->name);
+                      "idempotency: the temporary file \"%V\" with the "
+                      "request's body ends too early", &b->file->name);
         return NGX_ERROR;
     }
 

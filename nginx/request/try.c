@@ -329,9 +329,10 @@ ngx_http_idempotency_log_resend(ngx_http_request_t *r)
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
 
     ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                  "idempotency: location \"%V\" may not send the request "
-                  "again, because a backend may have executed it; if it only "
-                  "fetches a page, set \"proxy_method GET\" there",
+                  "idempotency: location \"%V\" is not allowed to send the "
+                  "request again, because a backend may have executed it; if "
+                  "that location only fetches a page, set \"proxy_method GET\" "
+                  "there",
                   &clcf->name);
 }
 

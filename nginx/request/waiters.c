@@ -28,9 +28,9 @@ ngx_http_idempotency_waiter_add(ngx_http_idempotency_ctx_t *ctx)
 
         if (ngx_http_idempotency_log_due(&ngx_http_idempotency_crowd_logged)) {
             ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
-                          "idempotency: %ui duplicates wait, a quarter of "
-                          "\"worker_connections\"; more are answered "
-                          "\"in-progress\" at once",
+                          "idempotency: %ui duplicates are waiting, which is "
+                          "the limit (a quarter of \"worker_connections\"); "
+                          "further duplicates get \"in-progress\" at once",
                           ngx_http_idempotency_waiting);
         }
 

@@ -420,10 +420,10 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
         && ngx_http_idempotency_log_due(&whoami->nobody_logged))
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: whoami \"%V\" names nobody (status %ui): "
-                      "for a caller who is logged in, it must answer 2xx with "
-                      "a string or an integer of up to 255 bytes in the %s "
-                      "\"%V\"", &whoami->target.path, status,
+                      "idempotency: whoami \"%V\" returned no user id (status "
+                      "%ui): for a caller who is logged in, it must answer 2xx "
+                      "with a string or an integer of up to 255 bytes in the "
+                      "%s \"%V\"", &whoami->target.path, status,
                       whoami->pointer ? "JSON member" : "header",
                       &whoami->name);
     }
@@ -441,7 +441,8 @@ ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
     r = ask->request;
 
     if (r->upstream == NULL) {
-        return "its location must pass the request to a backend, as a GET";
+        return "the location of the whoami path must pass the request to a "
+               "backend, as a GET";
     }
 
 #if (NGX_HTTP_CACHE)

@@ -112,7 +112,7 @@ ngx_http_idempotency_header_filter(ngx_http_request_t *r)
     } else if (ctx->state == NGX_HTTP_IDEMPOTENCY_RETRACING) {
         ngx_log_error(NGX_LOG_WARN, r->connection->log, 0,
                       "idempotency: a replay was stopped with status %ui by a "
-                      "location that its execution had passed",
+                      "location that the original request had passed through",
                       r->headers_out.status);
 
     } else if (ctx->deferred && !r->internal && r->method != NGX_HTTP_GET

@@ -130,7 +130,7 @@ ngx_http_idempotency_log_doubt(ngx_http_idempotency_exec_t *ex)
         why = "got an answer that does not say whether it was executed";
 
     } else {
-        why = "was sent and brought no whole answer";
+        why = "was sent, but got no complete answer";
     }
 
     idem_id_text(&ex->ctx->id, id);

@@ -234,8 +234,8 @@ ngx_http_idempotency_log_unread(ngx_http_idempotency_exec_t *ex, int status)
     }
 
     ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
-                  "idempotency: a response is judged without its body, "
-                  "because %s",
+                  "idempotency: the outcome of a response is judged without "
+                  "its body, because %s",
                   (status == IDEM_E_FULL)
                   ? "it is too large when unpacked; raise "
                     "\"idempotency_max_response\""

@@ -76,8 +76,8 @@ ngx_http_idempotency_adapt_record(ngx_http_request_t *r,
         idem_id_text(&ctx->id, id);
 
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: the record of key %s cannot be given the "
-                      "id of its retry: %s", id,
+                      "idempotency: the recorded JSON-RPC response of key %s "
+                      "cannot be given the id of its retry: %s", id,
                       (status == IDEM_E_FULL)
                       ? "it would exceed 16 MB, or about 350,000 messages"
                       : (status == IDEM_E_VERSION)

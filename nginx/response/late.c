@@ -194,9 +194,11 @@ ngx_http_idempotency_begin_late(ngx_http_idempotency_exec_t *ex)
 
         if (ngx_http_idempotency_log_due(&logged)) {
             ngx_log_error(NGX_LOG_ERR, log, 0,
-                          "idempotency: %ui executions are late, an eighth of "
-                          "\"worker_connections\"; more end in doubt at their "
-                          "timeout", ngx_http_idempotency_late_count);
+                          "idempotency: %ui executions are waiting for a late "
+                          "response, which is the limit (an eighth of "
+                          "\"worker_connections\"); further executions end in "
+                          "doubt at their timeout",
+                          ngx_http_idempotency_late_count);
         }
 
         return NGX_BUSY;

@@ -164,17 +164,19 @@ ngx_http_idempotency_log_unproven(ngx_http_idempotency_exec_t *ex)
 
     if (ex->events) {
         ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
-                      "idempotency: a stream is not recorded, because only a "
-                      "closed connection ended it; set \"proxy_http_version "
-                      "1.1\" or \"idempotency_clean_close on\"");
+                      "idempotency: a stream is not recorded, because it ended "
+                      "only with a closed connection, so it may be incomplete; "
+                      "set \"proxy_http_version 1.1\" or "
+                      "\"idempotency_clean_close on\"");
         return;
     }
 
     ngx_log_error(NGX_LOG_ERR, ex->request->connection->log, 0,
                   "idempotency: a response is recorded without its body, "
-                  "because its end is not told from a broken connection; "
-                  "\"proxy_http_version 1.1\", a Content-Length, or "
-                  "\"idempotency_clean_close on\" has it kept");
+                  "because it ended only with a closed connection, so it may "
+                  "be incomplete; to record the body, let the backend send a "
+                  "Content-Length, or set \"proxy_http_version 1.1\" or "
+                  "\"idempotency_clean_close on\"");
 }
 
 

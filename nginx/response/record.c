@@ -50,7 +50,7 @@ ngx_http_idempotency_record(ngx_http_idempotency_exec_t *ex, size_t *len)
     if (!idem_http_fit_record(&response, &head)) {
         ngx_log_error(NGX_LOG_ERR, log, 0,
                       "idempotency: a response has header fields that cannot "
-                      "be recorded: its status is recorded alone");
+                      "be recorded, so only its status is recorded");
 
         ex->body = NGX_HTTP_IDEMPOTENCY_TOO_LARGE;
     }

@@ -54,9 +54,9 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: a stream is replayed from its start, "
-                      "because it does not unpack as gzip within "
-                      "\"idempotency_max_response\"; let the backend send "
-                      "it uncompressed");
+                      "because its record is not valid gzip, or unpacks to "
+                      "more than \"idempotency_max_response\"; let the backend "
+                      "send it uncompressed");
         return NGX_OK;
     }
 
@@ -95,9 +95,10 @@ ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
         != NGX_OK)
     {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                      "idempotency: a replay keeps a coding that its client "
-                      "does not accept, because it does not unpack as gzip "
-                      "within 32 MB; let the backend send it uncompressed");
+                      "idempotency: a replay keeps a Content-Encoding that its "
+                      "client does not accept, because the body is not valid "
+                      "gzip, or unpacks to more than 32 MB; let the backend "
+                      "send it uncompressed");
         return NGX_OK;
     }
 

@@ -352,7 +352,8 @@ ngx_http_idempotency_next_hop(ngx_http_idempotency_ctx_t *ctx,
         || hop.len <= sizeof(ngx_http_idempotency_hop_t))
     {
         ngx_log_error(NGX_LOG_CRIT, ctx->request->connection->log, 0,
-                      "idempotency: the route in a record cannot be read");
+                      "idempotency: the list of internal redirects in a record "
+                      "cannot be read");
         return NGX_ERROR;
     }
 

@@ -302,8 +302,8 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
         if (!idem_http_is_kept(ex->outcome)) {
             ngx_log_error(NGX_LOG_NOTICE, log, 0,
                           "idempotency: the answer to attempt %uD of key %s is "
-                          "taken from its record, for its backend had recorded "
-                          "it", ctx->attempt, id);
+                          "taken from the key's record, because the backend "
+                          "had already recorded a response", ctx->attempt, id);
         }
 
         ngx_http_idempotency_watch_commit(ex);
@@ -323,8 +323,9 @@ ngx_http_idempotency_acknowledged(ngx_http_idempotency_exec_t *ex)
         ctx->result = IDEM_RESULT_STORE_ERROR;
 
         ngx_log_error(NGX_LOG_ERR, log, 0,
-                      "idempotency store \"%V\" failed to record the end of "
-                      "key %s: %s; it is tried again while the lease lasts",
+                      "idempotency store \"%V\" failed to record the outcome "
+                      "of key %s: %s; the write is tried again while the lease "
+                      "lasts",
                       &store->name, id, idem_strerror(status));
 
     } else if (settled == IDEM_HTTP_TAKEN_OVER) {

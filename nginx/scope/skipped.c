@@ -96,7 +96,8 @@ ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
 
     ngx_log_error(NGX_LOG_ERR, log, 0,
                   "idempotency: the scope is refused, because it depends on "
-                  "$%V, whose \"set\" nginx has skipped or undone", name);
+                  "$%V, and nginx has skipped or undone the \"set\" of that "
+                  "variable", name);
 
     return ngx_http_idempotency_refuse_scope(ctx);
 }

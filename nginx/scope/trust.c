@@ -38,7 +38,7 @@ ngx_http_idempotency_judge_scope(ngx_http_idempotency_ctx_t *ctx,
 
     if (ngx_http_idempotency_lacks_user(ctx, expression)) {
         ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
-                      "idempotency: a scope has $idempotency_user, so the "
+                      "idempotency: a scope uses $idempotency_user, so the "
                       "location that claims the key needs "
                       "\"idempotency_whoami\"");
         return NGX_ERROR;

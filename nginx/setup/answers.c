@@ -69,7 +69,8 @@ ngx_http_idempotency_set_answer(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     }
 
     if (i == cf->args->nelts) {
-        return answer->type.len ? "has \"type=\" and no text" : NGX_CONF_OK;
+        return answer->type.len ? "has \"type=\", so it also needs a text for "
+                                  "the body" : NGX_CONF_OK;
     }
 
     if (i + 1 < cf->args->nelts) {
@@ -241,7 +242,8 @@ ngx_http_idempotency_set_response_header(ngx_conf_t *cf, ngx_command_t *cmd,
 
     if (cf->args->nelts == 4 && ngx_strcmp(value[3].data, "recorded") != 0) {
         return ngx_http_idempotency_invalid(cf, &value[3],
-                   "it must be \"recorded\" after a value, or nothing");
+                   "it must be \"recorded\", the only word that may follow the "
+                   "header's value");
     }
 
     if (ngx_http_idempotency_add_header(cf, &lcf->response_headers, &value[1],

@@ -148,8 +148,10 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
     }
 
     if (is_read) {
-        ngx_http_idempotency_warn_if_skipped(c, "those get 500 if another "
-                                             "variable there depends on it");
+        ngx_http_idempotency_warn_if_skipped(c, "those requests get 500 if "
+                                             "another variable in the scope or "
+                                             "namespace depends on that "
+                                             "constant");
     }
 
     if (!is_named) {
@@ -163,15 +165,17 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
         || !ngx_http_idempotency_is_affix(c)
         || ngx_http_idempotency_separates_locations(c))
     {
-        ngx_http_idempotency_warn_if_skipped(c, "those can get 500, because "
-                                             "callers might share their keys");
+        ngx_http_idempotency_warn_if_skipped(c, "those requests can get 500, "
+                                             "because callers might share "
+                                             "their keys");
         return NGX_OK;
     }
 
     if (is_shared) {
-        ngx_http_idempotency_warn_if_skipped(c, "it does not keep their keys "
-                                 "apart from those of other gateways on this "
-                                 "store, and without a credential they get 500");
+        ngx_http_idempotency_warn_if_skipped(c, "the constant therefore does "
+                                 "not separate their keys from those of other "
+                                 "gateways on this store, and requests without "
+                                 "a credential get 500");
     }
 
     if (c->set->harmless == NULL) {

@@ -62,10 +62,11 @@ ngx_http_idempotency_check_general_only(ngx_conf_t *cf,
         {
             ngx_http_idempotency_warn_of_block(cf, NULL,
                 IDEM_WARN_OPTION_IGNORED,
-                "\na general \"only=\" does not apply to requests without a "
-                "key, whose whole bodies are compared; repeat that setting, "
-                "with or without \"only=\", on each route that stops double "
-                "submits");
+                "\nan \"only=\" that is not set on the route itself does not "
+                "apply to requests without a key, so their whole bodies are "
+                "compared; on each route that stops double submits, set "
+                "fingerprint-body (\"idempotency_fingerprint_body\") again, "
+                "with or without \"only=\"");
             return;
         }
     }

@@ -27,7 +27,8 @@ ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
 
     if (cf->args->nelts == 3 && ngx_strcmp(value[2].data, "body") != 0) {
         return ngx_http_idempotency_invalid(cf, &value[2],
-                   "it must be \"body\" after an expression, or nothing");
+                   "it must be \"body\", the only word that may follow the "
+                   "expression");
     }
 
     if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "off") == 0) {
@@ -37,7 +38,8 @@ ngx_http_idempotency_set_namespace(ngx_conf_t *cf, ngx_command_t *cmd,
 
     if (cf->args->nelts == 2 && ngx_strcmp(value[1].data, "body") == 0) {
         return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must follow an expression, which may be \"\"");
+                   "it must follow an expression; for an empty expression, "
+                   "write \"\" before it");
     }
 
     lcf->key_space_body = (cf->args->nelts == 3);

@@ -168,9 +168,9 @@ ngx_http_idempotency_read_scope(ngx_conf_t *cf)
 
         } else {
             (void) ngx_http_idempotency_invalid(cf, &value[i],
-                       "it must be \"required\" or \"verified\" after an "
-                       "expression, each at most once, or \"unverified\" in "
-                       "the place of \"verified\"");
+                       "it must be \"required\", \"verified\" or "
+                       "\"unverified\" after the expression; each may appear "
+                       "once, and the last two exclude each other");
             return NULL;
         }
     }

@@ -150,9 +150,9 @@ ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
     {
         return ngx_http_idempotency_invalid(cf, &value[1],
                    "a rule must begin with \"executed\", \"refused\", "
-                   "\"not-executed\" or \"unknown\", and have \"body=\" or "
-                   "\"absent=\", or else a single status from 300 to 499, or "
-                   "\"text=\"");
+                   "\"not-executed\" or \"unknown\"; it must also have a "
+                   "condition (\"body=\", \"absent=\" or \"text=\"), or else a "
+                   "single status from 300 to 499");
     }
 
     return (ngx_http_idempotency_add_outcome_rules(cf, conf, rule, 1) == NGX_OK)
@@ -287,7 +287,7 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
         if (conf->contract) {
             ngx_log_error(NGX_LOG_EMERG, cf->log, 0,
                           "a contract may have set one of these lists: see "
-                          "\"idem contract %s\", and set both",
+                          "\"idem contract %s\", and set both lists yourself",
                           conf->contract->name);
         }
 
@@ -359,7 +359,7 @@ ngx_http_idempotency_disjoint(ngx_conf_t *cf, ngx_array_t *set, char *name,
                     entry > IDEM_STATUS_CLASS ? "xx" : "");
 
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
-                           "status \"%s\" stands both in \"idempotency_%s\" "
+                           "status \"%s\" is listed both in \"idempotency_%s\" "
                            "and in \"idempotency_%s\"%s, it must be left out "
                            "of one of them", text, name, other,
                            rule->entries == idem_outcome_rules_default.unknown

@@ -104,8 +104,8 @@ ngx_http_idempotency_set_idempotency(ngx_conf_t *cf, ngx_command_t *cmd,
 
     if (!lcf->enable || ngx_strcmp(value[2].data, "observe") != 0) {
         return ngx_http_idempotency_invalid(cf, &value[2],
-                   "it must be \"observe\" after the name of a store, or "
-                   "nothing");
+                   "it must be \"observe\", which is allowed only after the "
+                   "name of a store");
     }
 
     lcf->observe = 1;
@@ -250,8 +250,9 @@ ngx_http_idempotency_check_repeatable(ngx_conf_t *cf,
     {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "\"idempotency_repeatable\" runs a key in doubt "
-                           "again, so it cannot stand beside \"ask\" or "
-                           "\"reject\": set only one of them");
+                           "again, so it cannot be combined with \"ask\" or "
+                           "\"reject\" in \"idempotency_in_doubt\": remove one "
+                           "of the two settings");
         return NGX_CONF_ERROR;
     }
 
@@ -417,7 +418,8 @@ ngx_http_idempotency_set_silence(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
     ngx_uint_t   i;
 
     if (lcf->silenced != NGX_CONF_UNSET_PTR) {
-        return "is duplicate; give all codes in one, separated by spaces";
+        return "is duplicate; give all codes in one directive, separated by "
+               "spaces";
     }
 
     lcf->silenced = ngx_pcalloc(cf->pool, sizeof(struct idem_warning_set));
@@ -467,8 +469,8 @@ ngx_http_idempotency_set_trace(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
         || ngx_http_idempotency_is_taken(&value[1]))
     {
         return ngx_http_idempotency_invalid(cf, &value[1],
-                   "it must be the name of a header field that means nothing "
-                   "else, such as \"Idempotent-Trace\", or \"off\"");
+                   "it must be the name of a header field that has no other "
+                   "use, such as \"Idempotent-Trace\", or \"off\"");
     }
 
     lcf->trace_header = value[1];

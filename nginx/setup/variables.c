@@ -181,7 +181,7 @@ ngx_http_idempotency_get_claim(ngx_http_idempotency_ctx_t *ctx,
     if (ctx->attempt && ctx->conf->store->keyring && !ctx->conf->observe) {
         ngx_log_error(NGX_LOG_ERR, ctx->request->connection->log, 0,
                       "idempotency store \"%V\" has \"key_file\", so "
-                      "$idempotency_claim is refused: idem.finish() would "
+                      "$idempotency_claim cannot be used: idem.finish() would "
                       "record responses in plain text",
                       &ctx->conf->store->name);
 

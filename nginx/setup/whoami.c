@@ -152,8 +152,9 @@ ngx_http_idempotency_check_whoami(ngx_conf_t *cf,
                 "\"idempotency_whoami\"";
 
     } else if (mcf->user == NULL) {
-        fault = "has \"idempotency_whoami\", which sets $idempotency_user: "
-                "give your own variable another name";
+        fault = "has \"idempotency_whoami\", which sets $idempotency_user, but "
+                "the configuration also defines that variable: give your own "
+                "variable another name";
 
     } else {
         fault = "has \"idempotency_whoami\", but its scope or token ignores "

@@ -164,9 +164,10 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
             pause = NGX_HTTP_IDEMPOTENCY_CENSUS_CRASHED;
 
             ngx_log_error(NGX_LOG_CRIT, cycle->log, 0,
-                          "idempotency store \"%V\": keys in doubt are not "
-                          "counted for an hour, because workers died while "
-                          "reading them: run \"idem verify\"", &store[i]->name);
+                          "idempotency store \"%V\": keys in doubt will not be "
+                          "counted for the next hour, because workers died "
+                          "while reading them: run \"idem verify\"",
+                          &store[i]->name);
         }
 
         c->inherited = (last && last->advice[0] == '\0') ? last->round.began
@@ -333,8 +334,8 @@ ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
     if (abandoned) {
         ngx_log_error(NGX_LOG_ERR, c->event.log, 0,
                       "idempotency store \"%V\": key %s is in doubt, and no "
-                      "retry has come to finish its work (cause %s): send its "
-                      "request again", &c->store->name, text, note.cause);
+                      "retry has come to finish its work (cause %s): send the "
+                      "key's request again", &c->store->name, text, note.cause);
         return;
     }
 

@@ -34,7 +34,7 @@ ngx_http_idempotency_encryption_prepare(ngx_conf_t *cf,
     if (store->shares_claims && !ngx_http_idempotency_has_plain_database(cf)) {
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "idempotency store \"%V\" has \"key_file\", so "
-                           "$idempotency_claim is refused: idem.finish() "
+                           "$idempotency_claim cannot be used: idem.finish() "
                            "would record responses in plain text",
                            &store->name);
         return NGX_ERROR;

@@ -76,8 +76,9 @@ ngx_http_idempotency_find_fd(ngx_conf_t *cf,
 
     if (ngx_open_dir(&name, &dir) == NGX_ERROR) {
         ngx_conf_log_error(NGX_LOG_ERR, cf, ngx_errno,
-                           ngx_open_dir_n " \"%V\" failed, a store that is "
-                           "in use already cannot be found", &name);
+                           ngx_open_dir_n " \"%V\" failed (is /proc mounted?), "
+                           "so a store that is in use already cannot be found",
+                           &name);
         return NGX_INVALID_FILE;
     }
 
@@ -161,8 +162,9 @@ ngx_http_idempotency_create_fd(ngx_conf_t *cf,
     }
 
     ngx_log_error(NGX_LOG_NOTICE, cf->log, 0,
-                  "idempotency store \"%V\": its keys live in the memory of "
-                  "this machine alone, and until nginx stops", &store->name);
+                  "idempotency store \"%V\": its keys are kept only in the "
+                  "memory of this machine, and are lost when nginx stops",
+                  &store->name);
 
     return NGX_OK;
 }
@@ -194,7 +196,8 @@ ngx_http_idempotency_check_memory(ngx_conf_t *cf,
 
     ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                        "cannot get %uz bytes for idempotency store \"%V\", "
-                       "%uL can be had, give it a smaller \"size\"",
+                       "only %uL are available, give the store a smaller "
+                       "\"size\"",
                        store->parsed.size, &store->name, most);
     return NGX_ERROR;
 }

@@ -30,7 +30,8 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
     if (conf->lacks_token && !conf->observe) {
         ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
                       "idempotency: the scope is taken from a token, but the "
-                      "guarded location has no \"idempotency_token\"");
+                      "guarded location has no \"idempotency_token\" to verify "
+                      "that token");
         return NGX_ERROR;
     }
 

@@ -535,7 +535,8 @@ ngx_http_idempotency_check_issuer(ngx_conf_t *cf,
 
         for (i = 0; cause == NULL && i < mcf->verifiers.nelts; i++) {
             if (ngx_http_idempotency_meets_issuer(conf, other[i])) {
-                cause = "its store has that scope for another \"issuer=\" too";
+                cause = "another location uses the same store and scope with "
+                        "another \"issuer=\"";
             }
         }
 

@@ -99,9 +99,9 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
         }
 
         if (i == NGX_HTTP_IDEMPOTENCY_KEYS_MISSING) {
-            ngx_sprintf(problem, "requests keep failing, because it lacks the "
-                        "signing key of their tokens (token-key-unknown or "
-                        "token-invalid)%Z");
+            ngx_sprintf(problem, "requests keep failing, because the key file "
+                        "lacks the signing key of their tokens "
+                        "(token-key-unknown or token-invalid)%Z");
 
         } else {
             ngx_sprintf(problem, "the old keys stay in force, because %s%Z",
@@ -134,8 +134,8 @@ ngx_http_idempotency_open_key_report(ngx_http_idempotency_key_file_t *file,
 
     if (file->doctor == NGX_INVALID_FILE) {
         ngx_log_error(NGX_LOG_WARN, log, ngx_errno,
-                      "idempotency: \"idem doctor\" will miss trouble with "
-                      "token keys");
+                      "idempotency: memfd_create() failed, so \"idem doctor\" "
+                      "will miss problems with token keys");
     }
 }
 

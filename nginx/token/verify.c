@@ -187,8 +187,9 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
 
         if (ngx_http_idempotency_log_due(&file->signature_logged)) {
             ngx_log_error(NGX_LOG_ERR, log, 0,
-                          "idempotency: no key in \"%V\" verifies a token; "
-                          "unless it is forged, fetch the issuer's keys again",
+                          "idempotency: no key in \"%V\" verifies the "
+                          "signature of a token; unless that token is forged, "
+                          "fetch the issuer's keys again",
                           &file->path);
         }
 

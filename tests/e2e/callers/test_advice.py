@@ -130,7 +130,7 @@ CASES = {
                         "| location @app { idempotency keys; SCOPE $http_x_api_key required; PASS }",
                         "proxy_pass http://127.0.0.1:PORT/?h=X-Accel-Redirect:@app&; SCOPE $http_x_api_key required; FORMER $host; "
                         "| location @app { idempotency keys; SCOPE $http_x_api_key required; PASS }"),
-    "error-page": Case("may not send the request again", "proxy_pass http://127.0.0.1:PORT/?status=500&; proxy_intercept_errors on; "
+    "error-page": Case("is not allowed to send the request again", "proxy_pass http://127.0.0.1:PORT/?status=500&; proxy_intercept_errors on; "
                        "error_page 500 = @page; | location @page { PASS }",
                        "proxy_pass http://127.0.0.1:PORT/?status=500&; proxy_intercept_errors on; "
                        "error_page 500 = @page; | location @page { `proxy_method GET`; PASS }"),

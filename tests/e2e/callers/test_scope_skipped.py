@@ -66,7 +66,7 @@ def pay(nginx, tally, plain_key):
 ])
 def test_the_request_is_refused_and_the_log_says_why(pay, tally, server):
     assert pay(server) == ([(500, False)] * 3, ["set-skipped"]) and tally.count() == 0
-    assert 'it depends on $caller, whose "set" nginx has skipped' in pay.gateway.log()
+    assert 'it depends on $caller, and nginx has skipped or undone the "set"' in pay.gateway.log()
 
 
 @pytest.mark.parametrize("server", [

@@ -225,7 +225,7 @@ def test_anonymous_callers_get_no_fallback(site, tally, key, fallback, headers):
     ("TOKEN; idempotency_fallback_scope 'at $host';", "anonymous callers would share"),
     ("idempotency_fallback_scope $http_x_api_key;", 'fallback scope of guarded location "/api" needs "idempotency_token"'),
     ("idempotency_former_scope $idempotency_caller;", 'former scope of guarded location "/api" needs "idempotency_token"'),
-    ("idempotency_former_scope $http_a optional;", '"required" or "verified"'),
+    ("idempotency_former_scope $http_a optional;", '"required", "verified" or "unverified"'),
     ("idempotency_former_scope $http_a; idempotency_former_scope off;", "is duplicate")])
 def test_a_scope_that_cannot_work_is_refused(site, lines, said):
     failed, text = site(run=False, api=lines).test()

@@ -153,7 +153,7 @@ def test_a_401_that_no_new_token_can_mend_raises_the_alarm(gateway, keys, key, j
     assert trouble(gateway, keys) == 1 and f'the key "old", which {line}' in gateway.log()
 
 
-@pytest.mark.parametrize("text,line", [(CURRENT.pem(), "verifies a token"), (json.dumps({**CURRENT.jwk, "kid": "new"}), "verifies a token"),
+@pytest.mark.parametrize("text,line", [(CURRENT.pem(), "verifies the signature of a token"), (json.dumps({**CURRENT.jwk, "kid": "new"}), "verifies the signature of a token"),
                                        (json.dumps(CURRENT.jwk), 'the key "new", which is not in')], ids=["pem", "same-kid", "stale-copy"])
 def test_a_missing_key_raises_the_alarm_also_where_it_gets_401(guarded, keys, key, text, line):
     keys.write_text(text)

@@ -137,7 +137,7 @@ def test_a_route_that_breaks_later_or_names_guests_is_logged(site):
     gateway = site(whoami="/me header=X-User")
     assert [pay(gateway, script).status for script in ("h=X-User:7", "status=302")] == [200, 400] and 'whoami "/me"' not in gateway.log()
     assert [pay(gateway, script).status for script in ("h=X-User:0", "status=404")] == [200, 400]
-    assert "[whoami-guest]" in gateway.log() and "names nobody (status 404)" in gateway.log()
+    assert "[whoami-guest]" in gateway.log() and "returned no user id (status 404)" in gateway.log()
 
 
 @pytest.fixture

@@ -59,7 +59,7 @@ def test_a_general_contract_leaves_an_only_general(guarded, serve, tmp_path):
 
 
 def test_the_start_says_where_a_general_only_does_not_apply(guarded, serve, tmp_path):
-    warning, forms = 'a general "only=" does not apply to requests without a key', "idempotency_contract double-submit;"
+    warning, forms = 'an "only=" that is not set on the route itself does not apply to requests without a key', "idempotency_contract double-submit;"
     for location, warns in ((forms, True), (forms + ONLY, False), (forms + "idempotency_fingerprint_body json;", False), ("", False)):
         assert (warning in guarded(location, ONLY, run=False).test()[1]) == warns
     gateway = serve_lines(serve, tmp_path, "fingerprint-body json only=/amount\nroute POST /b contract=double-submit\n")

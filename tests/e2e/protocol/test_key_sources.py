@@ -129,7 +129,7 @@ def test_the_backend_is_asked_by_the_whole_key(guarded, tally):
     ("idempotency_key or body=/a;", "between two parts"), ("idempotency_key body=/a or;", "between two parts"),
     ("idempotency_key body=/a or or body=/b;", "between two parts"), ("idempotency_key body=/a constant;", "a constant"),
     ("idempotency_key form=;", '"form=NAME"'), ("idempotency_key" + " $uri" * 9 + ";", "at most 8 parts"),
-    ("idempotency_key_format any nocase;", '"nocase" after "uuid"'), ("idempotency_key_format uuid case;", '"nocase" after')])
+    ("idempotency_key_format any nocase;", '"nocase", which is allowed only after "uuid"'), ("idempotency_key_format uuid case;", '"nocase", which is allowed only after')])
 def test_a_wrong_key_directive_is_refused(guarded, directive, message):
     assert message in guarded(directive, run=False).test()[1]
 

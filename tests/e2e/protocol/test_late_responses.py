@@ -151,7 +151,7 @@ def test_a_contract_shapes_the_answer(guarded, key):
 def test_late_executions_take_an_eighth_of_the_connections(guarded, tally):
     gateway = guarded(LATE, workers=1, connections=64)
     assert [problem(request(gateway, SLOW, f"k{number}")) for number in range(10)] == 8 * ["in-progress"] + 2 * ["outcome-unknown"]
-    assert gateway.log().count("8 executions are late") == 1
+    assert gateway.log().count("8 executions are waiting for a late response") == 1
     tally.open("g")
     gateway.results(10)
     assert is_sent_away(request(gateway, "/a?gate=never", "again"))

@@ -18,9 +18,9 @@ def send_twice(gateway, target):
 
 @pytest.mark.parametrize("server, words", [
     (ON, "put it into each location"),
-    (f"location / {{ {ON} idempotency_in_doubt reject; }}", "cannot stand beside"),
-    (f"location / {{ {ON} idempotency_in_doubt ask=/a; }}", "cannot stand beside"),
-    (f"location / {{ idempotency_in_doubt ask=/a; {ON} }}", "cannot stand beside"),
+    (f"location / {{ {ON} idempotency_in_doubt reject; }}", "cannot be combined with"),
+    (f"location / {{ {ON} idempotency_in_doubt ask=/a; }}", "cannot be combined with"),
+    (f"location / {{ idempotency_in_doubt ask=/a; {ON} }}", "cannot be combined with"),
 ])
 def test_it_is_refused_for_a_server_and_beside_a_contradiction(nginx, server, words):
     code, said = nginx(server, run=False).test()

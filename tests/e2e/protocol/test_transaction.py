@@ -122,7 +122,7 @@ def test_every_status_can_be_recorded(charging, service, key, version, status):
 def test_an_answer_that_does_not_come_is_taken_from_the_record(charging, service, key):
     gateway = charging("proxy_read_timeout 300ms; idempotency_late 0;")
     assert_recorded(gateway, service, "/a?finish=201&gate=g", key)
-    assert re.search(r"notice\].*the answer to attempt 1 of key \S+ is taken from its record", gateway.log())
+    assert re.search(r"notice\].*the answer to attempt 1 of key \S+ is taken from the key's record", gateway.log())
     assert "is in doubt" not in gateway.log()
     assert sorted(line.split()[3] for line in gateway.results(2)) == ["executed", "replayed"]
     service.open("g")

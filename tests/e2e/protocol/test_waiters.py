@@ -58,4 +58,4 @@ def test_sixteen_wait_for_a_key_and_a_quarter_of_the_connections_in_all(guarded,
     answers = [client.read() for client in clients]
     assert sum(answer.replayed for answer in answers) == waiting
     assert [problem(answer) for answer in answers].count("in-progress") == beyond
-    assert gateway.log().count("32 duplicates wait") == (waiting == 32)
+    assert gateway.log().count("32 duplicates are waiting") == (waiting == 32)

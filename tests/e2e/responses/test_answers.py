@@ -129,7 +129,7 @@ def test_a_stream_gets_response_headers_and_an_observed_request_none(nginx, tall
     ("idempotency_answer reused x;", 'it must be "default" or one of key-missing, key-invalid'),
     ("idempotency_answer default status=99 1;", "one status from 200 to 599"),
     ("idempotency_answer default type=json 1;", "one media type"),
-    ("idempotency_answer default type=text/plain;", 'has "type=" and no text'),
+    ("idempotency_answer default type=text/plain;", 'has "type=", so it also needs a text'),
     ("idempotency_answer default Sorry;", "it must be JSON"),
     ("""idempotency_answer default '{"a":"$uri}';""", "it must be JSON"),
     ("idempotency_answer default type=text/csv a,$uri;", 'cannot be escaped for "text/csv"'),

@@ -174,7 +174,7 @@ def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
 
 
 @pytest.mark.parametrize("words, cure", [
-    ("$arg_word body=/a", "must begin with"), ("unknown alone", 'have "body="'), ("unknown body=a", "JSON Pointer"),
+    ("$arg_word body=/a", "must begin with"), ("unknown alone", 'have a condition ("body="'), ("unknown body=a", "JSON Pointer"),
     ("unknown text=", "1 to 64 bytes"), (f"unknown text={'x' * 65}", "1 to 64 bytes"), ("unknown 'text=a '", "white space"),
     ("unknown absent=/a=1", '"absent=POINTER"'), ("unknown body=/a status=200 status=201", "one status")])
 def test_a_wrong_rule_is_refused(guarded, words, cure):

@@ -98,7 +98,7 @@ BAD = [
     ("location", "idempotency_max_response 513m;", ["idempotency_max_response", "513m", "512m"]),
     ("location", 'idempotency_hide_header "X A";', ["idempotency_hide_header", "X A", "header field"]),
     ("location", "idempotency_hide_header $names;", ["idempotency_hide_header", "$names", "header field"]),
-    ("location", "idempotency_trace_header Date;", ["idempotency_trace_header", '"Date"', "means nothing else", '"off"']),
+    ("location", "idempotency_trace_header Date;", ["idempotency_trace_header", '"Date"', "has no other use", '"off"']),
     ("location", "idempotency_trace_header $http_traceparent;", ["idempotency_trace_header", "$http_traceparent", "header field"]),
     ("location", "idempotency_trace_header content-TYPE;", ["idempotency_trace_header", "content-TYPE"]),
     ("location", "idempotency_trace_header Idempotent-Replayed;", ["idempotency_trace_header", "Idempotent-Replayed"]),
@@ -170,7 +170,7 @@ def test_memory_that_is_not_there_is_refused_and_not_taken(nginx, command, size)
     gateway.write()
     run = subprocess.run(["prlimit", "--fsize=16777216", *gateway.command(command)], capture_output=True, text=True, check=False)
     assert run.returncode == 1, run
-    assert re.search(r'cannot get \d+ bytes for idempotency store "keys", \d+ can be had, give it a smaller "size"', run.stderr)
+    assert re.search(r'cannot get \d+ bytes for idempotency store "keys", only \d+ are available, give the store a smaller "size"', run.stderr)
 
 
 @pytest.mark.parametrize("text", ONCE)

@@ -155,7 +155,7 @@ def test_a_request_that_may_have_been_executed_gets_to_no_spare(site, tally, key
     gateway = with_spare(site, spare, "proxy_pass http://app;")
     request(gateway, "/idle?keep=1", key + "-idle")
     assert [request(gateway, f"/a?{fault}", key, version).status for _ in range(2)] == [first or lost_status(), retry]
-    assert [each.path for each in tally.requests] == ["/idle", "/a"] and "may not send the request again" in gateway.log()
+    assert [each.path for each in tally.requests] == ["/idle", "/a"] and "is not allowed to send the request again" in gateway.log()
 
 
 @SPARES

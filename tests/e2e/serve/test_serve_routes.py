@@ -185,7 +185,7 @@ def test_buffer_sizes_in_an_included_file_are_accepted(serve, key, tmp_path):
     (sets("silence=status-public", "silence=admin-without-tls"), "give all codes in one"),
     (sets("/a ttl=1h", "/a ttl=2h"), '"idempotency_ttl" directive is duplicate'),
     (sets("server worker_processes=3"), "is not allowed here"),
-    (("-u", "http://localhost:9", *sets("upstream least_conn")), "give its addresses instead"),
+    (("-u", "http://localhost:9", *sets("upstream least_conn")), "give the upstream's addresses instead"),
 ])
 def test_a_directive_that_could_have_no_effect_is_refused(words, said):
     idem("serve", "-u", "http://127.0.0.1:9", "--module", MODULE, "--store", "memory:", *words, "--check", code=2)

@@ -151,7 +151,7 @@ def test_a_header_cannot_pose_as_one_that_the_gateway_reads_or_sets(serve, tally
     posing = ["X_User", "X.User", "X_Verified", "X.Role", "Idempotency_Attempt", "X_Forwarded_For", "Transfer_Encoding", "Content_Length"]
     assert not request(served, "/a", key, headers=[*((name, "alice") for name in posing), ("X-User", "bob")]).replayed
     assert [name for name in posing if tally.requests[-1].header(name)] == []
-    assert 'dropped a request header that could pass for "x-user"' in served.said()
+    assert 'dropped a request header that the backend could mistake for "x-user"' in served.said()
 
 
 def test_a_scope_may_be_a_header_with_an_underscore(serve, tally, key):

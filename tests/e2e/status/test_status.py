@@ -294,7 +294,7 @@ def test_more_servers_than_there_are_rows_are_said_and_served(shown, tally, key)
     try:
         request(gateway, "/a", key)
         assert len(status(gateway)["servers"]) == 129
-        assert gateway.log().count("all 128 rows are taken") == 1 and 'in server "gateway"' in gateway.log()
+        assert gateway.log().count("all 128 rows of counters are taken") == 1 and 'in server "gateway"' in gateway.log()
         assert counted(gateway, name="gateway") == {}
     finally:
         gateway.stop()

@@ -67,7 +67,7 @@ def test_a_file_that_crashes_the_search_does_not_kill_one_worker_after_another(g
     gateway.allowed_alerts.append("exited on signal")
     damage_finished_keys(tmp_path / "keys")
     outdate_list(tmp_path / "keys")
-    wait_until(lambda: "keys in doubt are not counted for an hour" in gateway.log(), 60)
+    wait_until(lambda: "keys in doubt will not be counted for the next hour" in gateway.log(), 60)
     assert gateway.log().count("exited on signal") == 2
 
 
