@@ -63,8 +63,8 @@ gateway_aim(struct check_options *options, const struct argp_state *state)
 		argp_failure(state, EXIT_USAGE, 0, "cannot find the gateway's address");
 	listener = gateway.listens.count > 0 ? gateway.listens.all[0] : "8080";
 	if (gateway.tls_cert != NULL || strncmp(listener, "unix:", 5) == 0)
-		argp_error(state,
-		           "the gateway listens with TLS or on a socket: give the URL that its clients use");
+		argp_error(state, "the gateway listens with TLS or on a Unix socket: give the URL that its "
+		                  "clients use, instead of a path");
 	url = pool_printf("http://%s%s", name_listener(listener), options->path);
 	take_contract(find_route(&gateway, options->request.method, options->path), &options->terms);
 	serve_free(&gateway);

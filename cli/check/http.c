@@ -286,7 +286,8 @@ finish(struct transfer *transfer, CURLcode code)
 	if (code == CURLE_OK)
 		code = curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
 	if (code != CURLE_OK || status < 200) {
-		reply->error = code != CURLE_OK ? error_text(transfer, code) : "it is not a final response";
+		reply->error =
+			code != CURLE_OK ? error_text(transfer, code) : "the server sent no final status";
 		return;
 	}
 	/* These variables stay 0 if libcurl does not know their values. */

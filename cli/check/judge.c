@@ -23,7 +23,7 @@ reply_text(const struct trial *trial, const struct reply *reply)
 	if (reply->detour != DETOUR_NONE)
 		return pool_printf("%u to %s", reply->status,
 		                   reply->detour == DETOUR_LOGIN ? "a login page"
-		                                                 : "a page that is no result");
+		                                                 : "a page that does not show the result");
 	return pool_printf("%u%s", reply->status,
 	                   reply->status == 429 ? " (rate limit)"
 	                   : reply->status / 100 == 2 && !is_accepted(&trial->baseline, reply)
@@ -123,10 +123,11 @@ refusal(const struct trial *trial, const char *what, const struct facts *facts, 
 static struct finding
 unless_kept(struct finding finding, const char *kept, const char *option)
 {
-	return kept == NULL
-	               ? finding
-	               : FINDING(UNTOLD, "%s, but still had the first request's %s; give that with %s too",
-	                         finding.evidence, kept, option);
+	return kept == NULL ? finding
+	                    : FINDING(UNTOLD,
+	                              "%s, but it still had the first request's %s; use %s to replace that "
+	                              "header too",
+	                              finding.evidence, kept, option);
 }
 
 /* ---- one key, one execution ---- */
@@ -139,7 +140,7 @@ judge_new_key(const struct trial *trial)
 	if (!facts.accepted)
 		return FINDING(
 			UNTOLD,
-			"the request got %s with a second key; check one that can succeed many times%s",
+			"the request got %s with a second key; check a request that can succeed many times%s",
 			facts.got, facts.denied ? "" : ", with {{unique}} in each name that must be new");
 	if (was_executed(&facts))
 		return FINDING(PASSED, "a second key%s got %s and was executed: %s",
@@ -306,10 +307,14 @@ judge_race(const struct trial *trial)
 	if (raced < 2)
 		return FINDING(UNTOLD, "of %s, no two were handled at the same time", what);
 	if (executions == NOT_COUNTED)
-		return FINDING(UNTOLD, "%s showed no second result; executions were not counted", what);
+		return FINDING(UNTOLD,
+		               "%s showed no second result, but that does not prove one execution, because "
+		               "executions were not counted",
+		               what);
 	if (worst.kind == LIKE_DIFFERENT)
-		return breach(pool_printf("%s were executed once", what),
-		              pool_printf("succeeded with more than one %s", worst.where));
+		return breach(
+			pool_printf("%s were executed once", what),
+			pool_printf("their successful responses did not all have the same %s", worst.where));
 	if (worst.kind == LIKE_UNCLEAR)
 		return FINDING(UNTOLD, "%s were executed once, but not all got the same %s", what,
 		               worst.where);
@@ -353,15 +358,14 @@ judge_hang_up(const struct trial *trial)
 	 * out of stock.
 	 */
 	if (executions == 0 && is_final(trial, retries->replies) && trial_executions(trial, &trial->race) > 0)
-		return breach(what, "neither had an effect, so the operation is lost; finish the work after "
-		                    "a hang-up, or release the key of work that was cancelled");
+		return breach(what,
+		              "neither had an effect, so the operation is lost; the API must finish the work "
+		              "after a hang-up, or release the key of work that was cancelled");
 	if (!is_accepted(&trial->baseline, retries->replies))
 		return FINDING(UNTOLD, "%s", what);
 	if (before == 0)
-		return FINDING(
-			UNTOLD,
-			"a request whose client hung up at once had no effect, and the API is too fast "
-			"to hang up later");
+		return FINDING(UNTOLD, "a request whose client hung up at once had no effect, and the API "
+		                       "answers too fast to test a later hang-up");
 	if (executions == 1)
 		return FINDING(PASSED, "%s: executed once", what);
 	return FINDING(UNTOLD, "%s; %s", what,
@@ -447,7 +451,7 @@ judge_missing_key(const struct trial *trial)
 	if (facts.executions == 1 && facts.accepted && is_accepted(&trial->baseline, &step->replies[1]) &&
 	    trial_executions(trial, &trial->second) > 0)
 		return FINDING(FAILED, "two requests without a key succeeded, but only one was executed; if "
-		                       "that is meant, add --contract double-submit");
+		                       "that is intended, add --contract double-submit");
 	return FINDING(UNTOLD, "two requests without a key (%s) did not show two executions",
 	               statuses_of(step));
 }
@@ -526,7 +530,8 @@ judge_no_credentials(const struct trial *trial)
 		return FINDING(FAILED, "%s got %s, though a new key without them gets %s", what,
 		               got_first_response(&facts) ? "the first response" : facts.got, fresh.got);
 	if (got_first_response(&facts) && fresh.accepted)
-		return FINDING(UNTOLD, "%s got the first response, but the API does not demand them at all",
+		return FINDING(UNTOLD,
+		               "%s got the first response, but the API does not require credentials at all",
 		               what);
 	return FINDING(UNTOLD, "%s got %s, which may or may not be the first response", what, facts.got);
 }
@@ -553,8 +558,9 @@ judge_other_caller(const struct trial *trial)
 	if (facts.refused && fresh.accepted)
 		return stranger_refused(trial, what, &facts);
 	if (facts.refused)
-		return FINDING(UNTOLD, "%s got %s, but %s with a new key too: check --other-caller", what,
-		               facts.got, fresh.got);
+		return FINDING(UNTOLD,
+		               "%s got %s, but that caller got %s even with a new key: check --other-caller",
+		               what, facts.got, fresh.got);
 	return FINDING(UNTOLD, "%s got %s%s", what, facts.got,
 	               facts.accepted ? ", which may or may not be the first caller's response" : "");
 }
@@ -578,10 +584,10 @@ judge(const struct trial *trial, enum rule rule)
 		[RULE_OTHER_CALLER] = {judge_other_caller, &trial->other_caller.reused},
 		[RULE_RENEWED] = {judge_renewed, &trial->renewed},
 	};
-	struct finding finding =
-		table[rule].step->count > 0
-			? table[rule].judge(trial)
-			: FINDING(UNTOLD, "the API accepts only the key that the request's signature covers");
+	struct finding finding = table[rule].step->count > 0
+	                                 ? table[rule].judge(trial)
+	                                 : FINDING(UNTOLD, "not tested, because the API accepts only the key "
+	                                                   "that the request's signature covers");
 
 	finding.step = table[rule].step;
 	return finding;

@@ -118,7 +118,7 @@ plan_key(struct plan *plan, struct place place)
 	bool has_quotes = place.kind == PLACE_HEADER && len >= 2 && key[0] == '"' && key[len - 1] == '"';
 
 	if (key == NULL && place.kind != PLACE_HEADER)
-		return pool_printf("the key is %s, and the request has none: add it, with any value",
+		return pool_printf("the key is read from %s, which the request lacks: add it, with any value",
 		                   place_text(place));
 	plan->key_place = place;
 	plan->pasted_key = has_quotes ? pool_copy(key + 1, len - 2) : key;
@@ -283,8 +283,9 @@ plan_other_body(struct plan *plan)
 	if (own.len == other.len && memcmp(own.data, other.data, own.len) == 0)
 		return "--other-data is the same as the request's body";
 	if (plan->key_place.kind != PLACE_HEADER && request_get(&plan->other_body, plan->key_place) == NULL)
-		return pool_printf("the key is %s, and --other-data has none: add it, with any value",
-		                   place_text(plan->key_place));
+		return pool_printf(
+			"the key is read from %s, which --other-data lacks: add it, with any value",
+			place_text(plan->key_place));
 	return NULL;
 }
 
@@ -301,10 +302,9 @@ plan_requests(const struct check_options *options, struct plan *plan)
 			"the contract %s needs a body with one call, which has \"jsonrpc\" and \"id\"",
 			terms->name);
 	if (place.name == NULL)
-		return pool_printf(
-			"the contract %s finds the id in %s, and this delivery has none, so each of "
-			"its repeats would be executed; if the id is elsewhere, give --key-in",
-			terms->name, place_text(terms->places[0]));
+		return pool_printf("the contract %s reads the id from %s, which this delivery lacks, so each "
+		                   "of its repeats would be executed; if the id is elsewhere, give --key-in",
+		                   terms->name, place_text(terms->places[0]));
 	error = plan_key(plan, place);
 	if (error == NULL)
 		error = plan_callers(plan);

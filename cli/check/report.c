@@ -229,14 +229,15 @@ report_first_failure(const struct trial *trial)
 		advice = trial->plan->options->count_command != NULL ||
 		                         (reply->status != 302 && reply->status != 303)
 		                 ? "Give valid credentials with -b, -H or -u"
-		                 : "Give valid credentials with -b, -H or -u; if a success leads there, "
-		                   "prove it with --count";
+		                 : "Give valid credentials with -b, -H or -u; if a successful request also "
+		                   "redirects to that page, pass --count to show that it was executed";
 	else if (reply->undone)
-		advice = "By the contract, its body says that it was not completed: check a request that "
-			 "succeeds at once";
+		advice = "According to the contract, the response's body says that the work was not "
+			 "completed: check a request that succeeds at once";
 	else if (is_accepted(&trial->baseline, reply))
-		advice = pool_printf("That may be a refusal, so check the credentials and the body. Also, %s",
-		                     trial->effects.trouble);
+		advice = pool_printf(
+			"That response may be a refusal, so check the credentials and the body. Also, %s",
+			trial->effects.trouble);
 	else if (reply->status == 409 && !trial->plan->options->has_unique)
 		advice = pool_printf("%s, and put " UNIQUE " in each name that must be new", advice);
 	else if (reply->status / 100 == 3)

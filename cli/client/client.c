@@ -112,7 +112,8 @@ can_be_looked_into(struct client *client, const struct store_host *host)
 	int rc;
 
 	if (uri->kind->in_region) {
-		say("%s: a %s store exists only inside its nginx; use the status page to inspect it",
+		say("%s: a %s store exists only inside the nginx that uses it, so this command cannot open "
+		    "it; use the status page to inspect it",
 		    uri->kind->name, uri->kind->name);
 		return false;
 	}

@@ -21,7 +21,8 @@ filter_takes(const struct idem_filter *filter, const struct idem_id *id, const s
 		return match == IDEM_MATCH_YES;
 	skipped = true;
 	if (match == IDEM_MATCH_NOTE_ENCRYPTED)
-		say("keys with encrypted causes are skipped: add the gateways' key_file to the store's URI");
+		say("keys are skipped if the cause of their doubt is encrypted: add the gateways' key_file "
+		    "to the store's URI");
 	else
 		say("--label: keys with encrypted labels are skipped; select them by --scope, --state or "
 		    "--older");

@@ -106,7 +106,7 @@ should_copy_pin(const struct item *item, const struct idem_cell *there)
 		return true;
 	if (!idem_cell_ties_key(&item->id, &item->cell))
 		return is_later;
-	say_id(&item->id, "skipped: in TO, this pin ties its key to another caller or host");
+	say_id(&item->id, "skipped: the destination has this pin too, but for another caller or host");
 	item->transfer->counts->conflicts++;
 	return false;
 }
@@ -133,7 +133,7 @@ judge(const struct item *item, const struct idem_cell *there)
 	}
 	if (options->replace)
 		return &counts->replaced;
-	say_id(&item->id, "skipped: TO has a conflicting key");
+	say_id(&item->id, "skipped: the destination has a conflicting key");
 	counts->conflicts++;
 	return NULL;
 }

@@ -61,8 +61,8 @@ print(const struct transfer_counts *counts, bool dry_run)
 	             counts->present);
 	print_rest(counts->running, "skipped because they are running: run the command again");
 	print_rest(counts->changed, "changed during the copy: run the command again");
-	print_rest(counts->conflicts,
-	           "skipped because TO has a conflicting key: forget the wrong one, or pass --replace");
+	print_rest(counts->conflicts, "skipped because the destination has a conflicting key: forget the "
+	                              "wrong one, or pass --replace");
 	print_rest(counts->undecrypted, "could not be decrypted, and were copied unchanged: run idem verify");
 	print_rest(counts->unreadable, "cannot be read: run idem verify");
 }
@@ -105,8 +105,9 @@ copy(struct client *from, struct client *to)
 	else
 		print(&counts, options.transfer.dry_run);
 	if (counts.replaced > 0 && options.transfer.names_replaced)
-		say("%" PRIu64 " different records in TO %s replaced: if TO has served requests, its records "
-		    "may be the newer ones, so check these keys, whose retries can run again",
+		say("%" PRIu64
+		    " conflicting records in the destination %s replaced: check these keys, because if that "
+		    "store has served requests, its records may be the newer ones, and retries can run again",
 		    counts.replaced, options.transfer.dry_run ? "would be" : "were");
 	if (rc != IDEM_OK)
 		return EXIT_STORE;
@@ -119,9 +120,9 @@ would_expose(const struct client *from, const struct client *to)
 {
 	if (from->keyring == NULL || to->keyring != NULL)
 		return false;
-	say("FROM has a key_file and TO has none, so the copy would be unencrypted: give both a key_file "
-	    "(with the line decrypt-only in TO's, if you want that), or give neither one to copy the "
-	    "records unchanged");
+	say("the source has a key_file and the destination has none, so the copy would be unencrypted: add "
+	    "key_file to the destination's URI, or leave it out of both URIs to copy the records unchanged; "
+	    "if you want an unencrypted copy, give the destination a key_file with the line decrypt-only");
 	return true;
 }
 

@@ -27,7 +27,7 @@ check(const struct arguments *arguments, struct argp_state *state)
 	if (options.path == NULL || !jwks_is_url(options.url) || jwks_is_url(options.path))
 		argp_error(state, "give the key set's https:// URL, and then the file to write");
 	else if (options.path[0] == '\0' || (options.path[0] == '-' && options.path[1] == '\0'))
-		argp_error(state, "FILE must be the name of a file");
+		argp_error(state, "FILE must be the name of a file, not \"-\" or empty");
 }
 
 /*

@@ -13,8 +13,8 @@ forget(struct context *context, const struct idem_cell *cell)
 	struct idem_cell nothing = {.state = IDEM_ABSENT};
 
 	if (idem_cell_lease_left_ms(cell) > 0 && !options.running) {
-		say("the key is running, so a retry would be executed in parallel; pass --even-running to "
-		    "forget it anyway");
+		say("the key is running, so if it were forgotten, a retry would be executed in parallel; "
+		    "pass --even-running to forget it anyway");
 		return EXIT_NO;
 	}
 	if (!options.yes) {

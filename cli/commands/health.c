@@ -46,8 +46,11 @@ ask(const char *dir, struct tally *tally)
 	if (fd != -1 && exchange(fd, answer, sizeof answer)) {
 		const char *body = strstr(answer, "\r\n\r\n");
 
-		(void)fputs(body != NULL ? body + 4 : "not ready: the gateway has closed the connection\n",
-		            stdout);
+		(void)fputs(
+			body != NULL
+				? body + 4
+				: "not ready: the gateway closed the connection without a complete answer\n",
+			stdout);
 		tally->ready += strncmp(answer, "HTTP/1.1 200 ", 13) == 0;
 		tally->asked++;
 	} else {

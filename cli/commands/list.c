@@ -165,10 +165,11 @@ run(struct context *context)
 	bool left_out = rc == IDEM_OK && client_tell_unreadable(client);
 
 	if (list.table.has_overflowed)
-		say("there are too many keys to mark all equal labels: select fewer with --state or --label");
+		say("the list is too long, so some labels that several callers share may not be marked: "
+		    "select fewer keys with --state or --label");
 	if (list.has_several_callers && list.filter->label != NULL && isatty(STDERR_FILENO) == 1)
-		say("these keys belong to several callers, who can have equal keys: --scope-file selects "
-		    "one");
+		say("these keys belong to several callers, who may have sent the same key: pass --scope-file "
+		    "to select one caller");
 	if (rc != IDEM_OK)
 		client_complain(client, rc);
 	else if (options.follow)

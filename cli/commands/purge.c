@@ -26,7 +26,8 @@ static void
 want_filter(const struct arguments *arguments, struct argp_state *state)
 {
 	if (options.orphans && arguments->filter_given)
-		argp_error(state, "--orphans takes no filter; a purge with filters removes orphans too");
+		argp_error(state, "--orphans cannot be combined with a filter; a purge with filters removes "
+		                  "orphans too");
 	if (!options.orphans && !arguments->filter_given)
 		argp_error(state, "no filter given; pass --older 0 to select all keys");
 	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')

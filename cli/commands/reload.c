@@ -43,7 +43,7 @@ ask(const char *dir, enum control_request request, bool prints_lines, enum contr
 	bool good = control_ask(dir, request, &answer);
 
 	if (!good)
-		say("the gateway has not answered, so its log says whether it has reloaded: %s",
+		say("the gateway has not answered: %s; see its log to learn whether it has reloaded",
 		    errno == EAGAIN ? "timed out" : strerror(errno));
 	if (good && prints_lines &&
 	    (answer.result != CONTROL_INVALID || comparison->removed.count + comparison->added.count > 0))
@@ -71,11 +71,12 @@ reload_one(const char *dir)
 		return EXIT_STORE;
 	if (result == CONTROL_RISKY && !options.dry_run) {
 		if (isatty(STDIN_FILENO) == 0)
-			say("nothing was reloaded; to reload all the same, pass --yes");
+			say("nothing was reloaded; to reload despite the risk, pass --yes");
 		else if (agreed(false, "Reload all the same?") && !ask(dir, CONTROL_CONFIRM, false, &result))
 			return EXIT_STORE;
 		if (result == CONTROL_RISKY)
-			say("correct the file now, because a restart or a SIGHUP would load it as it is");
+			say("correct the file now, because a restart or a SIGHUP would load it despite the "
+			    "risk");
 	}
 	if (result == CONTROL_DONE && !options.dry_run)
 		(void)puts("The gateway has reloaded.");

@@ -19,8 +19,8 @@ static void
 take_argument(const char *text, struct argp_state *state)
 {
 	if (secrets_are_in(text))
-		argp_error(state,
-		           "the report would print a secret of this command: use --store-file or --set-file");
+		argp_error(state, "an argument contains a secret, which the report would print: use "
+		                  "--store-file or --set-file");
 	ADD(state->argc - state->next < ((struct context *)state->input)->quoted ? &options.observed
 	                                                                         : &options.files,
 	    "%s", text);

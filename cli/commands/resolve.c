@@ -46,7 +46,8 @@ check(const struct arguments *arguments, struct argp_state *state)
 	if (arguments->repeated != NULL)
 		argp_error(state, "give only one --%s", arguments->repeated);
 	if (arguments->filter.state != NULL && strcmp(arguments->filter.state, "in_doubt") != 0)
-		argp_error(state, "--state must be in_doubt: filters release no other keys");
+		argp_error(state,
+		           "--state must be in_doubt: only keys in doubt can be released with filters");
 	if (arguments->filter.label != NULL && arguments->filter.label[0] == '\0')
 		argp_error(state, "an empty --label matches all keys: give a text, or omit the option");
 }
@@ -124,8 +125,8 @@ resolve_done(struct context *context, const struct idem_cell *cell)
 	write.payload = (struct idem_bytes){record, len};
 	preview(options.done, write.payload);
 	if (!options.force && !final) {
-		say("this response is not a final outcome, and a gateway would not record it: give the "
-		    "execution's response, or pass --force");
+		say("this response does not show a final outcome, so a gateway would not record it: give the "
+		    "response of the executed request, or pass --force");
 		code = EXIT_USAGE;
 	} else if (options.dry_run) {
 		code = rehearse(context, cell);
@@ -147,7 +148,7 @@ resolve(struct context *context, const struct idem_cell *cell)
 
 	if (obstacle == IDEM_OBSTACLE_RUNNING || obstacle == IDEM_OBSTACLE_DONE) {
 		say("the key is not in doubt: it is %s%s", idem_cell_state(cell),
-		    cell->state == IDEM_STORED ? "; --replace corrects a wrong resolution" : "");
+		    cell->state == IDEM_STORED ? "; pass --replace to correct a wrong resolution" : "");
 		return EXIT_NO;
 	}
 	if (!options.yes && !options.dry_run)
@@ -158,12 +159,14 @@ resolve(struct context *context, const struct idem_cell *cell)
 		if (obstacle == IDEM_OBSTACLE_ENCRYPTED)
 			return EXIT_STORE;
 		/* The key file may be the wrong one, or the claim's key may have been removed from it. */
-		say("gateways can replay the response only if they have the first key of this key_file");
+		say("gateways can replay the response only if they have the first encryption key in this "
+		    "key_file");
 	}
 	if (options.done != NULL)
 		return resolve_done(context, cell);
 	if (cell->state == IDEM_STORED)
-		say("if that response came from the backend, the request will be executed a second time");
+		say("if the recorded response came from the backend, a retry will execute the request a "
+		    "second time");
 	if (options.dry_run)
 		return rehearse(context, cell);
 	if (!options.yes || (cell->age_ms < YOUNG_MS && isatty(STDERR_FILENO) == 1))
@@ -269,7 +272,7 @@ release_group(struct client *client, struct group *group)
 	}
 	skipped = client_tell_unreadable(client) || filter_has_skipped();
 	if (keys->count == 0 && group->others[0] != '\0')
-		say("no key matches, but there are other doubts, such as%s", group->others + 1);
+		say("no key matches, but other keys are in doubt, such as%s", group->others + 1);
 	selection_sort(keys);
 	if (keys->count > 0 && !(options.quiet && options.yes))
 		show_risks(keys);
@@ -288,7 +291,7 @@ release_group(struct client *client, struct group *group)
 		return code;
 	}
 	if (released < keys->count)
-		say("%zu key%s changed meanwhile, and could not be released: check again",
+		say("%zu key%s changed meanwhile, and could not be released: list the keys in doubt again",
 		    keys->count - released, plural(keys->count - released));
 	return skipped || released < keys->count ? EXIT_NO : EXIT_DONE;
 }

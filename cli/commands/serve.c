@@ -30,7 +30,8 @@ static void
 take_config(const char *text, struct argp_state *state)
 {
 	if (options.config != NULL && strcmp(options.config, text) != 0 &&
-	    !words_add(&options.serve.notes, "--config is given more than once, and %s is not read",
+	    !words_add(&options.serve.notes,
+	               "--config is given more than once, and only the last one counts, so %s is not read",
 	               options.config))
 		argp_failure(state, EXIT_NO, 0, "cannot read the options");
 	options.config = text;

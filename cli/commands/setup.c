@@ -51,7 +51,8 @@ check(const struct arguments *arguments, struct argp_state *state)
 		if (is_at(serve->upstreams.all[0], serve->listens.all[i]))
 			argp_error(state, "--listen is the API's own address: give the gateway another port");
 	if (setup.no_check && setup.credential_file != NULL)
-		argp_error(state, "--no-check would not try the credential: give only one of them");
+		argp_error(state, "with --no-check, the credential is not tried: give either --no-check or "
+		                  "--credential-file");
 	if (!setup.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0))
 		argp_error(state, "no terminal; pass --yes, and the answers as options");
 }
@@ -151,7 +152,7 @@ try_file(void)
 		setup_warn_of_prefix(&setup);
 		print_next_steps(&written);
 	} else {
-		say("correct that, and then run \"idem serve --config %s\"", quote(setup.file));
+		say("correct the error above, and then run \"idem serve --config %s\"", quote(setup.file));
 	}
 	serve_free(&written);
 	return good ? EXIT_DONE : EXIT_USAGE;

@@ -305,7 +305,7 @@ fails(const struct check *check, const struct serve *running, const struct serve
 		return true;
 	}
 	if (!WIFEXITED(status))
-		say("a trial of the changed lines has not finished; run \"idem doctor\"");
+		say("the check of the changed lines ended before it had finished; run \"idem doctor\"");
 	return status != 0;
 }
 

@@ -101,7 +101,8 @@ doctor_doubts_of_status(struct findings *findings, const json_t *status)
 			                "count", &count, "meaning", &words.meaning, "cure", &words.cure) == 0)
 				found_doubts(findings, cause, &words, (size_t)count, exact);
 		if (!exact)
-			found_warning(findings, json_string_value(advice), "keys in doubt may be missing");
+			found_warning(findings, json_string_value(advice),
+			              "the count of keys in doubt may be incomplete");
 	}
 	findings->name = NULL;
 }

@@ -114,7 +114,7 @@ check_whoami(struct findings *findings, const struct serve *serve, const char *w
 	if (!is_answer_to_guest(response.status))
 		found_warning(findings,
 		              "check that path; if the API accepts only its public name, or hides the route "
-		              "from guests, it cannot be tried from here",
+		              "from guests, the doctor cannot test the route",
 		              "the route for the current user, %s, answers %ld", request.path,
 		              response.status);
 	else
@@ -154,9 +154,9 @@ doctor_connections(struct findings *findings, const struct serve *serve, uint64_
 
 	if (plan_make(&plan, serve) && reuses_connections(&plan) &&
 	    probe_try_reuse(serve, NULL, timeout_ms) == REUSE_FAILS)
-		found_warning(findings, "write \"upstream-idle 0\", in place of any other upstream-idle",
-		              "the API closes connections without saying so, so a request that reuses one is "
-		              "left in doubt");
+		found_warning(findings, "set \"upstream-idle 0\", replacing any other upstream-idle line",
+		              "the API closes connections without announcing it, so a request that reuses a "
+		              "connection is left in doubt");
 	plan_free(&plan);
 }
 
@@ -238,7 +238,8 @@ check_loaded(struct findings *findings, const struct serve *serve)
 		found_ok(findings, "the running gateway has loaded %s", serve->config);
 	else
 		found_ok(findings,
-		         "only the file is checked, because no gateway of this user and TMPDIR runs %s",
+		         "only the file is checked, because no gateway that uses %s is running as this user "
+		         "and with this TMPDIR",
 		         serve->config);
 }
 

@@ -68,9 +68,10 @@ check_owner(struct findings *findings, const char *path)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		if (stat_in(path, names[i], &st) == 0 && st.st_uid != model.st_uid) {
 			found_problem(findings,
-			              shared ? "gateways may be locked out: give it the owner of data.mdb"
-			                     : "gateways may be locked out: give it the owner of its "
-			                       "directory",
+			              shared ? "gateways may be locked out: give that file the same owner as "
+			                       "data.mdb"
+			                     : "gateways may be locked out: give that file the same owner as "
+			                       "its directory",
 			              "%s/%s belongs to uid %u, and %s to uid %u", path, names[i],
 			              (unsigned)st.st_uid, shared ? names[0] : "its directory",
 			              (unsigned)model.st_uid);
@@ -121,7 +122,7 @@ check_disk(struct findings *findings, const char *path, const struct idem_lmdb_u
 	size_text(left, has);
 	size_text(idem_lmdb_room_kept(usage->bytes_total, (unsigned)sysconf(_SC_PAGESIZE)), kept);
 	if (left < more)
-		found_warning(findings, "free disk space, or set a smaller size",
+		found_warning(findings, "free up disk space, or give the store a smaller size",
 		              "data.mdb may grow by %s, and its disk has %s: new keys are refused when "
 		              "less than %s are free",
 		              grows, has, kept);
@@ -204,10 +205,11 @@ check_emptiness(struct findings *findings, const char *path)
 	char name[4200];
 
 	if (!findings->is_of_gateway && find_neighbour(path, name))
-		found_warning(findings, "if you expected keys in it, correct the path",
+		found_warning(findings, "if you expected keys in this store, correct the path",
 		              "the store is empty, and there is another store next to it: \"%s\"", name);
 	else
-		found_ok(findings, "the store is empty; if you expected keys in it, correct the path");
+		found_ok(findings,
+		         "the store is empty; if you expected keys in this store, correct the path");
 }
 
 static void

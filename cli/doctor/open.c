@@ -77,7 +77,7 @@ check_encryption(struct findings *findings, struct client *client)
 	for (const struct key_use *use = census.uses; use < census.uses + census.count; use++)
 		if (key_census_key(&census, use) == NULL)
 			found_problem(findings,
-			              "add it to key_file, or retries of these requests get "
+			              "add that encryption key to key_file, or retries of these requests get "
 			              "response-not-kept",
 			              "responses are encrypted with key %s, which is missing", use->name);
 	key_census_end(&census);

@@ -54,14 +54,15 @@ check_schema(struct findings *findings, struct postgres_server *server)
 			server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
 	else if (is == SCHEMA_UNKNOWN)
 		found_problem(findings,
-		              "idem init STORE --role ROLE grants access, with the schema's owner in STORE",
+		              "to grant access, run idem init STORE --role ROLE, with the schema's owner as "
+		              "the user in STORE",
 		              "%s", server->why);
 	else
-		found_problem(
-			findings,
-			"idem init STORE --role ROLE creates it; if the name is taken, add ?schema=NAME",
-			"the schema \"%s\" is %s", server->schema,
-			is == SCHEMA_MISSING ? "missing" : "not Idem's");
+		found_problem(findings,
+		              "run idem init STORE --role ROLE to create the schema; if the name is taken, "
+		              "add ?schema=NAME to the URI",
+		              "the schema \"%s\" is %s", server->schema,
+		              is == SCHEMA_MISSING ? "missing" : "not Idem's");
 	if (advice != NULL)
 		found_ok(findings, "%s", advice);
 	return usable;
@@ -103,8 +104,8 @@ check_standbys(struct findings *findings, struct postgres_server *server)
 	is_synchronous = names[0] != '\0';
 	if (is_synchronous && !has_standby && has_reader)
 		found_warning(findings,
-		              "all writes hang unless a reader confirms them: connect a standby, or clear "
-		              "that setting",
+		              "all writes hang unless one of those readers confirms them: connect a standby, "
+		              "or clear synchronous_standby_names",
 		              "synchronous_standby_names is \"%s\", and only logical readers are connected",
 		              names);
 	else if (is_synchronous && !has_standby)
@@ -154,8 +155,8 @@ check_doubt_index(struct findings *findings, struct postgres_server *server)
 		              usable[0] == 'f' ? "the role may not use" : "the schema lacks");
 	else if ((server->extras & EXTRA_DOUBT_INDEX) == EXTRA_SYNC_DOUBTS)
 		found_warning(findings, cure,
-		              "the schema has an older index of doubts, which gateways stop using when it is "
-		              "large");
+		              "the schema has an older index of doubts, which gateways stop using once the "
+		              "index grows large");
 }
 
 /* Gateways may not read the table; somebody who may is told how much there is. */
@@ -258,7 +259,10 @@ judge_slots(struct findings *findings, const struct slots *slots, long workers, 
 		              "%s: the role's limit of %ld is too low for a reload, which needs at least %ld",
 		              need, slots->limit, 2 * workers);
 	else if (limited ? peak >= room && slots->limit >= room : peak > room / 2)
-		found_warning(findings, cure, "%s: under load, gateways can lock your application out", need);
+		found_warning(
+			findings, cure,
+			"%s: under load, gateways can use up the connections that your application needs",
+			need);
 	else
 		found_ok(findings, "%s", need);
 }
@@ -273,7 +277,9 @@ check_connections(struct findings *findings, struct postgres_server *server)
 		return;
 	if (slots.pooled)
 		found_ok(findings,
-		         "a pooler limits the server's connections; each worker opens up to %ld to it", each);
+		         "a pooler limits the server's connections; each worker opens up to %ld connections "
+		         "to the pooler",
+		         each);
 	else if (slots.ours > 0 || findings->workers > 0)
 		judge_slots(findings, &slots, slots.ours > findings->workers ? slots.ours : findings->workers,
 		            each);

@@ -5,7 +5,9 @@
 #include "serve/plan.h"
 #include "setup/probe.h"
 
-#define CURE "name a path that the API itself answers with 2xx, and add host=NAME if it needs its public name"
+#define CURE                                                                                                 \
+	"name a path that the API itself answers with 2xx, and add host=NAME if the API accepts only its "   \
+	"public host name"
 
 struct probe {
 	const char *target;
@@ -35,7 +37,8 @@ try_probe(struct findings *findings, const struct plan *plan, const char *value)
 
 	if (plan_names_a_route(plan->serve, path))
 		found_warning(findings, "name a path such as /health",
-		              "the probe %s is a guarded route, whose handler may ignore the method and run",
+		              "the probe %s is a guarded route, whose handler may ignore the method and do "
+		              "its work for each probe",
 		              path);
 	else if (plan_has_own_backend(&location))
 		found_ok(findings, "the probe %s is not tried, because it does not go to the upstream", path);
@@ -44,10 +47,10 @@ try_probe(struct findings *findings, const struct plan *plan, const char *value)
 	else if (response.status / 100 != 2)
 		found_warning(findings, CURE, "the probe %s gets %ld", path, response.status);
 	else if (probe_is_catch_all(plan->serve, probe.host, &response))
-		found_warning(
-			findings, CURE,
-			"the probe %s gets the same answer as a made-up path, so perhaps a proxy gives it",
-			path);
+		found_warning(findings, CURE,
+		              "the probe %s gets the same answer as a made-up path, so that answer may come "
+		              "from a proxy instead of the API",
+		              path);
 	else
 		found_ok(findings, "the probe %s gets %ld", path, response.status);
 }

@@ -13,7 +13,7 @@
 /* Of a certificate. */
 #define DAYS_MIN 14
 /* With appendonly yes, Redis starts from its append-only file alone, even if there is none yet. */
-#define WHILE_RUNNING " with CONFIG SET, then in redis.conf (a restart to turn it on loses all keys)"
+#define WHILE_RUNNING " with CONFIG SET, then in redis.conf (restarting to turn appendonly on loses all keys)"
 
 static void
 found_hidden(struct findings *findings, const char *what, const char *field)
@@ -65,8 +65,8 @@ check_policy(struct findings *findings, const struct redis_uri *uri, const char 
 	else if (uri->refuses_before_eviction)
 		found_warning(findings,
 		              "other users of the server can still make it evict: set it to noeviction",
-		              "maxmemory-policy is %s, and new keys are refused from " REFUSE_PERCENT
-		              "%% of maxmemory on",
+		              "maxmemory-policy is %s, and new keys are refused once memory use "
+		              "reaches " REFUSE_PERCENT "%% of maxmemory",
 		              policy);
 	else
 		found_problem(findings,
@@ -85,7 +85,8 @@ check_evictions(struct findings *findings, const char *info)
 		found_hidden(findings, "whether the server has evicted keys", "evicted_keys");
 	else if (evicted > 0)
 		found_warning(findings,
-		              "their requests can be executed again; CONFIG RESETSTAT clears the count",
+		              "the requests of evicted keys can be executed again; CONFIG RESETSTAT clears "
+		              "the count",
 		              "the server has evicted %" PRIu64 " keys", evicted);
 	else
 		found_ok(findings, "the server has evicted no keys");
@@ -164,12 +165,12 @@ check_promise(struct findings *findings, const struct redis_uri *uri, const char
 		found_warning(findings,
 		              "set appendonly yes and appendfsync always" WHILE_RUNNING
 		              ", or disable automatic restarts",
-		              "if it restarts before a replica takes over, it loses its keys, and its "
-		              "replicas then lose them too");
+		              "if this server restarts before a replica takes over, it loses its keys, and "
+		              "its replicas then lose them too");
 	if (uri->plan == PLAN_CLUSTER && !idem_redis_info_text(info, "min_slaves_good_slaves", value))
 		found_warning(findings, "set it to the count in wait_replicas",
-		              "min-replicas-to-write is not set: a slot that moves here while no replica is "
-		              "connected is lost with it");
+		              "min-replicas-to-write is not set: cluster slots can move to this master while "
+		              "it has no replica, and their keys are lost if it fails");
 }
 
 static void
@@ -185,7 +186,8 @@ check_replicas(struct findings *findings, const struct redis_uri *uri, const cha
 	replicas = strtoul(text, NULL, 10);
 	if (replicas < uri->wait_replicas)
 		found_problem(findings, "keys are refused: reconnect the replicas, or lower wait_replicas",
-		              "wait_replicas needs %u, and %lu are connected", uri->wait_replicas, replicas);
+		              "wait_replicas is %u, but the number of connected replicas is %lu",
+		              uri->wait_replicas, replicas);
 	else if (replicas > uri->wait_replicas)
 		found_warning(findings,
 		              "a promoted replica can lack keys: set wait_replicas to the number "
@@ -289,9 +291,10 @@ check_rights(struct findings *findings, const struct redis_uri *uri, struct redi
 	(void)idem_redis_cell_name(uri->prefix, &nobody, name);
 	reply = redis_server_ask(server, words);
 	if (reply == NULL || reply->type != REDIS_REPLY_STRING)
-		found_warning(findings, "compare them with idem init --print",
+		found_warning(findings, "compare the user's permissions with the output of idem init --print",
 		              "the user's permissions cannot be checked: %s",
-		              reply == NULL ? server->why : "the server does not show them to scripts");
+		              reply == NULL ? server->why
+		                            : "the server does not let a script check permissions");
 	else if (reply->len > 0)
 		found_warning(
 			findings, "idem init --print shows what to grant", "the user lacks%s%s", reply->str,
@@ -318,7 +321,7 @@ sample_shards(const struct redis_uri *uri, struct redis_server *server, const ch
 		is_same = reply->type == REDIS_REPLY_STRING && strcmp(reply->str, run_id) == 0;
 		freeReplyObject(reply);
 	}
-	return is_same ? NULL : "the address leads to several servers";
+	return is_same ? NULL : "commands sent to this address reach different servers";
 }
 
 static void
@@ -360,7 +363,8 @@ static void
 check_default_user(struct findings *findings, const struct redis_uri *uri, struct redis_server *server,
                    const char *info)
 {
-	static const char cure[] = "grant it " REDIS_LOADING_RIGHTS " and the store's keys; it can stay off";
+	static const char cure[] = "grant the default user " REDIS_LOADING_RIGHTS
+				   " and access to the store's keys; that user can stay disabled (\"off\")";
 	char name[NAME_MAX_LEN + 1];
 	const char *const of_keys[][4] = {{"SET", name, ""}, {"SELECT", "1"}};
 	const char *const of_index[][4] = {{"ZADD", name, "0", ""},
@@ -381,12 +385,13 @@ check_default_user(struct findings *findings, const struct redis_uri *uri, struc
 		lost = "it";
 	}
 	if (reply == NULL && uri->batch == BATCH_ON)
-		found_warning(
-			findings, "run idem doctor as an administrator of the server",
-			"batch=on needs a default user that may write the keys, which cannot be checked");
+		found_warning(findings, "run idem doctor as an administrator of the server",
+		              "batch=on needs a default user that may write the keys, but that user's "
+		              "permissions cannot be checked");
 	else if (reply != NULL && reply->type != REDIS_REPLY_STATUS)
 		found_warning(findings, cure,
-		              "the default user may not write the %s, so a restart can lose %s", what, lost);
+		              "the default user is not allowed to write the %s, so a restart can lose %s",
+		              what, lost);
 	else if (reply != NULL)
 		found_ok(findings, "the default user may write the keys, as batch=on needs");
 	freeReplyObject(reply);

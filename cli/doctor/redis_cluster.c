@@ -35,7 +35,7 @@ check_reset(struct findings *findings, struct redis_server *node)
 		found_warning(findings,
 		              "on each node, set its ACL to -cluster +cluster|slots +cluster|nodes "
 		              "+cluster|info",
-		              "the user may run CLUSTER RESET");
+		              "the user is allowed to run CLUSTER RESET, which Idem does not need");
 	freeReplyObject(reply);
 }
 

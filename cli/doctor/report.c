@@ -64,9 +64,10 @@ check_store(struct findings *findings, struct reader *reader, const char *prefix
 	if (!reader->failed) {
 		findings->name = name;
 		if (rc == IDEM_OK && prefix[0] == '\0' && has_relative_path(&uri))
-			found_warning(findings, "run this in nginx's prefix, or write absolute paths",
-			              "nginx's prefix is not known, so a relative path begins in the current "
-			              "directory");
+			found_warning(findings,
+			              "run this command in nginx's prefix directory, or write absolute paths",
+			              "nginx's prefix is not known, so the store's relative path is resolved "
+			              "from the current directory");
 		if (rc == IDEM_OK)
 			doctor_store(findings, &uri, timeout_ms);
 		else

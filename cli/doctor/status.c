@@ -66,7 +66,8 @@ why_no_status(const json_t *body)
 		return "the connection was refused or timed out";
 	/* OpenSSL 3.0 fails at a 401, whereas 3.5 returns its body. */
 	if (strncmp(detail, "code=401", 8) == 0 || json_integer_value(json_object_get(body, "status")) == 401)
-		return "it asks for a credential, as the admin API does, and the doctor sends none";
+		return "that URL asks for a credential, which the doctor does not send; it may be the admin "
+		       "API instead of the status page";
 	return error != 0 && reason != NULL ? reason : "the response is not Idem's status in JSON";
 }
 
@@ -136,7 +137,8 @@ check_holds(struct findings *findings, const json_t *holds)
 		if (json_unpack(json_array_get(holds, i), "{s:s, s:I}", "probe", &path, "age", &age_ms) == 0)
 			found_problem(
 				findings,
-				"start the API; if it works, give the probe a path that it answers with 2xx",
+				"start the API; if it is already running, give the probe a path that the API "
+				"answers with 2xx",
 				"new requests are held, because the probe %s has been failing for %lld s",
 				path, (long long)age_ms / 1000 + 1);
 	}
@@ -208,7 +210,7 @@ doctor_running_gateway(struct findings *findings, const char *address, uint64_t 
 	const char *url = pool_printf("http://%s/", address);
 
 	if (strncmp(address, "unix:", 5) == 0)
-		found_warning(findings, "give it a port on loopback",
+		found_warning(findings, "give the status page a port on the loopback address",
 		              "cannot read a status page on a Unix socket");
 	else if (refuses_connections(url, timeout_ms))
 		found_ok(findings, "no gateway is running at %s, so warnings about requests were not checked",

@@ -45,7 +45,8 @@ doctor_store(struct findings *findings, const struct store_uri *uri, uint64_t ti
 			 */
 			if (!client_restore_user())
 				found_problem(findings, NULL,
-				              "the next checks lack root's rights; the reason is above");
+				              "cannot switch back to root, so the next checks run without "
+				              "root's rights; the reason is above");
 			return;
 		}
 	if (doctor_open(findings, &client, uri, timeout_ms))
@@ -66,7 +67,7 @@ doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
 		              fault->text);
 	} else if (in_region && fault->type == URI_FAULT_SIZE_RANGE) {
 		idem_uri_explain(fault, why, sizeof why);
-		found_problem(findings, "nginx will not start: set a smaller size, or a larger one", "%s",
+		found_problem(findings, "nginx will not start: set a size within the allowed range", "%s",
 		              why);
 	} else {
 		client_explain(fault);

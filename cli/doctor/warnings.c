@@ -191,8 +191,8 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", read_listed)) {
 		if (errno == ENOENT)
 			found_ok(findings,
-			         "%s names no running nginx with a guarded location, so scopes were not "
-			         "checked",
+			         "the pid file %s does not belong to a running nginx with a guarded "
+			         "location, so scopes were not checked",
 			         pid_file);
 		else
 			found_warning(findings, "run this as root, or pass the URL of the status page",

@@ -75,7 +75,8 @@ make_environment(const struct init_options *options, const char *path)
 	if (rc == IDEM_OK) {
 		(void)printf("created %s\n", path);
 		if (options->role == NULL && geteuid() == 0)
-			(void)puts("only root can use it: pass --role USER to give it to the gateways' user");
+			(void)puts("only root can use this store: pass --role USER to give it to the "
+			           "gateways' user");
 		return EXIT_DONE;
 	}
 	say("%s", why[0] != '\0' ? why : idem_strerror(rc));
@@ -107,8 +108,9 @@ may_be_given(const char *path, int directory, uid_t user)
 
 	if (fstat(directory, &st) == -1 || st.st_uid == 0 || st.st_uid == user)
 		return true;
-	say("%s: it belongs to user id %u and may be in use: stop its gateways, then run chown -R", path,
-	    (unsigned)st.st_uid);
+	say("%s: the store belongs to user id %u and may be in use: stop its gateways, then change its owner "
+	    "with chown -R",
+	    path, (unsigned)st.st_uid);
 	return false;
 }
 

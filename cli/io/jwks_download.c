@@ -277,7 +277,7 @@ discover(struct jwks_download *download, const char *reason, char why[JWKS_WHY_L
 	else if (download->issuer != NULL && issuer != NULL && strcmp(issuer, download->issuer) != 0)
 		result = fail(why,
 		              "the issuer calls itself \"%s\", not \"%s\", so every token would be refused: "
-		              "write exactly that name after \"oidc\", minding any final slash",
+		              "write exactly that name after \"oidc\", including any final slash",
 		              issuer, download->issuer);
 	else if (curl_multi_remove_handle(download->multi, download->curl) != CURLM_OK ||
 	         !request(download, url))
@@ -298,7 +298,8 @@ finish(struct jwks_download *download, CURLcode code, char why[JWKS_WHY_LEN])
 	if (code == CURLE_WRITE_ERROR)
 		return fail(why, "the response is larger than %zu kB", sizeof download->body / 1024);
 	if (code == CURLE_UNSUPPORTED_PROTOCOL && download->tls)
-		return fail(why, "the server points to a URL that is not https://, so it is not followed");
+		return fail(why, "the server points to a URL that is not https://, and Idem does not follow "
+		                 "such a URL");
 	if (code != CURLE_OK)
 		return fail(why, "%s",
 		            download->error[0] != '\0' ? download->error : curl_easy_strerror(code));

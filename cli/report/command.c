@@ -124,8 +124,9 @@ keep_set(struct report *report, const char *text)
 
 	if (strstr(text, "/" WITHHELD) != NULL && count_alike(report, &own) > 1) {
 		const char *warning =
-			pool_printf("Several of your --set look like '%s' in the log, so they stay as they "
-		                    "are. For exact rules, add \"-- idem serve YOUR OPTIONS\".",
+			pool_printf("Several of your --set options look like '%s' in the log, so the report "
+		                    "cannot tell them apart, and leaves them unchanged. For exact rules, add "
+		                    "\"-- idem serve YOUR OPTIONS\".",
 		                    text);
 
 		warn_once(report, warning);
@@ -198,7 +199,7 @@ static const char *
 write_word(struct report *report, const char *text, unsigned *variables)
 {
 	const char *shown = without_secrets(text), *rest = shown, *mark, *word = "", *names = "";
-	const char *cure = "Put that back when you copy the directives.";
+	const char *cure = "Put the real text back when you copy the directives.";
 
 	if (strstr(shown, WITHHELD) == NULL)
 		return shell_word(text);
@@ -209,7 +210,8 @@ write_word(struct report *report, const char *text, unsigned *variables)
 		names = pool_printf("%s%sVALUE_%u", names, rest > shown ? " and " : "", *variables);
 	}
 	if (!report->for_nginx)
-		cure = pool_printf("Put that into the variable %s before you run the command.", names);
+		cure = pool_printf("Put the real text into the variable %s before you run the command.",
+		                   names);
 	warn_once(report, pool_printf("In %s, " WITHHELD " stands for a text that may be secret. %s",
 	                              shell_word(shown), cure));
 	return pool_printf("%s%s", word, *rest != '\0' ? shell_word(rest) : "");
@@ -290,14 +292,15 @@ report_write_commands(struct report *report)
 	else if (report->options.first != NULL)
 		append(&whole, " ", "idem serve");
 	if (has_file)
-		warn_once(report, "The report does not read your --config file. Without \"-- COMMAND\", "
-		                  "it prints every option that was observed.");
+		warn_once(report, "The report does not read your --config file. To see every option that the "
+		                  "log shows, run the report without \"-- COMMAND\".");
 	report->options = keep_options(report);
 	for (const struct serve_option *each = report->options.first;
 	     whole != NULL && !has_file && each != NULL; each = each->next)
 		if (is_given && each->reason == observed && option_is_withheld(each))
 			ADD(&report->warnings,
-			    "The gateway also had %s. Add that, unless it comes from the environment.",
+			    "The gateway also ran with %s. Add that option to the command, unless it comes "
+			    "from the environment.",
 			    option_as_flag(each));
 		else if (!is_given || each->reason == observed)
 			append(&whole, NEXT_LINE, write_flag(report, each, &variables));

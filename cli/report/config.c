@@ -122,6 +122,7 @@ report_write_config(const struct report *report, const char *path)
 		return false;
 	}
 	say("wrote %s%s; run it with: idem serve --config %s", path,
-	    observes ? ", which goes on observing, because decisions are open" : "", shell_word(path));
+	    observes ? ", which still only observes, because the report has open decisions" : "",
+	    shell_word(path));
 	return true;
 }

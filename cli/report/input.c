@@ -148,7 +148,8 @@ note_compression(struct report *report, struct input *in, const char *line, size
 		if (len >= strlen(formats[i].magic) &&
 		    memcmp(line, formats[i].magic, strlen(formats[i].magic)) == 0) {
 			note_unread(report, in,
-			            pool_printf("has compressed data: pass such a file as <(%s FILE)",
+			            pool_printf("has compressed data: pass such a file decompressed, as in "
+			                        "<(%s FILE)",
 			                        formats[i].command));
 			report->failed = true;
 		}
@@ -216,9 +217,10 @@ read_ahead(struct report *report, struct input *in)
 		in->state = ENDED;
 		in->begin = in->end;
 	} else if (in->held == NULL && in->has_lines && !in->is_unread) {
-		note_unread(report, in,
-		            "has no line with one request in Idem's JSON format: split a list with jq -r "
-		            "'.events[].message' or jq -c '.[]'");
+		note_unread(
+			report, in,
+			"has no line that holds a single request in Idem's JSON format: if the file holds a "
+			"JSON list, split it into lines with jq -r '.events[].message' or jq -c '.[]'");
 	}
 }
 
@@ -292,7 +294,8 @@ report_read(struct report *report, const struct words *files)
 		/* The first and the last line of an excerpt may be cut. */
 		if (in->damaged > 2 && in->damaged * DAMAGED_SHARE > in->lines && !in->is_unread)
 			note_unread(report, in,
-			            pool_printf("has %s that a collector has cut or changed",
+			            pool_printf("has %s that cannot be read, perhaps cut or changed by a log "
+			                        "collector",
 			                        count_of(in->damaged, "line")));
 		good = good && !ferror(in->file);
 		(void)inflateEnd(&in->stream);

@@ -48,9 +48,8 @@ take_store(struct arguments *arguments, const char *uri, struct argp_state *stat
 {
 	/* After --scope Bearer TOKEN without quotes, this word is the token. */
 	if (arguments->scope != NULL && strchr(uri, ':') == NULL)
-		argp_error(state,
-		           "the argument after --scope is not a store's URI: put a scope with spaces in "
-		           "quotes");
+		argp_error(state, "the argument after the value of --scope is not a store's URI: if the "
+		                  "scope has spaces, put it in quotes");
 	if (arguments->uri_given)
 		argp_error(state, "unexpected argument \"%s\": give only one store", PUBLIC_ADDRESS(uri));
 	arguments->uri = uri;
@@ -211,8 +210,8 @@ take_scope_text(struct arguments *arguments, const char *text)
 	const char *extension = strrchr(text, '.');
 
 	if (extension != NULL && strcmp(extension, ".conf") == 0)
-		say("here -c means --scope, so only the keys of a caller named \"%s\" are selected; to read "
-		    "that file, pass --config",
+		say("in this command, -c means --scope, so only the keys of a caller named \"%s\" are "
+		    "selected; to read that file, pass --config",
 		    text);
 	arguments->scope = text;
 }
@@ -320,8 +319,8 @@ parse_parts(int key, char *argument, struct argp_state *state)
 		return 0;
 	case ARGP_KEY_END:
 		if (arguments->key.part_count == 1)
-			argp_error(state,
-			           "--part: give every part of the key; pass a key of one part as KEY");
+			argp_error(state, "--part: give it once for every part of the key; if the key has "
+			                  "only one part, pass it as KEY instead");
 		if (arguments->key.part_count > 0 && (arguments->key.text != NULL || arguments->is_id))
 			argp_error(state, "--part replaces KEY: give only one of them");
 		if (arguments->key.part_count > 0)

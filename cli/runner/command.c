@@ -135,7 +135,8 @@ mention_target(struct idem_id id, const struct idem_cell *cell)
 	if (!idem_redirect_advance(cell, &id))
 		return;
 	idem_id_text(&id, text);
-	say("this is the record of a redirect; for the request that follows it, pass --id %s", text);
+	say("this is the record of a redirect; to select the request that follows the redirect, pass --id %s",
+	    text);
 }
 
 int

@@ -130,10 +130,11 @@ list_candidates(const struct context *context, const struct search *search)
 
 	if (search->count > 1)
 		say("several keys have that label, perhaps of different callers, or because a retry had "
-		    "another scope: pass --scope-file, or run the command of the one that you mean");
+		    "another scope: pass --scope-file, or run the command shown below for the key that you "
+		    "mean");
 	else
 		say("one key has that label, but it may belong to another caller or namespace: pass "
-		    "--scope-file, or run this command if it is the one that you mean");
+		    "--scope-file, or run the command below if it shows the key that you mean");
 	for (const struct candidate *each = search->found; each < search->found + search->count; each++) {
 		idem_id_text(&each->id, id);
 		(void)fprintf(stderr, "  %s: %s%s%s\n", each->state, each->label,

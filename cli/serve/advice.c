@@ -128,7 +128,9 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 
 	if (!plan_stops_double_submits(route))
 		return window == NULL || !window->of_route ||
-		       words_add(&serve->notes, "window= has no effect on %s: add contract=double-submit",
+		       words_add(&serve->notes,
+		                 "window= has no effect on %s, which does not stop double submits: add "
+		                 "contract=double-submit",
 		                 line->name);
 	/*
 	 * This note is only for a caller= on the route's own line.  A general "caller" setting may be meant
@@ -136,8 +138,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 	 */
 	if (route->caller == CALLER_OF_ROUTE && plan_shares_submits(plan, route))
 		return words_add(&serve->notes,
-		                 "on %s, " SHARED_SUBMITS
-		                 ": remove it, or name each client, as with caller=\"header X-Device-Id\"",
+		                 "on %s, " SHARED_SUBMITS ": remove caller=shared, or identify each client, "
+		                 "as with caller=\"header X-Device-Id\"",
 		                 line->name);
 	/*
 	 * Only a POST can be a double submit.  Any other method merely ends the time window of an earlier
@@ -146,7 +148,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 	return route->contract == NULL || !route->contract->of_route ||
 	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan) ||
 	       words_add(&serve->notes,
-	                 "the contract of %s stops no double submit, because only a POST can be one",
+	                 "the contract of %s stops no double submit, because only a POST can be a double "
+	                 "submit, and the route does not guard POST",
 	                 line->name);
 }
 

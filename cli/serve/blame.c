@@ -177,8 +177,8 @@ say_error(const struct serve *serve, const char *message)
 		say("a time or a size is one word, such as 30s, 7d or 64k; quote any other value that has "
 		    "spaces");
 	if (strstr(message, "password_file=") != NULL && strstr(message, strerror(EACCES)) != NULL)
-		say("the workers read that file for each connection, so their user must be able to; or put "
-		    "the whole URI into a store-file, which only \"idem serve\" reads");
+		say("the workers read that file for each connection, so their user must be able to read it; "
+		    "or put the whole URI into a store-file, which only \"idem serve\" reads");
 }
 
 /* Cuts " in CONFIG:LINE" off the message, and returns the place that the line comes from, or NULL. */

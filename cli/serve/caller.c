@@ -65,7 +65,7 @@ read_kind(struct caller *caller)
 	for (caller->kind = CALLER_HEADER; caller->kind <= CALLER_SHARED; caller->kind++) {
 		if (strcmp(kinds[caller->kind].name, nearest.typed) == 0)
 			return caller->words.count >= first_parameter(caller) ||
-			       refuse(caller, "a word is missing");
+			       refuse(caller, "an argument is missing");
 		nearest_offer(&nearest, kinds[caller->kind].name);
 	}
 	say("caller: unknown kind%s: write header NAME, cookie NAME, oidc ISSUER, whoami PATH POINTER or "
@@ -126,7 +126,7 @@ read_claim(struct caller *caller, const char *name, char **variable)
 	bool good;
 
 	if (caller->kind != CALLER_OIDC || name[0] == '\0')
-		return refuse(caller, "tenant=claim:NAME needs oidc and a name");
+		return refuse(caller, "tenant=claim:NAME works only with oidc, and NAME must not be empty");
 	good = set_text(variable, "$tenant_%016" PRIx64, idem_bytes_mix(0, idem_bytes_of(name))) &&
 	       set_text(&pointer, "/");
 	for (; good && *name != '\0'; name++)
@@ -153,7 +153,8 @@ add_tenant(struct caller *caller, const char *tenant, char **prefix)
 	if (strcasecmp(tenant, "host") == 0)
 		return set_text(prefix, "%s$host ", *prefix);
 	if (caller->kind == CALLER_SHARED)
-		return refuse(caller, "the only tenant of shared is host; for a header, use \"header NAME\"");
+		return refuse(caller, "\"shared\" allows only tenant=host; to tell callers apart by a "
+		                      "header, use \"header NAME\" instead");
 	if (strcmp(tenant, "header") == 0)
 		return refuse(caller, "give the header's name, as in tenant=X-Tenant-Id");
 	if (begins_with(tenant, CLAIM_PREFIX))
@@ -244,9 +245,8 @@ find_keys(struct caller *caller)
 	if (keys != NULL)
 		return set_text(&caller->keys, "%s", keys);
 	if (!jwks_is_url(issuer) || strstr(issuer, "/.well-known/") != NULL)
-		return refuse(
-			caller,
-			"the issuer is the URL in \"iss\" of your tokens; if that is no URL, add keys=URL");
+		return refuse(caller, "the issuer must be the URL in the \"iss\" claim of your tokens; if "
+		                      "that claim is not a URL, add keys=URL");
 	return set_text(&caller->keys, "%.*s/.well-known/openid-configuration",
 	                (int)len - (issuer[len - 1] == '/'), issuer);
 }

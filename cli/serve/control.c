@@ -161,7 +161,7 @@ control_serve(int listener,
 	     i++)
 		(void)fprintf(stderr, "%s\n", answer.messages.all[i]);
 	if (!send_answer(client, &answer) || !good)
-		say("cannot answer \"idem reload\" in full: %s", strerror(errno));
+		say("cannot send the whole answer to \"idem reload\": %s", strerror(errno));
 	control_free_answer(&answer);
 	(void)close(client);
 }
@@ -216,7 +216,7 @@ static const char *
 advise_reload(const struct comparison *comparison)
 {
 	if (comparison->risks.count > 0)
-		return "first correct what follows, and then run \"idem reload\"";
+		return "first correct the risks listed below, and then run \"idem reload\"";
 	for (size_t i = 0; i < comparison->removed.count; i++)
 		if (strstr(comparison->removed.all[i], "required off") != NULL ||
 		    strstr(comparison->removed.all[i], "required=off") != NULL)

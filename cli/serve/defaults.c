@@ -151,10 +151,10 @@ note_unused_places(struct serve *serve)
 	return serve->log_format == NULL || !own_log || has_format ||
 	       words_add(&serve->notes,
 	                 serve_advises_lines(serve)
-	                         ? "\"log-format\" has no effect on your own access_log: name the format "
-	                           "\"requests\" after its file"
-	                         : "--log-format has no effect on your own access_log: name the format "
-	                           "\"requests\" after its file");
+	                         ? "\"log-format\" has no effect on your own access_log: write the format's "
+	                           "name, \"requests\", after the file name in that access_log"
+	                         : "--log-format has no effect on your own access_log: write the format's "
+	                           "name, \"requests\", after the file name in that access_log");
 }
 
 static const char *
@@ -227,11 +227,10 @@ choose_admin_tls(struct serve *serve)
 	else if (!on)
 		return set_default(&serve->admin_tls_key, serve->admin_tls);
 	else if (serve->tls_cert == NULL)
-		say(serve_advises_lines(serve) ? "\"admin-tls on\" needs a line \"tls-cert\"; without that, "
-		                                 "give it a file with a certificate and its key"
-		                               : "--admin-tls on needs --tls-cert; without that, give it a "
-		                                 "file with a certificate and "
-		                                 "its key");
+		say(serve_advises_lines(serve) ? "\"admin-tls on\" needs a line \"tls-cert\"; or replace "
+		                                 "\"on\" with a file that holds a certificate and its key"
+		                               : "--admin-tls on needs --tls-cert; or replace \"on\" with a "
+		                                 "file that holds a certificate and its key");
 	else
 		return set_text(&serve->admin_tls, "%s", serve->tls_cert) &&
 		       set_default(&serve->admin_tls_key, serve->tls_key);

@@ -32,8 +32,8 @@ serve_make_directory(char ret[PATH_MAX])
 		/* Mode 0711 lets workers that run as another user reach their files in this directory. */
 		if (mkdtemp(ret) != NULL && chmod(ret, 0711) == 0) {
 			if (i > 0)
-				say("%s: %s; large request bodies are kept in %s instead, which is memory. "
-				    "Set TMPDIR to use a disk",
+				say("%s: %s; large request bodies are kept in %s instead, which uses memory, "
+				    "not a disk. Set TMPDIR to use a disk",
 				    first, strerror(error), place);
 			return true;
 		}

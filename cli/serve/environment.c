@@ -90,7 +90,7 @@ take_empty(struct serve *serve, const struct setting *setting, const char *name)
 {
 	if (strcmp(setting->name, "store") != 0)
 		return words_add(&serve->notes, "%s is empty, and is ignored", name);
-	say("%s is empty: set it, or unset it to use a local store", name);
+	say("%s is empty: set it to a store's URI, or unset it to use a local store", name);
 	return false;
 }
 

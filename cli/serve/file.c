@@ -167,8 +167,8 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 		good = good && set_text(&place, "%s, line %u", name, number);
 		serve->place = place;
 		if (good && has_lines_in_comment(line))
-			say("%s: a comment hides what follows its carriage return: save the file with LF or "
-			    "CRLF",
+			say("%s: the text after a carriage return (CR) is read as part of a comment: save "
+			    "the file with LF or CRLF line endings",
 			    place);
 		good = good && check_indent(line + skipped, &route_indent) &&
 		       read_line(line + skipped, serve);
@@ -219,8 +219,8 @@ note_relative_store(struct serve *serve, const char *store, const char *director
 		return true;
 	return words_add(
 		&serve->notes,
-		"the directory of %s is ignored for its store, whose path begins in the working directory: "
-		"write an absolute path, or a start from elsewhere finds no keys",
+		"the store's path in %s is relative to the working directory, not to that file: write an "
+		"absolute path, or a gateway started in another directory will not find the keys",
 		serve->config);
 }
 

@@ -58,7 +58,7 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 	 * printed them, with the lines of the user's file.
 	 */
 	if (test == NULL && setenv("IDEM_CONFIG_TESTED", "1", 1) == -1)
-		say("warnings will be printed twice: %s", strerror(errno));
+		say("cannot set IDEM_CONFIG_TESTED, so warnings will be printed twice: %s", strerror(errno));
 	serve_get_early_signals(&early); /* nginx unblocks these signals once it has handlers */
 	/*
 	 * Blocks SIGQUIT too, or nginx would lose it during start-up.  If started with a shell's "&", nginx

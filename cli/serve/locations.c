@@ -365,8 +365,8 @@ refuse_unused(const struct plan *plan, const struct directive *directive)
 		    directive->name, len, directive->path, line->name);
 	else if (directive->in_contract &&
 	         (route.contract == NULL || route.contract->path_len != directive->path_len))
-		say("%s is set for the contract of %.*s, but no --contract has that path: write the path as "
-		    "in --contract",
+		say("%s is set for the contract of %.*s, but no --contract has that path: write the path "
+		    "exactly as in --contract",
 		    directive->name, len, directive->path);
 	else if (!route.guarded && plan_find(&route, "idempotency") != NULL)
 		say("%s is set for %.*s, which is not guarded because of idempotency=off: remove one of them",
@@ -458,8 +458,8 @@ keeps_its_path(const struct block *route)
 	    strchr(host, '$') != NULL ||
 	    (strncmp(host, "://unix:", 8) == 0 ? strstr(host + 8, ":/") : strchr(host + 3, '/')) == NULL)
 		return true;
-	say("--set: the proxy_pass of %.*s has a path, which would replace all of %s: give %s a proxy_pass "
-	    "of its own",
+	say("--set: the proxy_pass of %.*s has a path, which would replace the whole prefix %s: give %s a "
+	    "proxy_pass of its own",
 	    (int)pass->path_len, pass->path, route->path, route->path);
 	return false;
 }
@@ -489,8 +489,8 @@ can_probe(const struct plan *plan)
 		if (plan->upstream.grpc)
 			say("\"probe\" sends GET, which a gRPC upstream does not answer: remove it");
 		else if (plan_names_a_route(plan->serve, each->value))
-			say("\"probe\" names a guarded route, whose handler may ignore the method and run: "
-			    "name a path such as /health");
+			say("\"probe\" names a guarded route, whose handler may ignore the method and do its "
+			    "work for each probe: name a path such as /health");
 		else
 			continue;
 		return serve_blame(plan->serve, "set", each->text);

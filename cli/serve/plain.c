@@ -117,8 +117,8 @@ plain_translate(const char *name, const char *value, char **set)
 		return false;
 	}
 	if (strcmp(directive, "ask") == 0 && (strchr(value, '{') != NULL || strstr(value, "/:") != NULL)) {
-		say("\"ask\" takes a path without parameters; the API finds the request's path in the header "
-		    "Idempotency-Ask");
+		say("\"ask\" must be a path without parameters such as {id}; the API gets the original "
+		    "request's path in the header Idempotency-Ask");
 		return false;
 	}
 	if (strcmp(directive, "ttl") == 0 && value[strspn(value, "0123456789")] == '\0') {
@@ -138,7 +138,9 @@ plain_translate(const char *name, const char *value, char **set)
 		return set_text(set, "%s=", directive) && append_with_headers(value, set);
 	if (strpbrk(value, "$=") != NULL || strcmp(value, "off") == 0)
 		return set_text(set, "%s=%s", directive, value);
-	say("\"%s\" would be the same for every request: for a header, write \"%s header NAME\"", name, name);
+	say("\"%s\" has a constant value, which would be the same for every request: to read a header, write "
+	    "\"%s header NAME\"",
+	    name, name);
 	return false;
 }
 

@@ -138,6 +138,7 @@ serve_explain_pattern(const char *pattern)
 	if (colon != NULL && is_custom_method(colon))
 		return "\":\" is taken literally; a parameter within a segment is written {name}";
 	if (pattern[strlen(pattern) - 1] == '/')
-		return "a final \"/\" covers no paths below it; for those, write /*";
+		return "a path that ends in \"/\" does not cover the paths below it; to cover them, end it "
+		       "with /*";
 	return NULL;
 }

@@ -238,14 +238,14 @@ compare_callers(struct search *search, const struct handling *old, const struct 
 			search, what,
 			"keep the old issuer or whoami, unless the new one gives each user the same name");
 	if (!keeps_sources(old, new))
-		return add_risk(
-			search, what,
-			"give the new value a variable of its own, and keep the old scope as former-scope");
+		return add_risk(search, what,
+		                "use a new variable for the scope's new value, and keep the old scope as "
+		                "former-scope");
 	if (!is_same(old->values[FALLBACK_SCOPE], "off") &&
 	    !is_same_scope(old->values[FALLBACK_SCOPE], new->values[FALLBACK_SCOPE]) &&
 	    !knows_scope(new, old->values[FALLBACK_SCOPE]))
 		return add_risk(search, "has another fallback-scope",
-		                "keep the old one until no retry can come");
+		                "keep the old setting until clients no longer retry earlier requests");
 	if (knows_scope(new, old->values[SCOPE]))
 		return true;
 	return add_former_line(search, what, caller != NULL ? "former-caller" : "former-scope",
@@ -292,19 +292,21 @@ compare_keys(struct search *search, const struct handling *old, const struct han
 	search->comparison->changes_ids |= !is_same(key, new->values[KEY]);
 	if (!is_same(old->values[NAMESPACE], new->values[NAMESPACE]))
 		return add_risk(search, "has another contract or namespace",
-		                "keep the old one until no retry can come");
+		                "keep the old setting until clients no longer retry earlier requests");
 	if (serve_is_for_webhooks(old->block.contract) &&
 	    !is_same(old->values[BODY_RULES], new->values[BODY_RULES]))
-		return add_risk(search, "reads its events' bodies in another way",
+		return add_risk(search, "has another fingerprint-body for its events",
 		                "change fingerprint-body only while no event is pending");
 	if ((strstr(old->values[KEY_FORMAT], "nocase") == NULL) !=
 	    (strstr(new->values[KEY_FORMAT], "nocase") == NULL))
-		return add_risk(search, "treats capitals in keys in another way",
+		return add_risk(search, "changes whether keys are case-sensitive",
 		                "change nocase only while no client uses capitals");
 	if (knows_key(new, key))
 		return true;
 	if (strchr(key, '=') != NULL || strchr(key, ' ') != NULL)
-		return add_risk(search, what, "keep the old key first, as in \"key OLD or NEW\"");
+		return add_risk(
+			search, what,
+			"keep the old source of the key, and list it first, as in \"key OLD or NEW\"");
 	good = plain_spell_headers(key, &spelled) &&
 	       add_former_line(search, what, "former-key", spelled,
 	                       has_own_key(old) || has_own_key(new) ? new->block.line : NULL);

@@ -79,9 +79,8 @@ write_state(struct serve_state *state)
 	good = good && fflush(out) == 0 && ferror(out) == 0;
 	good = (out == NULL || fclose(out) == 0) && good && rename(next, path) == 0;
 	if (!good && !state->failing)
-		say("cannot write %s: %s; until it can be written, the gateway neither follows the "
-		    "upstream's name nor "
-		    "drains",
+		say("cannot write %s: %s; until it can be written, the gateway cannot follow changes of the "
+		    "upstream's addresses, and cannot drain",
 		    path, strerror(errno));
 	state->unwritten = state->failing = !good;
 	return good;
@@ -145,10 +144,10 @@ log_answer(const struct followed *one, int error, bool changed)
 		    count > 1 ? " and other addresses" : "");
 	else if (error != 0 && error != one->error)
 		say("cannot resolve upstream %s: %s; %s", host, gai_strerror(error),
-		    count > 0 ? "its last addresses stay in use"
-		    : one->resolved
-		            ? "it gets no requests until it resolves"
-		            : "check the name; a gateway without any address is not ready, and keeps trying");
+		    count > 0       ? "its last addresses stay in use"
+		    : one->resolved ? "it gets no requests until it resolves"
+		                    : "check the name; the gateway keeps trying, and is not ready until an "
+		                      "upstream has an address");
 }
 
 /*

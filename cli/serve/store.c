@@ -55,8 +55,8 @@ insert_directory(struct serve *serve, size_t at, char separator)
 		return false;
 	}
 	if (strchr(here, separator) != NULL) {
-		say("the working directory has a \"%c\", which ends a path in the store's URI: start "
-		    "elsewhere, and give an absolute path without one",
+		say("the working directory's path contains a \"%c\", which would end a path in the store's "
+		    "URI: start in another directory, and give an absolute path without that character",
 		    separator);
 		return false;
 	}

@@ -28,9 +28,10 @@ describe_route(const struct plan *plan, const struct block *route, char **text)
 	if (!route->guarded)
 		return set_text(text, "not guarded");
 	if (plan_stops_double_submits(route))
-		return set_text(text,
-		                "%s double submits, but only if they have a key, a credential or a session",
-		                observed ? "only observing" : "stopping");
+		return set_text(
+			text,
+			"%s double submits, but only if the requests have a key, a credential or a session",
+			observed ? "only observing" : "stopping");
 	good = plan_get_value(route, "idempotency_methods", plan_find_default(route, "methods"), &methods) &&
 	       plan_get_value(route, "idempotency_required", plan_find_default(route, "required"),
 	                      &required) &&
@@ -123,7 +124,8 @@ describe_callers(const struct serve *serve, const struct block *route, struct ca
 	    !refuses(route, "idempotency_anonymous"))
 		return "requests without Authorization share their keys";
 	if (callers.by_default)
-		return observed ? "callers are identified by Authorization, which the guard would require"
+		return observed ? "callers are identified by Authorization, which will be required once you "
+		                  "switch the guard on"
 		                : "requests without Authorization are refused if they have a key";
 	if (callers.whoami != NULL)
 		return observed ? "callers are identified by whoami"
@@ -147,7 +149,7 @@ describe_callers(const struct serve *serve, const struct block *route, struct ca
 static void
 say_former(const char *addition)
 {
-	say("with such a change, add %s for one ttl, or retries of earlier requests are executed again",
+	say("if you make that change, add %s for one ttl, or retries of earlier requests are executed again",
 	    addition);
 }
 
@@ -155,13 +157,13 @@ static void
 advise_on_hosts(const struct serve *serve)
 {
 	if (serve_advises_lines(serve)) {
-		say("if each host has its own users, add \"tenant=host\" to the caller, or equal ids share "
-		    "their keys");
+		say("if each host has its own users, add \"tenant=host\" to the caller; otherwise users with "
+		    "the same id on different hosts share their keys");
 		say_former("the old value as \"former-caller\"");
 		return;
 	}
-	say("if each host has its own users, pass --scope '$host $idempotency_user', or equal ids "
-	    "share their keys");
+	say("if each host has its own users, pass --scope '$host $idempotency_user'; otherwise users with "
+	    "the same id on different hosts share their keys");
 	say_former("--set 'former_scope=$idempotency_user'");
 }
 
@@ -205,7 +207,7 @@ say_callers(struct summary *summary, const struct block *route)
 		return true;
 	if (route->caller != CALLER_OF_ROUTE && plan_shares_submits(summary->plan, route))
 		text = SHARED_SUBMITS
-			"; to guard them, name each client, as with \"caller header X-Device-Id\"";
+			"; to guard them, identify each client, as with \"caller header X-Device-Id\"";
 	if (text == NULL || words_have(&summary->said, text))
 		return true;
 	say("%s", text);

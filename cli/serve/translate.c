@@ -50,15 +50,17 @@ share_lookup(struct caller *caller, const struct caller *former)
 	if (former->token == NULL && former->whoami == NULL)
 		return true;
 	if (caller->words.count == 0) {
-		say("former-caller %s needs a \"caller\" in the same place", then[0]);
+		say("former-caller %s needs a \"caller\" beside it: both on the same route, or both as "
+		    "general settings",
+		    then[0]);
 		return false;
 	}
 	if (caller->kind == former->kind) {
 		if (strcmp(now[1], then[1]) == 0 && (former->whoami == NULL || strcmp(now[2], then[2]) == 0))
 			return true;
-		say("former-caller: Idem cannot use two different \"%s\" at once; unless both give each user "
-		    "the same name, retries of earlier requests would run again, so keep the old caller "
-		    "until none can come",
+		say("former-caller: Idem cannot use two different \"%s\" callers at once: keep the old "
+		    "caller until clients no longer retry earlier requests, or those retries would run "
+		    "again, unless both callers give each user the same name",
 		    then[0]);
 		return false;
 	}
@@ -102,7 +104,7 @@ set_from_caller(struct serve *serve, const char *name, char **option, const char
 	(void)snprintf(directive, sizeof directive, "idempotency_%s", name);
 	if (*option == NULL && serve_find_set(serve, directive) == NULL)
 		return value == NULL || set_text(option, "%s", value);
-	say("\"caller\" and \"%s\" both say who calls: remove one of them", name);
+	say("\"caller\" and \"%s\" both identify the caller: remove one of them", name);
 	return serve_blame(serve, "caller", NULL);
 }
 

@@ -69,8 +69,8 @@ credential_parse(const struct caller *caller, const char *text, struct words *he
 		line = unwrap(line);
 		for (const char *p = line; *p != '\0'; p++)
 			if ((uint8_t)*p < ' ' || (uint8_t)*p > '~') {
-				say("the credential has a character that is not plain ASCII, as after a "
-				    "browser has shortened it: copy it again");
+				say("the credential has a character that is not plain ASCII, perhaps because "
+				    "a browser shortened it for display: copy the whole value again");
 				return false;
 			}
 		if (line[0] != '\0' && !words_add(headers, "%s", make_header(caller, line)))

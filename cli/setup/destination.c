@@ -57,7 +57,7 @@ show_one(struct listing *listing, const char *name, const char *pattern, const s
 				pool_printf(
 					"unless the API has that path, remove %s from the line \"upstream\"",
 					doubled),
-				"%s is sent to %s, which has %s twice", name, url, doubled);
+				"%s is sent to %s, which contains the prefix %s twice", name, url, doubled);
 		return;
 	}
 	if (listing->shown++ >= ROUTES_SHOWN)
@@ -90,7 +90,8 @@ destination_show(struct findings *findings, const struct serve *serve)
 		show_one(&listing, pattern, pattern, &block);
 	}
 	if (listing.doubled > ROUTES_SHOWN)
-		found_warning(findings, NULL, "other routes (%zu) have a doubled prefix too",
+		found_warning(findings, NULL,
+		              "other routes (%zu) are also sent to a URL that contains a prefix twice",
 		              listing.doubled - ROUTES_SHOWN);
 	if (listing.left_out > 0)
 		found_ok(findings, "the other routes (%zu) are sent in the same way", listing.left_out);

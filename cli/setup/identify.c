@@ -21,8 +21,8 @@ check_lifetime(struct setup *setup, const char *value)
 		              jwt.issuer.len > 0
 		                      ? pool_printf("use \"oidc %s\", or whoami", probe_show(jwt.issuer))
 		                      : "use whoami",
-		              "this is a token that expires, so a retry with a new one would look like "
-		              "another caller's");
+		              "the credential is a token that expires, so a retry with a new token would "
+		              "look like another caller's");
 	idem_jwt_close(&jwt);
 	return !expires;
 }

@@ -127,7 +127,8 @@ setup_warn_of_ports(struct setup *setup)
 		lines = pool_printf("%s and \"status %s\"", lines,
 		                    find_free_listener(setup, status, STATUS_PORT));
 	(void)putchar('\n');
-	found_warning(&setup->findings,
-	              pool_printf("unless this gateway replaces it, write %s in %s", lines, setup->file),
-	              "another program listens on %s", listener);
+	found_warning(
+		&setup->findings,
+		pool_printf("unless this gateway replaces that program, write %s in %s", lines, setup->file),
+		"another program listens on %s", listener);
 }

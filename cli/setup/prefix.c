@@ -72,7 +72,7 @@ setup_drop_doubled_prefix(struct setup *setup)
 	}
 	found_warning(&setup->findings,
 	              pool_printf("begin every path in the file with %s, as clients do", prefix),
-	              "the API would get %s%s, so the upstream is %s, without %s", prefix, prefix,
+	              "the API would get %s%s, so the upstream was changed to %s, without %s", prefix, prefix,
 	              serve->upstreams.all[0], prefix);
 	return true;
 }
@@ -86,8 +86,8 @@ setup_warn_of_prefix(struct setup *setup)
 	if (!serve_read_upstream(url, &upstream) || upstream.path_len == 0)
 		return;
 	found_warning(&setup->findings,
-	              "if clients already send it, remove it from the line \"upstream\", and begin the "
-	              "file's paths with it",
+	              "if clients already send that prefix, remove it from the line \"upstream\", and begin "
+	              "the paths in the file with it",
 	              "Idem puts %.*s before the path of every request", (int)upstream.path_len,
 	              upstream.path);
 }

@@ -192,7 +192,8 @@ static const char *
 find_cure(CURLcode code)
 {
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
-		return "give its authority as upstream-ca, or the name in its certificate as upstream-name";
+		return "set upstream-ca to the API's certificate authority, or upstream-name to the name in "
+		       "the API's certificate";
 	if (code == CURLE_WRITE_ERROR)
 		return "choose a route whose answer is below 1 MB";
 	return "start the API, or correct the URL";
@@ -346,14 +347,14 @@ probe_api_as(struct findings *findings, const struct serve *serve, const char *h
 			continue;
 		if (demands_https(findings, serve, request, &response))
 			found_problem(findings,
-			              "give the network of your TLS balancer as trusted-proxy, or give Idem "
-			              "a tls-cert",
+			              "set trusted-proxy to the network of the load balancer that terminates "
+			              "TLS, or give Idem a tls-cert",
 			              "the API redirects plain HTTP to HTTPS, so every request would loop");
 		else if (probe_may_need_host(&response))
 			found_warning(
 				findings,
-				"it may accept only its public name, which \"idem setup\" takes as --host; "
-				"behind a TLS balancer, it needs trusted-proxy",
+				"the API may accept only its public name: pass that to \"idem setup\" as "
+				"--host; behind a load balancer that terminates TLS, set trusted-proxy",
 				"the API at %s answers %ld, so its routes and redirects cannot be checked",
 				request.upstream, response.status);
 		else if (response.status >= 502 && response.status <= 504)

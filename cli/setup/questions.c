@@ -81,7 +81,7 @@ ask_caller(struct setup *setup)
 	if (strcmp(answer, "5") == 0) {
 		if (serve->routes.count == 0 && serve->guards.count == 0)
 			return true;
-		say("that needs " DOUBLE_SUBMIT " in each --route, and no --guard");
+		say("choice 5 needs " DOUBLE_SUBMIT " in each --route, and no --guard");
 		return false;
 	}
 	if (strcmp(answer, "1") == 0)

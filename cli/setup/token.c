@@ -148,8 +148,8 @@ setup_check_token(struct setup *setup, const struct caller *caller, const struct
 	if (token != NULL)
 		fault = verify(setup, caller, keys, token);
 	else if (headers->count > 0)
-		fault = "must be in \"Authorization: Bearer\", or else in the header=NAME or cookie=NAME "
-			"that you add";
+		fault = "must be in \"Authorization: Bearer\", unless you add header=NAME or cookie=NAME to "
+			"the caller to say where it is";
 	if (fault != NULL)
 		found_problem(&setup->findings, NULL, "the token %s", fault);
 	idem_keyset_free(keys);

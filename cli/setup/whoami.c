@@ -80,8 +80,9 @@ refuse(struct setup *setup, const struct caller *caller, const struct probe_resp
 		return false;
 	}
 	if (response->location != NULL)
-		cure = pool_printf("Idem does not follow it to %s: give the final path, or sign in again",
-		                   response->location);
+		cure = pool_printf(
+			"Idem does not follow the redirect to %s: give the final path, or sign in again",
+			response->location);
 	else if (response->status == 401 || response->status == 403)
 		cure = "the API refuses the credential: give its whole header, such as \"Cookie: "
 		       "sessionid=...\"";
@@ -132,7 +133,7 @@ setup_check_whoami(struct setup *setup, const struct caller *caller, struct word
 	    (headers->count > 0 && !ask(setup, caller, headers, &member)))
 		return false;
 	if (guest.user != NULL) {
-		found_problem(findings, "choose an id that guests lack",
+		found_problem(findings, "choose an id that the API returns only for users who are logged in",
 		              "without a credential, the caller is \"%s\", so guests could get each other's "
 		              "responses",
 		              probe_show(idem_bytes_of(guest.user)));

@@ -127,10 +127,10 @@ name_store(struct setup *setup)
 			*p = '-';
 	if (serve_choose_store(&unnamed) &&
 	    access(pool_printf("%s/data.mdb", unnamed.store + strlen("lmdb:")), F_OK) == 0)
-		found_warning(
-			&setup->findings,
-			"if they are this API's, remove the line store-name, or their retries run again",
-			"the new file does not use the keys in %s", unnamed.store);
+		found_warning(&setup->findings,
+		              "if those keys belong to this API, remove the line store-name, or retries with "
+		              "those keys will run again",
+		              "the new file does not use the keys in %s", unnamed.store);
 	serve_free(&unnamed);
 	return set_text(&setup->serve.store_name, "%.200s", name);
 }
@@ -172,8 +172,8 @@ choose_idle_time(struct setup *setup)
 	if (setup->no_check || sets_for_upstream(&setup->serve, "keepalive_requests") ||
 	    probe_try_reuse(&setup->serve, setup->host, SETUP_TIMEOUT_MS) == REUSE_IS_SAFE)
 		return "50ms";
-	found_ok(&setup->findings,
-	         "the API has not kept a connection open, so Idem opens one for each request");
+	found_ok(&setup->findings, "the API did not keep a connection open in the test, so Idem opens a new "
+	                           "connection for each request");
 	return "0";
 }
 

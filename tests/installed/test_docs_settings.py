@@ -37,7 +37,7 @@ def test_each_line_leads_to_a_place_that_shows_it():
 @pytest.mark.slow
 def test_a_route_takes_the_options_that_are_shown_and_no_other(tmp_path):
     shown = {option.partition("=")[0] for entry in ENTRIES.values() for option in spellings(entry)[1]}
-    refusal = re.compile("no option of a route|in the place of|write the methods before")
+    refusal = re.compile("no option of a route|use caller= instead|write the methods before")
     assert shown == {name for name, _ in LISTED if not refusal.search(complaint(f"route POST /a {name}=1", tmp_path))}
 
 

@@ -208,7 +208,7 @@ def test_an_encrypted_store_shows_causes_and_gets_no_plain_response(start, tmp_p
     other, keyless = start(http=line)
     doubt = lose(admin, "order-1")
     wait_until(lambda: admin.list(cause="reset", label="order-1"))
-    assert Store(other)("list", "--cause", "reset", code=None) == "" and "encrypted causes are skipped" in idem.said
+    assert Store(other)("list", "--cause", "reset", code=None) == "" and "skipped if the cause of their doubt is encrypted" in idem.said
     assert Store(other)("resolve", "--retry", "--cause", "reset", "--yes", code=1) == "0 keys released\n"
     assert "order-1" in idem("get", "order-1", "-s", f"{Store(other).uri}&key_file={tmp_path}/secret")
     listed = json.loads(idem("list", "--json", f"{Store(other).uri}&key_file={tmp_path}/secret"))
@@ -367,7 +367,7 @@ def test_idem_serve_has_the_api_on_its_own_listener(serve, tally, tmp_path, key)
     assert request(served, LOST, key).status == 201
     wait_until(lambda: "was given a response" in served.said())
     assert request(served, "/keys", method="GET").status == 200 and tally.count("/keys") == 1
-    assert "as the admin API does" in idem("doctor", f"http://127.0.0.1:{port}/", code=3)
+    assert "it may be the admin API" in idem("doctor", f"http://127.0.0.1:{port}/", code=3)
     for words, said in [(address, "needs both"), (token, "needs both"), (("--admin", "81", *token), "127.0.0.1:81"),
                         ((*address, *token, "--listen", str(port)), "another port")]:
         idem("serve", "--print-config", "-u", f"http://127.0.0.1:{tally.port}", *words, code=2)

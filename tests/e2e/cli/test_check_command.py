@@ -96,7 +96,7 @@ def test_the_help_has_groups_an_example_and_the_contracts():
     (("URL", "--contract", "paypal"), '"paypal" is not one of a2a, acp, '),
     (("URL", "--contract", "stripe", "-X", "PUT"), "does not cover PUT"),
     (("URL", "--key-in", "body=id"), "body=/JSON/POINTER"),
-    (("URL", "--key-in", "body=/id", *CHARGE), "the key is /id in the body, and the request has none"),
+    (("URL", "--key-in", "body=/id", *CHARGE), "the key is read from /id in the body, which the request lacks"),
     (("URL", *ALICE, "--other-caller", ALICE[1]), "same credentials"),
     (("URL", *ALICE, "--renewed", "Cookie: s=zqx"), "the request has no header Cookie"),
     (("URL", *CHARGE, "--other-data", CHARGE[-1]), "is the same"),

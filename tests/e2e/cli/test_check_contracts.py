@@ -94,7 +94,7 @@ def test_a_pasted_delivery_gets_no_further_header(shop, nginx, name, headers, pa
 def test_a_delivery_without_an_id_is_not_sent(shop, header):
     api = shop()
     said = run(api.url, "--contract", "standard-webhooks", *EVENT, "-H", header, "--yes", code=2)
-    assert "finds the id in the header Webhook-Id, and this delivery has none" in said and not api.requests
+    assert "reads the id from the header Webhook-Id, which this delivery lacks" in said and not api.requests
 
 
 def test_idem_without_the_contract_breaks_it(behind_idem):
@@ -131,7 +131,7 @@ def test_a_method_with_optional_keys_needs_none(shop, name, method):
 
 @pytest.mark.parametrize("name,words,said", [
     ("stripe", ("-X", "DELETE"), "does not cover DELETE, only POST, DELETE under /v2/"),
-    ("a2a", REQUESTS["jsonrpc"], "the key is /params/message/messageId in the body, and the request has none")])
+    ("a2a", REQUESTS["jsonrpc"], "the key is read from /params/message/messageId in the body, which the request lacks")])
 def test_a_request_outside_the_contract_is_not_sent(shop, name, words, said):
     api = shop()
     assert said in run(api.url, "--contract", name, *words, "--yes", code=2) and not api.requests

@@ -189,7 +189,7 @@ def test_each_command_refuses_what_it_does_not_know(command, words):
 @pytest.mark.parametrize("where,said", [
     ("lmdb:/nowhere/keys", "/nowhere/keys/data.mdb: No such file or directory: no LMDB store found; create one with \"idem init\""),
     ("lmdb:/tmp?sync=often", '"sync=often": invalid option; an LMDB store takes'),
-    ("memory:?size=8m", "a memory store exists only inside its nginx"),
+    ("memory:?size=8m", "a memory store exists only inside the nginx that uses it"),
     ("mysql://alice:secret@localhost", '"mysql": unknown URI scheme'),
     ("unix:/nowhere/redis.sock", "/nowhere/redis.sock"),
     ("postgres://gateway@/postgres?host=/nowhere", "/nowhere"),

@@ -130,10 +130,10 @@ def test_another_execution_of_a_key_is_never_written_over_unasked(pair):
     before, after, old, new = pair
     first, second = (request(gateway, "/a", "both") for gateway in (before, after))
     assert first.body != second.body
-    assert copy(old, new, code=1) == said() + ("1 skipped because TO has a conflicting key: forget the wrong one, or pass "
+    assert copy(old, new, code=1) == said() + ("1 skipped because the destination has a conflicting key: forget the wrong one, or pass "
                                                "--replace\n")
     told = idem.said
-    assert f"{old.get('both')['id']}: skipped: TO has a conflicting key" in told
+    assert f"{old.get('both')['id']}: skipped: the destination has a conflicting key" in told
     assert request(after, "/a", "both").body == second.body
     assert copy(old, new, "--replace") == said(replaced=1)
     assert request(after, "/a", "both").body == first.body
@@ -146,7 +146,7 @@ def test_a_terminal_shows_which_records_are_replaced(pair):
     both, words = old.get("both")["id"], ("copy", "--replace", old.uri, new.uri)
     assert f"{both}: would be replaced" in at_a_terminal(*words, "--dry-run")[1]
     code, seen = at_a_terminal(*words)
-    assert code == 0 and f"{both}: replaced" in seen and "1 different records in TO were replaced" in seen
+    assert code == 0 and f"{both}: replaced" in seen and "1 conflicting records in the destination were replaced" in seen
     assert "different" not in at_a_terminal(*words)[1]
 
 

@@ -129,8 +129,8 @@ def test_a_store_is_read_however_its_directive_is_written(nginx, locked, tmp_pat
     ("user=me prefix=mine", WORKS),
     ("user=me prefix=other", "NOPERM"),
     ("db=99", "DB index is out of range"),
-    ("wait_replicas=1,50", "wait_replicas needs 1"),
-    ("evicting=refuse", "new keys are refused from"),
+    ("wait_replicas=1,50", "wait_replicas is 1, but"),
+    ("evicting=refuse", "new keys are refused once memory use reaches"),
     ("connections=2 timeout=5s", WORKS),
     ("key_file={dir}/keys", "new records are encrypted")])
 def test_options_after_the_uri_apply(nginx, locked, tmp_path, words, text):
@@ -237,7 +237,7 @@ def test_the_module_writes_no_store_to_a_named_file(nginx, tmp_path):
 @pytest.mark.memory_only("it needs no store")
 def test_a_memory_store_that_no_machine_has_room_for_is_a_problem():
     assert has(doctor("memory:?size=8m")["ok"], "the machine has enough memory")
-    assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: set a smaller size")
+    assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: set a size within the allowed range")
     assert has(doctor("memory:?size=much", code=1)["problem"], "has an invalid size")
 
 
@@ -267,14 +267,14 @@ def test_a_directory_that_others_may_read_is_warned_of(kept):
 def test_files_of_another_owner_are_a_problem(kept):
     assert has(doctor(kept.uri)["ok"], "belong to the owner of the directory")
     os.chown(directory(kept) + "/idem.run", 65534, 65534)
-    assert has(doctor(kept.uri, code=1)["problem"], "give it the owner of its directory")
+    assert has(doctor(kept.uri, code=1)["problem"], "give that file the same owner as its directory")
 
 
 @pytest.mark.disk_only
 def test_a_store_that_may_outgrow_its_disk_is_warned_of(guarded, tmp_path):
     more = shutil.disk_usage(tmp_path).free // (1 << 30) + 100
     gateway = guarded(http=f"idempotency_store keys lmdb:{{dir}}/keys.idem?size={more}g;")
-    assert has(doctor(Store(gateway).uri)["warning"], "free disk space, or set a smaller size")
+    assert has(doctor(Store(gateway).uri)["warning"], "free up disk space, or give the store a smaller size")
 
 
 @pytest.mark.disk_only
@@ -451,7 +451,7 @@ def test_sentinels_and_each_server_that_they_watch_are_looked_at(watched):
     watched.sentinels[1].kill()
     wait_until(lambda: watched.sentinels[2].cli("SENTINEL", "CKQUORUM", "main").startswith("NOQUORUM"), what="no quorum")
     found = doctor(uri, code=3)
-    assert has(found["problem"], "cannot claim a test key") and has(found["problem"], "wait_replicas needs 2, and 1 are connected")
+    assert has(found["problem"], "cannot claim a test key") and has(found["problem"], "wait_replicas is 2, but the number of connected replicas is 1")
     assert has(of(found, "warning", other), "cannot query the replica: Connection refused — restore it, or remove it")
     assert has(found["warning"], f"Sentinel {named(watched.sentinels[0])}: cannot query the Sentinel: Connection refused — restore it")
     assert has(found["problem"], f"Sentinel {named(watched.sentinels[2])}: NOQUORUM")

@@ -269,7 +269,7 @@ def test_the_written_file_guards_once_nothing_is_open(user):
     label = "label='$uri \"é\" #1 & 100%'"
     with user.observe("--set", label):
         user.post(None)
-    assert "goes on observing" in user.shell(REPORT + " --write-config early.conf")
+    assert "still only observes" in user.shell(REPORT + " --write-config early.conf")
     assert "File exists" in user.shell(REPORT + " --write-config early.conf", code=1)
     assert "\nstatus 127.0.0.1:8081\n" in (user.home / "early.conf").read_text("utf-8")
     with user.gateway("idem serve --config early.conf >> idem.log", IDEM_SERVE_STATUS=f"127.0.0.1:{user.status_port}"):

@@ -53,7 +53,7 @@ def test_the_store_is_down(guarded, tally, key):
 def test_a_full_disk(guarded, tally, small_disk):
     gateway = guarded(http=f"idempotency_store keys lmdb:{small_disk}/keys?size=64m;", workers=1)
     first = request(gateway, "/a", "first")
-    assert "free disk space, or set a smaller size" in idem("doctor", Store(gateway).uri, code=None)
+    assert "free up disk space, or give the store a smaller size" in idem("doctor", Store(gateway).uri, code=None)
     n = 0
     with Http1(gateway.port) as client:
         while True:

@@ -178,7 +178,7 @@ def test_each_route_with_a_doubled_prefix_is_named_or_counted(site, tmp_path):
     conf = tmp_path / "idem.conf"
     conf.write_text(conf.read_text().replace(site.url, site.url + "/parse"))
     said = idem("doctor", "idem.conf")
-    assert len(set(re.findall(r"warning  POST /parse/(.) is sent", said))) == 6 and "other routes (2) have a doubled prefix too" in said
+    assert len(set(re.findall(r"warning  POST /parse/(.) is sent", said))) == 6 and "other routes (2) are also sent to a URL that contains a prefix twice" in said
 
 
 def test_the_store_of_a_second_api_is_no_mistake(site, tmp_path):
@@ -338,7 +338,7 @@ def test_leaving_at_the_hidden_prompt_restores_the_terminal_and_writes_nothing(s
     ("whoami /me /id", f"\ufeff  -H 'Cookie: {SESSION}' \\\r\n", 'did you mean "/user/id"?'),
     ("whoami /me /user/id", "hunter2", "answers 401"),
     ("whoami /anybody /id", SESSION, "guests could get each other's responses"),
-    ("whoami /moved /id", SESSION, "does not follow it to URL/elsewhere"),
+    ("whoami /moved /id", SESSION, "does not follow the redirect to URL/elsewhere"),
 ])
 def test_it_says_why_a_credential_names_no_caller(site, caller, credential, said):
     if isinstance(credential, dict):

@@ -187,7 +187,7 @@ def test_the_report_changes_no_rule_that_it_cannot_tell_from_another(serve):
         served.logged(1)
     report = json.loads(idem("report", "--json", served.out))
     assert report["recommendation"]["whole_command"].count("keys observe") == 2
-    assert any("they stay as they are" in warning for warning in report["warnings"])
+    assert any("leaves them unchanged" in warning for warning in report["warnings"])
 
 
 def test_the_recipe_keeps_a_path_out_of_the_store_and_the_logs(serve, tmp_path):

@@ -299,7 +299,7 @@ def test_settings_without_effect_get_one(serve, tmp_path):
     store, log = f"lmdb:{tmp_path}/shared", tmp_path / "log"
     words = ["--log-format", "json", "--set", "status deny=all"]
     said = notes(*words, "--set", f"http access_log={log}", env={"IDEM_STORE_URI": store, "IDEM_GUARD": "/a"})
-    (name,), (option,) = advice(said, r'name the format ("\w+") after its file'), advice(said, r"no effect without (\S+)")
+    (name,), (option,) = advice(said, r'write the format\'s name, ("\w+"), after the file name'), advice(said, r"no effect without (\S+)")
     words += ["--set", f"http access_log={log} {name}", option, f"127.0.0.1:{free_port()}"]
     env = {advice(said, r"Set (\w+) or pass")[0]: store, advice(said, r"the variable is called (\w+)")[0]: "/a"}
     assert notes(*words, env=env) == ""

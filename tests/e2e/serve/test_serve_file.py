@@ -104,7 +104,7 @@ def test_a_file_means_the_same_however_it_was_saved(told):
     ("guard /orders\0", "save it as UTF-8"),
     ("store lmdb:/keys size=1g", "without spaces, as in lmdb:/var/lib/idem?size=1g"),
     ("store lmdb:/keys ; on the large disk", '"store" takes one word'),
-    ("store lmdb:/a\nstore lmdb:/b", '"store" is duplicate: it takes one value, and is already set to "lmdb:/a"'),
+    ("store lmdb:/a\nstore lmdb:/b", '"store" is duplicate: this setting takes only one value, and is already set to "lmdb:/a"'),
     ("upstream localhost", "must begin with http:"),
     ("set ttl=7d\\", "it is more than one directive"),
     ('set label=a"b;c"', "it is more than one directive"),
@@ -121,11 +121,11 @@ def test_a_line_that_means_something_else_is_refused_by_name(told, tmp_path, lin
 def test_a_scope_is_refused_in_the_words_of_nginx(tmp_path):
     words = ("serve", "-u", "http://127.0.0.1:9", "--module", MODULE, "--store", f"lmdb:{tmp_path}/keys", "--check",
              *(("--user", "root") if os.geteuid() == 0 else ()))
-    complaint = re.compile(r'invalid value "requird" .* at most once')
+    complaint = re.compile(r'invalid value "requird" .* each may appear once')
     for option in ("--scope=", "--set=scope="):
         idem(*words, option + "$http_x_api_key requird", code=2)
         said = complaint.search(idem.said).group()
-        assert said == 'invalid value "requird" in "idempotency_scope" directive, it must be "required" or "verified" after an expression, each at most once'
+        assert said == 'invalid value "requird" in "idempotency_scope" directive, it must be "required", "verified" or "unverified" after the expression; each may appear once'
 
 
 # An option, two values, what nginx is told of each, and what else must be said.

@@ -238,7 +238,7 @@ def test_one_line_gives_the_admin_listener_tls_with_files_beside_the_configurati
     ("caller oidc a keys=/none.json", "/none.json"),
     ("caller header X-Api-Key: hunter2", "too many words"),
     ("caller whoami /me id", "JSON Pointer"),
-    ("scope $host\ncaller shared", "both say who calls"),
+    ("scope $host\ncaller shared", "both identify the caller"),
     ("caller whoami /me /uuid\nformer-caller whoami /me /pk", "would run again"),
     ("caller oidc a keys=/a\nformer-caller oidc b keys=/a", "would run again"),
     ("route /a", "give a method"),
@@ -298,7 +298,7 @@ def test_a_file_that_a_stranger_can_write_is_read_only_on_request(tmp_path, expo
     idem("serve", "--print-config", "--config", "idem.conf", cwd=tmp_path)
 
 
-@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: a comment hides"), (b"store lmdb:keys", "write an absolute path"),
+@pytest.mark.parametrize("text,said", [(b"# payments\rttl 7d\r", "line 1: the text after a carriage return"), (b"store lmdb:keys", "write an absolute path"),
                                        (b"listen [::1]:1\nstatus [::1]:1", "has the same address")])
 def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
     (tmp_path / "idem.conf").write_bytes(text)

@@ -45,7 +45,7 @@ def test_a_likely_mistake_is_noted(serve, line, said):
 
 
 @pytest.mark.parametrize("pattern, said, guarded, other", [
-    ("/payments/", 'a final "/" covers no paths below it', "/payments", "/payments/7"),
+    ("/payments/", 'a path that ends in "/" does not cover the paths below it', "/payments", "/payments/7"),
     ("/jobs:cancel", '":" is taken literally', "/jobs:cancel", "/jobs7")])
 def test_a_pattern_that_is_often_right_is_explained_once_without_a_warning(serve, key, pattern, said, guarded, other):
     with serve(f"route POST {pattern}\nroute POST /v2{pattern}\nroute POST /a/{{id}}:undo/:n ttl=30m max-response=1M") as gateway:

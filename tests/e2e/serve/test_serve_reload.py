@@ -125,7 +125,7 @@ def test_a_change_that_keeps_all_records_needs_no_confirmation(site, key, lines)
     (["contract jsonrpc", "jsonrpc transfer refund"], ["contract jsonrpc", "jsonrpc transfer"], "other JSON-RPC methods"),
     (["route POST /orders/*"], ["route POST /orders/{id}", "route POST /orders/{id}/pay"], "POST /orders/* is no longer guarded"),
     (["guard /orders/", "methods POST"], ["route POST /orders/{id}"], "POST /orders/* is no longer guarded"),
-    (["key-format uuid"], ["key-format uuid nocase"], "capitals"), (["ttl 7d"], ["ttl 3s"], "a minute or less"),
+    (["key-format uuid"], ["key-format uuid nocase"], "case-sensitive"), (["ttl 7d"], ["ttl 3s"], "a minute or less"),
     (["set set=$who $http_a", "scope $who"], ["set set=$who $http_b", "scope $who"], "has another caller"),
     (["store postgres://ann@127.0.0.1:1", "store-error pass"], ["store postgres://bob@127.0.0.1:1", "store-error pass"], "has another store"),
     (["caller whoami /me?key=s3cret /id"], [OTHER], '"former-caller OLD-VALUE"')])

@@ -31,7 +31,7 @@ def test_the_line_for_double_submits_names_their_condition(serve, tally):
         request(served, path, headers=headers)
     served.end()
     assert {path: tally.count(path) for path in clients} == {"/key": 1, "/credential": 1, "/session": 1, "/none": 2}
-    assert "stopping double submits, but only if they have a key, a credential or a session" in served.said()
+    assert "stopping double submits, but only if the requests have a key, a credential or a session" in served.said()
 
 
 @pytest.mark.parametrize("words", [(), ("--whoami", "/me /id"), ("--scope", "$http_x_key required")])

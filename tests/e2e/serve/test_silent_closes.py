@@ -101,4 +101,4 @@ def test_setup_and_the_doctor_find_out_whether_the_api_keeps_connections(tally, 
     idem("setup", f"http://127.0.0.1:{tally.port}", "--yes", "--store=lmdb:keys", *listeners, *["--user=root"] * (os.geteuid() == 0), cwd=tmp_path)
     assert line in file.read_text() and "upstream-idle" not in idem("doctor", str(file))
     file.write_text(file.read_text().replace(line, ""))
-    assert ('write "upstream-idle 0"' in idem("doctor", str(file))) == (not keeps)
+    assert ('set "upstream-idle 0"' in idem("doctor", str(file))) == (not keeps)

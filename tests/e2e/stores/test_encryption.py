@@ -203,7 +203,7 @@ def test_copy_encrypts_with_the_keys_of_its_target(guarded, keys, tmp_path):
 
     idem("init", f"lmdb:{tmp_path}/other")
     idem("copy", source, f"lmdb:{tmp_path}/other", code=2)
-    assert "TO has none" in idem.said
+    assert "the destination has none" in idem.said
     assert "1 could not be decrypted" in idem("copy", uri(gateway), target.uri(f"lmdb:{tmp_path}/other"))
     assert "secret-body" in idem("get", "--store", keys.uri(f"lmdb:{tmp_path}/other"), "old")
 
@@ -254,7 +254,7 @@ def test_resolve_writes_no_response_in_plain_text(guarded, keys, key):
     request(gateway, "/lost?drop=1", "other")
     keys.write(NEW)
     assert keys.store(gateway)("resolve", "other", *words[2:], input=response, code=None) == "resolved\n"
-    assert "only if they have the first key" in idem.said
+    assert "only if they have the first encryption key" in idem.said
 
 
 @pytest.mark.durable_only
@@ -290,7 +290,7 @@ def test_a_record_in_the_place_of_another_is_not_replayed(guarded, tally, keys):
 
 @pytest.mark.postgres_only
 def test_a_service_cannot_record_a_response_in_plain_text(guarded, nginx, keys, key):
-    refusal = 'has "key_file", so $idempotency_claim is refused'
+    refusal = 'has "key_file", so $idempotency_claim cannot be used'
     exit_code, said = guarded(CLAIM, http=keys.line(), run=False).test()
     assert exit_code != 0 and refusal in said
 

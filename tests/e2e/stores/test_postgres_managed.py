@@ -198,8 +198,8 @@ def test_doctor_compares_the_workers_with_the_limits(served, key):
     for gateway in gateways:
         recovers(gateway, key)
     # A limit that busy workers can use up would leave nothing for the new workers of a reload.
-    assert "5 workers need 5 to 10" in finding(uri) and "lock your application out — ALTER ROLE gateway CONNECTION LIMIT 15" in finding(uri)
-    assert "5 workers need 5 to 15" in finding() and "lock your application out — lower connections=" in finding()
+    assert "5 workers need 5 to 10" in finding(uri) and "use up the connections that your application needs — ALTER ROLE gateway CONNECTION LIMIT 15" in finding(uri)
+    assert "5 workers need 5 to 15" in finding() and "use up the connections that your application needs — lower connections=" in finding()
     server.sql("ALTER ROLE gateway CONNECTION LIMIT 9")
     assert finding().startswith("warning") and "too low for a reload" in finding()
     server.sql("ALTER ROLE gateway CONNECTION LIMIT 15")

@@ -140,7 +140,7 @@ def test_a_pinned_request_takes_two_scripts_with_the_released_rights(own, served
 
 
 @pytest.mark.parametrize("shards, options, reason", [
-    (2, "&batch=on", "the address leads to several servers"),
+    (2, "&batch=on", "commands sent to this address reach different servers"),
     (1, "&batch=off", "the URI has batch=off"),
     (1, "&evicting=refuse", "the URI has evicting=refuse")])
 def test_keys_are_sent_one_by_one(own, served, shards, options, reason):
@@ -243,7 +243,7 @@ def test_the_documented_default_user_restores_all_that_the_store_has_written(own
     is_at_risk = not is_documented and "add batch=on" in doctor(uri_of(server, "", "admin"))
     assert (describe_keys() != before) == is_at_risk
     findings = doctor(uri_of(server, "&batch=on", "admin"))
-    assert ("may not write the index of doubts" in findings) == (line.removeprefix("~idem:* ") in findings) == is_at_risk
+    assert ("is not allowed to write the index of doubts" in findings) == (line.removeprefix("~idem:* ") in findings) == is_at_risk
 
 
 def test_without_the_option_keys_survive_a_later_restriction_of_the_default_user(own, served, tmp_path, key):

@@ -143,7 +143,7 @@ def test_the_printed_rights_are_enough_permit_no_reset_and_are_tried_on_each_mas
         assert cluster.address(master) in idem.said
         master.cli("ACL", "SETUSER", "me", "+set")
     cluster.servers[0].cli("ACL", "SETUSER", "me", "+cluster")
-    assert "the user may run CLUSTER RESET" in idem("doctor", uri)
+    assert "the user is allowed to run CLUSTER RESET" in idem("doctor", uri)
 
 
 @pytest.mark.slow
@@ -192,7 +192,7 @@ def test_what_wait_replicas_cannot_keep_is_told(guarded, key, cluster):
     assert request(gateway, "/a", key).status == 200
     assert "set appendonly yes and appendfsync always" in gateway.log() and "set min-replicas-to-write to 1" in gateway.log()
     told = idem("doctor", line.split()[2], code=1)
-    assert told.count("if it restarts before a replica takes over") == 3 and told.count("min-replicas-to-write is not set") == 3
+    assert told.count("if this server restarts before a replica takes over") == 3 and told.count("min-replicas-to-write is not set") == 3
     for server in cluster.servers:
         server.cli("CONFIG", "SET", "min-replicas-to-write", "1")
     try:

@@ -76,7 +76,7 @@ def test_the_gateway_refuses_a_working_directory_that_would_end_a_path(tmp_path,
     (tmp_path / directory).mkdir()
     (tmp_path / directory / "keys").touch()
     said = idem("serve", "--upstream", "http://127.0.0.1:1", "--store", store, "--print-config", cwd=tmp_path / directory, code=None)
-    assert not said and f'the working directory has a "{directory[1]}"' in idem.said
+    assert not said and f'the working directory\'s path contains a "{directory[1]}"' in idem.said
 
 
 def test_the_command_drops_a_final_line_break_except_from_a_password():
