@@ -235,8 +235,15 @@ def test_the_module_writes_no_store_to_a_named_file(nginx, tmp_path):
 
 
 @pytest.mark.memory_only("it needs no store")
-def test_a_memory_store_that_no_machine_has_room_for_is_a_problem():
+@pytest.mark.skipif(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >= 256 << 30, reason="the largest memory store fits this machine")
+def test_a_memory_store_that_the_machine_has_no_room_for_is_a_problem():
     assert has(doctor("memory:?size=8m")["ok"], "the machine has enough memory")
+    problems = doctor("memory:?size=256g", code=1)["problem"]
+    assert has(problems, "and the machine has") and has(problems, "nginx will not start: set a smaller size")
+
+
+@pytest.mark.memory_only("it needs no store")
+def test_a_memory_store_with_an_invalid_size_is_a_problem():
     assert has(doctor("memory:?size=9000g", code=1)["problem"], "nginx will not start: set a size within the allowed range")
     assert has(doctor("memory:?size=much", code=1)["problem"], "has an invalid size")
 
