@@ -47,7 +47,7 @@ async def transfer_or_advise(key: UUID, account: str, cents: int) -> str:
 
 @contextlib.asynccontextmanager
 async def finish_payments(_server: MCPServer) -> AsyncIterator[None]:
-    """Waits for running payments at the exit, which would cancel them."""
+    """At exit, waits for running payments, so that they are not cancelled."""
     yield
     await asyncio.gather(*running, return_exceptions=True)
 
