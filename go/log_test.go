@@ -65,7 +65,9 @@ func TestALogThatPanicsChangesNoAnswer(t *testing.T) {
 
 func TestADefaultLogThatPanicsFailsNoOptionOfAnAdapter(t *testing.T) {
 	said, original, writer := catchStderr(t), slog.Default(), log.Writer()
-	defer log.SetFlags(log.Flags()) // slog.SetDefault also changes the package log.
+	// Restore the flags and output of the standard "log" package, because slog.SetDefault changes
+	// them too.
+	defer log.SetFlags(log.Flags())
 	defer log.SetOutput(writer)
 	defer slog.SetDefault(original)
 	slog.SetDefault(panickingLog)

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// limitTime works as chi's Timeout does: the handler gets a deadline, and a 504 follows if that has passed.
+// limitTime imitates the Timeout middleware of the chi router. It gives the handler a deadline, and
+// writes a 504 if the handler returns after that deadline.
 func limitTime(limit time.Duration) middleware {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -79,7 +80,8 @@ type packingWriter struct {
 
 func (w packingWriter) Write(data []byte) (int, error) { return w.packer.Write(data) }
 
-// packNaively announces its coding first, and leaves Content-Length alone.
+// packNaively compresses the response if the client asks for gzip. It sets Content-Encoding before the
+// handler runs, and does not correct Content-Length.
 func packNaively(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Accept-Encoding") == "gzip" {
