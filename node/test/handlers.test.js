@@ -1,4 +1,5 @@
-// The rules that the package applies itself to a handler's request and response, in each framework.
+// Tests how the Node package treats a handler's request and response in each framework. Covers the rules that the
+// package implements itself.
 "use strict";
 const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");
@@ -33,7 +34,10 @@ async function toResponse(work, request) {
   return new Response(body, { status });
 }
 
-/** Each returns the listener of an application that answers with the status and the body that work(headers) returns. */
+/**
+ * Each function builds a guarded application, and returns its request listener. The application answers with the status
+ * and body that work(headers) returns.
+ */
 const FORMS = {
   express: inExpress(express),
   express4: inExpress(express4),
@@ -51,7 +55,10 @@ const FORMS = {
   fetch: (options, work) => toListener(idem.fetch((request) => toResponse(work, request), options)),
 };
 
-/** Returns a function that sends a request, and resolves to its status with "replayed" or the code of Idem's error. */
+/**
+ * Starts a server, and returns an async function that sends it a request. The function's result is a string such as
+ * "201", "201 replayed" or, for an error from Idem, "409 outcome-unknown".
+ */
 async function listen(t, listener) {
   const server = http.createServer(await listener).listen(0, "127.0.0.1");
   t.after(() => server.close().closeAllConnections());
@@ -125,7 +132,8 @@ for (const [name, create] of Object.entries({ express, express4 })) {
   });
 }
 
-// These frameworks let an outer layer replace the handler's response. refuse() returns its status, or nothing.
+// In Koa and Hono, an outer middleware can replace the handler's response. refuse() returns the status of the
+// replacement, or undefined to keep the handler's response.
 const LAYERED = {
   koa: (status, refuse) =>
     new Koa()

@@ -1,4 +1,5 @@
-// Stored fingerprints depend on how a job's input is encoded. Version 0.11.0 has made each of these vectors, so never change one.
+// Stored fingerprints depend on how a job's input is encoded. The expected encodings in VECTORS come from version
+// 0.11.0, so never change them.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, test } = require("node:test");
@@ -6,7 +7,7 @@ const { createIdem } = require("..");
 
 const idem = createIdem({ store: "memory:" });
 after(() => idem.close());
-// Idem would refuse the keys "undefined" and "null".
+// Upper-case the key, because Idem would refuse the keys "undefined" and "null".
 const deliver = (key, input, result) => idem.once({ scope: "orders", key: key.toUpperCase(), input }, () => result).catch((error) => error.code);
 
 class Order {
@@ -48,7 +49,8 @@ const VECTORS = {
   ],
 };
 
-// A record whose input was a Buffer is found by exactly those bytes.
+// Idem uses the bytes of a Buffer input unchanged. So the second deliver() gets a replay only if `input` encodes to
+// exactly `vector`.
 for (const [name, [input, vector]] of Object.entries(VECTORS)) {
   test(`${name} keeps its encoding`, async () => {
     assert.deepEqual([await deliver(name, Buffer.from(vector), "first"), await deliver(name, input, "again")], ["first", "first"]);

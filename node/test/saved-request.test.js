@@ -1,4 +1,4 @@
-// The decisions of savedRequest(), in virtual time. tests/browser/ runs it in real browsers.
+// Tests the logic of savedRequest() with a fake clock. The tests in tests/browser/ run that function in real browsers.
 "use strict";
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
@@ -16,7 +16,7 @@ const fail = (message) => () => {
 };
 let loadedPages = 0;
 
-/** A browser's tab. Requests get its `answers`, of which the last one repeats. */
+/** A fake browser tab. Its fetch() responds with the items of `answers` in order, and then repeats the last item. */
 class Tab {
   now = 0;
   timers = new Set();
@@ -56,7 +56,10 @@ class Tab {
     t.mock.method(Date, "now", () => 1e12 + this.now);
   }
 
-  /** Loads a page, which shares only the storage with earlier pages. Returns a function that shows a form in it. */
+  /**
+   * Simulates a page load: the new page shares the tab's storage with earlier pages, but no module state. Returns a
+   * function that shows a form on the new page.
+   */
   async load() {
     const { savedRequest } = await import(`../client.mjs?${++loadedPages}`);
     return (options) => {
@@ -70,7 +73,7 @@ class Tab {
     return (await this.load())(options);
   }
 
-  /** Returns a form whose order has had no sure answer. */
+  /** Returns a form in the state "pending": its order was sent, but the outcome is unknown. */
   async openPending(options) {
     const form = await this.open(options);
     this.answers = [lost, answer(401), answer(201)];
@@ -365,7 +368,9 @@ test("subscribe() calls its listener at once, also within another listener", asy
 
 test("a server renders a locked form, and neither reads nor keeps an order", async (t) => {
   const tab = new Tab(t);
-  await tab.openPending(); // Newer versions of Node have a sessionStorage, which all users would share.
+  // Save an order, which server-side rendering must not read. In newer versions of Node, a server has a sessionStorage
+  // that all users would share.
+  await tab.openPending();
   delete globalThis.document;
   const form = await tab.open();
   assert.equal(see(form.view), "ready locked");
