@@ -1,4 +1,7 @@
-"""Stored fingerprints depend on how a job's input is encoded. Version 0.11.0 has made each of these vectors, so never change one."""
+"""Stored fingerprints depend on how a job's input is encoded.
+
+The expected encodings below come from version 0.11.0, so never change them.
+"""
 
 import collections
 import dataclasses
