@@ -1,4 +1,4 @@
-"""What only a form in React or Vue, or beside axios, can meet. test_orders.py has the troubles of all forms."""
+"""Tests the cases that arise only with React, Vue or axios. test_orders.py tests the cases common to all forms."""
 import re
 
 import pytest

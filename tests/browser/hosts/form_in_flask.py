@@ -10,7 +10,7 @@ from idem_middleware.flask import idempotent, install
 
 runs = itertools.count(1)
 app = Flask(__name__)
-app.jinja_options = {"autoescape": False}  # as for a template whose name ends in .j2
+app.jinja_options = {"autoescape": False}  # Turn escaping off, as Flask does for a template whose name ends in .j2.
 install(app, Idem("memory:"))
 
 
