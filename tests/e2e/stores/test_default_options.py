@@ -1,4 +1,7 @@
-"""A burst of callers on a store whose options all have their defaults.  python/tests/test_sqlite.py has that of SQLite."""
+"""Sends a burst of concurrent requests, with all options of the store at their defaults.
+
+The corresponding test for SQLite is in python/tests/test_sqlite.py.
+"""
 import concurrent.futures
 import uuid
 
@@ -22,7 +25,7 @@ def test_concurrent_callers_run_each_key_once(default_uri, serve, tally):
     served, keys = serve("--store", default_uri).ready(), [str(uuid.uuid4()) for _ in range(18)]
 
     def charge(key):
-        """A client retries these two, and a stalled machine can cause them."""
+        """Retries after a 409 or 503, as a client would. A stalled test machine can cause either status."""
         for _ in range(3):
             answer = request(served, "/charges?status=201", key)
             if answer.status not in (409, 503):
