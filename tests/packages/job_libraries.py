@@ -20,7 +20,7 @@ def find_python():
 
 @functools.cache
 def copy_for_node(base):
-    """Returns a folder under base with the programs of both folders, and their packages."""
+    """Copies PROGRAMS and EXAMPLES into one folder under `base`, installs their npm packages, and returns the path."""
     home = shutil.copytree(PROGRAMS, base / "jobs")
     shutil.copytree(EXAMPLES, home, dirs_exist_ok=True)
     subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=home, check=True)

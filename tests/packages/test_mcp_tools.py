@@ -64,7 +64,7 @@ def programs(request, tmp_path_factory):
 def start(bank, uri, log):
     @contextlib.contextmanager
     def start(command, script, uri=uri):
-        """script: how the bank answers."""
+        """`script` is the query string that tells the fake bank how to answer. See tests/e2e/harness/tally.py."""
         environment = make_environment(uri, BANK_URL=f"http://127.0.0.1:{bank.port}/transfers?{script}")
         with (open(log, "a", encoding="utf-8") as errors,
               subprocess.Popen(command, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors) as process):
@@ -85,7 +85,10 @@ def connect(programs, start):
 
 
 def time_out(agent, bank, *payments):
-    """The bank must wait at its gate."""
+    """Sends the payments, and expects each call to time out.
+
+    Pass "gate=NAME" to connect() first, so that the fake bank holds back its answers.
+    """
     assert agent.pay(*payments, seconds=3) == ["timeout"] * len(payments)
     wait_until(lambda: bank.count() == len(payments), what="the bank to get each payment")
 
@@ -119,7 +122,9 @@ def test_a_new_key_pays_again(connect, bank):
 
 
 def test_a_payment_finishes_after_its_client_has_left(programs, start, connect, bank):
-    """The test itself is the first client, because the official clients kill a server that needs two seconds to exit."""
+    """Talks to the server directly for the first call, because the official MCP clients kill a server that takes over
+    two seconds to exit.
+    """
     payment = make_payment()
     hello = {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}
     with start(programs.server, "gate=bank&text=paid") as server:

@@ -1,6 +1,7 @@
-"""The recipes for a payment's return URL make one order for each paid payment. Go's is in tests/go/contract_recipes_test.go.
+"""Tests the manual's code examples for a payment's return URL. They must create one order for each successful payment.
 
-The provider also finds an id in upper case, and the first attempt to create an order fails.
+The fake payment provider also accepts a payment's id in upper case. The first attempt to create an order fails.
+The Go example is tested in tests/go/contract_recipes_test.go.
 """
 
 import json
@@ -65,7 +66,7 @@ assert visit("a") == "order of a"
 assert sorted(tried) == ["a", "a", "b"], tried
 """
 
-VISITS = ["a", "a", "A", "b", "unpaid"]  # All come at once.
+VISITS = ["a", "a", "A", "b", "unpaid"]  # The payment ids of concurrent visits to the return URL.
 ORDERS = ["order of a", "order of a", "order of a", "order of b", None]
 
 

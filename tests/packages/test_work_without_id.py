@@ -1,4 +1,7 @@
-"""The manual's keys for work without an id skip a second delivery, but no later run with the same arguments."""
+"""Tests the idempotency keys that the manual recommends for jobs that have no id of their own.
+
+A second delivery of the same job must be skipped, but a new job with the same arguments must run.
+"""
 
 import subprocess
 

@@ -1,4 +1,4 @@
-"""An agent of LangGraph with the manual's tool, which prints each reminder.
+"""A LangGraph agent that uses the manual's tool "remind". For each reminder sent, it prints the user's id.
 
 Usage: agent.py RECIPE CHECKPOINTS CONVERSATION ask|ask-twice|crash|resume
 """
@@ -23,7 +23,7 @@ def crash_after_job(*arguments):
 
 
 def model(_state):
-    """Numbers the calls of each message from 0, as some providers do."""
+    """A fake language model. Like some real models, it numbers the tool calls of each message from call_0."""
     count = 2 if action == "ask-twice" else 1
     return {"messages": AIMessage("", tool_calls=[{"name": "remind", "args": {"user_id": "alice"}, "id": f"call_{n}"} for n in range(count)])}
 

@@ -1,4 +1,5 @@
-// Gives a worker of BullMQ tasks with equal arguments, and prints the number of reminders after each.
+// Sends a BullMQ worker several tasks that remind the same user. After each task, prints how many reminders have been
+// sent so far.
 import { randomUUID } from "node:crypto";
 import { on } from "node:events";
 

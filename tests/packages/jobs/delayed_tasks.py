@@ -1,4 +1,7 @@
-"""Sends delayed tasks with equal arguments to a worker of Celery, and prints the number of reminders after each."""
+"""Sends delayed tasks with equal arguments to a Celery worker.
+
+After each task, prints how many reminders have been sent so far.
+"""
 import os
 import sys
 

@@ -20,7 +20,8 @@ async function pay(payment, seconds) {
 for await (const line of createInterface({ input: process.stdin })) {
   const [seconds, calls] = JSON.parse(line);
   const seen = await Promise.all(calls.map((payment) => pay(payment, seconds)));
-  await client.listTools(); // After this answer, the server has read the cancellations.
+  // Make one more round trip, so that the server has read the cancellations of any calls that timed out.
+  await client.listTools();
   console.log(JSON.stringify(seen));
 }
 await client.close();

@@ -1,6 +1,7 @@
-"""The official MCP client for Python. Its arguments start the server.
+"""Runs the official MCP client for Python. The command-line arguments are the command that starts the server.
 
-Each line of input has the seconds to wait, and the arguments of simultaneous calls. A line of output has what the model sees of each.
+Each input line is a JSON array: [timeout in seconds, list of payments]. The tool "pay" is called for all those payments
+at once. Each output line is a JSON array of the texts that the language model would see, one for each call.
 """
 import asyncio
 import json
@@ -25,7 +26,8 @@ async def main():
         while line := await asyncio.to_thread(sys.stdin.readline):
             seconds, calls = json.loads(line)
             seen = await asyncio.gather(*(pay(client, arguments, seconds) for arguments in calls))
-            await client.list_tools()  # After this answer, the server has read the cancellations.
+            # Make one more round trip, so that the server has read the cancellations of any calls that timed out.
+            await client.list_tools()
             print(json.dumps(seen), flush=True)
 
 
