@@ -1,4 +1,7 @@
-"""The application's filters and handlers of logging, with a real store and real workers. The quick tests have the other rules."""
+"""Tests Idem with an application's logging filters and handlers, using a real store and real workers.
+
+python/tests/test_logging.py tests the other rules of logging.
+"""
 
 import contextlib
 import os
@@ -65,7 +68,10 @@ def serve(command, variables, **more):
 
 
 def check_results(folder):
-    """The worker exits right after its payment, while the slow mail server still lacks alerts."""
+    """Checks that the payment job's lease did not expire, and that an alert was mailed for each key in doubt.
+
+    The worker exits right after that job, before the slow mail server has received all the alerts.
+    """
 
     def read(name):
         return (folder / name).read_text().splitlines() if (folder / name).exists() else []

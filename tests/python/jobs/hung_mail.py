@@ -1,6 +1,7 @@
-"""A service whose alerts go to a mail server that hangs, and later is slow. It uses its store before any fork.
+"""A service that sends Idem's alerts to a fake mail server. The mail server hangs at first, and then responds slowly.
 
-It is a script, a WSGI application, and with BROKER an application of Celery. It writes its results to the folder RESULTS.
+The service uses its store before any fork, and writes its results to the folder $RESULTS.
+It runs as a script, as a WSGI application, or, if $BROKER is set, as a Celery application.
 """
 
 import os
@@ -16,7 +17,9 @@ from tools import STORE, attempt, by_order, handle_alerts, leave_doubt
 LEASE_SECONDS = 2
 RESULTS = pathlib.Path(os.environ["RESULTS"])
 hanging, recovered = threading.Event(), threading.Event()
-_log_thread.LONG_PATIENCE_SECONDS = 1  # so that a worker too has unwritten alerts at its exit
+# Shorten the time that a job in a forked worker waits for its alerts to be logged, so that the worker too exits with
+# alerts still queued.
+_log_thread.LONG_PATIENCE_SECONDS = 1
 
 
 def note(name, line):
@@ -42,7 +45,11 @@ once = idem.once("pay", key=by_order, repeatable=True, lease=f"{LEASE_SECONDS}s"
 
 @once
 def pay(order):
-    """Notes what a duplicate gets in another process, after the mail has hung for longer than the lease."""
+    """Makes the mail handler hang for longer than the lease.
+
+    Then, while the handler still hangs, runs a duplicate of this job in another process, and saves the duplicate's
+    result in a file.
+    """
     failures = threading.Thread(target=lambda: [leave_doubt(idem, each) for each in range(3)])
     failures.start()
     assert hanging.wait(30)
