@@ -1,23 +1,26 @@
-"""Finds the strings in a tree's sources from which the product makes its messages. Each value that is filled in becomes %s."""
+"""Finds the string literals from which Idem builds its messages, in a source tree. Placeholders become %s."""
 import ast
 import re
 
 QUOTED = r'"(?:[^"\\\n]|\\.)*"'
 COMMENT = r"/\*.*?\*/|//[^\n]*"
 CHARACTER = r"'(?:\\.[^'\n]*|[^'\\])'"
-# The value in a template of JavaScript can have one more level of braces.
+# Matches ${...} in a JavaScript template literal, with at most one level of nested braces.
 TEMPLATE_VALUE = r"\$\{(?:[^{}]|\{[^{}]*\})*\}"
 JAVASCRIPT_STRING = rf"{QUOTED}|'(?:[^'\\\n]|\\.)*'|`(?:{TEMPLATE_VALUE}|[^`\\]|\\.)*`"
 JAVASCRIPT_REGEX = r"[(,=:!&|?\[]\s*/(?![/*])(?:\[(?:[^\]\\\n]|\\.)*\]|[^/\\\n\[]|\\.)+/"
 GO_STRING = rf"{QUOTED}|`[^`]*`"
-# The phrases of src/warnings/language.h, and the fields of Python's format().
+# Matches a {name} placeholder, as used by Python's format() and for the phrases in src/warnings/language.h.
 PLACEHOLDER = r"\{\w*\}"
-# The packages' tests, and what their builds write in place.
+# Matches the packages' tests, and the files that their builds write into the source tree.
 NOT_SOURCE = re.compile(r"_test\.go$|^go/(testdata/|helper_|internal/translated/)|/node_modules/")
 
 
 def read_literals(source, string, joint, skipped):
-    """Yields the strings of a language that resembles C. Literals with only a joint between them make one string."""
+    """Yields the strings in the source code of a C-like language.
+
+    Literals separated only by the pattern `joint`, such as a plus sign, are joined into one string.
+    """
     for literals in re.findall(rf"{skipped}|((?:{string})(?:{joint}(?:{string}))*)", source, re.S):
         yield "".join(literal[1:-1] for literal in re.findall(string, literals, re.S))
 
@@ -67,7 +70,11 @@ READERS = {
 
 
 def find_strings(tree, sql_tree):
-    """Yields each line of each string. A release's own SQL is in sql_tree, because its tree has today's."""
+    """Yields the string literals in the source files under `tree`, line by line.
+
+    SQL files are read from `sql_tree` instead, because an old release's `tree` holds the current SQL files, not its
+    own.
+    """
     for pattern, read in READERS.items():
         for path in tree.glob(pattern):
             if not NOT_SOURCE.search(str(path.relative_to(tree))):

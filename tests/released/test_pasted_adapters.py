@@ -17,7 +17,7 @@ require_history()
 @pytest.mark.parametrize("framework", ["gin", "echo4", "echo5"])
 def test_a_pasted_adapter_passes_the_tests_of_its_release(tmp_path, version, framework):
     run("tar", "-x", "-C", tmp_path, input=git("archive", f"{RELEASES[version]}:tests/go", "recipes/checks", f"recipes/{framework}"))
-    for name in ("go.mod", "go.sum"):  # Today's libraries are compiled already.
+    for name in ("go.mod", "go.sum"):  # Use the current versions of the dependencies, which are already compiled.
         shutil.copy(SOURCES / name, tmp_path)
     (tmp_path / "go.work").write_text(f'go 1.26.0\nuse .\nreplace idem.invalid/middleware/idem => "{MODULE.resolve()}"\n')
     done = subprocess.run([GO, "test", "-race", "-count=1", "-vet=off", "-v", "-skip=UnderLoad", f"./recipes/{framework}"], cwd=tmp_path,
