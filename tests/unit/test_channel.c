@@ -714,8 +714,8 @@ TEST_F(a_warning_advises_only_what_its_language_has)
 		{"LABEL_SENSITIVE", "the option label", "out of keys and paths", "out of keys and paths"},
 		{"ASK_UNUSABLE", ". If askRule is \"gateway\", also return", ". Also return",
 	         ". Also return"},
-		{"JOB_IN_TRANSACTION", "by idem.requestId(", "by request_id(", "by idem.RequestID("},
-		{"BODY_CHANGED", "by idem.requestId(", "by request_id(", "by idem.RequestID("},
+		{"JOB_IN_TRANSACTION", "use idem.requestId(", "use request_id(", "use idem.RequestID("},
+		{"BODY_CHANGED", "using idem.requestId(", "using request_id(", "using idem.RequestID("},
 		{"RECORD_DAMAGED", "with --response or", "with --response or", "of Idem.Admin"},
 	};
 

@@ -580,7 +580,7 @@ def test_what_postgres_forgets_is_found():
     assert has(found["ok"], "the server is PostgreSQL") and has(found["ok"], "the server's clock")
     assert has(found["ok"], 'the schema "idem" has version 3') and has(found["ok"], "is not a superuser")
     assert has(doctor(uri.replace("gateway@", "owner@"), code=1)["warning"], "is a superuser")
-    assert has(doctor(uri + "?schema=other", code=3)["problem"], 'the schema "other" is missing — idem init')
+    assert has(doctor(uri + "?schema=other", code=3)["problem"], 'the schema "other" is missing — run idem init')
 
 
 @pytest.mark.slow
@@ -622,7 +622,7 @@ def test_a_role_without_rights_is_told():
     server = Postgres()
     server.psql("-f", os.path.join(os.path.dirname(__file__), "../../../src/stores/postgres/schema.sql"))
     uri = f"postgres://gateway@{server.host}:{server.port}/postgres"
-    assert has(doctor(uri, code=3)["problem"], "permission denied for schema idem — idem init STORE --role ROLE")
+    assert has(doctor(uri, code=3)["problem"], "permission denied for schema idem — to grant access, run idem init STORE --role ROLE")
 
 
 @pytest.mark.memory_only("no store is used")

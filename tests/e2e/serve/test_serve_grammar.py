@@ -306,7 +306,7 @@ def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
 
 
 @pytest.mark.parametrize("lines,said", [
-    (["POST /a window=3s"], "window= has no effect on POST /a: add contract=double-submit"),
+    (["POST /a window=3s"], "window= has no effect on POST /a, which does not stop double submits: add contract=double-submit"),
     (["PUT /a contract=double-submit", "POST /a"], "the contract of PUT /a stops no double submit"),
     (["PUT /* contract=double-submit", "POST /a window=3s contract=double-submit", "POST /b"], "")])
 def test_a_route_that_stops_no_double_submit_is_warned_of(lines, said):
