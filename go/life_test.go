@@ -41,7 +41,7 @@ func TestWrongOptionsAreRefusedWithTheirFix(t *testing.T) {
 		"stripe-webhooks":                            {idem.Contract("stripe-webhook")},
 		"use the option Transaction":                 {idem.Set("transaction", "on")},
 		`no setting "label" in Go`:                   {idem.Set("label", "on")},
-		"give only one User or Scope":                {idem.User(userID), idem.Scope(userID)},
+		"give only one option User or Scope":         {idem.User(userID), idem.Scope(userID)},
 		"the function of User or Scope is nil":       {idem.User(userID, nil)},
 		"an option is nil":                           {nil},
 	} {

@@ -270,7 +270,7 @@ func TestAUserWithoutWrapIsRefusedAndExplained(t *testing.T) {
 	router, i := gin.New(), checks.Open(t, idemgin.From(func(*gin.Context) string { return "7" }))
 	router.POST("/", gin.WrapH(i.Guard(http.NotFoundHandler())))
 	status := post(t.Context(), router, "1")
-	if i.Close(t.Context()); status != 400 || !strings.Contains(said.String(), "has not passed idemgin.Wrap") {
+	if i.Close(t.Context()); status != 400 || !strings.Contains(said.String(), "has not gone through idemgin.Wrap") {
 		t.Fatal(status, said.String())
 	}
 }
