@@ -14,7 +14,7 @@
 struct change_entry {
 	struct idem_id id;
 	struct idem_tag tag;
-	const char *state; /* NULL: the place is free */
+	const char *state; /* NULL if this slot of the table is free */
 };
 
 /* An id is a digest: any part of it is as good as a hash. */

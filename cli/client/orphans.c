@@ -3,10 +3,11 @@
  *
  * The order of the steps makes that safe: read the pin, see that its key is absent, and then remove exactly
  * that version of the pin.  If a request claims the key meanwhile, it rewrites the pin before it executes.
- * And before a guard restores or moves the key, it replaces the pin with one that this code never removes.
+ * Before a gateway restores a lost key, or moves a key to a new id, it marks the pin so that this code never
+ * removes it.
  *
- * A host pin ties a key to a host name.  It does not reveal the key's id, and it looks like a pin for a
- * caller.  So only a scan of all keys can show that a pin's key is absent.
+ * Only a scan of all keys can show that a pin's key is absent.  A pin for a host name does not reveal its
+ * key's id, and looks the same as a pin for a caller.
  */
 #include "client/orphans.h"
 
@@ -16,7 +17,10 @@
 #include "engine/cells.h"
 #include "io/message.h"
 
-/* A scan can miss a key that moves in the store at that moment, as when its ttl is shortened. */
+/*
+ * The store is scanned twice, because one scan can miss a key that is being rewritten, as when its ttl is
+ * shortened.
+ */
 #define SCANS 2
 
 struct candidate {
@@ -26,8 +30,8 @@ struct candidate {
 };
 
 /*
- * An id that links a candidate pin to a key: the pin's own id, or the owner stored in the pin.  The pin is
- * still needed if an existing key, or that key's host pin, has this id.
+ * An id that may link a pin to a key.  Each pin has two: its own id, and the id in its member "owner".  The
+ * pin is no orphan if either is the id of an existing key, or of such a key's host-name pin.
  */
 struct reference {
 	struct idem_id id; /* first, for compare_ids() */

@@ -51,8 +51,8 @@ struct transfer {
 /* ---- what to do ---- */
 
 /*
- * Returns the counter of the owner's writes.  It is in the tag's last bytes, in little-endian order.  It
- * starts at any value, and wraps around.
+ * Returns the write counter of a cell's tag.  The counter fills the tag's last bytes, in little-endian order.
+ * It starts at any value, and wraps around.
  */
 static uint32_t
 writes_of(const struct idem_tag *tag)
@@ -88,8 +88,9 @@ say_id(const struct idem_id *id, const char *what)
 }
 
 /*
- * The target store may have the pin from an earlier run.  Since then, the source's pin may have been renewed,
- * or tied to another caller or host.
+ * Tells whether to write the source's pin over "there", the target's cell.  Even a pin that an earlier run
+ * has copied may be outdated: the source's pin may since have been renewed, or tied to another caller or
+ * host.
  */
 static bool
 should_copy_pin(const struct item *item, const struct idem_cell *there)
@@ -171,8 +172,8 @@ after_read(struct item *item)
 	if (seen->state == IDEM_ABSENT || seen->retain_ms <= seen->age_ms)
 		return STAGE_OVER; /* it has expired or was deleted since the scan */
 	/*
-	 * Skip a cell that has changed since the scan.  This read may lack its response, and judge() has not
-	 * compared the new version with the target store.
+	 * Skip a cell that has changed since the scan, because judge() has checked only the old version.
+	 * Also, the payload may be missing, because it was requested with the old fingerprint.
 	 */
 	if (!is_same(&seen->tag, &item->cell.tag)) {
 		item->transfer->counts->changed++;
@@ -190,7 +191,7 @@ after_write(struct item *item)
 	if (item->to.applied)
 		count_success(item);
 	else if (is_same(&item->to.seen.tag, &item->cell.tag))
-		item->transfer->counts->present += !idem_id_is_pin(&item->id); /* a scan can repeat a key */
+		item->transfer->counts->present += !idem_id_is_pin(&item->id); /* the key was scanned twice */
 	else
 		item->transfer->counts->changed++;
 	return STAGE_OVER;

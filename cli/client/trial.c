@@ -11,7 +11,7 @@
 
 struct trial {
 	struct client *client;
-	struct idem_op op; /* carries the lock from one step to the next */
+	struct idem_op op; /* carries the claim's owner and attempt from one step to the next */
 	char label[IDEM_LABEL_PAYLOAD_MAX], record[128];
 	struct idem_bytes response; /* in record */
 };
@@ -41,7 +41,10 @@ is_response(struct idem_bytes payload)
 	       response.body.len == strlen(BODY) && memcmp(response.body.data, BODY, strlen(BODY)) == 0;
 }
 
-/* Runs one verb on the test key.  Returns IDEM_E_CORRUPT if the store's answer is not the expected one. */
+/*
+ * Runs one operation, such as IDEM_CLAIM, on the test key.  Returns IDEM_E_CORRUPT if the store's answer is
+ * not the expected one.
+ */
 static int
 step(struct trial *trial, enum idem_verb verb, enum idem_verdict expected)
 {
