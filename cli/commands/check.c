@@ -24,7 +24,7 @@ prepare(const struct arguments *arguments, struct argp_state *state)
 		argp_error(state, "%s", error);
 }
 
-/* Ends by the signal itself, so that a calling script stops too. */
+/* Reports the interruption, and raises the caught signal again, so that a calling script stops too. */
 static int
 end_interrupted(void)
 {

@@ -1,4 +1,4 @@
-/* idem contract: prints the embedded files of directives. */
+/* idem contract: lists the built-in contracts, or prints one as nginx directives. */
 #include <stdio.h>
 
 #include "contracts.h"

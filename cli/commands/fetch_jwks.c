@@ -1,4 +1,7 @@
-/* idem fetch-jwks: keeps the file of "idempotency_token" up to date, from cron. */
+/*
+ * idem fetch-jwks: downloads a token issuer's signing keys into the file that "idempotency_token" reads.  It
+ * is meant for cron.
+ */
 #include <stdlib.h>
 #include <sys/stat.h>
 

@@ -55,7 +55,7 @@ take_since(const char *text, struct argp_state *state)
 		           text);
 }
 
-/* A terminal or /dev/null has no log to offer. */
+/* Tells whether standard input may hold a log, which a terminal or /dev/null cannot. */
 static bool
 has_input(void)
 {
@@ -87,7 +87,10 @@ take_log_of(const char *config, struct argp_state *state)
 	serve_free(&gateway);
 }
 
-/* Scripts and cron give a command an empty pipe.  This waits for its first byte, as reading it would. */
+/*
+ * Tells whether standard input is empty, as the pipe from a script or cron often is.  Blocks until the first
+ * byte or the end of the input arrives.
+ */
 static bool
 has_empty_input(void)
 {
