@@ -11,7 +11,7 @@
 
 #include "io/message.h"
 
-/* See scripts/servers.sh. */
+/* The nginx that the build unpacks for the demo and the tests: see scripts/servers.sh. */
 #define UNPACKED_BY_MAKE "/var/cache/idem-build/usr/sbin/nginx"
 
 static bool

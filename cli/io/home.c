@@ -32,10 +32,13 @@ home_expand_store(char **uri)
 	struct uri_fault fault;
 	bool good;
 
-	/* The code that opens the store reports a fault. */
+	/* Leave an invalid URI as it is.  The code that opens the store reports the error. */
 	if (idem_uri_parse(*uri, &parsed, &fault) != IDEM_OK)
 		return true;
-	/* The later path goes first, so that the other offset stays valid. */
+	/*
+	 * Expand key_file first.  It follows the address in the URI, so expanding it does not shift
+	 * address_at.
+	 */
 	good = (parsed.key_file == NULL || expand_path(uri, parsed.key_file_at)) &&
 	       (!parsed.kind->in_directory || expand_path(uri, parsed.address_at));
 	idem_uri_free(&parsed);

@@ -1,4 +1,4 @@
-/* The table of "idem list", which can mark the labels that several callers have. */
+/* Prints the table of "idem list".  It can mark the labels that several callers share. */
 #include "io/key_table.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The table of "idem list", which can mark the labels that several callers have. */
+/* Prints the table of "idem list".  It can mark the labels that several callers share. */
 #ifndef IDEM_CLI_KEY_TABLE_H
 #define IDEM_CLI_KEY_TABLE_H
 
@@ -6,7 +6,7 @@
 
 struct key_row;
 
-/* The caller sets the first two members, and zeroes the others. */
+/* Set "columns" and "marks_labels", and zero the other members. */
 struct key_table {
 	unsigned columns; /* the same flags as for show_heading() */
 	/* Mark labels that several scopes share.  Rows are then buffered, and sorted by label. */

@@ -13,8 +13,10 @@ libcurl_open(const char *ca_file)
 		say("cannot initialize libcurl");
 		return NULL;
 	}
-	/* The bundle's launcher sets this variable where the system keeps its certificates elsewhere than
-	 * Debian. */
+	/*
+	 * Honor SSL_CERT_FILE, which packaging/bundle/launcher sets because some systems do not keep their CA
+	 * certificates where Debian does.
+	 */
 	if (ca_file == NULL)
 		ca_file = getenv("SSL_CERT_FILE");
 

@@ -1,6 +1,6 @@
 /*
  * Memory that lives until the process ends, for commands that run only briefly.
- * These functions do not fail: without memory they say so and end the process.
+ * These functions do not fail: if allocation fails, they print an error and exit.
  */
 #ifndef IDEM_CLI_POOL_H
 #define IDEM_CLI_POOL_H

@@ -12,7 +12,10 @@
 
 /* If a message quotes only the beginning of a secret, this many bytes are enough to recognize the secret. */
 #define PREFIX_MIN 8
-/* A line must reach the filter whole, and Linux allows 128 kB in an argument. */
+/*
+ * The size of the buffer for one line of output.  write_masked() must get each line whole, and a line can
+ * quote an argument, which Linux allows to have 128 kB.
+ */
 #define LINE_BYTES (512 << 10)
 
 enum { PASSWORD, OPTION, CREDENTIALS, PART, KINDS };
@@ -171,9 +174,9 @@ common_len(const char *text, const char *at, const char *end)
 }
 
 /*
- * Returns how many bytes of the line, from "at" on, repeat the secret.  The bytes around the secret must
- * match too.  Otherwise, with the password "postgres", that word would be masked in every message, and a
- * reader could guess the password.
+ * Returns how many bytes of the line, from "at" on, match the secret.  The surrounding bytes must also match
+ * the text that the secret came from.  Otherwise a password such as "postgres" would be masked wherever that
+ * word occurs, and a reader could guess it.
  */
 static size_t
 match(struct idem_bytes secret, const char *line, const char *at, const char *end)

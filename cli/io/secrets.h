@@ -43,7 +43,9 @@ bool secrets_remember_part(const char *text, size_t offset, size_t len);
 bool secrets_take_arguments(char **argv);
 /* Remembers the segments of a configured URL path that look secret. */
 bool secrets_remember_path(struct idem_bytes path);
-/* Replaces stdout or stderr with a line-buffered stream that writes "***" for all those secrets. */
+/*
+ * Replaces stdout or stderr with a line-buffered stream that writes "***" in place of each remembered secret.
+ */
 bool secrets_filter(FILE **stream);
 
 #endif
