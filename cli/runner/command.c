@@ -8,7 +8,10 @@
 #include "engine/guard_redirect.h"
 #include "io/message.h"
 
-/* In --help, a command's own options come after its groups. */
+/*
+ * The argp group number of a command's own options.  It is high, so that --help lists them after the shared
+ * groups.
+ */
 #define OWN_GROUP 9
 
 /*

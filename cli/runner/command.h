@@ -55,7 +55,10 @@ struct command {
 
 /* Reads the arguments, opens the store, runs the command, and closes the store.  Returns the exit code. */
 int command_run(const struct command *command, int argc, char **argv);
-/* Reads the arguments again.  False, said why. */
+/*
+ * Parses the arguments.  "idem serve" calls this again for each reload.  Returns false after printing the
+ * reason.
+ */
 bool command_parse(struct context *context);
 
 /*

@@ -25,7 +25,10 @@ struct search {
 	bool has_more;
 };
 
-/* Clients choose these texts, so they must not control the terminal. */
+/*
+ * Copies the bytes, with "?" for each unprintable one.  Labels and callers' names come from clients, and
+ * could otherwise send control codes to the terminal.
+ */
 static void
 copy_printable(struct idem_bytes bytes, char *text, size_t size)
 {
@@ -75,7 +78,7 @@ holds_key(const struct idem_key_name *key, const char *argument)
 	return key->text == argument;
 }
 
-/* Tells whether --id replaces this argument. */
+/* Tells whether put_command() leaves out this argument, because --id replaces it. */
 static bool
 is_replaced(const struct context *context, int number)
 {
@@ -84,7 +87,7 @@ is_replaced(const struct context *context, int number)
 
 	if (holds_key(key, argument) || strcmp(argument, "--") == 0)
 		return true;
-	/* The option "--part" stands before its value. */
+	/* If the next argument is a part of the key, this one is the option "--part". */
 	for (size_t i = 0; i < key->part_count; i++)
 		if (key->parts[i].data == context->argv[number + 1])
 			return true;
@@ -109,7 +112,7 @@ put_command(const struct context *context, const char *id)
 			continue;
 		/*
 		 * Mask the argument here if it has a secret and an apostrophe.  Shell quoting would change
-		 * the text, so the filter on stderr would not recognize the secret.
+		 * the text, so secrets_filter() would no longer recognize the secret on stderr.
 		 */
 		if (strchr(argument, '\'') != NULL && secrets_are_in(argument))
 			argument = "***";
@@ -157,10 +160,14 @@ may_use(const struct arguments *arguments, enum find_purpose purpose)
 
 	if (purpose == FIND_TO_SHOW)
 		return true;
-	/* The search compares neither the namespace nor the other parts. */
+	/*
+	 * The search ignores the namespace and --part.  If the user gave either, the key found may be wrong.
+	 */
 	if (arguments->key_space != NULL || arguments->key.part_count > 0)
 		return false;
-	/* Any caller can have "order-1", but a random key names one request. */
+	/*
+	 * Without a confirmation, accept only a random key.  A key such as "order-1" may be another caller's.
+	 */
 	return purpose == FIND_TO_ASK || idem_http_is_random((struct idem_bytes){key, strlen(key)});
 }
 
