@@ -36,8 +36,8 @@ add_cure(const struct serve *serve, char **cure, const struct directive *contrac
 }
 
 /*
- * Returns the value that the route inherits from above its contract's path, or else "option".  Returns NULL
- * if there is no value, if the value is "off", or if the route has its own.
+ * Returns the route's value of the directive "name", or "option" if there is no such directive.  Returns NULL
+ * if the value is "off", or is not inherited from outside the contract's path.
  */
 static const char *
 inherited(const struct block *route, const char *name, const char *option)
@@ -75,8 +75,8 @@ note_inherited_callers(struct serve *serve, const struct block *route)
 	    (!token && !user && (scope == NULL || !serve_split_scope(scope).required)))
 		return true;
 	/*
-	 * The advice also replaces the inherited scopes.  With "token=off", nginx refuses a fallback scope,
-	 * and any scope that uses the token's claims.
+	 * Build the warning's advice.  It must override the inherited scopes too: with "token=off", nginx
+	 * refuses a fallback scope, and any scope that uses the token's claims.
 	 */
 	good = (!token || add_cure(serve, &cure, contract, "token", "off")) &&
 	       (inherited(route, "idempotency_whoami", NULL) == NULL ||
@@ -119,7 +119,7 @@ has_guarded_post(const struct plan *plan)
 	return false;
 }
 
-/* Notes a "route" line that asks for protection against double submits, but does not get it. */
+/* Warns if a "route" line has settings against double submits that have no effect. */
 static bool
 note_double_submits(struct serve *serve, const struct plan *plan, const struct block *route)
 {
@@ -133,8 +133,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 		                 "contract=double-submit",
 		                 line->name);
 	/*
-	 * This note is only for a caller= on the route's own line.  A general "caller" setting may be meant
-	 * for other routes, so only the start-up summary mentions it.
+	 * Warn only about a caller= on the route's own line.  A gateway-wide "caller" may be meant for other
+	 * routes, and is mentioned in the start-up summary instead.
 	 */
 	if (route->caller == CALLER_OF_ROUTE && plan_shares_submits(plan, route))
 		return words_add(&serve->notes,
@@ -142,8 +142,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 		                 "as with caller=\"header X-Device-Id\"",
 		                 line->name);
 	/*
-	 * Only a POST can be a double submit.  Any other method merely ends the time window of an earlier
-	 * POST.
+	 * Only a POST can be a double submit.  Any other method only ends the time window in which a repeated
+	 * POST counts as a duplicate.
 	 */
 	return route->contract == NULL || !route->contract->of_route ||
 	       is_listed(line->methods, "POST", strlen("POST")) || has_guarded_post(plan) ||
@@ -154,8 +154,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 }
 
 /*
- * Notes a setting that the route's contract overrides.  On a command line, a general setting looks as if it
- * applied to the contract's paths too.
+ * Warns if the route's contract overrides the directive.  On a command line, a gateway-wide setting looks as
+ * if it also applied to the contract's paths.
  */
 static bool
 note_overridden(struct serve *serve, const struct block *route, const struct directive *directive)
@@ -169,8 +169,8 @@ note_overridden(struct serve *serve, const struct block *route, const struct dir
 		return true;
 	name = directive->name + OWN_PREFIX_LEN;
 	/*
-	 * Does not advise overriding the namespace of webhooks.  They need no scope only because their
-	 * contract sets the namespace.
+	 * For webhooks, do not advise overriding the contract's namespace.  Without that namespace, they
+	 * would need a scope.
 	 */
 	if (serve_is_for_webhooks(contract) && strcmp(name, "namespace") == 0)
 		return words_add(&serve->notes,
@@ -200,7 +200,8 @@ note_contract(struct serve *serve, struct block route)
 {
 	bool good;
 
-	route.guarded = true; /* a --guard may begin below the contract's path */
+	/* Treat the route as guarded, because a --guard may cover a subpath of the contract's path. */
+	route.guarded = true;
 	good = note_inherited_callers(serve, &route);
 	for (const struct directive *each = route.first; good && each != NULL; each = each->next)
 		good = !plan_applies(each, &route) || note_overridden(serve, &route, each);
@@ -229,7 +230,10 @@ find_permissive(const struct block *route, const char *name)
 	                                                                                            : NULL;
 }
 
-/* "exposed" is a path without a contract for webhooks, to which the directive also applies. */
+/*
+ * Warns that a directive meant for the contract's webhooks also applies to "exposed", a path without a
+ * contract for webhooks.
+ */
 static bool
 warn_of_escape(struct serve *serve, const struct directive *contract, const struct directive *directive,
                const char *exposed)
@@ -239,8 +243,8 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 	bool good;
 
 	/*
-	 * A setting that names a header, and is for a shorter path than the contract's, is meant for the API.
-	 * It gets no warning.
+	 * Do not warn if the setting uses a header, and its path is shorter than the contract's.  Such a
+	 * setting is meant for the rest of the API, and not for the webhooks.
 	 */
 	if (directive->path_len < contract->path_len && strstr(directive->value, "$http_") != NULL)
 		return true;
@@ -252,8 +256,8 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 }
 
 /*
- * Warns if a --set that lifts the login for a webhook path also lifts it for other paths of the API.  Version
- * 0.3 advised such a --set.
+ * Warns if a --set that turns authentication off for a webhook path also turns it off for other paths of the
+ * API.  Version 0.3 advised such a --set.
  */
 static bool
 note_escaped(struct serve *serve, const struct plan *plan, const char *name)
@@ -334,8 +338,8 @@ is_used(const struct plan *plan, const struct directive *directive)
 }
 
 /*
- * Notes each general setting that has no effect: this route's contract overrides the setting, and no other
- * route uses it.
+ * Warns about each setting from outside the "route" line that has no effect: this route's contract overrides
+ * the setting, and no other route uses it.
  */
 static bool
 note_unused(struct serve *serve, const struct plan *plan, const struct block *route, bool *is_judged)

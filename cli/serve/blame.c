@@ -49,7 +49,7 @@ read_line(const char *path, unsigned long number)
 	return line;
 }
 
-/* Tells whether this --set has become the line "NAME VALUE;". */
+/* Tells whether the line "NAME VALUE;" of nginx's configuration was generated from this --set. */
 static bool
 has_written(const char *set, const char *line)
 {
@@ -108,7 +108,10 @@ is_named_by(const struct origin *origin, const char *word, size_t len)
 	return is_listed(directive.name, word, len);
 }
 
-/* nginx finds some errors only at the end of the file, such as a missing certificate. */
+/*
+ * Returns where the user gave the setting that nginx's message quotes.  The message's line number does not
+ * always help: nginx detects some errors, such as a missing certificate, only at the end of the file.
+ */
 static const char *
 find_by_quoted_word(const struct serve *serve, const char *message)
 {
@@ -181,7 +184,10 @@ say_error(const struct serve *serve, const char *message)
 		    "or put the whole URI into a store-file, which only \"idem serve\" reads");
 }
 
-/* Cuts " in CONFIG:LINE" off the message, and returns the place that the line comes from, or NULL. */
+/*
+ * Cuts " in CONFIG:LINE" off the message.  Returns where the user gave the setting behind that generated
+ * line, or NULL.
+ */
 static const char *
 take_position(const struct serve *serve, const char *config, char *message)
 {

@@ -18,8 +18,8 @@
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
 /*
- * Adds "given" as an option, or else "otherwise" as a default.  A --set overrides a default, but nginx
- * refuses a --set that contradicts an option.
+ * Adds the user's value "given" to plan->options, or if there is none, "otherwise" to plan->defaults.  A
+ * --set can override a default, but not an option: nginx would refuse the duplicate directive.
  */
 static bool
 add_option(struct plan *plan, const char *directive, const char *given, const char *otherwise)
@@ -94,8 +94,9 @@ add_connections(struct plan *plan)
 	                        smaller(share, number_or(serve, "worker_rlimit_nofile", limit.rlim_max)));
 	files = smaller(2 * connections, limit.rlim_max); /* each connection may also have a temporary file */
 	/*
-	 * "keepalive" is half of worker_connections, because a request takes two connections.  A connection
-	 * to the API that is not kept alive blocks a local port for a minute.
+	 * "keepalive" is half of worker_connections, because each request uses two connections: one from the
+	 * client, and one to the API.  A lower value would close more connections to the API, and each would
+	 * block a local port for a minute.
 	 */
 	return (files <= limit.rlim_cur ||
 	        words_add(&plan->defaults, "main worker_rlimit_nofile=%" PRIu64, files)) &&
@@ -119,7 +120,10 @@ is_for_workers(const char *entry, bool same_user)
 	return same_user && strncmp(entry, "HOME=", 5) == 0;
 }
 
-/* nginx clears the environment of its workers.  Only names are written: a value may be a password. */
+/*
+ * Adds an "env" directive for each variable that the workers need, because nginx clears their environment.
+ * The directives hold only the names, because a value may be a password.
+ */
 static bool
 add_environment(struct plan *plan)
 {
@@ -270,7 +274,7 @@ add_proxy(struct plan *plan)
 		good = words_add(&plan->defaults, "http %s_%s", plan->module, for_tls[i]);
 	for (size_t i = 0; good && timeout != NULL && i < COUNT(timeouts); i++)
 		good = words_add(&plan->options, "http %s_%s_timeout=%s", plan->module, timeouts[i], timeout);
-	/* The client's side of a gRPC stream is a request body. */
+	/* Apply the timeout to request bodies too, because the client's side of a gRPC stream is one. */
 	return good && (!plan->upstream.grpc || add_option(plan, "http client_body_timeout", timeout, NULL));
 }
 
@@ -340,7 +344,10 @@ static const char *const need_buffering[] = {"proxy_buffers",
 
 enum { SIZES = 4 };
 
-/* A directive's last argument in bytes, or 0.  nginx refuses a malformed one. */
+/*
+ * Returns the directive's last argument as a size in bytes, or 0 if the directive is NULL or has no number.
+ * A malformed size is left for nginx to refuse.
+ */
 static uint64_t
 size_of(const struct directive *directive)
 {
@@ -355,7 +362,10 @@ size_of(const struct directive *directive)
 	return unit != NULL ? size << (10 + (unit - units) / 2 * 10) : size;
 }
 
-/* The largest buffer for response headers, up to 64 kB, that nginx accepts beside the operator's sizes. */
+/*
+ * Returns the largest proxy_buffer_size, up to 64 kB, that nginx accepts together with the other buffer sizes
+ * that the operator has set.
+ */
 static uint64_t
 header_buffer_size(const struct block *block)
 {
@@ -363,7 +373,10 @@ header_buffer_size(const struct block *block)
 	uint64_t count =
 		buffers != NULL ? strtoull(buffers->value + strspn(buffers->value, " \"'"), NULL, 10) : 1;
 	uint64_t busy = size_of(plan_find(block, "proxy_busy_buffers_size")), size = 64 << 10;
-	/* By default two buffers may be busy, and one more must be free. */
+	/*
+	 * By default, proxy_busy_buffers_size is twice the buffer size.  nginx requires it to fit into all
+	 * proxy_buffers but one.
+	 */
 	const uint64_t limits[] = {busy != 0 ? busy : (count - 1) * size_of(buffers) / 2,
 	                           size_of(plan_find(block, "proxy_temp_file_write_size")),
 	                           size_of(plan_find(block, "proxy_max_temp_file_size"))};

@@ -1,7 +1,7 @@
 /*
- * Translates "caller", which says how clients sign in, into a scope, a token or a whoami.
+ * Translates "caller", which says how clients sign in, into values for --scope, --token and --whoami.
  *
- * The value of each scope is part of the stored ids, so it must never change.
+ * Stored ids depend on what each generated scope evaluates to, so that result must never change.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -178,8 +178,8 @@ read_tenants(struct caller *caller, char **prefix)
 }
 
 /*
- * Wraps the rules in caller->map in a "map" block, and makes the map's variable the scope.  The variable's
- * name has a hash of the rules, because the module detects a changed scope by its text.
+ * Turns the rules in caller->map into a "map" block, whose variable becomes the scope.  The variable's name
+ * includes a hash of the rules, because the module detects a changed scope only by its text.
  */
 static bool
 use_map(struct caller *caller, const char *source)
@@ -212,7 +212,10 @@ read_cookie(struct caller *caller, const char *tenant)
 
 	if (name[0] == '\0' || name[strspn(name, VARIABLE_LETTERS "-.")] != '\0')
 		return refuse(caller, "give only the name of the cookie");
-	/* nginx has no variable for a name such as connect.sid. */
+	/*
+	 * Use $cookie_NAME if possible.  nginx has no such variable for a name like connect.sid, which needs
+	 * a map.
+	 */
 	if (tenant[0] == '\0' && strpbrk(name, "-.") == NULL)
 		return set_text(&caller->scope, "$cookie_%s required", name);
 	return set_text(&caller->map, "\"~(?:^|;) *\\Q%s\\E=([^;]+)\" \"%s$1\";", name, tenant) &&

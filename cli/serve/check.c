@@ -34,7 +34,7 @@ check_below(const struct serve *serve, const char *dir)
 	if (serve->log_file != NULL && can_be_created(serve->log_file))
 		tried.log_file = NULL;
 	tried.store = serve_store_to_try(serve, dir);
-	/* Tells the user why the store is a temporary one, because nginx logs the name of each new store. */
+	/* Tell the user about the temporary store, because nginx will log its name when creating it. */
 	if (tried.store != NULL && strcmp(tried.store, serve->store) != 0)
 		say("%s does not exist yet, so a temporary store is checked instead",
 		    PUBLIC_ADDRESS(serve->store));

@@ -9,7 +9,7 @@
 
 #define LINES_NAMED 3
 
-/* Turns "NAME=VALUE" of serve->shown into a line. */
+/* Converts "NAME=VALUE" from serve->shown to a line of idem.conf, and adds that line to the list. */
 static bool
 add_line(struct words *lines, const char *option)
 {

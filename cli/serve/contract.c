@@ -50,8 +50,8 @@ serve_contract_sets(const struct directive *contract, const struct directive *di
 	struct contract_directive line;
 
 	/*
-	 * A contract never overrides idempotency_outcome, because its outcome rules do not replace the user's
-	 * rules or expression.
+	 * A contract never overrides idempotency_outcome: the user's "outcome" rules or expression apply in
+	 * addition to the contract's rules.
 	 */
 	return strcmp(directive->name, "idempotency_outcome") != 0 &&
 	       find_line(contract_of(contract), directive->name, directive, &line);

@@ -16,7 +16,9 @@
 
 #define CLIENT_PATIENCE_S 2
 #define COMPARISON_PATIENCE_S 10
-/* A reload may wait for an issuer's keys, for the upstream's name, and for nginx. */
+/*
+ * A reload may wait for the download of a token issuer's keys, for the upstream's DNS lookup, and for nginx.
+ */
 #define GATEWAY_PATIENCE_S 120
 
 /*

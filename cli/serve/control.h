@@ -20,8 +20,8 @@ enum control_request {
 	/* reloads despite the risks, if the settings are unchanged since the last refusal */
 	CONTROL_CONFIRM = 'y',
 	/*
-	 * used for SIGHUP, and never sent over the socket; like CONTROL_FORCE, but does not test the servers
-	 * first
+	 * used for SIGHUP, and never sent over the socket; like CONTROL_FORCE, but does not first test that a
+	 * changed store or upstream works
 	 */
 	CONTROL_SIGNAL = 's',
 };

@@ -33,7 +33,7 @@ add_contracts(struct serve *serve)
 	return good;
 }
 
-/* The default label begins with the key, because a long label is truncated. */
+/* The default label begins with the key, so that truncating a long label cuts the URI first. */
 static bool
 set_default_label(struct serve *serve)
 {
@@ -42,7 +42,10 @@ set_default_label(struct serve *serve)
 	       words_add(&serve->sets, "label=\"$idempotency_client_key $request_method $uri\"");
 }
 
-/* On systems that lack Debian's file of CA certificates, the bundle's launcher sets SSL_CERT_FILE. */
+/*
+ * Returns Debian's file of CA certificates.  If that is missing and $SSL_CERT_FILE is set, as by
+ * packaging/bundle/launcher, returns that variable's value.
+ */
 static const char *
 default_ca(void)
 {
@@ -110,7 +113,7 @@ note_without_effect(struct serve *serve, const struct serve_upstream *upstream)
 		if (strncmp(directive.name, other, strlen(other)) != 0)
 			continue;
 		if (strcmp(directive.name + strlen(other), "pass") == 0)
-			return true; /* a route has its own backend with the other protocol */
+			return true; /* no warning: a route has its own backend with that protocol */
 		memcpy(unused, directive.name, sizeof unused);
 	}
 	return unused[0] == '\0' ||

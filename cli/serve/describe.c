@@ -31,7 +31,7 @@ has_public_value(const struct directive *directive)
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		if (strstr(directive->name, parts[i]) != NULL)
 			return true;
-	/* A header that is set to one variable, or removed. */
+	/* A directive for a header is safe if its value is a single variable, or "" to remove the header. */
 	if (last != NULL)
 		return strstr(directive->name, "_header") != NULL && last == strchr(directive->value, ' ') &&
 		       is_variable_or_empty(last + 1);
@@ -94,8 +94,8 @@ join_options(struct serve *serve)
 }
 
 /*
- * A value without a recorded origin counts as coming from the configuration file.  A path loses its origin
- * when it is resolved against that file's directory.
+ * Tells whether the value comes from the configuration file.  This is assumed for a value without a recorded
+ * origin, because the file's relative paths lose their origin in resolve_paths().
  */
 static bool
 is_from_file(const struct serve *serve, const char *name, const char *value)
@@ -127,8 +127,8 @@ add_options(struct serve *serve, enum source source)
 }
 
 /*
- * The options from the configuration file are listed after the option "config".  Version 0.6.0 listed
- * "config" last, but can read this order too.
+ * Lists the configuration file's options after the option "config", so that "idem report" can distinguish
+ * them from flags.  This order also works with "idem report" of version 0.6.0.
  */
 bool
 serve_describe(struct serve *serve)

@@ -9,7 +9,10 @@
 #include "io/message.h"
 #include "serve/serve.h"
 
-/* A container with a read-only root still has /dev/shm. */
+/*
+ * If TMPDIR is an absolute path and not too long, it is the only choice.  Otherwise the choices are /tmp and
+ * then /dev/shm, which a container has even with a read-only root.
+ */
 const char *
 serve_temporary_place(size_t number)
 {

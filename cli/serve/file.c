@@ -51,7 +51,7 @@ trim(char *text)
 
 /*
  * Refuses an unquoted value that ends with ";", and an unquoted "guard", "policy" or "store" with spaces.
- * nginx would need quotes for these too.  Here the ";" or the extra words would become part of a path.
+ * Otherwise the ";" or the extra words would become part of a path.  nginx would need quotes for these too.
  */
 static bool
 is_one_word(const char *name, const char *value)
@@ -111,8 +111,9 @@ cannot_read(const char *name)
 }
 
 /*
- * Tells whether a comment hides more text behind a lone carriage return.  Outside a comment, a carriage
- * return is refused as a control character.
+ * Tells whether more text follows a lone carriage return within a comment.  That text looks like a new line,
+ * but is ignored as part of the comment.  Outside a comment, a carriage return is refused as a control
+ * character.
  */
 static bool
 has_lines_in_comment(const char *line)
@@ -205,8 +206,8 @@ look_beside(const char *directory, char **path, bool always)
 }
 
 /*
- * Notes that an LMDB path is relative to the working directory.  Resolving it against the configuration
- * file's directory would hide the existing records.
+ * Warns that an LMDB path is relative to the working directory.  The path is not resolved against the
+ * configuration file's directory, because the gateway would then miss its existing records.
  */
 static bool
 note_relative_store(struct serve *serve, const char *store, const char *directory)

@@ -19,19 +19,25 @@ has_trusted_owner(const struct stat *file)
 	       (geteuid() == 0 && sudoer != NULL && strtoul(sudoer, NULL, 10) == file->st_uid);
 }
 
-/* Many systems give each user a group of the same name, and let that group write to new files. */
+/*
+ * Tells whether the file's group is the personal group of its owner, with no other members.  Many systems
+ * give each user such a group, and make new files writable by it.
+ */
 static bool
 has_private_group(const struct stat *file)
 {
 	const struct passwd *owner = getpwuid(file->st_uid);
 	const struct group *group = getgrgid(file->st_gid);
 
-	/* The group "root" is never private, because containers run any user in that group. */
+	/* The group "root" never counts, because containers give that group to arbitrary users. */
 	return owner != NULL && group != NULL && file->st_gid != 0 && owner->pw_gid == file->st_gid &&
 	       strcmp(owner->pw_name, group->gr_name) == 0 && group->gr_mem[0] == NULL;
 }
 
-/* With an access control list, the group's permission bits also cover all users and groups on that list. */
+/*
+ * A group that contains only the file's owner may have write permission, unless the file has an access
+ * control list.  The group's write bit then also covers the users and groups on that list.
+ */
 static bool
 others_can_write(const char *path, const struct stat *file)
 {
@@ -41,7 +47,10 @@ others_can_write(const char *path, const struct stat *file)
 	       (!has_private_group(file) || getxattr(path, "system.posix_acl_access", NULL, 0) > 0);
 }
 
-/* The file can name a program to run, so nobody else may be able to change it, or to replace it. */
+/*
+ * Returns why ./idem.conf is unsafe to read, or NULL.  The file can name a program to run, so other users
+ * must not be able to change or replace it.
+ */
 static const char *
 find_danger(const struct stat *file)
 {

@@ -32,7 +32,10 @@ bool plain_split(const char *text, struct words *words);
  * no plain form.
  */
 bool plain_spell(const char *set, char **line);
-/* Sets *text to the value, with "header NAME" in the place of each variable for a header. */
+/*
+ * Sets *text to the value, with each variable such as $http_x_api_key written as "header x-api-key".  A value
+ * with quotes is copied unchanged.
+ */
 bool plain_spell_headers(const char *value, char **text);
 
 /* caller.c */
@@ -50,7 +53,7 @@ struct caller {
 	char *scope, *token, *whoami; /* values for --scope, --token and --whoami */
 	struct words claims;          /* each --set that the scope needs */
 	char *map;                    /* the nginx "map" block that the scope needs */
-	bool has_underscores;         /* the name of a header contains "_" */
+	bool has_underscores;         /* this setting names a header that contains "_" */
 };
 
 /* Call caller_free() after a failure too. */
@@ -58,7 +61,7 @@ bool caller_read(const char *text, struct caller *ret_caller);
 void caller_free(struct caller *caller);
 /* Returns the value of the first parameter that begins with this "NAME=", or NULL. */
 const char *caller_find(const struct caller *caller, const char *name);
-/* Returns caller->scope, or else the default scope of the caller's token or whoami. */
+/* Returns caller->scope.  If that is NULL, returns the scope that --token or --whoami implies. */
 const char *caller_get_scope(const struct caller *caller);
 
 /* route.c */

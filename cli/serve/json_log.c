@@ -1,12 +1,12 @@
 /*
  * Writes the format of the JSON log.
  *
- * The module repairs two things for JSON: nginx's escape=json passes bytes that are not UTF-8, and $status
- * can be 000.
+ * The format uses the module's variables, because nginx's own can give invalid JSON: escape=json passes bytes
+ * that are not UTF-8, and $status can be 000.
  *
  * On a pipe, lines from two workers can mix if they exceed PIPE_BUF (4096 bytes), so the members of type TEXT
- * are truncated there.  The rest of a line takes under 970 bytes.  If several TEXT members are long, the URI
- * gets less room.
+ * are truncated in that case.  The rest of a line takes under 970 bytes.  If several TEXT members are long,
+ * the member "uri" gets less room.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -62,8 +62,8 @@ static const struct member {
 };
 
 /*
- * On a pipe or a socket, the options are logged in pieces.  If standard output is a socket, the log goes to
- * syslog, which also limits the length of a line.
+ * Writes the directive that logs the gateway's options.  If the log is a pipe or a syslog socket, the options
+ * are logged in pieces, because lines must be short there.
  */
 static void
 put_options(FILE *out, const char *description, mode_t output)

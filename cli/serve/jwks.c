@@ -1,5 +1,6 @@
 /*
- * --token URL: nginx is given a file instead, and this process keeps that file up to date.
+ * Handles --token URL.  This process keeps downloading the issuer's signing keys into a file, and nginx gets
+ * that file instead of the URL.
  *
  * Without --jwks-dir the file's name is relative, so nginx looks for it beside its configuration.
  */
@@ -48,7 +49,10 @@ name_file(const char *dir, const char *url, char **place)
 	return set_text(place, "%s%sjwks-%s.json", dir != NULL ? dir : "", dir != NULL ? "/" : "", hex);
 }
 
-/* value points into *text, at the arguments of idempotency_token. */
+/*
+ * If the first argument of idempotency_token is a URL, replaces it in *text with the name of the downloaded
+ * file.  "value" points to where the arguments begin in *text.
+ */
 static bool
 replace_url(struct serve *serve, char **text, const char *value, bool quote)
 {
@@ -147,7 +151,7 @@ refresh_ms(const struct serve *serve)
 static bool
 make_directory(const char *dir)
 {
-	/* The workers may be another user, whatever our umask is. */
+	/* chmod() overrides our umask, because the workers may run as another user. */
 	if (mkdir(dir, 0755) == 0 ? chmod(dir, 0755) == 0 : errno == EEXIST)
 		return true;
 	say("--jwks-dir: cannot create %s: %s", dir, strerror(errno));

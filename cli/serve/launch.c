@@ -12,7 +12,10 @@
 #include "io/message.h"
 #include "serve/serve.h"
 
-/* The file may hold a password.  Only nginx's master reads it, which runs as our user. */
+/*
+ * Creates the file with mode 0600, because it may hold a password.  Only nginx's master process reads the
+ * file, and that process runs as our user.
+ */
 bool
 serve_write_config_file(const struct serve *serve, const char *dir, const char *path)
 {
@@ -61,9 +64,9 @@ become_nginx(const struct serve *serve, const char *dir, const char *config, con
 		say("cannot set IDEM_CONFIG_TESTED, so warnings will be printed twice: %s", strerror(errno));
 	serve_get_early_signals(&early); /* nginx unblocks these signals once it has handlers */
 	/*
-	 * Blocks SIGQUIT too, or nginx would lose it during start-up.  If started with a shell's "&", nginx
-	 * ignores SIGQUIT at first.  Later, its master handles a signal that it has already caught only when
-	 * another signal arrives.
+	 * Also block SIGQUIT, or nginx would lose it during start-up.  If started with a shell's "&", nginx
+	 * ignores SIGQUIT at first.  Later in the start-up, its master catches SIGQUIT, but acts on it only
+	 * when another signal arrives.
 	 */
 	if (test == NULL)
 		(void)sigaddset(&early, SIGQUIT);

@@ -34,7 +34,10 @@ put_words(FILE *out, const char *text)
 	(void)fputs(";\n", out);
 }
 
-/* The path may have blanks in it: it ends before the first word of the form NAME=VALUE. */
+/*
+ * Writes the directive idempotency_token.  The text begins with the path of the file of signing keys, which
+ * may contain spaces.  That path ends before the first word of the form NAME=VALUE.
+ */
 static void
 put_token(FILE *out, const char *text)
 {
@@ -80,8 +83,8 @@ plan_get_callers(const struct plan *plan, const struct block *route)
 	                          .token = unless_off(token, options.token)};
 
 	/*
-	 * --whoami applies if the scope or the former scope uses $idempotency_user.  Otherwise it applies
-	 * everywhere except to webhooks, and to a path with its own scope or token.
+	 * --whoami applies if the scope or the former scope uses $idempotency_user.  Otherwise it applies to
+	 * all routes except webhooks and paths with their own scope or token.
 	 */
 	asks = (callers.scope != NULL && strstr(callers.scope, "idempotency_user") != NULL) ||
 	       (former != NULL && strstr(former->value, "idempotency_user") != NULL) ||
@@ -106,8 +109,8 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		(void)fprintf(out, "            idempotency keys%s;\n",
 		              strcmp(serve->observe, "on") == 0 ? " observe" : "");
 	/*
-	 * An option and a --set without a path have the same precedence.  If both are given, both are
-	 * written, and nginx refuses the duplicate.
+	 * The options --token and --scope have the same precedence as a --set without a path.  If an option
+	 * and such a --set are both given, both are written, and nginx refuses the duplicate.
 	 */
 	if (options.token != NULL && (token == NULL || token->path_len == 0))
 		put_token(out, options.token);
@@ -122,7 +125,10 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 	}
 }
 
-/* A scope that names no caller is usually a mistake, but "caller shared" asks for one. */
+/*
+ * Returns the code of a warning to silence, or NULL.  The module warns about a scope that names no caller,
+ * but with "caller shared" such a scope is intended.
+ */
 static const char *
 find_expected_warning(const struct plan *plan, const struct block *route)
 {
@@ -274,7 +280,10 @@ put_policy(FILE *out, const char *page, const char *path)
 	(void)fputs("        }\n", out);
 }
 
-/* Lists the paths and route patterns that get their own policy page, below the path of --policy. */
+/*
+ * Lists the paths and route patterns that get their own policy page.  These pages are served under the path
+ * of --policy, and tell clients which requests are guarded.
+ */
 static bool
 list_policies(const struct plan *plan, struct words *paths)
 {
@@ -431,8 +440,8 @@ stays_guarded(const struct plan *plan, const char *guard)
 	if (own == NULL || strcmp(own->value, "off") != 0)
 		return true;
 	/*
-	 * Another --set cannot help in these two cases: a path has only one value of a directive, and the
-	 * path in a --set cannot contain a space.
+	 * Do not advise a --set for the guard's path if that path already has this directive, or contains a
+	 * space.  Such a --set would be invalid.
 	 */
 	if (own->path_len == strlen(guard) || strchr(guard, ' ') != NULL)
 		say("--guard %s contradicts --set '%.*s idempotency=off': remove one", guard,
@@ -465,7 +474,7 @@ keeps_its_path(const struct block *route)
 }
 
 /*
- * Only a route with a fixed path counts.  A pattern with a parameter or "*" may also match a harmless path.
+ * Ignores routes with a parameter or "*", because such a pattern may also match a path that is safe to probe.
  */
 bool
 plan_names_a_route(const struct serve *serve, const char *probe)

@@ -44,7 +44,8 @@ serve_remember_paths(const char *name, const char *value)
 	if (strcmp(name, "set") != 0)
 		return remember_url_path(name, value);
 	set = serve_parse_directive(value);
-	if (set.name[0] == '\0') /* not a directive, so an error message will quote it */
+	/* The value is malformed, and an error message will quote it, so search all of it for secrets. */
+	if (set.name[0] == '\0')
 		return secrets_remember_path(idem_bytes_of(value));
 	return secrets_remember_path((struct idem_bytes){set.path, set.path_len}) &&
 	       remember_url_path(set.name, set.value);

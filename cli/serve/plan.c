@@ -45,8 +45,8 @@ append(struct plan *plan, const struct words *texts, bool is_default)
 }
 
 /*
- * Chains the directives by path, so that a route skips those of other routes, of which there may be
- * thousands.
+ * Links the directives into one list for each path.  A route then need not walk through the directives of
+ * other routes, which may be thousands.
  */
 static bool
 link_directives(struct plan *plan)
@@ -184,9 +184,9 @@ plan_stops_double_submits(const struct block *block)
 }
 
 /*
- * Adds a location for PUT, PATCH and DELETE to each POST route that stops double submits.  After one of these
- * methods on the same path, a repeated POST counts as a new request.  These locations come last, so they get
- * only requests that no other route matches.
+ * For each POST route that stops double submits, adds a location for PUT, PATCH and DELETE.  Idem must see
+ * such requests, because a POST that is repeated after one of them on the same path is not a duplicate.
+ * These locations come last, so they get only requests that no other route matches.
  */
 static bool
 add_edits(struct plan *plan)
@@ -292,9 +292,9 @@ put_one(FILE *out, const struct block *block, const struct directive *directive,
 }
 
 /*
- * Tells whether a block that stops double submits inherits a fingerprint rule with "only=".  An inherited
- * rule was not meant for forms.  The module cannot see that the rule is inherited, because each location
- * repeats the general settings.
+ * Tells whether a block that stops double submits inherits a fingerprint rule with "only=".  Such a rule is
+ * not meant for this block's forms.  The module cannot detect the inheritance itself, because gateway-wide
+ * settings are copied into each location.
  */
 static bool
 has_general_only(const struct block *block)

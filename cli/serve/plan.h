@@ -2,9 +2,10 @@
  * The plan of a gateway's configuration: its directives, and the blocks in which they stand.
  *
  * The gateway's defaults, its options and each --set all become directives in one list.  The most specific
- * directive wins.  The order is: a "route" line, a longer path, a shorter path, a setting for every guarded
- * route, server, http, and last a default.  "contract PATH" ranks just above PATH.  Unlike in nginx, a block
- * that sets one header or one rule keeps the others that it inherits.
+ * directive wins.  A "route" line ranks highest.  Next come the settings for paths, the longest path first,
+ * and then the settings for all guarded routes.  The blocks "server" and "http" follow, and defaults rank
+ * lowest.  "contract PATH" ranks just above PATH.  Unlike in nginx, a block that sets one header or one rule
+ * keeps the others that it inherits.
  */
 #ifndef IDEM_CLI_SERVE_PLAN_H
 #define IDEM_CLI_SERVE_PLAN_H
@@ -44,8 +45,8 @@ struct block {
 	const struct directive *contract;
 	const struct route *line; /* the "route" line that made this block, or NULL */
 	/*
-	 * Says whether the block inherits its caller, or replaces it through a contract for webhooks or the
-	 * route's own caller=.
+	 * What decides how the block identifies callers: the inherited settings, a contract for webhooks, or
+	 * the route's own caller=.
 	 */
 	enum { CALLER_INHERITED, CALLER_OF_CONTRACT, CALLER_OF_ROUTE } caller;
 	const char *silenced; /* a warning that plan_put() adds to the user's "silence", or NULL */
@@ -60,7 +61,8 @@ struct route_location {
 	struct directive *own;
 	struct idem_route_digest digest; /* the digest of the route's pattern */
 	bool is_partial;
-	bool is_for_edits; /* the location matches the methods in EDITS, instead of the line's methods */
+	/* the location matches PUT, PATCH and DELETE, instead of the methods of its "route" line */
+	bool is_for_edits;
 };
 
 /* block.c */
@@ -70,8 +72,8 @@ struct block plan_get_block(const struct plan *plan, enum level level);
 /* Describes the location of this path.  The path must outlive the block. */
 struct block plan_get_route(const struct plan *plan, const char *path, bool exact);
 /*
- * Describes the location of a "route" line.  "own" is a linked list of the line's directives, followed by the
- * directives for the line's path.
+ * Returns the block for the location of a "route" line.  "own" is a linked list: first the line's own
+ * directives, then the other directives for its path.
  */
 struct block plan_get_line(const struct plan *plan, const struct route *line, const struct directive *own);
 /*
@@ -125,11 +127,17 @@ bool plan_is_observed(const struct plan *plan, const struct block *route);
 
 /* Fills plan->defaults and plan->options.  Returns false after logging the reason. */
 bool plan_add_builtin(struct plan *plan);
-/* The variables that the built-in directives use. */
+/* Writes the "map" blocks that define the variables of the built-in directives. */
 void plan_put_maps(FILE *out, const struct plan *plan);
-/* Tells whether an included file sets buffer sizes.  Such sizes were chosen to fit nginx's defaults. */
+/*
+ * Tells whether an included file sets buffer sizes.  If so, plan_put_buffers() writes nothing, because the
+ * file's sizes rely on nginx's defaults.
+ */
 bool plan_includes_sizes(const struct plan *plan);
-/* The buffer sizes that the operator has left out, chosen to fit those that are set. */
+/*
+ * Writes the buffer settings that the operator has left out, with sizes that fit those already set.  Writes
+ * nothing for a gRPC upstream.
+ */
 void plan_put_buffers(FILE *out, const struct plan *plan, const struct block *block, int indent);
 
 /* locations.c */
@@ -150,7 +158,10 @@ bool plan_shares_submits(const struct plan *plan, const struct block *route);
 
 /* Tells whether a --set sends the route elsewhere than to the upstream. */
 bool plan_has_own_backend(const struct block *route);
-/* Tells whether a probe's path is that of a guarded route. */
+/*
+ * Tells whether the path of the setting "probe", which is requested to check the backend, matches a guarded
+ * route with a fixed path.
+ */
 bool plan_names_a_route(const struct serve *serve, const char *probe);
 /* Tells whether "location = PATH" gets other directives than "location PATH". */
 bool plan_differs_from_prefix(const struct plan *plan, const struct block *exact);

@@ -31,7 +31,10 @@ is_terminal_or_log(const struct stat *out)
 	       (fstat(STDERR_FILENO, &err) == 0 && err.st_dev == out->st_dev && err.st_ino == out->st_ino);
 }
 
-/* Begins with an invalid directive, so that nginx cannot start with the masked copy. */
+/*
+ * Prints the configuration with its secrets masked.  The first line is an invalid directive, so that nginx
+ * cannot start with this output.
+ */
 static bool
 print_masked(const struct serve *serve)
 {

@@ -9,7 +9,7 @@
 
 #define PROCESSORS_MAX 8192
 
-/* The first line of the file, or an empty one. */
+/* Returns the file's first line, or "" if it cannot be read. */
 static const char *
 read_line(const char *dir, const char *name, char ret[64])
 {
@@ -40,9 +40,8 @@ quota_of(const char *dir, bool v2)
 }
 
 /*
- * Returns the lowest quota of the cgroup and its ancestors, whose limits apply too.  In a container, "group"
- * may be the host's path, while the cgroup is mounted at the root.  The loop ends at the root, so it finds
- * that quota too.
+ * Returns the lowest CPU quota of the cgroup and its ancestors.  In a container, "group" may be a path that
+ * exists only on the host.  The container's cgroup is then mounted at "root", which the loop checks last.
  */
 static long
 lowest_quota(const char *group, bool v2)

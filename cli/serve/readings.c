@@ -1,5 +1,6 @@
 /*
- * Adds a note about each value that Idem reads differently than other programs would.  It changes no value.
+ * Warns about values that Idem may read differently than the user expects, such as "5M" (months) or a literal
+ * "$PASSWORD".  It changes no value.
  */
 #include <string.h>
 
@@ -10,7 +11,10 @@
 #define DAY_MS ((uint64_t)24 * 3600 * 1000)
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 
-/* Notes a ttl with the unit "M", which means months.  No other setting can be as long as a month. */
+/*
+ * Warns about a ttl with the unit "M", which means months and not minutes.  Only the ttl is checked, because
+ * no other setting can be as long as a month.
+ */
 static bool
 note_months(struct serve *serve, const struct words *sets)
 {
@@ -82,7 +86,10 @@ note_variables(struct serve *serve)
 	return true;
 }
 
-/* Returns the first ":" that is plain text although a name follows it, or NULL. */
+/*
+ * Returns the first ":name" that follows plain text within a segment, or NULL.  It looks like a parameter,
+ * but is plain text because it does not begin the segment.
+ */
 static const char *
 find_literal_colon(const char *pattern)
 {

@@ -1,4 +1,7 @@
-/* Compares what two plans do with one request, and names each change that would execute its retry again. */
+/*
+ * Compares how the running and the new configuration handle one request.  Reports each change after which a
+ * retry would be executed instead of replayed.
+ */
 #include "serve/risks.h"
 
 #include <stdlib.h>
@@ -23,7 +26,7 @@ enum {
 	VALUES
 };
 
-/* What a plan does with a request. */
+/* How one configuration handles a request. */
 struct handling {
 	const struct serve *serve;
 	struct block block;
@@ -32,7 +35,7 @@ struct handling {
 	char *values[VALUES];
 };
 
-/* The list has words such as POST and DELETE=/orders. */
+/* Tells whether a value of idempotency_methods, such as "POST DELETE=/orders", covers the request. */
 static bool
 lists_request(const char *list, const char *method, const char *path)
 {
@@ -115,7 +118,10 @@ add_risk(struct search *search, const char *what, const char *cure)
 	return true;
 }
 
-/* Reports the risk, and advises keeping the old value: on the route's line, or else as a general line. */
+/*
+ * Reports the changed caller or key as a risk.  Advises adding the setting "name" with the old value: on the
+ * "route" line, or on a line of its own if route is NULL.
+ */
 static bool
 add_former_line(struct search *search, const char *what, const char *name, const char *value,
                 const struct route *route)
@@ -179,7 +185,9 @@ keeps_lookup(const struct handling *old, const struct handling *new)
 	return true;
 }
 
-/* Returns the arguments of the "set" or token-claim that gives a variable its value, or "". */
+/*
+ * Returns the arguments of the directive "set" or "idempotency_token_claim" that defines the variable, or "".
+ */
 static const char *
 find_source(const struct block *block, const char *variable, size_t len)
 {
@@ -212,8 +220,8 @@ knows_scope(const struct handling *handling, const char *scope)
 }
 
 /*
- * Returns the route's scope as the value of a "caller" line, or NULL if only nginx's variables can express
- * the scope.
+ * Returns the value of the setting "caller" that gives the route's scope, such as "header Authorization".
+ * Returns NULL if only nginx's variables can express the scope.
  */
 static const char *
 find_caller(const struct handling *handling)
@@ -256,8 +264,8 @@ compare_callers(struct search *search, const struct handling *old, const struct 
 /* ---- keys ---- */
 
 /*
- * Tells whether "key" begins with the old list of alternatives ("A or B").  The first alternative that a
- * request has gives its key, so it is safe to add alternatives only at the end.
+ * Tells whether "key" begins with the old list of alternatives ("A or B").  A request's key is taken from the
+ * first alternative that is present, so new alternatives are safe only at the end.
  */
 static bool
 has_alternatives(const char *key, const char *old)
@@ -314,7 +322,10 @@ compare_keys(struct search *search, const struct handling *old, const struct han
 	return good;
 }
 
-/* Records under a former value can exist until one ttl after the change. */
+/*
+ * Reports a risk if former-caller or former-key is removed too early.  Records under the former caller or key
+ * can exist until one ttl after the change.
+ */
 static bool
 compare_former_values(struct search *search, const struct handling *old, const struct handling *new)
 {
@@ -333,7 +344,10 @@ compare_former_values(struct search *search, const struct handling *old, const s
 
 /* ---- the whole request ---- */
 
-/* With JSON-RPC, only the calls of the listed methods are guarded. */
+/*
+ * Tells whether the new value of the setting "jsonrpc" still guards the calls that the old value guards.
+ * Each value lists the guarded JSON-RPC methods, or is "off".
+ */
 static bool
 keeps_calls(const char *old, const char *new)
 {

@@ -16,6 +16,9 @@ serve_is_log_rotated(struct serve_rotation *rotation, const char *path)
 	rotation->is_changed = rotation->due_ms != 0 && inode != rotation->inode;
 	rotation->inode = inode;
 	rotation->due_ms = now_ms + SERVE_ROTATION_MS;
-	/* logrotate renames the file, and then creates the new one.  nginx must not create it in between. */
+	/*
+	 * Report a rotation only after one more check has found no further change.  logrotate renames the
+	 * file and then creates a new one, and nginx must not create the file in between.
+	 */
 	return was_changed && !rotation->is_changed;
 }

@@ -60,7 +60,7 @@ reads_file(const char *dir, const char *config)
 	       wanted.st_ino == used.st_ino;
 }
 
-/* A gateway that was killed leaves its sockets behind. */
+/* Tests the socket by connecting to it, because a gateway that was killed leaves its socket files behind. */
 static bool
 is_running(const char *dir, const char *socket_name, bool of_any_user)
 {
@@ -76,7 +76,10 @@ is_running(const char *dir, const char *socket_name, bool of_any_user)
 	return true;
 }
 
-/* place can have wildcards only if is_pattern. */
+/*
+ * Adds to dirs the directories of the running gateways in the temporary directory "place".  Wildcards in
+ * "place" are expanded only if is_pattern is set.
+ */
 static bool
 list_in(const char *place, bool is_pattern, const char *socket_name, const char *config, struct words *dirs)
 {
@@ -111,8 +114,8 @@ serve_list_running(const char *socket_name, const char *config, struct words *di
 	if (config == NULL)
 		return true;
 	/*
-	 * Looks in more places, because the gateway that uses this file may have a different TMPDIR than this
-	 * process.
+	 * Also searches systemd's private directories, and /tmp if nothing was found so far.  The gateway
+	 * that uses this file may have a different TMPDIR than this process.
 	 */
 	return (dirs->count > 0 || list_in("/tmp", false, socket_name, config, dirs)) &&
 	       list_in(PRIVATE_PLACES, true, socket_name, config, dirs);

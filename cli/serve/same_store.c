@@ -34,7 +34,10 @@ name_place(const char *uri, char place[ADDRESS_MAX])
 	place[len] = '\0';
 }
 
-/* PostgreSQL's default database has the user's name. */
+/*
+ * Returns false for two PostgreSQL URIs that name no database and have different users.  The default database
+ * is named after the user.
+ */
 static bool
 has_same_default_database(const char *one, const char *other, const char *place)
 {

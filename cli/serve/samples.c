@@ -1,7 +1,9 @@
 /*
- * Finds the changes after which a gateway would execute the retry of an earlier request again.
+ * Finds the changes of settings after which a gateway would execute a retry instead of replaying the
+ * response.
  *
- * It makes a sample request for each route and guarded path of both plans, and has risks.c judge it.
+ * It makes a sample request for each route and guarded path of the running and the new configuration.  Then
+ * risks.c compares how the two handle that request.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -60,8 +60,8 @@ has_scheme(const char *line)
 }
 
 /*
- * No message may quote the line.  It could be a bare password, which secret managers often keep beside the
- * URI.
+ * Checks the form of a value for "store" or "set".  The errors never quote the value, because it could be a
+ * password: secret managers often keep one beside the store's URI.
  */
 bool
 serve_has_form(const char *name, const char *line)
@@ -109,7 +109,8 @@ serve_set_from_file(struct serve *serve, const char *name, const char *path)
 	bool good = text != NULL && memchr(text, '\0', len) == NULL;
 
 	if (good) {
-		text[len] = '\0'; /* read_file() refuses a file that fills its buffer */
+		/* The NUL fits, because read_file() refuses a file that fills its buffer. */
+		text[len] = '\0';
 		serve->place = path;
 		good = set_from_lines(serve, name, path, text + byte_order_mark_len(text, len));
 		serve->place = NULL;

@@ -21,7 +21,7 @@
 #define LOOKUP_EVERY_MS 5000
 #define RETRY_MS 1000
 #define POLL_MS 20
-/* How long a start or a reload waits for the first answers. */
+/* How long a start or a reload waits for the first DNS lookup of each upstream. */
 #define FIRST_ANSWER_MS 3000
 
 struct followed {
@@ -102,7 +102,10 @@ compare(const void *one, const void *other)
 	return strcmp(*(char *const *)one, *(char *const *)other);
 }
 
-/* Returns a status of getaddrinfo(3).  nginx cannot read an address with a zone, such as fe80::1%eth0. */
+/*
+ * Returns a status of getaddrinfo(3).  Skips an address with a zone, such as fe80::1%eth0, because nginx
+ * cannot read it.
+ */
 static int
 list_addresses(const struct followed *one, struct words *ret)
 {

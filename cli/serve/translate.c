@@ -25,8 +25,8 @@ add_issuer(struct serve *serve, const struct caller *caller)
 }
 
 /*
- * Adds the claims, the map and the directive that the caller's scope depends on.  "sets" is the list of --set
- * values, of the caller's route or of the whole gateway.
+ * Adds what the caller's scope needs: a "map" block, underscores_in_headers, and the --set values that read
+ * JWT claims.  Those values go into "sets", which belongs to one route or to the whole gateway.
  */
 static bool
 add_needs(struct serve *serve, const struct caller *caller, struct words *sets)
@@ -39,8 +39,8 @@ add_needs(struct serve *serve, const struct caller *caller, struct words *sets)
 }
 
 /*
- * Copies the former caller's whoami or token setting to the current caller.  A location has only one whoami
- * and one issuer, so the two callers must share them.
+ * Copies the whoami endpoint or the token issuer of "former-caller" to "caller".  The two settings must share
+ * them, because a location can have only one of each.
  */
 static bool
 share_lookup(struct caller *caller, const struct caller *former)

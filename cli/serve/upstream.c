@@ -43,8 +43,8 @@ serve_read_upstream(const char *url, struct serve_upstream *ret)
 }
 
 /*
- * Returns false after logging the reason.  nginx cannot check the port of a server whose addresses it gets
- * from the state file.
+ * Checks the URL's port, and returns false after logging the reason.  nginx cannot check the port itself if
+ * it gets the server's addresses at run time, from state.c.
  */
 static bool
 has_valid_port(const char *url)
@@ -121,9 +121,9 @@ serve_server_of(const char *url)
 }
 
 /*
- * An upstream with a host name always needs the state file.  Several upstreams with fixed addresses use the
- * file too, so that the module can skip nginx's pause after all have failed.  Skipping that pause works only
- * with round robin.
+ * Tells whether nginx gets the upstreams' addresses from the file that state.c writes.  That is always so if
+ * an upstream has a host name.  With round robin, it is also so for several fixed addresses: the module can
+ * then skip nginx's fail_timeout once all of them have failed.
  */
 bool
 serve_is_followed(const struct serve *serve)
@@ -141,7 +141,8 @@ serve_is_followed(const struct serve *serve)
 }
 
 /*
- * Returns a server whose "host" is the certificate name to expect from upstreams that have only an address.
+ * Returns a server whose "host" is the name to expect in the TLS certificate of upstreams that have only an
+ * address.
  */
 static struct serve_server
 first_named(const struct serve *serve)
@@ -195,7 +196,10 @@ serve_put_tls_name(FILE *out, const struct serve *serve, const char *module)
 		(void)fprintf(out, "    %s_ssl_name \"%s\";\n", module, first.host);
 		return;
 	}
-	/* Patterns, because map_hash_bucket_size limits the length of plain keys. */
+	/*
+	 * The map's keys are regular expressions, because map_hash_bucket_size limits the length of plain
+	 * keys.
+	 */
 	(void)fputs("    map $idem_serve_server $api_name {\n        volatile;\n", out);
 	for (size_t i = 0; i < serve->upstreams.count; i++) {
 		struct serve_server server = serve_server_of(serve->upstreams.all[i]);

@@ -66,8 +66,9 @@ serve_is_silenced(const struct serve *serve, enum idem_warning warning)
 }
 
 /*
- * If the user has set "scope", "token" or "whoami", the advice names flags.  The advice for idem.conf would
- * suggest "caller", which cannot be combined with those options.
+ * Chooses whether warnings advise flags or lines of idem.conf.  It chooses flags if "scope", "token" or
+ * "whoami" is set instead of "caller".  Advice for idem.conf would suggest "caller", which conflicts with
+ * those three.
  */
 enum idem_host
 serve_choose_words(const struct serve *serve)
@@ -162,8 +163,8 @@ serve_put_warning_comments(FILE *out, const struct serve *serve)
 }
 
 /*
- * Passes no details to the module, because a detail can quote a secret value, and the status page has no
- * login.
+ * Writes the warnings as directives, which the nginx module shows on its status page.  Each warning's detail
+ * is left out, because it can quote a secret value, and that page has no login.
  */
 void
 serve_put_warnings(FILE *out, const struct serve *serve)
