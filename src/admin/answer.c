@@ -17,7 +17,7 @@ idem_admin_refuse(struct idem_admin_answer *answer, unsigned status, const char 
 	(void)vsnprintf(detail, sizeof detail, format, arguments);
 	va_end(arguments);
 	for (char *p = detail; *p != '\0'; p++)
-		if (*p < ' ' || *p > '~') /* it may quote the request */
+		if (*p < ' ' || *p > '~') /* replace such bytes, because the detail may quote the request */
 			*p = '?';
 	json_decref(answer->body);
 	answer->status = status;

@@ -14,8 +14,8 @@
 	"also let a request with another body use the key."
 #define SAY_OUTCOME "Let the backend send Idempotency-Outcome if it knows whether it has executed a request."
 /*
- * The advice begins with "If", because "idem setup" may already have written a line "probe", and Idem refuses
- * a second one.
+ * This advice begins with "If", because idem.conf may already have a "probe" line from "idem setup".  Idem
+ * would refuse a second one.
  */
 #define ADD_PROBE                                                                                            \
 	"If the file has no \"probe\" yet, add one such as \"probe /health\", so that Idem holds requests "  \

@@ -58,7 +58,7 @@ idem_cell_doubt(const struct idem_cell *cell)
 	struct idem_doubt doubt = {0};
 
 	if (idem_cell_is_in_doubt(cell))
-		(void)idem_doubt_read(cell, idem_unix_ms(), &doubt); /* if encrypted, doubt.cause says so */
+		(void)idem_doubt_read(cell, idem_unix_ms(), &doubt); /* sets doubt.cause even on failure */
 	return doubt;
 }
 
@@ -155,7 +155,10 @@ idem_cell_json(const struct idem_id *id, const struct idem_cell *cell)
 	return whole;
 }
 
-/* Shows only a hash of the tag.  With the tag's owner bytes, a backend could record a response. */
+/*
+ * Writes a hash of the cell's version tag, and not the tag itself.  The tag's first bytes identify the
+ * claim's owner, and would let a backend record a response for the key.
+ */
 bool
 idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE])
 {
@@ -215,7 +218,7 @@ fields_json(struct idem_bytes run)
 	return fields;
 }
 
-/* A body that is no UTF-8 is "body_base64". */
+/* Stores the body in the member "body", or in "body_base64" if it is not UTF-8. */
 static int
 set_body(json_t *record, struct idem_bytes body)
 {

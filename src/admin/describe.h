@@ -37,7 +37,10 @@ struct idem_bytes idem_response_phrase(const struct idem_response *response);
 #define IDEM_CELL_VERSION_SIZE 33
 bool idem_cell_version(const struct idem_cell *cell, char text[IDEM_CELL_VERSION_SIZE]) IDEM_MUST_CHECK;
 
-/* Like idem_response_decode(), but leaves out a form's cookies, which hold a user's live session. */
+/*
+ * Like idem_response_decode(), but hides the headers of a record that keeps Set-Cookie headers for double
+ * submits.  Those cookies hold a user's live session.
+ */
 int idem_response_decode_to_show(struct idem_bytes payload,
                                  struct idem_response *ret_response) IDEM_MUST_CHECK;
 

@@ -40,7 +40,7 @@ read_length(struct idem_bytes value)
 	uint64_t length = 0;
 
 	for (size_t i = 0; i < value.len && digits[i] >= '0' && digits[i] <= '9'; i++)
-		if (length < UINT64_MAX / 16) /* more than any file has */
+		if (length < UINT64_MAX / 16) /* avoid an overflow; no real body is this long */
 			length = 10 * length + (uint64_t)(digits[i] - '0');
 	return length;
 }

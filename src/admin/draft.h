@@ -13,7 +13,7 @@
 struct idem_draft {
 	struct idem_response response;
 	struct idem_field fields[IDEM_DRAFT_FIELDS_MAX];
-	struct idem_evidence evidence; /* what its fields say */
+	struct idem_evidence evidence; /* what its headers say about the request's outcome */
 	uint64_t length;               /* its Content-Length, or 0 */
 	bool has_length, is_coded;
 };

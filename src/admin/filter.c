@@ -27,7 +27,8 @@ set_by_note(struct idem_filter *filter, const char *name, const char *text)
 	} else if (strcmp(name, "since") == 0) {
 		filter->since_ms = ms;
 	} else {
-		filter->before_ms = (ms / 1000 + 1) * 1000; /* dates are shown in whole seconds */
+		/* Include the whole second of "until", because dates are shown in whole seconds. */
+		filter->before_ms = (ms / 1000 + 1) * 1000;
 	}
 	filter->by_note = true;
 	return filter->before_ms > 0 && filter->since_ms >= filter->before_ms
@@ -77,7 +78,7 @@ idem_filter_set(struct idem_filter *filter, const char *name, const char *text)
 	return NULL;
 }
 
-/* The port may be left out. */
+/* Tells whether the address is "wanted", which may be given without a port. */
 static bool
 is_backend(const char *wanted, const char *address)
 {

@@ -11,7 +11,7 @@ struct idem_filter {
 	uint8_t prefix[IDEM_ID_LEN];
 	size_t prefix_len;
 
-	/* Each of these selects only keys in doubt, and sets by_note. */
+	/* These four conditions select only keys in doubt.  "by_note" is true if any of them is set. */
 	const char *cause, *backend;
 	uint64_t since_ms, before_ms; /* when the doubt began, in Unix time */
 	bool by_note;
@@ -20,7 +20,10 @@ struct idem_filter {
 enum idem_match {
 	IDEM_MATCH_NO,
 	IDEM_MATCH_YES,
-	/* The key is not selected, because the filter needs its encrypted label or doubt details. */
+	/*
+	 * The key is not selected.  The filter needs the key's label, or the details of its doubt, but they
+	 * are encrypted.
+	 */
 	IDEM_MATCH_LABEL_ENCRYPTED,
 	IDEM_MATCH_NOTE_ENCRYPTED,
 };
@@ -31,7 +34,7 @@ enum idem_match {
  */
 const char *idem_filter_set(struct idem_filter *filter, const char *name, const char *text) IDEM_MUST_CHECK;
 
-/* Tells whether the label has the word between spaces, quotes or its ends. */
+/* Tells whether the label contains the word as a whole word.  Spaces and double quotes separate words. */
 bool idem_label_has_word(struct idem_bytes label, const char *word);
 
 /*

@@ -44,14 +44,14 @@ struct idem_listing {
 
 /*
  * Reads the next page.  Returns IDEM_OK if scan.status has the result, or IDEM_PENDING if done() will be
- * called.  A page that fails may have shown some of its cells.
+ * called.  Even if the page fails, found() may have been called for some of its cells.
  */
 int idem_listing_next(struct idem_listing *listing, struct idem_store *store) IDEM_MUST_CHECK;
 
 /* Tells whether the last page has made a scan of all keys begin again, so that it will repeat keys. */
 bool idem_listing_has_restarted(const struct idem_listing *listing);
 
-/* Cancels a pending page, and leaves the cursor as it was before it. */
+/* Cancels a pending page, and resets the cursor to the start of that page. */
 void idem_listing_cancel(struct idem_listing *listing);
 
 #endif

@@ -1,4 +1,4 @@
-/* Makes the key that an operator names. */
+/* Builds a key from the text or the parts that an operator has given. */
 #include "name.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Makes the key that an operator names. */
+/* Builds a key from the text or the parts that an operator has given. */
 #ifndef IDEM_ADMIN_NAME_H
 #define IDEM_ADMIN_NAME_H
 

@@ -1,9 +1,9 @@
 /*
  * Renews the pins of a key that an operator resolves, on the hosting program's event loop.
  *
- * A key's host pin has an id that can be computed from the key's id.  The pin for the caller does not, but a
- * key in doubt stores that pin's id in its payload.  The whole store is searched for pins if the cell is a
- * record that is to be replaced, or if its payload is empty or still encrypted.
+ * The id of the host name's pin is computed from the key's id.  That is impossible for the caller's pin, so a
+ * key in doubt stores that pin's id in its payload.  If the key is already done, or its payload is empty or
+ * still encrypted, the whole store is searched for pins.
  */
 #include "pins.h"
 
@@ -41,8 +41,8 @@ add_pin(struct idem_pin_renewal *renewal, struct idem_id pin)
 /* ---- finding them ---- */
 
 /*
- * Adds the pins that can be found without a scan.  A doubt written by Idem 0.5.0 does not name the caller's
- * pin.  But such a doubt usually holds the client's key, from which the pin's id is computed.
+ * Adds the pins that can be found without a scan.  A key in doubt stores the id of its caller's pin.  Idem
+ * 0.5.0 did not store that id, so it is then computed from the client's key, which the payload usually holds.
  */
 static bool
 add_known_pins(struct idem_pin_renewal *renewal, const struct idem_cell *cell)
@@ -80,7 +80,8 @@ take_page(struct idem_scan *scan)
 	renewal->is_pending = false;
 	renewal->search_failed = scan->status != IDEM_OK;
 	renewal->is_searching = !renewal->search_failed && !scan->end;
-	set_timer(renewal, 1); /* with 0, nginx would not poll in between */
+	/* Wait 1 ms.  With 0 ms, nginx would not poll its sockets before the next page. */
+	set_timer(renewal, 1);
 }
 
 static void
@@ -145,7 +146,10 @@ cancel(struct idem_pin_renewal *renewal)
 	renewal->status = IDEM_E_UNAVAILABLE;
 }
 
-/* The timer starts each step, and ends one that takes too long. */
+/*
+ * The timer's callback.  It cancels a store call that has timed out, and then starts the next call or
+ * finishes the renewal.
+ */
 static void
 advance(struct idem_timer *timer)
 {

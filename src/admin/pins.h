@@ -9,7 +9,7 @@
 	"the store could not be searched for the key's pin, so the pin was not renewed: a retry with a new " \
 	"credential is refused only until the key's old ttl ends"
 
-/* The caller zeroes it, sets the first members, and must not move it. */
+/* The caller zeroes this struct, sets loop, store, timeout_ms and done, and must not move the struct. */
 struct idem_pin_renewal {
 	struct idem_loop *loop;
 	struct idem_store *store;                       /* it must have scan() */
@@ -34,7 +34,7 @@ struct idem_pin_renewal {
 	struct idem_io io;
 };
 
-/* cell is the key as it was read, with its payload.  ttl_ms is that of its new record. */
+/* "cell" is the key's cell, read with its payload.  "ttl_ms" is the ttl of the key's new record. */
 void idem_pin_renewal_start(struct idem_pin_renewal *renewal, const struct idem_id *key,
                             const struct idem_cell *cell, uint64_t ttl_ms);
 

@@ -214,7 +214,10 @@ take_fields(struct idem_draft *draft, const char *member, const json_t *fields,
 	return fault == NULL || IDEM_ADMIN_INVALID(refusal, "In \"%s\": %s.", member, fault);
 }
 
-/* OpenSSL skips line ends, as base64(1) writes them, but would silently stop at a "-". */
+/*
+ * Decodes base64, which may have line breaks as base64(1) writes them.  Refuses any "-" first, because
+ * OpenSSL's decoder would silently stop there.
+ */
 static bool
 take_base64(struct idem_admin_request *request, const char *text, size_t len,
             struct idem_admin_answer *refusal)

@@ -10,7 +10,10 @@
 #define IDEM_ADMIN_BODY_MAX ((size_t)2 << 20)
 #define IDEM_ADMIN_KEYS_MAX 1000
 
-/* Absent parts are empty.  The parser changes the texts, and the request points into them. */
+/*
+ * The parts of an HTTP request.  Absent parts are empty.  The parser modifies these strings in place, and the
+ * resulting idem_admin_request points into them.
+ */
 struct idem_admin_message {
 	char *method;
 	char *path; /* decoded, and without the API's prefix: "keys/ID" */

@@ -45,7 +45,7 @@ idem_prepare_write(const struct idem_id *id, const struct idem_cell *seen, const
 	io->id = *id;
 	io->expect = seen->tag;
 	io->write = *write;
-	/* The start of a tag says whether the caller was verified. */
+	/* Keep the tag's first bytes, which say whether the caller was verified.  The rest becomes random. */
 	io->write.tag = seen->tag;
 	return idem_random(NULL, io->write.tag.b + IDEM_TAG_CALLER_LEN, IDEM_TAG_LEN - IDEM_TAG_CALLER_LEN);
 }

@@ -9,7 +9,8 @@ enum idem_obstacle {
 	IDEM_OBSTACLE_RUNNING, /* its lease is valid */
 	IDEM_OBSTACLE_DONE,
 	/*
-	 * The cell could not be decrypted, so a response would be stored in plain text, or with a wrong key.
+	 * The cell could not be decrypted.  A response recorded now would be stored in plain text, or with
+	 * the wrong encryption key.
 	 */
 	IDEM_OBSTACLE_ENCRYPTED,
 };
@@ -26,7 +27,10 @@ void idem_prepare_read(const struct idem_id *id, const struct idem_fingerprint *
  */
 enum idem_obstacle idem_find_obstacle(const struct idem_cell *seen, bool replace, bool must_decrypt);
 
-/* Returns the ttl that the cell was written with.  A lock's retain_ms is that ttl plus its lease. */
+/*
+ * Returns the ttl that the cell was written with.  In the state IDEM_LOCKED, cell->retain_ms is that ttl plus
+ * the lease.
+ */
 uint64_t idem_cell_ttl_ms(const struct idem_cell *cell);
 
 /*

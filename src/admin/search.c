@@ -10,7 +10,10 @@
 #include "../stores/doubts.h"
 #include "describe.h"
 
-/* Stores trust their cursors, so one that was cut or made up must not reach them. */
+/*
+ * Signs the cursor, so that resume() can refuse a truncated or forged one.  Stores trust the cursors that
+ * they get.
+ */
 static bool
 sign(struct idem_search_cursor *cursor, const uint8_t *secret)
 {
@@ -106,11 +109,11 @@ hash_ids(const json_t *keys, size_t count)
 }
 
 /*
- * Moves the page's keys into the answer.  The request's limit can end an answer within a page.  The next
- * request then reads that page again, and skips the keys that were sent.
+ * Moves the page's keys into the answer.  If the request's limit is reached within a page, the next request
+ * reads that page again, and skips the keys already sent.
  *
- * If the page now begins with other keys, it is sent whole.  Skipping could then miss a key, and with the
- * limit the search might never get past the page.
+ * If those keys have changed meanwhile, the whole page is sent, even beyond the limit.  Skipping might miss a
+ * key, and obeying the limit might keep the search on this page forever.
  */
 static void
 take_keys(struct idem_search *search)

@@ -10,7 +10,7 @@
 /* Clients get this cursor in hexadecimal, as the JSON member "next".  The struct has no padding. */
 struct idem_search_cursor {
 	uint8_t page[IDEM_CURSOR_LEN];
-	uint64_t sent_hash; /* of the ids of that page that were sent already */
+	uint64_t sent_hash; /* a hash of the ids in "page" that the client has already got */
 	uint32_t sent_count;
 	uint32_t in_index;
 	uint8_t signature[8];
@@ -31,10 +31,13 @@ struct idem_search {
 int idem_search_begin(struct idem_search *search, const struct idem_admin_request *request,
                       struct idem_store *store, const uint8_t secret[IDEM_ADMIN_SECRET_LEN]) IDEM_MUST_CHECK;
 
-/* Takes a finished page.  Returns IDEM_PENDING if the answer has room for another, IDEM_OK or an error. */
+/*
+ * Adds the keys of a finished page to the answer.  Returns IDEM_PENDING if another page should be read,
+ * IDEM_OK if the answer is complete, or an error.
+ */
 int idem_search_take_page(struct idem_search *search) IDEM_MUST_CHECK;
 
-/* Returns the answer's body after any page, or NULL if memory is short. */
+/* Returns the answer's body with the keys collected so far, or NULL if memory is short. */
 json_t *idem_search_json(struct idem_search *search, const char *store_name);
 
 void idem_search_deinit(struct idem_search *search);

@@ -1,4 +1,4 @@
-/* Carries out a request to the admin API, on the host's event loop. */
+/* Carries out a request to the admin API, on the hosting program's event loop. */
 #include "task.h"
 
 #include <stdlib.h>
@@ -44,7 +44,8 @@ take_page(struct idem_listing *listing)
 		idem_admin_fail(&task->answer, rc);
 	else if (rc == IDEM_OK || task->loop->ops->now_ms(task->loop) - task->started_ms >= SEARCH_MS)
 		answer_with(task, 200, idem_search_json(&task->search, task->store_name));
-	set_timer(task, 1); /* with 0, nginx would not poll in between */
+	/* Wait 1 ms.  With 0 ms, nginx would not poll its sockets before the next page. */
+	set_timer(task, 1);
 }
 
 /*
@@ -110,7 +111,10 @@ may_write(struct idem_admin_task *task, const struct idem_cell *seen)
 		                         "The request is running, and its gateway will record the outcome.");
 	if (!idem_cell_version(seen, version))
 		return idem_admin_fail(&task->answer, IDEM_E_NOMEM);
-	/* This accepts a list, an ETag that gzip has made weak, and one whose quotes a shell has removed. */
+	/*
+	 * Search for a substring, to also accept a list of ETags, a weak ETag (caused by gzip), and an ETag
+	 * whose quotes a shell has removed.
+	 */
 	if (strstr(request->if_match, version) == NULL)
 		return idem_admin_refuse(&task->answer, 412, "changed",
 		                         "The key has changed since it had that ETag. Check it again.");

@@ -1,4 +1,4 @@
-/* Carries out a request to the admin API, on the host's event loop. */
+/* Carries out a request to the admin API, on the hosting program's event loop. */
 #ifndef IDEM_ADMIN_TASK_H
 #define IDEM_ADMIN_TASK_H
 
@@ -6,7 +6,7 @@
 #include "pins.h"
 #include "search.h"
 
-/* The host zeroes it, sets the first members, and must not move it. */
+/* The caller zeroes this struct, sets the members from "request" to "done", and must not move the struct. */
 struct idem_admin_task {
 	struct idem_admin_request request;
 	struct idem_loop *loop;
@@ -16,7 +16,9 @@ struct idem_admin_task {
 	bool has_keyring;
 	const uint8_t *secret; /* see idem_search_begin() */
 
-	/* Reports a write that has or may have taken effect, also from inside deinit(). */
+	/*
+	 * Is called for each write that took effect, or may have.  idem_admin_task_deinit() can call it too.
+	 */
 	void (*audit)(struct idem_admin_task *task, bool confirmed);
 	/* Is called once, from a timer, when the answer is ready.  It may call deinit(). */
 	void (*done)(struct idem_admin_task *task);
