@@ -1,4 +1,7 @@
-/* Makes room in a buffer or an array.  It is inline because the plugins and the adapter need it too. */
+/*
+ * Makes room in a buffer or an array.  The function is inline, because the store plugins and the
+ * libmicrohttpd adapter need it too, and are linked separately.
+ */
 #ifndef IDEM_BASE_GROW_H
 #define IDEM_BASE_GROW_H
 

@@ -58,8 +58,9 @@ find_time_unit(const char *text, size_t len)
 }
 
 /*
- * Units may come in any order, as in Node.  As in nginx, a smaller unit can follow without a number, as in
- * "1hm".  But "1 h" is invalid.
+ * Tells whether "unit" may follow the unit "last".  Units may come in any order, as in the Node package.  As
+ * in nginx, a smaller unit may follow without a number ("1hm"), but a space must not separate a number from
+ * its unit ("1 h").
  */
 static bool
 may_follow(const struct time_unit *last, const struct time_unit *unit, bool has_number)
@@ -68,7 +69,7 @@ may_follow(const struct time_unit *last, const struct time_unit *unit, bool has_
 		return true;
 	if (last->name[0] == ' ')
 		return unit->name[0] == '\0';
-	/* "500Ms" must not become 500 months. */
+	/* After "M" or "y", a unit needs its own number.  Otherwise "500Ms" would be read as 500 months. */
 	return has_number || (unit->ms < last->ms && last->ms <= 7 * DAY_MS);
 }
 
