@@ -1,5 +1,4 @@
-/* The lines of an event stream: the HTML Standard, section 9.2.6.  It is inline because the adapter needs it
- * too. */
+/* Reads the lines of an event stream: the HTML Standard, section 9.2.6. */
 #ifndef IDEM_FORMATS_EVENTS_H
 #define IDEM_FORMATS_EVENTS_H
 

@@ -150,7 +150,7 @@ struct entry {
 
 struct selection {
 	const struct idem_body_rules *rules;
-	char *end; /* of the entries' texts */
+	char *end; /* the next free byte in the buffer for the entries' texts */
 	struct entry *entries;
 	size_t count, capacity;
 	bool has_named, is_no_form, lacks_memory;
@@ -220,7 +220,11 @@ select_field(const struct field *field, void *data)
 	                       (uint32_t)field->name.len, (uint32_t)field->whole.len};
 	keep(selection, field->name);
 	keep(selection, field->whole);
-	selection->end++; /* so that the addresses of empty fields show their order too */
+	/*
+	 * Skip a byte, so that even an empty field has its own address.  compare_entries() uses the addresses
+	 * to keep the fields' order.
+	 */
+	selection->end++;
 }
 
 /*
@@ -277,9 +281,9 @@ idem_form_hash(const struct idem_form *form, const struct idem_body_rules *rules
 	if (form->body.len > INT32_MAX)
 		return IDEM_E_INVALID;
 	/*
-	 * Twice the body is enough, because only a part's name is copied twice.  Each entry also takes one
-	 * extra byte, in place of its separator in the body.  Add 1 for the last entry, which may have no
-	 * separator.
+	 * Twice the body's size is enough for the texts, because only a multipart field's name is copied
+	 * twice.  Each entry takes one extra byte, but its separator is not copied.  The + 1 is for the last
+	 * entry, which may have no separator.
 	 */
 	texts = selection.end = malloc(2 * form->body.len + 1);
 	if (texts == NULL)

@@ -18,7 +18,7 @@ enum idem_form_result {
 	IDEM_FORM_ABSENT,
 	IDEM_FORM_OTHER_TYPE, /* the body is no form */
 	IDEM_FORM_AMBIGUOUS,  /* the field has different values, and servers disagree on which to use */
-	IDEM_FORM_UNREAD,     /* it may be in the part of the body that is cut off or malformed */
+	IDEM_FORM_UNREAD,     /* the field was not found, but the body is cut off or malformed */
 	IDEM_FORM_NOMEM,
 };
 

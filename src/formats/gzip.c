@@ -13,7 +13,7 @@
 
 struct idem_unpacker {
 	z_stream stream;
-	int status; /* zlib's last */
+	int status; /* the result of the last call to zlib */
 };
 
 int
@@ -45,7 +45,10 @@ idem_unpacker_read(struct idem_unpacker *unpacker, void *buffer, size_t size, si
 	stream->next_out = buffer;
 	stream->avail_out = (uInt)size;
 	while (stream->avail_out > 0 && (unpacker->status != Z_STREAM_END || stream->avail_in > 0)) {
-		/* RFC 1952, section 2.2: a file is a series of members. */
+		/*
+		 * Reset at the end of a stream, because gzip data may be a series of streams (RFC 1952,
+		 * section 2.2).
+		 */
 		if (unpacker->status == Z_STREAM_END)
 			unpacker->status = inflateReset(stream);
 		else if (unpacker->status == Z_OK)

@@ -54,7 +54,10 @@ digit_value(char c)
 	return c == '_' || c == '/' ? 63 : -1;
 }
 
-/* RFC 7515 forbids padding, but AWS's load balancer writes it.  OpenSSL's decoder lacks the URL alphabet. */
+/*
+ * Decodes by hand, because OpenSSL's decoder lacks the URL alphabet.  Accepts padding, which RFC 7515 forbids
+ * but AWS's load balancer writes.
+ */
 bool
 idem_jose_decode(struct idem_bytes text, uint8_t *out, size_t *ret_len)
 {

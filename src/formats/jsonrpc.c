@@ -1,4 +1,6 @@
-/* JSON-RPC messages.  A copy is parsed, and its offsets say which bytes of the original to take or replace.
+/*
+ * Reads JSON-RPC messages, and adapts them for replays.  A copy of the text is parsed, and the offsets found
+ * in it are used to extract or replace parts of the original.
  */
 #include "jsonrpc.h"
 
@@ -30,7 +32,10 @@ is_string(const struct document *document, const struct idem_json_value *value, 
 	return is_text(document, value, (struct idem_bytes){text, strlen(text)});
 }
 
-/* The last one of that name.  NULL: there is none, or object is NULL or no object. */
+/*
+ * Returns the value of the last member with that name.  Returns NULL if there is none, or if "object" is NULL
+ * or not an object.
+ */
 static struct idem_json_value *
 member(const struct document *document, struct idem_json_value *object, const char *name)
 {
@@ -62,7 +67,7 @@ spelling(const struct document *document, const struct idem_json_value *value)
 		return (struct idem_bytes){begin - 1, (size_t)(end - begin) + 2};
 	}
 	end += value->len;
-	begin -= begin[-1] == '-'; /* the reader takes -0 for 0 */
+	begin -= begin[-1] == '-'; /* include the sign of -0, which the JSON parser skips */
 	return (struct idem_bytes){begin, (size_t)(end - begin)};
 }
 
@@ -106,7 +111,10 @@ copy_of(struct idem_bytes text)
 
 /* ---- MCP's rounds ---- */
 
-/* object is the params of a request, or a result.  IDEM_OK or IDEM_E_NOMEM. */
+/*
+ * Reads "requestState" and "inputResponses" from "object", which is either a request's "params" or a
+ * response's "result".  Returns IDEM_OK or IDEM_E_NOMEM.
+ */
 static int
 read_round(const struct document *document, struct idem_json_value *object, struct idem_mcp_round *ret_round)
 {
@@ -129,7 +137,7 @@ asks_for_round(const struct document *document, struct idem_json_value *result)
 	return is_string(document, member(document, result, "resultType"), "input_required");
 }
 
-/* The official client takes an empty inputRequests for none. */
+/* Treats an empty "inputRequests" as absent, as MCP's official client does. */
 enum idem_mcp_answer
 idem_jsonrpc_read_answer(const struct idem_json *response)
 {
@@ -188,7 +196,8 @@ idem_jsonrpc_read(struct idem_bytes body, const struct idem_bytes *methods, size
 
 /* ---- responses ---- */
 
-#define EDITS_ALLOWED_BYTES ((size_t)1024 * 1024) /* however small the record is */
+/* A replay's list of edits is limited to the size of the record's body, or to this size if that is larger. */
+#define EDITS_ALLOWED_BYTES ((size_t)1024 * 1024)
 
 enum insertion { INSERT_NOTHING, INSERT_ID, INSERT_TOKEN, INSERT_TYPE, INSERT_LONE_TYPE, INSERTIONS };
 
@@ -291,7 +300,10 @@ needs_typed_revision(const struct document *document, struct idem_json_value *re
 	        (content != NULL && content->type != IDEM_JSON_OBJECT && content->type != IDEM_JSON_NULL));
 }
 
-/* The result may have been recorded for a client of another revision of MCP. */
+/*
+ * Adds "resultType" if the retry's MCP revision needs it, or fails if that revision cannot express the
+ * result.  The result may have been recorded for a client with another revision.
+ */
 static void
 edit_result(struct editor *editor, const struct document *document, struct idem_json_value *result)
 {
@@ -304,7 +316,10 @@ edit_result(struct editor *editor, const struct document *document, struct idem_
 		editor->status = IDEM_E_VERSION;
 	if (editor->out->revision != IDEM_MCP_TYPED || member(document, result, "resultType") != NULL)
 		return;
-	/* The brace is searched in the copy, where a stream's comments are blank. */
+	/*
+	 * Search for the result's opening brace in the parsed copy.  In the original, a comment line of an
+	 * event stream could contain a brace too.
+	 */
 	name = spelling(document, result - 1);
 	at = (size_t)((const char *)name.data - document->original) + name.len;
 	at += strcspn(document->json.text + at, "{") + 1;
@@ -328,7 +343,7 @@ edit_response(struct editor *editor, const struct document *document, struct ide
 {
 	struct idem_json_value *result = member(document, message, "result");
 	const struct idem_json_value *id = member(document, message, "id");
-	/* In an error, null says that the server could not read the id. */
+	/* An error response keeps a null id, which says that the server could not read the request's id. */
 	struct idem_bytes old = result != NULL ? id_of(document, message) : spelling(document, id);
 
 	editor->out->answers |= old.len > 0 || member(document, message, "error") != NULL;
@@ -342,7 +357,10 @@ edit_response(struct editor *editor, const struct document *document, struct ide
 		edit_result(editor, document, result);
 }
 
-/* False: the retry should not see the message. */
+/*
+ * Records the edits that adapt one message to the retry.  Returns false if the replay should omit the
+ * message.
+ */
 static bool
 edit_message(struct editor *editor, const struct document *document, struct idem_json_value *message)
 {
@@ -389,7 +407,10 @@ edit_document(struct editor *editor, struct idem_bytes original, char *text)
 
 /* ---- event streams: the HTML Standard, section 9.2.6 ---- */
 
-/* Turns all of the event at p but its data into white space.  Returns its end. */
+/*
+ * Overwrites the event at p with spaces, except for the values of its "data" lines.  Returns the end of the
+ * event.
+ */
 static char *
 isolate_data(char *p, char *end)
 {

@@ -7,9 +7,9 @@
 #include "json.h"
 
 enum idem_jsonrpc_kind {
-	IDEM_JSONRPC_OTHER, /* it calls none of the methods */
-	IDEM_JSONRPC_CALL,  /* it calls one */
-	IDEM_JSONRPC_BATCH, /* it is a batch that calls one or more */
+	IDEM_JSONRPC_OTHER, /* the request calls none of the guarded methods */
+	IDEM_JSONRPC_CALL,  /* a single request that calls a guarded method */
+	IDEM_JSONRPC_BATCH, /* a batch that calls at least one guarded method */
 };
 
 /* Since MCP's revision 2026-07-28, each result must have a resultType. */
@@ -30,7 +30,11 @@ struct idem_jsonrpc_call {
 	enum idem_jsonrpc_kind kind;
 	struct idem_bytes id;
 	struct idem_bytes progress_token; /* MCP's params._meta.progressToken */
-	enum idem_mcp_revision revision;  /* from a header, so idem_jsonrpc_read() leaves it unstated */
+	/*
+	 * The header MCP-Protocol-Version gives the revision.  idem_jsonrpc_read() sees only the body, and
+	 * sets IDEM_MCP_UNSTATED.
+	 */
+	enum idem_mcp_revision revision;
 	struct idem_mcp_round round;
 };
 
@@ -44,7 +48,7 @@ enum idem_mcp_answer {
 	IDEM_MCP_PAUSE,    /* input_required with only a requestState, which stands for the work so far */
 };
 
-/* Tells whether a response asks for another round. */
+/* Tells whether an MCP response is final, or asks the client to call again. */
 enum idem_mcp_answer idem_jsonrpc_read_answer(const struct idem_json *response);
 
 struct idem_jsonrpc_record {
@@ -78,8 +82,8 @@ int idem_jsonrpc_replay_new(const struct idem_jsonrpc_call *call, const struct i
 bool idem_jsonrpc_replay_answers(const struct idem_jsonrpc_replay *replay);
 
 /*
- * Tells whether the recorded result asks the client to call again, with the "requestState" that this call
- * carries.
+ * Tells whether the recorded result asks the client to call again, and has the same "requestState" as the
+ * retry.
  */
 bool idem_jsonrpc_replay_awaits_call(const struct idem_jsonrpc_replay *replay);
 

@@ -17,8 +17,9 @@ bool idem_name_suggests_tenant(struct idem_bytes name);
 size_t idem_jwt_tenants(const struct idem_json *json, char *out);
 
 /*
- * Like idem_jwt_tenants(), for the first JWT within text.  Also writes the JWT's subject after the tenants.
- * out must have room for 3 * text.len bytes.  Returns false if there is no JWT.
+ * Like idem_jwt_tenants(), for the first JWT within "text".  Writes the tenant claims and then the JWT's
+ * subject to "out", which must have room for 3 * text.len bytes.  Points *ret_tenants and *ret_subject at the
+ * results.  Returns false if there is no JWT.
  */
 bool idem_jwt_find_tenants(struct idem_bytes text, char *out, struct idem_bytes *ret_tenants,
                            struct idem_bytes *ret_subject);

@@ -9,7 +9,7 @@ struct member {
 	struct idem_json_value *name;
 };
 
-/* Members with one name stay in their order.  spare has room for count more. */
+/* Members with the same name keep their order.  "spare" is scratch space for "count" members. */
 void idem_members_sort(const char *text, struct member *members, size_t count, struct member *spare);
 
 #endif

@@ -13,7 +13,7 @@
 
 #define BOUNDARY_MAX 200 /* the RFC allows 70; servers take more */
 #define HEAD_MAX 8192    /* bytes of a part's header */
-#define ITEMS_MAX 16     /* its fields and their parameters */
+#define ITEMS_MAX 16     /* fields and parameters in a part's header */
 
 struct idem_multipart {
 	enum { CONTENT, HEAD, EPILOGUE } in;
@@ -181,7 +181,7 @@ field_name(const struct items *items)
 	return name;
 }
 
-/* False: it is malformed. */
+/* Hashes a part's header.  Returns false if the header is malformed. */
 static bool
 hash_head(struct idem_multipart *multipart)
 {
@@ -193,7 +193,7 @@ hash_head(struct idem_multipart *multipart)
 		return false;
 	for (line += 2; (end = strstr(line, "\r\n")) != line; line = end + 2) {
 		if (end == NULL)
-			return false; /* there is a NUL in it */
+			return false; /* the header contains a NUL */
 		*end = '\0';
 		if (!read_field(&items, line))
 			return false;
@@ -274,7 +274,7 @@ add_some(struct idem_multipart *multipart, const char *data, size_t len)
 	if (multipart->in == HEAD)
 		add_to_head(multipart, *data);
 	else if (*data != '\r' && *data != '\n' && *data != ' ' && *data != '\t')
-		multipart->status = IDEM_E_INVALID; /* a server may parse data after the last delimiter */
+		multipart->status = IDEM_E_INVALID; /* a server might parse text after the last part */
 	return 1;
 }
 
@@ -293,13 +293,16 @@ idem_multipart_next_part(struct idem_multipart *multipart, struct idem_bytes *re
 
 	while (rest->len > 0 && multipart->status == IDEM_OK) {
 		bool in_content = multipart->in == CONTENT;
-		/* The piece begins with the line break that ended the header. */
+		/* Subtract 2, because piece_len also counts the CRLF that ended the part's header. */
 		size_t len = multipart->piece_len > 2 ? (size_t)multipart->piece_len - 2 : 0, taken;
 
 		(void)idem_bytes_take(rest, add_some(multipart, rest->data, rest->len));
 		if (!in_content || multipart->in != HEAD)
 			continue;
-		/* The first delimiter may lack its line break. */
+		/*
+		 * Subtract the delimiter, but stop at 0: the first delimiter may be shorter, because it needs
+		 * no CRLF.
+		 */
 		taken = all.len - rest->len;
 		taken = taken > multipart->delimiter_len ? taken - multipart->delimiter_len : 0;
 		*ret_part = (struct idem_part){.name = multipart->name, .whole = {all.data, taken}};

@@ -22,7 +22,7 @@ struct idem_outline {
 	char closing[IDEM_OUTLINE_DEPTH_MAX];
 };
 
-/* False: the text is no JSON, whatever follows. */
+/* Adds the next piece of the text.  Returns false if no further piece can make the text valid JSON. */
 bool idem_outline_add(struct idem_outline *outline, struct idem_bytes piece);
 
 /* Tells whether the pieces so far are one complete JSON text.  A truncated number also counts as complete. */

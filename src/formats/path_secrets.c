@@ -155,9 +155,9 @@ is_token(struct idem_bytes word, struct idem_bytes context)
 }
 
 /*
- * Tells whether the word looks random enough to be a secret.  The test is looser where a secret is likely: in
- * the value of the setting "ask=", and in a webhook's path.  Elsewhere a UUID does not count, because it
- * names a tenant.
+ * Tells whether the word looks random enough to be a secret.  Less randomness is enough where a secret is
+ * likely: in a webhook's path, and in a path after "ask=".  Elsewhere a UUID counts as a tenant's id, not as
+ * a secret.
  */
 static bool
 is_random(struct idem_bytes word, struct idem_bytes context)
@@ -183,7 +183,7 @@ is_in_word(char c)
 	return kind_of(c) != OTHER || (c != '\0' && strchr("-_.:%+~", c) != NULL);
 }
 
-/* The word's context is what precedes it in its URL. */
+/* Tells whether the word is a secret.  That also depends on its "context", the part of the URL before it. */
 static bool
 is_secret(const char *text, struct idem_bytes word, enum idem_path_origin origin)
 {

@@ -20,7 +20,7 @@ int idem_route_compare(const char *pattern, const char *other_pattern);
 struct idem_route_segment {
 	enum { IDEM_ROUTE_TEXT, IDEM_ROUTE_PARAMETER, IDEM_ROUTE_REST } kind;
 	struct idem_bytes before, after; /* plain text is all in "before" */
-	bool is_last;                    /* at most "*" follows */
+	bool is_last;                    /* no other segment follows, except perhaps a final "*" */
 };
 
 /* Reads the next segment, and moves *pattern beyond it.  Returns false at the end. */
@@ -41,7 +41,10 @@ bool idem_route_matches(const char *pattern, struct idem_bytes path, bool is_enc
  */
 bool idem_route_matches_segments(const struct idem_route_segment *segments, size_t count,
                                  struct idem_bytes path, bool is_encoded, bool is_exact);
-/* Tells whether the path matches exactly, both if it is encoded and if it is not. */
+/*
+ * Tells whether the path matches the pattern, both before and after percent-decoding.  Only repeated and
+ * final slashes are ignored.
+ */
 bool idem_route_matches_exactly(const char *pattern, struct idem_bytes path);
 
 #define IDEM_ROUTE_HASHED 8
@@ -52,17 +55,20 @@ union idem_route_hashes {
 	uint64_t words[2]; /* the same, to compare four at once */
 };
 
-/* Rules out most patterns for a path, in a few instructions each. */
+/*
+ * The hashes of a pattern's or a path's segments.  Comparing two digests takes a few instructions, and rules
+ * out most patterns that do not match.
+ */
 struct idem_route_digest {
 	union idem_route_hashes hashes;
 	union idem_route_hashes known; /* a mask of the hashes to compare; 0 for a parameter's segment */
 };
 
 struct idem_route_digest idem_route_digest_pattern(const char *pattern);
-/* Takes both forms of one path. */
+/* Returns the digest of one path, which is given both decoded and as the client sent it. */
 struct idem_route_digest idem_route_digest_path(struct idem_bytes decoded, struct idem_bytes encoded);
 
-/* Returns false only if the pattern matches neither form of the path. */
+/* Returns false only if the pattern matches neither the decoded path nor the path as the client sent it. */
 static inline bool
 idem_route_may_match(struct idem_route_digest pattern, struct idem_route_digest path)
 {

@@ -1,8 +1,8 @@
 /*
  * Chooses between the routes that match a request's path.
  *
- * Only the application knows which spellings of a path it treats as equal, such as "/Pay" and "/pay".  So the
- * route that matches the exact spelling wins, unless a route with more protection matches another spelling.
+ * Only the application knows which spellings of a path it treats as equal, such as "/Pay" and "/pay".  So an
+ * exact match wins, unless a route with another spelling guards more strictly.
  */
 #ifndef IDEM_FORMATS_ROUTE_CHOICE_H
 #define IDEM_FORMATS_ROUTE_CHOICE_H
@@ -11,15 +11,16 @@
 #include <stddef.h>
 
 struct idem_rated_route {
-	void *route;         /* the host's own; NULL: none */
-	unsigned protection; /* on the host's scale, where more is safer */
+	void *route; /* the hosting program's route object, or NULL */
+	/* how strictly the route guards, as the hosting program rates it; more is safer */
+	unsigned protection;
 };
 
-/* Begin with zeros in exact and similar. */
+/* Zero the members "exact" and "similar" before the first idem_route_offer(). */
 struct idem_route_choice {
 	/*
-	 * Among the routes that match only another spelling of the path, choose the first instead of the
-	 * safest.  The gateway sets this, because existing configurations must keep their routes.
+	 * Among inexact matches, choose the first route instead of the safest.  The gateway sets this to stay
+	 * compatible with existing configurations.
 	 */
 	bool keeps_first_similar;
 	struct idem_rated_route exact, similar;

@@ -1,4 +1,4 @@
-/* Resolves a reference against a target, as a hash. */
+/* Resolves a redirect's Location against a request's path and query, and hashes the result. */
 #include "target.h"
 
 #include "../base/bytes.h"
