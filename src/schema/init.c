@@ -64,9 +64,9 @@ wanted_extras(const struct init_options *options)
 }
 
 /*
- * Tells whether to ignore a missing privilege to add the wanted extras.  That is so if the schema has an
- * older form of them.  Scripts request the extras at each start with the gateway's role, and must keep
- * working on such a schema.
+ * Tells whether to ignore that the role lacks the privilege to add the fast path or the index of doubts.  The
+ * error is ignored if the schema already has older versions of the requested features.  Scripts request them
+ * at each start with the gateway's role, and must keep working.
  */
 static bool
 may_do_without(const struct postgres_server *server, const struct init_options *options)
@@ -78,8 +78,8 @@ may_do_without(const struct postgres_server *server, const struct init_options *
 }
 
 /*
- * Finds the schema's name.  Before a change to an existing schema, asks the server which schema the URI's
- * schema=public means.
+ * Finds the schema's name.  In a URI, schema=public means the schema "idem", unless Idem's tables are in
+ * "public".  Asks the server where the tables are only if an existing schema is to be changed.
  */
 static bool
 find_schema(struct postgres_server *server, const struct init_options *options)
@@ -124,7 +124,10 @@ print_schema(const struct init_options *options)
 	return INIT_DONE;
 }
 
-/* Names the objects that use finish(), and the sessions that lock what the upgrade needs. */
+/*
+ * Prints what blocks the upgrade: database objects that depend on the SQL function finish(), and sessions
+ * that hold a conflicting lock.
+ */
 static void
 name_blockers(const struct postgres_server *server, const struct init_options *options)
 {
@@ -167,7 +170,10 @@ advice_for(const char *sqlstate)
 	return "";
 }
 
-/* Replicas that start together all find no schema, and all but one then fail to create it. */
+/*
+ * Tells whether the error means that another process has just created the schema.  Processes that start
+ * together all find no schema, but only one can create it.
+ */
 static bool
 was_created_meanwhile(const struct postgres_server *server)
 {
@@ -197,7 +203,7 @@ run_schema(struct postgres_server *server, const struct init_options *options, s
 		return INIT_DONE;
 	if (words.from_version == 0 && words.extras_only == 0 && !words.rights_only &&
 	    was_created_meanwhile(server))
-		return INIT_FAILED; /* init_in() looks again */
+		return INIT_FAILED; /* no message: init_in() checks again whether the schema exists */
 	if (words.from_version > 0 && words.to_version == 3 && strcmp(server->sqlstate, NO_PRIVILEGE) != 0)
 		name_blockers(server, options);
 	if (words.extras_only == 0 || !may_do_without(server, options))
@@ -251,7 +257,8 @@ upgrade_schema(struct postgres_server *server, const struct init_options *option
 	if (code == INIT_DONE)
 		(void)fprintf(options->out, "upgraded the schema \"%s\" from version %d to %d\n",
 		              server->schema, version, target);
-	if (version == 2) /* version 1 has no finish() */
+	/* Print the notes for callers of the SQL function finish().  Version 1 lacks that function. */
+	if (version == 2)
 		print_changes(options, "");
 	if (code == INIT_DONE)
 		server->extras = EXTRAS_ALL;

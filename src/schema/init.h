@@ -12,7 +12,7 @@ struct init_options {
 	const char *role, *service; /* NULL: not given */
 	int schema_version;         /* 0: not given */
 	bool upgrade, fast_path, doubt_index, print;
-	bool single_statement; /* for print */
+	bool single_statement; /* with "print": print the SQL as one DO statement */
 
 	FILE *out; /* gets the SQL, or what was done */
 	void (*complain)(const struct init_options *options, const char *sentence);

@@ -1,4 +1,4 @@
-/* Makes or prints the schema of a PostgreSQL store, for the addon and for WebAssembly. */
+/* Makes or prints the schema of a PostgreSQL store, for Node's native addon and for WebAssembly. */
 #ifndef IDEM_SCHEMA_TASK_H
 #define IDEM_SCHEMA_TASK_H
 
