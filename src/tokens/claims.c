@@ -34,7 +34,9 @@ idem_jwt_claim(const struct idem_jwt *jwt, const struct idem_pointer *pointer, s
 	return IDEM_JWT_CLAIM_FOUND;
 }
 
-/* The issuer is escaped, so no two callers have one name.  Stored keys depend on this form: never change it.
+/*
+ * Escapes "#" in the issuer, so that two callers never get the same name.  Stored keys depend on the form
+ * "ISSUER#SUBJECT": never change it.
  */
 size_t
 idem_jwt_caller(const struct idem_jwt *jwt, char *out)

@@ -142,7 +142,7 @@ read_material(struct reader *reader)
 	return type.len == 0 ? "has no \"kty\"" : "has a \"kty\" other than RSA, EC, OKP and oct";
 }
 
-/* Serializers write "key_ops" that were never set as []. */
+/* An empty "key_ops" allows verifying, because serializers write [] for a member that was never set. */
 static bool
 may_verify(struct idem_jose_object *jwk)
 {

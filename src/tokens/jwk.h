@@ -5,8 +5,8 @@
 #include "keyset.h"
 
 /*
- * Sets the id, and either the material and the algorithms that the JWK allows, or the reason to skip it.
- * IDEM_OK or IDEM_E_NOMEM.
+ * Reads the JWK into *key, and sets key->id.  A usable key also gets key->material and key->algorithms.  Any
+ * other key gets the reason in key->skipped.  Returns IDEM_OK or IDEM_E_NOMEM.
  */
 int idem_jwk_read(struct idem_jose_object *jwk, struct idem_keyset_key *key) IDEM_MUST_CHECK;
 

@@ -92,7 +92,7 @@ read_claims(struct idem_jwt *jwt)
 	struct idem_jose_object claims = {.json = &jwt->claims, .value = jwt->claims.values}, hints = claims;
 	const struct idem_json_value *iss;
 
-	/* JavaScript writes NaN as null, and such a token must not last for ever. */
+	/* Refuse "exp": null, which JavaScript writes for NaN.  Otherwise the token would never expire. */
 	if (!idem_jose_read_time(&claims, "exp", &jwt->expires) || claims.has_null)
 		return IDEM_JWT_MALFORMED;
 	iss = idem_jose_member(&claims, "iss");
@@ -196,8 +196,8 @@ idem_jwt_check(const struct idem_jwt *jwt, const struct idem_jwt_rules *rules, i
 }
 
 /*
- * Unknown types are accepted, because issuers invent their own for access tokens.  RFC 7515, section 4.1.9,
- * allows the prefix "application/".
+ * An unknown "typ" returns false, because issuers invent their own values for access tokens.  A "typ" may
+ * have the prefix "application/" (RFC 7515, section 4.1.9).
  */
 bool
 idem_jwt_has_other_purpose(const struct idem_jwt *jwt)

@@ -30,7 +30,8 @@ enum idem_jwt_result {
 	IDEM_JWT_UNSUPPORTED_ALGORITHM,
 	IDEM_JWT_WRONG_ALGORITHM,
 	IDEM_JWT_SIGNATURE,
-	IDEM_JWT_GRAPH, /* a wrong signature under the header "nonce", as in tokens for Microsoft Graph */
+	/* the signature is wrong and the JWT's header has "nonce", as in tokens for Microsoft Graph */
+	IDEM_JWT_GRAPH,
 	IDEM_JWT_SKIPPED_KEY,
 	IDEM_JWT_UNKNOWN_KEY
 };
@@ -74,7 +75,10 @@ enum idem_jwt_result idem_jwt_verify(const struct idem_jwt *jwt,
 /* Tells whether its header's "typ" names a kind of token that grants no access. */
 bool idem_jwt_has_other_purpose(const struct idem_jwt *jwt);
 
-/* The SHA-256 that a token or a key file is remembered by.  It allocates nothing.  False: OpenSSL failed. */
+/*
+ * Computes the SHA-256 that identifies a cached token, or the contents of a key file.  It allocates nothing.
+ * Returns false if OpenSSL fails.
+ */
 bool idem_jwt_sha256(struct idem_bytes text, uint8_t digest[IDEM_SHA256_LEN]) IDEM_MUST_CHECK;
 
 /*

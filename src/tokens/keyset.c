@@ -14,10 +14,10 @@
 #include "../base/grow.h"
 #include "jwk.h"
 
-/* Limits the memory for a text such as [1,1,1,...]. */
+/* Limits memory use: each element of "keys" takes a struct, even in {"keys": [1,1,1,...]}. */
 #define MAX_KEYS 4096
 
-/* Counted in bytes: some generators make a modulus of 2047 bits. */
+/* The minimum is in bytes, so that a 2047-bit modulus passes too.  Some key generators produce one. */
 #define MIN_RSA_BYTES (2048 / 8)
 
 static int
@@ -89,7 +89,10 @@ refuse_syntax(struct idem_bytes text, char *why)
 	return IDEM_E_INVALID;
 }
 
-/* Of a certificate only the key counts: issuers use them as containers, and let them expire. */
+/*
+ * Takes only the public key from a certificate, and checks nothing else.  Issuers use certificates only to
+ * carry keys, and let them expire.
+ */
 static void
 read_der(const char *label, const uint8_t *der, long len, struct idem_keyset_key *key)
 {
@@ -161,7 +164,9 @@ add_keys(struct idem_keyset *set, struct idem_bytes text, char *why)
 	return rc;
 }
 
-/* With the exponent 1, anybody could sign.  OpenSSL's own check takes milliseconds, for a test of primality.
+/*
+ * Refuses the exponent 1, with which anybody could forge a signature.  OpenSSL's own key check is not used,
+ * because its primality test takes milliseconds.
  */
 static const char *
 check_rsa(const EVP_PKEY *material)

@@ -41,7 +41,7 @@ int idem_keyset_parse(struct idem_bytes text, char why[IDEM_KEYSET_MESSAGE_LEN],
 /* Removes all keys. */
 void idem_keyset_clear(struct idem_keyset *set);
 
-/* Takes NULL. */
+/* "set" may be NULL. */
 void idem_keyset_free(struct idem_keyset *set);
 
 /* Writes 'key 2 ("abc") is a private key, ...' for a skipped key, and 'key 1 ("def"): RSA' for a usable one.
