@@ -1,4 +1,4 @@
-/* Waiting that a signal cuts short. */
+/* Clocks, and a sleep that ends early when a signal arrives. */
 #include "check/clock.h"
 
 #include <poll.h>
@@ -58,7 +58,10 @@ clock_sleep(uint64_t ms)
 {
 	uint64_t now = clock_ms(), end = now + ms;
 
-	/* In slices, because the signal may arrive between the test and poll(). */
+	/*
+	 * Sleep in short slices, because a signal may arrive after "caught" is tested but before poll()
+	 * starts.
+	 */
 	for (; now < end && caught == 0; now = clock_ms())
 		(void)poll(NULL, 0, end - now < 100 ? (int)(end - now) : 100);
 }

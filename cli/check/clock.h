@@ -1,4 +1,4 @@
-/* Waiting that a signal cuts short. */
+/* Clocks, and a sleep that ends early when a signal arrives. */
 #ifndef IDEM_CLI_CHECK_CLOCK_H
 #define IDEM_CLI_CHECK_CLOCK_H
 

@@ -41,8 +41,8 @@ is_accepted(const struct baseline *baseline, const struct reply *reply)
 }
 
 /*
- * A contract may change the status and format of a caller-changed refusal, but keeps Idem's error code or
- * detail text.
+ * Looks for Idem's error code or detail text in the body.  A contract may change the status and format of a
+ * caller-changed refusal, but keeps the code or the text.
  */
 bool
 says_caller_changed(const struct reply *reply)
@@ -90,7 +90,10 @@ is_identifier(const char *name)
 	return name_has_word(name_leaf(name), "id uuid guid");
 }
 
-/* Without the query, which may be signed anew for each response. */
+/*
+ * Returns the reply's Location without its query, which may be signed anew for each response.  Returns NULL
+ * for a 302, or if there is no Location.
+ */
 static const char *
 resource_of(const struct reply *reply)
 {
@@ -179,8 +182,9 @@ compare(const struct baseline *baseline, const struct reply *a, const struct rep
 	if (tally.same_value != NULL)
 		return (struct likeness){LIKE_SAME, masked(tally.same_value), false};
 	/*
-	 * The equal bodies show a replay if the baseline's two bodies differ.  A mere timestamp cannot
-	 * explain that: the baseline's second response came between the first and any retry.
+	 * Equal bodies show a replay if the baseline's two executions gave different bodies.  A coarse
+	 * timestamp cannot explain this: the second baseline response came between the first response and any
+	 * retry, so it would have the same timestamp.
 	 */
 	if (equal_bytes(a, b) && has_second && !equal_bytes(baseline->first, baseline->second))
 		return (struct likeness){LIKE_SAME, "body", false};

@@ -23,7 +23,10 @@ struct likeness {
 		LIKE_DIFFERENT, /* they name different resources */
 	} kind;
 	const char *where; /* "/id", "Location", "body"; fit to print */
-	/* with LIKE_SAME: they still differ in a field that does not vary with the key, such as the owner */
+	/*
+	 * with LIKE_SAME: the responses still differ in a field that is equal in both baseline responses,
+	 * such as the owner
+	 */
 	bool differs;
 };
 
@@ -36,7 +39,10 @@ bool is_refused(const struct baseline *baseline, const struct reply *reply);
 /* Whether the request was recognized as a retry under another credential. */
 bool says_caller_changed(const struct reply *reply);
 
-/* LIKE_UNCLEAR unless both were accepted. */
+/*
+ * Judges whether replies a and b come from the same execution.  Returns LIKE_UNCLEAR unless both were
+ * accepted.
+ */
 struct likeness compare(const struct baseline *baseline, const struct reply *a, const struct reply *b);
 
 /*

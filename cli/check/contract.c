@@ -122,7 +122,7 @@ terms_apply(struct terms *terms, const struct request *request)
 
 /*
  * Whether a condition of idempotency_outcome holds for a 2xx response with these fields.  The condition
- * "alone" always holds here, because it only chooses among the kinds of failure.
+ * "alone" always counts as true here, because the contracts use it only to distinguish kinds of failure.
  */
 static bool
 holds(const char *condition, const struct fields *fields)

@@ -12,7 +12,7 @@
 struct terms {
 	const char *name;
 	const char *const *methods;      /* the words of idempotency_methods; NULL: any */
-	struct place places[PLACES_MAX]; /* of the key */
+	struct place places[PLACES_MAX]; /* where a request may carry its key */
 	bool follows_or[PLACES_MAX];     /* places[i] comes after "or", and so begins another alternative */
 	size_t place_count;
 	enum { KEY_MAY_BE_REQUIRED, KEY_REQUIRED, KEY_OPTIONAL } requirement;
@@ -33,7 +33,7 @@ struct terms {
 
 /* False: there is no contract of that name. */
 bool terms_read(const char *name, struct terms *ret_terms);
-/* "acp, cloudevents, ..." */
+/* Returns the names of all contracts: "acp, cloudevents, ...". */
 const char *terms_names(void);
 
 /*
@@ -43,7 +43,10 @@ const char *terms_names(void);
 const char *terms_apply(struct terms *terms, const struct request *request);
 bool terms_say_undone(const struct terms *terms, const struct reply *reply);
 
-/* How a refusal differs from the contract's: "the contract stripe requires 400".  NULL: it does not. */
+/*
+ * Returns a message such as "the contract stripe requires 400" if the refusal differs from the contract's.
+ * Returns NULL if it matches, if there is no contract, or if the contract is for events.
+ */
 const char *terms_breach(const struct terms *terms, enum idem_problem_code code, const struct reply *refusal);
 
 #endif

@@ -26,7 +26,7 @@ struct output {
 	size_t len;
 };
 
-/* In a process group of its own, so that a whole pipeline can be ended. */
+/* Starts the command in its own process group, so that a whole pipeline can be killed. */
 static pid_t
 start(const char *command, struct output outputs[2])
 {

@@ -174,7 +174,10 @@ field_is_truthy(const struct field *field)
 
 	if (field->is_string)
 		return field->value[0] != '\0';
-	/* Only true, and a number with another digit than 0 before any exponent, as in the gateway. */
+	/*
+	 * As in the gateway, a non-string is truthy only if it is true, or a number with a nonzero digit
+	 * before any exponent.
+	 */
 	return first == 't' || (first >= '1' && first <= '9');
 }
 

@@ -18,7 +18,7 @@ struct fields {
 	struct text text;
 	struct field *at;
 	size_t count;
-	bool partial; /* there were too many, or their names were too long */
+	bool partial; /* some fields were left out, because there were too many or a name was too long */
 };
 
 /* Returns the scalars of a JSON text.  The result's format is FORMAT_OTHER if the text is not JSON. */

@@ -21,7 +21,10 @@
  * that serves one connection at a time would block the race.
  */
 #define HOLD_MS 1000
-/* How long the server gets to accept the racers' connections, and then to read what they have sent. */
+/*
+ * How long the server gets to accept the connections of simultaneous duplicates, and then to read what they
+ * have sent.
+ */
 #define ACCEPT_MS 20
 #define READ_MS 50
 
@@ -44,8 +47,8 @@ struct batch {
 	struct transfer transfers[RACERS];
 	size_t count;
 	/*
-	 * What the racers hold back until all are ready.  A server looks up the key after either the headers
-	 * or the body, so they are synchronized at both points.
+	 * What simultaneous duplicates hold back until all of them are ready.  A server looks up the key
+	 * after either the headers or the body, so the duplicates are synchronized at both points.
 	 */
 	enum { HOLD_NOTHING, HOLD_HEADERS, HOLD_LAST_BYTE } hold;
 	uint64_t hold_until_ms;
@@ -188,7 +191,10 @@ add_header(struct transfer *transfer, const char *line)
 static void
 list_headers(struct transfer *transfer)
 {
-	/* After "Expect: 100-continue" and a 417, libcurl would send the request again. */
+	/*
+	 * Suppress libcurl's defaults for these headers.  After "Expect: 100-continue" and a 417, libcurl
+	 * would send the request again.
+	 */
 	static const char *const defaults[] = {"Expect", "Accept-Encoding", "Content-Type"};
 	const struct headers *headers = &transfer->request->headers;
 
@@ -211,7 +217,10 @@ configure(struct transfer *transfer, const struct transport *transport)
 
 #define SET(option, value) (curl_easy_setopt(curl, CURLOPT_##option, value) == CURLE_OK)
 	list_headers(transfer);
-	/* libcurl repeats a request after a reused connection has died, and after HTTP/2's REFUSED_STREAM. */
+	/*
+	 * Use a new HTTP/1.1 connection, because libcurl resends a request after a reused connection has
+	 * died, and after HTTP/2's REFUSED_STREAM.
+	 */
 	return SET(FRESH_CONNECT, 1L) && SET(FORBID_REUSE, 1L) &&
 	       SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
 	       SET(URL, pool_printf("%s%s%s", request->url, request->query.len > 0 ? "?" : "",
@@ -332,13 +341,15 @@ is_waiting(const struct transfer *transfer)
 
 	if (transfer->done || transfer->batch->hold == HOLD_HEADERS)
 		return transfer->done || has_begun(transfer);
-	/* A large body may still be in the kernel's queue. */
+	/*
+	 * Also require the kernel's send queue to be empty, because it may still hold part of a large body.
+	 */
 	return transfer->held && (ioctl(transfer->socket, SIOCOUTQNSD, &unsent) != 0 || unsent == 0);
 }
 
 /*
- * Whether to release the racers: either all are waiting and ACCEPT_MS or READ_MS has passed, or some have
- * waited for HOLD_MS.
+ * Whether it is time to send the rest of the simultaneous duplicates.  That time comes ACCEPT_MS or READ_MS
+ * after all of them have paused, or HOLD_MS after the first has paused.
  */
 static bool
 hold_is_over(struct batch *batch)
@@ -357,8 +368,8 @@ hold_is_over(struct batch *batch)
 }
 
 /*
- * Sends what the racers have held back. libcurl writes into corked sockets, which are then uncorked in a row,
- * so only one system call separates two racers.  Returns false on failure.
+ * Sends what the simultaneous duplicates have held back.  The data is written into corked sockets, which are
+ * then uncorked in a row, so only one system call separates two duplicates.  Returns false on failure.
  */
 static bool
 release_racers(struct batch *batch, CURLM *multi)

@@ -21,7 +21,7 @@ enum detour { DETOUR_NONE, DETOUR_LOGIN, DETOUR_OTHER };
 
 struct reply {
 	unsigned status;   /* 0: no complete response has arrived */
-	const char *error; /* why not, fit to print */
+	const char *error; /* why no complete response has arrived; fit to print */
 	bool sent;         /* the server may have got the request */
 	bool hung_up;      /* we closed the connection before the response began, as hang_up_ms asked */
 	bool raced;        /* the request was already under way when the first success of its batch arrived */
@@ -35,9 +35,9 @@ struct reply {
 };
 
 /*
- * Sends up to RACERS requests at once: their headers leave together, and later so do the last bytes of their
- * bodies.  For a single request, closes the connection hang_up_ms after sending.  If hang_up_ms is 0, the
- * request's last bytes and the close reach the server together.
+ * Sends up to RACERS requests at once.  Their headers are sent together, and later the last bytes of their
+ * bodies.  For a single request, closes the connection if no response has begun hang_up_ms after sending,
+ * unless that is NO_HANG_UP.  With 0 ms, the close reaches the server together with the request's last bytes.
  */
 void http_send(const struct transport *transport, const struct request *requests, size_t count,
                uint64_t hang_up_ms, struct reply *replies);

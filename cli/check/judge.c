@@ -31,7 +31,10 @@ reply_text(const struct trial *trial, const struct reply *reply)
 	                           : "");
 }
 
-/* Credentials may expire during a run, and some rate limits answer 403. */
+/*
+ * Whether the API denied access.  That may have nothing to do with the key: credentials may expire during a
+ * run, and some rate limits answer 403.
+ */
 static bool
 is_denied(const struct reply *reply)
 {
@@ -85,8 +88,8 @@ difference_in(const struct trial *trial, const struct step *step)
 }
 
 /*
- * Whether a request of the race succeeded.  The race runs late and has a new key, so its success shows that
- * an earlier 500 was not an outage.
+ * Whether any of the simultaneous duplicates in trial->race succeeded.  They are sent near the end of the
+ * check with a new key, so a success shows that an earlier 500 was not an outage.
  */
 static bool
 still_works(const struct trial *trial)
@@ -106,7 +109,9 @@ breach(const char *evidence, const char *wanted)
 	return finding;
 }
 
-/* A refusal passes unless the contract wants another one. */
+/*
+ * The API refused the request, so the check passes, unless the contract requires a different status or body.
+ */
 static struct finding
 refusal(const struct trial *trial, const char *what, const struct facts *facts, enum idem_problem_code code)
 {
@@ -117,8 +122,8 @@ refusal(const struct trial *trial, const char *what, const struct facts *facts, 
 }
 
 /*
- * Makes the finding inconclusive if kept names a credential that the option did not replace, because the API
- * may identify the caller by that credential.
+ * Makes the finding inconclusive if "kept" is not NULL.  "kept" names a credential that --renewed or
+ * --other-caller did not replace, and the API may identify the caller by that credential.
  */
 static struct finding
 unless_kept(struct finding finding, const char *kept, const char *option)
@@ -203,8 +208,8 @@ judge_replay(const struct trial *trial)
 	if (facts.like.kind != LIKE_SAME)
 		facts.like = compare(&unlearned, unlearned.first, facts.reply);
 	/*
-	 * Some APIs refuse a retry to say that the request is done.  No contract allows that, so a refusal
-	 * fails only under a contract.
+	 * Some APIs refuse a retry as a way of saying that the request is done.  Such a refusal fails the
+	 * check only if a contract is selected, because every contract forbids it.
 	 */
 	if ((facts.reply->status == 500 && still_works(trial)) ||
 	    (facts.refused && !facts.denied && terms->name != NULL && trial->baseline.first->status != 202))
@@ -291,7 +296,10 @@ judge_race(const struct trial *trial)
 	if (executions == NOT_COUNTED && difference != NULL)
 		return FINDING(FAILED, "%s were executed more than once: their %s differs", what, difference);
 	for (const struct reply *reply = step->replies; reply < step->replies + step->count; reply++) {
-		/* The losers of a race often get 500, from a unique index. */
+		/*
+		 * Count a 500 as a refusal, because a unique index often rejects the later duplicates that
+		 * way.
+		 */
 		bool refused =
 			(is_refused(&trial->baseline, reply) && !is_denied(reply)) || reply->status == 500;
 
@@ -354,8 +362,8 @@ judge_hang_up(const struct trial *trial)
 	if (executions == NOT_COUNTED && difference != NULL)
 		return FINDING(FAILED, "%s; a second retry got a new %s", what, difference);
 	/*
-	 * An execution in the later race shows that the API could still do the work: it was not down or, say,
-	 * out of stock.
+	 * Report a lost operation only if the later requests in trial->race had an effect.  Otherwise the API
+	 * may just have been down or, say, out of stock.
 	 */
 	if (executions == 0 && is_final(trial, retries->replies) && trial_executions(trial, &trial->race) > 0)
 		return breach(what,
@@ -493,8 +501,8 @@ got_first_response(const struct facts *facts)
 }
 
 /*
- * A different identifier suffices even if the count did not rise, because the count may cover only the first
- * caller's account.
+ * Whether the request was executed for this caller instead of replayed.  A new identifier in the response
+ * proves that even if --count did not rise, because --count may cover only the first caller's account.
  */
 static bool
 got_own_response(const struct facts *facts)
@@ -543,8 +551,8 @@ judge_other_caller(const struct trial *trial)
 	struct facts facts = facts_of(trial, &steps->reused), fresh = facts_of(trial, &steps->fresh);
 	const char *what = "the other caller with the same key";
 	/*
-	 * If each caller has its own sequence of ids, two executions can have equal responses. in_step
-	 * detects that case with the new key.
+	 * If each caller has its own sequence of ids, two executions can have equal responses.  "in_step"
+	 * detects this case: the two callers also got equal responses for two different new keys.
 	 */
 	bool in_step = fresh.executions <= 0 && !facts.reply->marked &&
 	               compare(&trial->baseline, trial->baseline.second, fresh.reply).kind == LIKE_SAME;

@@ -1,4 +1,4 @@
-/* Makes text from elsewhere fit to print. */
+/* Makes text from outside, such as a server's message or the output of --count, safe to print. */
 #define _GNU_SOURCE /* memmem() */
 #include "check/mask.h"
 
@@ -90,7 +90,10 @@ repeated_len(const char *text, size_t at)
 		if (len > left || len <= longest ||
 		    memmem(secret->text.data, secret->text.len, text + at, len) == NULL)
 			continue;
-		/* Masking a short secret inside ordinary words would give it away. */
+		/*
+		 * Match a short secret only as a whole word.  If ordinary words that contain it were masked
+		 * too, a reader could guess the secret from them.
+		 */
 		if (len == PART_LEN || ((at == 0 || !isalnum((unsigned char)text[at - 1])) &&
 		                        !isalnum((unsigned char)text[at + len])))
 			longest = len;

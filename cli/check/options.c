@@ -133,7 +133,10 @@ is_option(const char *name, size_t len)
 	return false;
 }
 
-/* getopt quotes the whole of an unknown or ambiguous --option=VALUE. */
+/*
+ * Marks the VALUE of an unknown or ambiguous --option=VALUE as secret, because getopt prints the whole
+ * argument in its error message.
+ */
 static void
 hide_values(const struct argp_state *state)
 {
@@ -171,8 +174,8 @@ take_method(const char *text, struct request *request, const struct argp_state *
 }
 
 /*
- * --json sends a body, as in curl, if the next argument begins with "{", "[" or "@", which no URL does.
- * Otherwise it selects JSON output.
+ * --json sends a body, as in curl, if the next argument begins with "{", "[" or "@" after any white space.
+ * No URL begins that way.  Otherwise --json selects JSON output.
  */
 static void
 take_json(struct check_options *options, struct argp_state *state)

@@ -21,7 +21,7 @@ struct check_options {
 	/* The remaining members are used only while the options are parsed. */
 	bool has_data, has_json_data;
 	const char *url_credentials;
-	const char *config, *path; /* in the place of a URL */
+	const char *config, *path; /* --config, and a path that was given instead of a URL */
 };
 
 /*

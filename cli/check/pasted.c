@@ -199,7 +199,10 @@ is_loopback(const char *host)
 	       (inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == 127);
 }
 
-/* Many APIs have a token in the path, or a session after ";". */
+/*
+ * Remembers parts of the path for masking, because many APIs have a token in the path, or a session id after
+ * ";".
+ */
 static void
 remember_path(const char *path)
 {

@@ -15,7 +15,7 @@
 #include "io/exit_code.h"
 #include "io/message.h"
 
-/* So many characters at the end of a key are random. */
+/* The number of random characters at the end of a key. */
 #define RANDOM_LEN 15
 
 /* ---- the key ---- */
@@ -47,8 +47,9 @@ pasted_place(const struct request *request)
 }
 
 /*
- * The contract lists alternatives for the key, each of one or more places.  Picks the first alternative that
- * occurs in the request, and returns the last of its places that occurs.  Returns NULL if none does.
+ * The contract lists alternative sources of the key, each made of one or more headers or fields.  Picks the
+ * first alternative of which the request has a part, and returns the last such part.  Returns NULL if the
+ * request has none.
  */
 static const struct place *
 contract_place(const struct terms *terms, const struct request *request)
@@ -62,9 +63,10 @@ contract_place(const struct terms *terms, const struct request *request)
 }
 
 /*
- * Chooses the header of a pasted webhook that looks most like an id; the place's name is NULL if none does.
- * Adds no header, because the receiver could then pass the check with an id that the real sender never sends.
- * A request with only Content-Type and Accept is no real webhook, and gets the contract's first place.
+ * Returns the header of a pasted webhook that looks most like an id, or a NULL name if none does.  Does not
+ * invent a header, because the receiver could then pass the check with an id that the real sender never
+ * sends.  But a request with only Content-Type and Accept is not a real webhook, so it gets the contract's
+ * header, terms->places[0].
  */
 static struct place
 delivery_place(const struct terms *terms, const struct request *request)
@@ -98,7 +100,10 @@ choose_place(const struct check_options *options)
 		return options->key_place;
 	if (place != NULL)
 		return *place;
-	/* The check never adds a key to the body, so plan_key() will ask the user to add it. */
+	/*
+	 * The contract expects the key in the body, but the request has none.  The check never adds a key
+	 * there, so plan_key() will ask the user for one.
+	 */
 	if (terms->events && terms->places[terms->place_count - 1].kind != PLACE_HEADER)
 		return terms->places[terms->place_count - 1];
 	if (terms->events)
@@ -229,7 +234,10 @@ kept_credential(const struct plan *plan, const struct headers *given)
 	return NULL;
 }
 
-/* Credentials in the body cannot be removed: the body would then differ, so a refusal would prove nothing. */
+/*
+ * Whether the body holds credentials.  The check cannot send a retry without them, because the API might
+ * refuse the retry just for its changed body.
+ */
 static bool
 has_credentials_in_body(const struct request *request)
 {
@@ -315,7 +323,10 @@ plan_requests(const struct check_options *options, struct plan *plan)
 	if (terms->events)
 		plan->omitted[RULE_OTHER_BODY] = plan->omitted[RULE_MISSING_KEY] =
 			plan->omitted[RULE_MALFORMED_KEY] = "does not apply to webhooks or events";
-	/* A retry with a new id would have a new key. */
+	/*
+	 * If the JSON-RPC id is the key, do not give each call a new id, because a retry would then have a
+	 * new key.
+	 */
 	plan->is_json_rpc &= !is_key_place(plan, PLACE_JSON, "/id");
 	plan->limit = SPARE_REQUESTS + plan->key_may_be_signed;
 	for (size_t rule = 0; rule < RULE_COUNT; rule++)

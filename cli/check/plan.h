@@ -18,7 +18,7 @@ struct plan {
 	const char *kept_by_other_caller, *kept_by_renewed;
 	const char *change; /* how other_body differs: "/amount raised by 1" */
 
-	const char *omitted[RULE_COUNT]; /* why a rule is not tried; NULL: it is */
+	const char *omitted[RULE_COUNT]; /* why a rule is not tried, or NULL if the rule is tried */
 	unsigned limit;                  /* the maximum number of requests to send */
 };
 

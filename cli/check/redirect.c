@@ -1,4 +1,4 @@
-/* Tells a redirect to a form's result from one to a login or an error page. */
+/* Guesses whether a redirect leads to a form's result, a login page or an error page. */
 #include "check/redirect.h"
 
 #include <string.h>
@@ -43,8 +43,8 @@ login_signs(const char *url, const char *location)
 	unsigned signs = names_login(page) && !names_login(url) ? NAMES_LOGIN : 0;
 
 	/*
-	 * Whatever its name, a login page is told where to send the user back: by an argument such as "next",
-	 * by OAuth or by SAML.
+	 * Also recognize a login page by arguments that say where to send the user back: the request's own
+	 * path (as in "next"), or an argument of OAuth or SAML.
 	 */
 	for (const struct field *field = arguments.at; field < arguments.at + arguments.count; field++)
 		if (strcmp(path_of(field->value), path_of(url)) == 0 ||
@@ -77,7 +77,10 @@ is_like_results(const char *path, const char *first, const char *second)
 		return false;
 	path += shared;
 	first += shared;
-	/* A random id may have no digit by chance. */
+	/*
+	 * If the id in "first" has a digit, the id in "path" needs one too.  The exception is a random id of
+	 * the same length, which may have no digit by chance.
+	 */
 	return has_digit(path) || !has_digit(first) ||
 	       (strlen(path) == strlen(first) && strspn(first, "0123456789") < strcspn(first, "/"));
 }

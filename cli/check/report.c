@@ -28,7 +28,7 @@ struct results {
 	enum verdict verdict;
 };
 
-/* The path may hold a token, as in the URLs of chat webhooks. */
+/* Returns the URL with its path masked, because the path may hold a token, as in chat webhooks. */
 static const char *
 url_text(const char *url)
 {

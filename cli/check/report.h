@@ -9,7 +9,7 @@ void report_plan(const struct plan *plan);
 /* Prints the verdicts, and returns the exit code. */
 int report_verdicts(const struct trial *trial);
 
-/* Why the first request did not succeed, and what to do. */
+/* Returns a message that says why the first request did not succeed, and what to do. */
 const char *report_first_failure(const struct trial *trial);
 /* Says why there are no verdicts, also as JSON if that was asked for. */
 void report_error(const struct check_options *options, unsigned sent, const char *error);

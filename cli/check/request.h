@@ -42,7 +42,7 @@ const char *request_get(const struct request *request, struct place place);
  */
 void request_set(struct request *request, struct place place, const char *value);
 
-/* "the header Idempotency-Key", "/id in the body" */
+/* Returns a description for messages, such as "the header Idempotency-Key" or "/id in the body". */
 const char *place_text(struct place place);
 /* Reads NAME, body=POINTER, form=NAME or query=NAME, and nginx's $http_NAME.  False: it is none of them. */
 bool place_read(const char *text, struct place *ret_place);

@@ -25,7 +25,7 @@ enum rule {
 extern const struct rule_info {
 	const char *name, *demand;
 	const char *fix;
-	unsigned requests; /* at most */
+	unsigned requests; /* the most requests that this rule sends */
 } rules[RULE_COUNT];
 
 #endif

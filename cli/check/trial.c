@@ -83,7 +83,10 @@ send_copies(struct trial *trial, struct step *step, const struct request *varian
 	}
 }
 
-/* A retry may find its first request still running; any request may meet a rate limit. */
+/*
+ * Whether the reply means "try again later".  Any request may meet a rate limit, and a retry may also find
+ * its first request still running.
+ */
 static bool
 says_later(const struct trial *trial, const struct reply *reply, bool is_retry)
 {
@@ -167,7 +170,8 @@ try_first(struct trial *trial)
 	count_step(trial, first, 1);
 	/*
 	 * With --count, a redirect or a reported error is a success only if the count shows an effect.  A
-	 * plain success is trusted without one, because the count is then more likely to be wrong.
+	 * plain success is trusted even if the count did not rise, because the --count command is then
+	 * probably wrong.
 	 */
 	if (plan->options->count_command != NULL && first->executions == NOT_COUNTED &&
 	    (reply->status / 100 == 3 || reports_error(reply)))
@@ -202,8 +206,9 @@ try_caller(struct trial *trial, struct variant *steps, const struct request *var
 	like = compare(baseline, baseline->first, reply);
 	count_step(trial, &steps->reused, accepted && !reply->marked && like.kind != LIKE_SAME);
 	/*
-	 * The responses may be equal only because they had the same {{unique}} value.  To find out, send the
-	 * new key with the {{unique}} value of the second request.
+	 * The two callers' responses may be equal just because both requests had the same {{unique}} value.
+	 * To test this, give the next request (steps->fresh) a new key, but the {{unique}} value of
+	 * trial->second.
 	 */
 	if (like.kind == LIKE_SAME && steps == &trial->other_caller)
 		steps->fresh.operation = trial->second.key;
@@ -211,8 +216,8 @@ try_caller(struct trial *trial, struct variant *steps, const struct request *var
 	             : steps != &trial->anonymous && is_refused(baseline, reply))
 		try_new_key(trial, &steps->fresh, variant);
 	/*
-	 * Stop expecting effects that did not show here, because the count may cover only the first caller's
-	 * account.
+	 * Stop expecting effects of these requests that --count has not shown, because it may cover only the
+	 * first caller's account.  Keep expecting them if this API's effects come late.
 	 */
 	if (!trial->effects.late)
 		trial->effects.owed = owed;
@@ -256,7 +261,10 @@ malformed_key(const struct plan *plan)
 	                   strlen(key) < MALFORMED_KEY_LEN ? MALFORMED_KEY_LEN - (int)strlen(key) : 1, 0);
 }
 
-/* False: the response came first. */
+/*
+ * Sends a request with a new key, and hangs up after after_ms.  Returns false if the response came before the
+ * hang-up.
+ */
 static bool
 hang_up(struct trial *trial, uint64_t after_ms)
 {
@@ -271,9 +279,9 @@ hang_up(struct trial *trial, uint64_t after_ms)
 }
 
 /*
- * Hangs up a third of the way through an execution, and retries halfway through.  By then the API could have
- * released the key, but has not yet stored a response.  If the API is too fast for that, hangs up at once;
- * the count must then show that the request was not simply dropped.
+ * Hangs up a third of the way through an execution, and retries halfway through.  At that point the API may
+ * have released the key, but has not stored a response yet.  If the API is too fast for this timing, hangs up
+ * at once, and relies on --count to show that the API did not simply drop the request.
  */
 static void
 try_hang_up(struct trial *trial)
@@ -358,13 +366,13 @@ trial_send(struct trial *trial, const struct plan *plan)
 		try_twice(trial, &trial->malformed, malformed_key(plan));
 	if (wanted(trial, RULE_HANG_UP))
 		try_hang_up(trial);
-	/* Late, because a burst may use up a rate limit. */
+	/* Send the simultaneous duplicates near the end, because a burst may use up a rate limit. */
 	if (wanted(trial, RULE_RACE))
 		try_race(trial);
 	effects_end(&trial->effects);
 	/*
-	 * The other body goes last, because it may overwrite the first record, and may raise the count by a
-	 * different amount.
+	 * Send the first key with a changed body last, because that may overwrite the first record, and may
+	 * raise the count by a different amount.
 	 */
 	if (wanted(trial, RULE_OTHER_BODY))
 		try_other_body(trial);

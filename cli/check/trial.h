@@ -44,7 +44,7 @@ struct trial {
  */
 bool trial_send(struct trial *trial, const struct plan *plan);
 
-/* What --count proves about the step. */
+/* Returns how many executions --count has proved for the step, or NOT_COUNTED. */
 int trial_executions(const struct trial *trial, const struct step *step);
 
 #endif

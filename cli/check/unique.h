@@ -10,7 +10,7 @@
 
 #define UNIQUE "{{unique}}"
 
-/* Puts the fixed number in place of each placeholder.  False: there is none. */
+/* Replaces each {{unique}} with one fixed number.  Returns false if there is no {{unique}}. */
 bool unique_prepare(struct request *request, struct text *other_body);
 /* Puts the placeholder back, for printing. */
 const char *unique_shown(const char *text);
