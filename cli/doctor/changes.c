@@ -118,7 +118,10 @@ try_store(struct findings *findings, const struct serve *running, const struct s
 	bool works = true;
 
 	(void)running;
-	/* nginx itself refuses an invalid URI, and a local store that it cannot open. */
+	/*
+	 * Test only a store on a server, because nginx itself rejects an invalid URI or a local store that it
+	 * cannot open.
+	 */
 	if (idem_uri_parse(next->store, &uri, &fault) == IDEM_OK && uri.kind->on_server)
 		works = takes_test_key(&uri, why);
 	/* On a Unix socket, PostgreSQL may admit only the workers' user. */
@@ -217,7 +220,11 @@ try_whoami(struct findings *findings, const struct serve *running, const struct 
 	return true;
 }
 
-/* A failure is only a warning, because a wrong probe causes only one pause of the requests. */
+/*
+ * A failed health probe is only a warning, because a wrong probe makes the gateway hold requests only once.
+ * After a held request has been sent as a trial and has succeeded, the gateway ignores the probe until it
+ * passes again.
+ */
 static bool
 try_probes(struct findings *findings, const struct serve *running, const struct serve *next)
 {

@@ -5,8 +5,8 @@
 #include "serve/compare.h"
 
 /*
- * Logs the findings, and adds a risk for each change after which requests would fail.  Both settings must be
- * complete.  Logs the cause and returns false if memory runs out.
+ * Logs the findings, and adds an entry to comparison->risks for each change after which requests would fail.
+ * Both configurations must have passed serve_complete().  If memory runs out, logs that and returns false.
  */
 bool doctor_try_changes(const struct serve *running, const struct serve *next, struct comparison *comparison);
 

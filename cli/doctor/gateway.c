@@ -99,7 +99,7 @@ is_answer_to_guest(long status)
 	       status == 403;
 }
 
-/* Without a credential, only the existence of the route can be tried. */
+/* Checks only that the whoami route exists, because the doctor has no credential. */
 static void
 check_whoami(struct findings *findings, const struct serve *serve, const char *whoami, uint64_t timeout_ms)
 {

@@ -23,7 +23,7 @@ pick(void *data, const struct idem_id *id, const struct idem_cell *cell)
 	return sample->count < SAMPLE_MAX;
 }
 
-/* IDEM_OK, or the first error other than a missing key. */
+/* Returns IDEM_OK, or the first error.  A missing encryption key does not count as an error. */
 static int
 count_sample(struct key_census *census)
 {

@@ -43,7 +43,7 @@ has_relative_path(const struct store_uri *uri)
 	       (uri->key_file != NULL && uri->key_file[0] != '/');
 }
 
-/* Parses a store's words as the module did, and checks that store. */
+/* Parses a store's URI and the arguments after it as the module did, and checks that store. */
 static void
 check_store(struct findings *findings, struct reader *reader, const char *prefix, uint64_t timeout_ms)
 {

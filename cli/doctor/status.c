@@ -31,7 +31,7 @@ read_body(void *buffer, size_t cap, void *data)
 	return len;
 }
 
-/* NULL: OpenSSL's error queue may say why. */
+/* Downloads the status page as JSON.  Returns NULL on failure, and OpenSSL's error queue may then say why. */
 static json_t *
 get_status(const char *url, uint64_t timeout_ms)
 {
@@ -189,7 +189,10 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 	json_decref(status);
 }
 
-/* get_status() would repeat a refused connection until its deadline. */
+/*
+ * Tests for a refused connection beforehand, because get_status() would keep trying to connect until its
+ * deadline.
+ */
 static bool
 refuses_connections(const char *url, uint64_t timeout_ms)
 {

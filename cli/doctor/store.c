@@ -12,7 +12,7 @@ doctor_redis(struct findings *findings, const struct store_uri *uri, uint64_t ti
 	if (doctor_open(findings, &client, uri, timeout_ms))
 		client_close(&client);
 	if (!redis_access_read(&access, uri->address, timeout_ms, why))
-		return; /* the client has said why */
+		return; /* doctor_open() has already reported this error */
 	if (access.uri.plan == PLAN_SENTINEL)
 		doctor_redis_sentinels(findings, &access);
 	else if (access.uri.plan == PLAN_CLUSTER)
@@ -60,7 +60,8 @@ doctor_refused_uri(struct findings *findings, const struct uri_fault *fault)
 	char why[REASON_MAX];
 
 	/*
-	 * The doctor never opens a memory store, so a wrong size there does not count as an unusable store.
+	 * Report a memory store's wrong size as a problem, but do not count it in findings->unusable, because
+	 * the doctor never opens a memory store.
 	 */
 	if (in_region && fault->type == URI_FAULT_SIZE) {
 		found_problem(findings, "write a size such as 8m or 1g", "\"%s\" has an invalid size",
