@@ -171,8 +171,8 @@ accept_decisions(struct report *report)
 }
 
 /*
- * Leaves out RECOVERED, BLOCKED and WOULD_ASK: a retry that overcame an error, or met a doubt, need not be a
- * duplicate.
+ * Counts the duplicates.  Leaves out retries that succeeded after an error (RECOVERED) or found their key in
+ * doubt (BLOCKED, WOULD_ASK), because they may not be duplicates.
  */
 static uint64_t
 count_duplicates(const uint64_t counts[FACTS])

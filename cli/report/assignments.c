@@ -1,4 +1,7 @@
-/* Reduces options of idem serve to assignments (place, name, value), whichever syntax the user chose. */
+/*
+ * Converts options of idem serve, in any syntax, to a list of struct assignment: a name, a value, and the
+ * route or path prefix where it applies.
+ */
 #include "report/assignments.h"
 
 #include "base/bytes.h"
@@ -23,7 +26,10 @@ add(const struct assignment **list, const char *place, const char *name, const c
 	*list = assignment;
 }
 
-/* Adds the assignment of a --set.  Its place is route, or if that is NULL, the path in text. */
+/*
+ * Adds the setting of one --set option to the list.  The setting applies to "route", or if that is NULL, to
+ * the path that the option names.
+ */
 static void
 add_set(const struct assignment **list, const char *route, const char *text)
 {
@@ -38,7 +44,10 @@ add_caller(const struct assignment **list, const char *place, const char *text)
 {
 	struct caller caller = {0};
 
-	/* A suggestion has capitals for what the user must fill in. */
+	/*
+	 * Keep the text unparsed if it is a masked secret, is invalid, or is a suggestion with the
+	 * placeholder ISSUER.
+	 */
 	if (is(text, WITHHELD) || strstr(text, "oidc ISSUER") == text || !caller_read(text, &caller)) {
 		add(list, place, "scope", text);
 	} else {
@@ -124,8 +133,8 @@ assignments_read(const char *option, const char *value)
 }
 
 /*
- * Whether a route with this pattern would match requests that are counted under prefix.  For example,
- * requests for /users/7/refunds count under /users/ until they get a route.
+ * Whether a route with this pattern would match requests that the report has grouped under this prefix.  For
+ * example, /users/7/refunds is grouped under /users/ if no route matched it.
  */
 static bool
 takes_requests_of(const char *pattern, const char *prefix)

@@ -1,4 +1,7 @@
-/* Reduces options of idem serve to assignments (place, name, value), whichever syntax the user chose. */
+/*
+ * Converts options of idem serve, in any syntax, to a list of struct assignment: a name, a value, and the
+ * route or path prefix where it applies.
+ */
 #ifndef IDEM_CLI_REPORT_ASSIGNMENTS_H
 #define IDEM_CLI_REPORT_ASSIGNMENTS_H
 
@@ -14,14 +17,17 @@ struct assignment {
 	const char *value;
 };
 
-/* Returns all that one option sets. */
+/* Returns the list of values that the option sets. */
 const struct assignment *assignments_read(const char *option, const char *value);
 /*
- * Tells whether the assignment applies to requests at the place.  Another assignment may still override it
- * there: see effective.h.
+ * Tells whether the setting applies to requests for "place", a route or a path prefix.  Another setting may
+ * still override it there: see effective.h.
  */
 bool assignment_reaches(const struct assignment *assignment, const char *place);
-/* Tells whether the route matches the first segments of a longer path. */
+/*
+ * Tells whether the route matches only the first segments of the path, as /users/{id} does for
+ * /users/7/refunds.
+ */
 bool route_ends_within(const char *route, const char *path);
 const char *replace_all(const char *text, const char *from, const char *to);
 /*
@@ -33,7 +39,7 @@ const char *restore_masks(const char *text);
 /* Formats a place for a message: a route as it is, and a prefix with "*" appended. */
 const char *show_place(const char *place);
 
-/* names has spaces between them. */
+/* Tells whether the space-separated list "names" contains the name. */
 static inline bool
 names_have(const char *names, const char *name)
 {
@@ -51,7 +57,7 @@ is_route(const char *place)
 	return len > 0 && place[len] == ' ' && place[len + 1] == '/';
 }
 
-/* Returns the prefix, or the pattern of a route. */
+/* Given a route such as "POST /users/{id}", returns its path pattern.  Returns a path prefix unchanged. */
 static inline const char *
 path_of_place(const char *place)
 {

@@ -1,4 +1,4 @@
-/* Words the findings about who is calling. */
+/* Describes the findings about who is calling. */
 #include "report/report.h"
 
 struct decision *
@@ -63,8 +63,8 @@ report_judge_credentials(struct report *report, const struct summary *found)
 }
 
 /*
- * Whether the scope at this place comes straight from a header or a cookie.  Other scopes have their own
- * warnings, or come from a check that the log does not show.
+ * Whether the scope for this route or path comes straight from a header or a cookie.  Other scopes are not
+ * judged here: they have their own warnings, or are verified in a way that the log does not show.
  */
 static bool
 is_sent_by_client(const struct report *report, const char *place)

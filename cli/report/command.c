@@ -1,4 +1,7 @@
-/* Builds the recommended command from the user's command, the logged options and the rules. */
+/*
+ * Builds the recommended command from the user's command, the logged options, and the options that rules.c
+ * recommends.
+ */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -114,8 +117,9 @@ warn_once(struct report *report, const char *warning)
 }
 
 /*
- * Returns the value to recommend for one of the user's --set options, or NULL if a rule replaces it.  Removes
- * "observe" if the log has requests for the option's path.
+ * Returns the value to recommend for one of the user's --set options, or NULL if a recommended --set replaces
+ * that option.  Turns the guard on ("keys observe" becomes "keys") if the log has requests for the option's
+ * path.
  */
 static const char *
 keep_set(struct report *report, const char *text)

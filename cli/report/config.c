@@ -40,7 +40,10 @@ put_options(FILE *out, const struct report *report)
 			(void)fprintf(out, "\n# %s\n",
 			              each->reason != NULL ? each->reason : "From your command.");
 		last_reason = each->reason;
-		/* An option without a value keeps the gateway from starting. */
+		/*
+		 * If the log withholds the value, write only the name.  The gateway then refuses to start
+		 * until the user completes the line.
+		 */
 		if (option_is_withheld(each)) {
 			put_comment(
 				out,

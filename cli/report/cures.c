@@ -4,7 +4,10 @@
  */
 #include "report/report.h"
 
-/* These warnings are about the API's answers, so another upstream may cure them too. */
+/*
+ * These warnings are about the API's answers.  So a different upstream may fix them, as may the settings that
+ * idem_warnings lists.
+ */
 #define API_WARNINGS                                                                                         \
 	"probe-wrong whoami-guest ask-failed redirect-committed redirect-recorded redirect-loop "            \
 	"redirect-released"
@@ -22,8 +25,9 @@ find_cures(enum topic topic, const struct finding *finding)
 }
 
 /*
- * A finding about a tenant or a header is cured only by a value that names it.  Returns the text that the
- * value must contain, or NULL if any change may be a cure.
+ * Returns the text that a changed setting must contain in order to fix the finding, or NULL if any value may
+ * fix it.  For a finding about a tenant or a header, the value must name that header, or the source of the
+ * tenant.
  */
 static const char *
 find_needed(enum topic topic, const struct finding *finding)

@@ -24,11 +24,11 @@
 struct trace {
 	uint32_t last;
 	union {
-		uint32_t file; /* by line: the number of its file */
-		uint32_t host; /* by id or caller: the row in report->hosts */
+		uint32_t file; /* if looked up by log line: the number of the line's file */
+		uint32_t host; /* if looked up by id or caller: the host's index in report->hosts */
 		/*
-		 * by sender and path: hashes that a duplicate must match; submitted is 0 if no duplicate is
-		 * possible
+		 * if looked up by sender and path: hashes of the request and of its sender.  A duplicate must
+		 * match both.  "submitted" is 0 if no duplicate is possible.
 		 */
 		struct {
 			uint32_t submitted, submitter;
@@ -37,7 +37,7 @@ struct trace {
 			uint32_t first, key;
 			bool was_repeated, lost_response;
 		};       /* by digest */
-		struct { /* by key */
+		struct { /* if looked up by idempotency key */
 			uint32_t caller, credential, digest, target;
 			unsigned id : 19;    /* 0: none */
 			unsigned error : 10; /* the recorded status if it is an error, else 0 */
@@ -46,16 +46,16 @@ struct trace {
 	};
 };
 
-/* A new trace replaces the oldest of its set. */
+/* One bucket of a hash table.  In a full bucket, a new entry replaces the oldest. */
 static struct set {
-	uint32_t next, forgotten; /* forgotten: the latest time of any replaced trace */
+	uint32_t next, forgotten; /* forgotten: the latest Unix time in any evicted entry */
 	uint64_t hashes[WAYS];
 	struct trace traces[WAYS];
 } * lines, *keys, *digests;
 
 /*
- * Finds the trace for hash.  If there is none, sets *forgot if the hash's set has replaced a trace whose time
- * was >= since.  It then adds a trace if add is true, and otherwise returns NULL.
+ * Finds the hash table's entry for this hash.  A missing entry is added if "add" is true; otherwise the
+ * result is NULL.  A miss also sets *forgot if the bucket has evicted an entry whose time was >= since.
  */
 static struct trace *
 recall(struct set **sets, uint64_t hash, bool add, int64_t since, bool *forgot)
@@ -103,7 +103,10 @@ report_prefetch(const struct report *report, const struct entry *entry)
 	prefetch(digests, digest);
 }
 
-/* Without a request_id, equal lines of one file are different requests. */
+/*
+ * Remembers the line, and tells whether it was read before.  Equal lines within one file count as different
+ * requests, unless they have a request_id.
+ */
 bool
 report_has_line(struct report *report, const struct entry *entry, uint32_t file)
 {
@@ -135,8 +138,9 @@ may_have_run(const struct entry *entry)
 }
 
 /*
- * Returns the host name, to tell different tenants' equal keys apart, or "".  A random key always gives "",
- * because only one client sends it.
+ * Returns the host name, which distinguishes equal keys of different tenants.  Returns "" if the host is
+ * missing, an IP address or an internal name.  Also returns "" for a random key, because two tenants would
+ * not choose the same one.
  */
 static const char *
 name_tenant(const struct entry *entry)
@@ -198,7 +202,10 @@ compare_credential(struct request *request)
 {
 	const struct entry *entry = request->entry;
 	uint32_t credential = (uint32_t)hash_text(0, entry->credential);
-	bool forgot = false; /* ignored, because any later pair of requests gives the same finding */
+	/*
+	 * "forgot" is ignored: if recall() evicts an entry, a later pair of requests gives the same finding
+	 */
+	bool forgot = false;
 	struct trace *first;
 
 	if (is(entry->id, "") || is(entry->caller, "") || is(entry->credential, "") ||
@@ -299,7 +306,7 @@ compare_key(struct report *report, struct request *request, const char *tenant)
 	return facts;
 }
 
-/* Repeating these has no second effect. */
+/* Whether repeating the request has no second effect, as with a search or a part of an upload. */
 static bool
 is_harmless(const struct request *request)
 {
@@ -327,7 +334,10 @@ lost_response(const struct entry *entry)
 	       entry_has_trait(entry, "left");
 }
 
-/* A request is logged when it ends, so one whose client has left can come after its retry. */
+/*
+ * Whether this request's client hung up, and *other describes its retry.  A request is logged when it ends,
+ * so it can appear in the log after its retry.
+ */
 static bool
 was_overtaken(const struct entry *entry, const struct trace *other)
 {
@@ -336,8 +346,9 @@ was_overtaken(const struct entry *entry, const struct trace *other)
 }
 
 /*
- * Looks for an equal request within the window.  A digest has a separate trace for each window of time, so
- * the lines may come in any order.
+ * Looks for an equal request within --window.  Time is divided into intervals as long as the window, and each
+ * digest has one entry per interval.  The neighboring intervals are searched too, so the log lines may come
+ * in any order.
  */
 static unsigned
 compare_digest(struct report *report, struct request *request)
@@ -395,9 +406,9 @@ is_in_window(const struct entry *entry, uint32_t second)
 }
 
 /*
- * Simulates the contract double-submit, to tell whether it would stop a duplicate.  The trait "submit=" from
- * nginx/log/submit.c identifies the sender.  In an older log without that trait, the caller or credential
- * does.
+ * Simulates the contract double-submit, to tell whether it would stop a duplicate.  The sender is identified
+ * by "submit=" in entry->traits (see nginx/log/submit.c).  Older logs lack that, so their sender is the
+ * caller or the credential.
  */
 static unsigned
 compare_submit(struct report *report, const struct request *request)

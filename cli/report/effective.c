@@ -1,4 +1,7 @@
-/* Finds which option is in force at a place, using the gateway's plan (serve/plan.h). */
+/*
+ * Finds which option is in force for a route or path, using the gateway's own precedence rules
+ * (serve/plan.h).
+ */
 #include "report/effective.h"
 
 #include <stdlib.h>
@@ -62,7 +65,9 @@ add_option(struct planned *planned, const struct serve_option *option)
 		add_route(serve, text);
 }
 
-/* The log may withhold the upstream, on which no answer here depends. */
+/*
+ * Uses a dummy upstream, because the log may withhold the real one, and no lookup in this file depends on it.
+ */
 static struct planned *
 make_plan(const struct options *options)
 {
@@ -85,7 +90,10 @@ make_plan(const struct options *options)
 	return planned;
 }
 
-/* The plan is cached in the last option, so appending an option leads to a new plan. */
+/*
+ * Returns the result of make_plan() for these options.  It is cached in the last option, so it is rebuilt
+ * after an option is appended.
+ */
 static const struct planned *
 get_plan(const struct options *options)
 {
@@ -95,7 +103,8 @@ get_plan(const struct options *options)
 }
 
 /*
- * Returns the plan's block for the place.  A route that the options do not define gets the block of its path.
+ * Returns the configuration block that serves "place", a route or a path prefix.  A route that the options do
+ * not define gets the block that serves its path.
  */
 static struct block
 find_block(const struct planned *planned, const char *place)
@@ -123,7 +132,10 @@ make_assignment(const char *place, const char *name, const char *value)
 	return made;
 }
 
-/* Returns the global value of scope, token, whoami or caller, unless the block has replaced it. */
+/*
+ * Returns the scope, token, whoami or caller that this configuration block inherits from the global options,
+ * or NULL.  The global "caller" counts only if the block overrides none of the other three.
+ */
 static const char *
 find_inherited(const struct plan *plan, const struct block *block, const char *name)
 {

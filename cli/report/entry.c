@@ -48,7 +48,7 @@ static char *
 take_members(const struct idem_json *json, struct entry *entry)
 {
 	char *inner = NULL;
-	size_t next = 0; /* members usually come in the table's order */
+	size_t next = 0; /* where to resume the search in members[], whose order the log usually follows */
 
 	for (struct idem_json_value *at = json->values + 1; at < json->values + json->count;
 	     at = idem_json_after(at + 1)) {
@@ -164,7 +164,7 @@ complete_old(struct entry *entry)
 		entry->cause = "unrecorded";
 }
 
-/* The limits are those that idem serve has by default. */
+/* Infers the failure from the status, assuming the default body limit and timeout of idem serve. */
 static const char *
 infer_failure(const struct entry *entry)
 {

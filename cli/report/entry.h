@@ -6,7 +6,9 @@
 #include <stdint.h>
 #include <string.h>
 
-/* The texts point into the line, and are "" if absent.  Clients choose many of them. */
+/*
+ * The texts point into the line, and are "" if absent.  Many of them come from clients, and so are untrusted.
+ */
 struct entry {
 	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
 		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id, *seconds,
@@ -20,7 +22,10 @@ struct entry {
 	bool lacks_path;     /* nginx could not read the request line, and uri is "/" */
 };
 
-/* Changes the line, and the byte after it.  Returns false if it does not describe a request. */
+/*
+ * Parses the line in place, and also overwrites the byte after it.  Returns false if the line does not
+ * describe a request.
+ */
 bool entry_read(char *line, size_t len, struct entry *entry);
 
 static inline bool

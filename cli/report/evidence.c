@@ -124,7 +124,10 @@ is_directory(const struct row *store)
 	return strncmp(store->names[0], "lmdb:", 5) == 0;
 }
 
-/* Judges only stores that are still in use, so that moving to a shared store settles the decision. */
+/*
+ * Adds a decision for the user about conflicting stores or a memory store.  Judges only stores that are still
+ * in use, so that moving to a shared store settles the decision.
+ */
 static void
 judge_stores(struct report *report)
 {
@@ -143,7 +146,7 @@ judge_stores(struct report *report)
 			replaced = ((const struct store_log *)other->data)->span.last > store->span.last;
 			/*
 			 * Two LMDB stores conflict even if one followed the other: after a failover or in a
-			 * new container, the directory is a different one.
+			 * new container, the new directory lacks the earlier keys.
 			 */
 			if (stores_overlap(store, other->data) || (is_directory(one) && is_directory(other)))
 				rival = other;
@@ -169,7 +172,10 @@ judge_stores(struct report *report)
 	}
 }
 
-/* A number without a unit means seconds, whereas people tend to mean hours or days. */
+/*
+ * Adds a decision for the user if the ttl is too short.  A number without a unit means seconds, whereas
+ * people tend to mean hours or days.
+ */
 static void
 judge_ttl(struct report *report, const struct assignment *ttl)
 {

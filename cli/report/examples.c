@@ -1,7 +1,7 @@
 /* Keeps a few requests as examples. */
 #include "report/report.h"
 
-/* It leaves the query out, which may have secrets. */
+/* Leaves out the request's query, because a query may contain secrets. */
 void
 examples_add(struct examples *examples, const struct request *request, size_t limit)
 {

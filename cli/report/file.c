@@ -55,7 +55,7 @@ put_option(struct serve *serve, const struct serve_option *option)
 	return put_value(serve, name, value);
 }
 
-/* Completes the settings as far as a plan and a comparison need them. */
+/* Fills *serve from the options, and adds only the defaults that plan_make() and serve_compare() need. */
 static bool
 make_serve(const struct options *options, struct serve *serve)
 {
@@ -90,7 +90,10 @@ take_logged_directories(struct options *options, const struct options *logged)
 	}
 }
 
-/* The logged options before "config" come from flags and environment variables, and override the file. */
+/*
+ * Reads the configuration file into *options.  Also copies the logged options that come before "config".
+ * They are the gateway's flags and environment variables, which override the file.
+ */
 static bool
 read_options(const char *path, const struct options *logged, struct options *options)
 {
@@ -105,7 +108,7 @@ read_options(const char *path, const struct options *logged, struct options *opt
 		free(serve.store);
 		serve.store = NULL;
 	}
-	serve.has_api_words = false; /* the path of the file is no setting */
+	serve.has_api_words = false; /* keeps serve_describe() from adding the option "config" */
 	good = good && serve_describe(&serve) && options_read_logged(options, serve.description);
 	serve_free(&serve);
 	take_logged_directories(options, logged);

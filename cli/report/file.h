@@ -14,7 +14,9 @@ struct file {
 	struct plan plan;
 };
 
-/* Tells whether these logged options say which of them came from a file. */
+/*
+ * Tells whether the log marks which options came from the configuration file, by listing them after "config".
+ */
 bool file_is_marked_in(const struct options *logged);
 /* Reads the file as the gateway that has logged these options would.  Returns NULL after printing why. */
 const struct file *file_read(const char *path, const struct options *logged);
@@ -23,7 +25,10 @@ const struct file *file_read(const char *path, const struct options *logged);
  * even after a failure.
  */
 bool file_compare(const struct file *file, const struct options *logged, struct comparison *ret_comparison);
-/* Returns the route or prefix at which the file refuses this request without a key, or NULL. */
+/*
+ * If the configuration file requires a key for this request, returns the matching route or path.  Otherwise
+ * returns NULL.
+ */
 const char *file_find_key_demand(const struct file *file, const char *method, const char *path);
 
 #endif

@@ -33,8 +33,8 @@ add_finding(struct report *report, enum topic topic, const char *code, const cha
 }
 
 /*
- * Returns the finding's place: the route, or else a prefix of the path.  For a gateway's warning, the prefix
- * is the whole nginx location.
+ * Returns the route that a finding belongs to, or else a prefix of the request's path.  For a gateway's
+ * warning, that prefix is the path of the nginx location.
  */
 static struct idem_bytes
 find_place(const struct request *request, enum topic topic)

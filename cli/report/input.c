@@ -183,7 +183,10 @@ reverse(struct held *list)
 	return reversed;
 }
 
-/* Exports such as logcli's begin with the newest line.  This holds lines until their order is clear. */
+/*
+ * Buffers lines until it is clear whether the log runs forward or backward.  Some tools, such as logcli,
+ * export the newest line first.
+ */
 static void
 read_ahead(struct report *report, struct input *in)
 {

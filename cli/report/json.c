@@ -11,7 +11,10 @@ set(json_t *object, const char *name, json_t *value)
 		exit_without_memory();
 }
 
-/* The user's file names and options may be in any encoding. */
+/*
+ * Makes a JSON string, and repairs invalid UTF-8, because the user's file names and options may be in any
+ * encoding.
+ */
 static json_t *
 text_json(const char *text)
 {

@@ -16,14 +16,14 @@ struct grid {
 
 extern bool layout_is_html;
 
-/* Writes for_page in HTML, and otherwise for_text, without escaping. */
+/* Writes for_page if the output is HTML, and for_text if it is plain text.  Escapes neither. */
 void put_markup(const char *for_page, const char *for_text);
 void put_text(const char *text);
 void put_heading(const char *text);
 /* Begins a section that is collapsed in HTML. */
 void open_details(const char *title);
 void close_details(void);
-/* In text output, the first line begins with bullet. */
+/* In text output, the argument "bullet" is written before the first line. */
 void put_paragraph(const char *bullet, const char *text);
 /* Each line of a text is indented. */
 void put_code(const char *indent, const char *lines);

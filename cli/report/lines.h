@@ -6,7 +6,7 @@
 
 const char *with_dashes(const char *name);
 const char *in_quotes(const char *text);
-/* Returns the words with "header x-key" in the place of each $http_x_key. */
+/* Returns a copy of the text in which each variable such as $http_x_key is replaced by "header x-key". */
 const char *name_headers(const char *words);
 /*
  * Converts a directive, named without "idempotency_", to a plain setting of idem.conf (see serve/grammar.h).

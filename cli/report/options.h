@@ -11,7 +11,7 @@ struct serve_option {
 	const char *reason; /* why the report has added it, or NULL */
 	const struct assignment *assignments;
 	const struct serve_option *replaces; /* the user's option that must go, or NULL */
-	struct planned *planned;             /* see effective.c */
+	struct planned *planned;             /* effective.c caches the list's parsed configuration here */
 };
 
 struct options {
@@ -26,7 +26,7 @@ void options_read_command(struct options *options, const struct words *command);
 bool options_have(const struct options *options, const struct serve_option *option);
 /* Returns the global value of the option or Idem directive with this name, or NULL. */
 const char *options_find(const struct options *options, const char *name);
-/* names has spaces between them. */
+/* Tells whether any name in the space-separated list "names" is set, globally or for some route or path. */
 bool options_set_anywhere(const struct options *options, const char *names);
 
 /* Tells whether the option changes how requests are answered, unlike a port or the number of workers. */

@@ -3,7 +3,7 @@
 
 static const struct {
 	const char *code, *name;
-	const char *cures; /* see settings_changed() */
+	const char *cures; /* the names of the settings that may end this outage; see settings_changed() */
 } outages[OUTAGES] = {
 	[OUTAGE_OF_STORE] = {"store-unavailable", "the store", "store"},
 	[OUTAGE_OF_WHOAMI] = {"caller-unavailable", "whoami", "whoami " API_CURES},

@@ -59,8 +59,9 @@ encode(const char *text, char out[PATH_SIZE])
 }
 
 /*
- * Fills path->folded, with "{id}" for ids and "*" for names that are not kept.  Returns the length of the
- * path before the first such segment.  In report->folders, each parent's row counts the names under it.
+ * Copies the path to path->folded.  Writes "{id}" for each id, and "*" for each new segment that is not added
+ * to report->folders.  Returns the length of the path before the first replaced segment.  Each row of
+ * report->folders counts the different segments directly below its path.
  */
 static size_t
 fold(struct report *report, struct path *path, bool may_add)
@@ -104,7 +105,10 @@ report_read_path(struct report *report, const struct entry *entry, struct path *
 		report->rerouted += location_len > 0 && path->route == NULL && !is(entry->mode, "");
 		location_len = 1;
 	}
-	/* A 404 without a key adds no names, so that a scanner's guesses cannot use up NAMES_MAX. */
+	/*
+	 * A 404 without a key adds no path segments to report->folders, so that a scanner's guesses cannot
+	 * use up NAMES_MAX.
+	 */
 	len = fold(report, path, !is(entry->status, "404") || !is(entry->key, ""));
 	len = len > location_len ? len : location_len;
 	plain_len = strcspn(path->normal, "%");

@@ -10,7 +10,7 @@ struct series {
 	enum fact fact;
 };
 
-/* Requests with a key have a series of their own. */
+/* Subtracts the requests with a key from REQUESTS, because they are plotted as a separate series. */
 static uint64_t
 value_of(const uint64_t *counts, const struct series *series)
 {

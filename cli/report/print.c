@@ -26,7 +26,7 @@ show_second(uint32_t second)
 	return pool_printf("%.10s %.8s", date, date + 11);
 }
 
-/* Returns the label without the request, which the default label repeats after the key. */
+/* Returns the label without the method and path.  The default label has those after the key. */
 static const char *
 show_label(const struct example *example)
 {
@@ -150,7 +150,7 @@ print_figures(const struct report *report)
 	put_markup("</div>\n", "");
 }
 
-/* Returns one or two lines. */
+/* Formats a suggested option.  If it replaces another option, a line "# instead of: ..." may come first. */
 static const char *
 show_option(const struct report *report, const struct serve_option *option)
 {
@@ -275,7 +275,7 @@ print_rest(const struct table *table)
 		                                count_of(table->count - count_shown(table), NULL)));
 }
 
-/* It rounds down, so that 100% means all. */
+/* Rounds down, so that 100% means all. */
 static const char *
 show_share(uint64_t part, uint64_t all)
 {
@@ -399,8 +399,8 @@ print_lines(const char *instruction, const struct words *lines)
 }
 
 /*
- * The suggested lines settle only the decision keys-missing.  They leave the problems of other decisions
- * unsolved.
+ * Returns the words that introduce the suggested edits to the configuration file.  The edits settle only the
+ * decision "keys-missing", so the wording depends on which decisions are open.
  */
 static const char *
 introduce_changes(const struct report *report)

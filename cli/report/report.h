@@ -44,11 +44,11 @@ struct examples {
 struct stint {
 	struct stint *next; /* an earlier one */
 	const struct settings *settings;
-	const char *place; /* a route or a path, as in struct assignment */
+	const char *place; /* the route or path of these requests */
 	uint64_t counts[FACTS];
 	/*
-	 * Both are counted only for a route.  The member keyless counts requests without a key that Idem let
-	 * through and the API accepted.
+	 * "failures" and "keyless" are counted for a route, but not for a client.  "keyless" counts requests
+	 * without a key that Idem let through and the API accepted.
 	 */
 	uint64_t failures, keyless;
 	uint64_t errors; /* the failures that are a 5xx or a refusal */
@@ -66,7 +66,7 @@ struct status_count {
  */
 struct route_log {
 	const char *method, *path; /* of its first request */
-	const char *mode;          /* of its last one: "guarded", "observed" or "off" */
+	const char *mode;          /* of the route's last request: "guarded", "observed" or "off" */
 	struct status_count *statuses;
 	struct stint *stints;
 	uint64_t failures, since_failure; /* since_failure: the requests after the last failure */
@@ -87,13 +87,13 @@ struct unknown {
  * What a finding is about, the most severe first.  The comment on a topic says what finding->subject holds.
  */
 enum topic {
-	TENANTS, /* a host */
+	TENANTS, /* finding->subject is a host */
 	JWT_RENEWED,
 	CREDENTIAL_RENEWED,
-	GATEWAY_WARNING,    /* the warning's subject */
-	CREDENTIAL_IGNORED, /* the kind of credential */
-	ERROR_RETRIED,      /* a status */
-	RETRY_BLOCKED,      /* Idem's code */
+	GATEWAY_WARNING,    /* finding->subject is what the warning is about */
+	CREDENTIAL_IGNORED, /* finding->subject is the kind of credential */
+	ERROR_RETRIED,      /* finding->subject is an HTTP status */
+	RETRY_BLOCKED,      /* finding->subject is Idem's error code */
 	DUPLICATE_MISSED,
 	BODY_TOO_LARGE,
 	HEADER_TOO_LARGE,
@@ -101,8 +101,8 @@ enum topic {
 	HTTP2,
 	MALFORMED,
 	NO_RESPONSE,
-	OTHER_KEY,      /* a header */
-	OTHER_CONTRACT, /* the contract's name */
+	OTHER_KEY,      /* finding->subject is a header's name */
+	OTHER_CONTRACT, /* finding->subject is the contract's name */
 	DOUBLE_SUBMIT,
 	TOPICS
 };
@@ -111,12 +111,13 @@ enum topic {
 struct finding {
 	struct finding *next; /* with the same topic */
 	const char *code, *subject;
-	const char *path;  /* a place, as in struct assignment */
-	const char *route; /* see name_route() */
+	const char *path;  /* a route such as "POST /users/{id}", or a path prefix */
+	const char *route; /* the route that served the first request or would match it, or NULL */
 	/* IDEM_WARN_COUNT if the finding is not a warning, or is a warning from a later version */
 	enum idem_warning warning;
 	const struct settings *settings; /* NULL: the finding holds under any settings */
-	uint64_t count, largest;         /* largest: in bytes or seconds, for a limit */
+	/* largest: the most bytes or seconds of a request that exceeded a limit */
+	uint64_t count, largest;
 	struct examples examples;
 };
 
@@ -130,13 +131,13 @@ struct finding {
 struct decision {
 	struct decision *next;
 	const char *code, *title, *text;
-	struct options options; /* those that would settle it */
+	struct options options; /* the options that would settle the decision */
 	/*
 	 * the tenant that the scope lacks: "host", a header's name, or CLAIM_PREFIX followed by a JSON
 	 * Pointer; or NULL
 	 */
 	const char *tenant;
-	const char *place;  /* the place whose callers the decision is about, or "" */
+	const char *place;  /* the route or path prefix whose callers the decision is about, or "" */
 	const char *sample; /* sample code that would settle the decision, or NULL */
 	const char *risk;   /* why applying the options is riskier than using --accept, or NULL */
 	struct examples examples;
@@ -158,9 +159,10 @@ struct topic_row {
 	 * added, or NULL.
 	 */
 	struct decision *(*judge)(struct report *report, const struct summary *found);
-	const char *code;       /* of that decision */
-	const char *cures;      /* the settings that may cure it; see settings_changed() */
-	const char *failure;    /* its name in the log's member "failure", or NULL */
+	const char *code; /* the code of the topic's decision */
+	/* the settings that may fix a finding of this topic; see settings_changed() */
+	const char *cures;
+	const char *failure;    /* the value of the log field "failure" for this topic, or NULL */
 	bool is_cured_by_route; /* the cure is set per route, so each route needs its own finding */
 	bool is_refusal;        /* the gateway refuses these requests, with or without a guard */
 };
@@ -176,8 +178,12 @@ struct report {
 
 	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
 		counts[FACTS];
-	struct table routes;   /* by method and path, with {id} */
-	struct table evidence; /* by the gateway's route; for requests without one, by method and path */
+	struct table routes; /* request counts by method and path, with "{id}" for ids in the path */
+	/*
+	 * the statistics that support the verdict, with one row per gateway route, or per method and path if
+	 * no route matched
+	 */
+	struct table evidence;
 	struct table clients, callers, refusals, outside, doubts, secrets;
 	/* used by path.c, rules.c, duplicates.c and findings.c, in that order */
 	struct table folders, places, hosts, found;
@@ -188,7 +194,7 @@ struct report {
 	bool forgot_keys, forgot_requests, folded_names, forwarded_hosts;
 	bool failed; /* a file cannot be read */
 
-	/* The counts of a second are at second / period_s % PERIODS. */
+	/* The counts for Unix time t are in periods[t / period_s % PERIODS]. */
 	uint32_t first, last, period_s;
 	uint64_t periods[PERIODS][FACTS];
 
@@ -196,7 +202,10 @@ struct report {
 	struct comparison difference; /* between the newest logged settings and the file */
 	bool is_outdated;             /* the gateway has loaded other settings since the newest request */
 	const char *file_note;        /* how the file differs, or why it was not compared; or NULL */
-	/* requests without a key that the file refuses, if the user has accepted keys-missing */
+	/*
+	 * the number of logged requests that the configuration file would refuse for lack of a key; counted
+	 * only with "--accept keys-missing"
+	 */
 	uint64_t keyless_refused;
 	struct unknown *unknowns;
 	const char *check; /* the "idem check" that would show more, or NULL */
@@ -207,12 +216,17 @@ struct report {
 	struct decision *offer;
 	struct options options; /* at first the given or logged options, and finally the recommended ones */
 	/*
-	 * The user has the option "caller" or "route", or a configuration file with lines of serve/grammar.h.
+	 * Whether the user's settings use the syntax of serve/grammar.h: the option "caller" or "route", or a
+	 * configuration file with lines such as "ttl 7d".
 	 */
 	bool has_api_words;
-	const char *file;                        /* that configuration file, or NULL */
-	struct words removed_lines, added_lines; /* for that file */
-	/* the recommended rules for routes; those for prefixes are in sets */
+	/*
+	 * the path of the gateway's configuration file if it uses the syntax of serve/grammar.h, or else NULL
+	 */
+	const char *file;
+	/* lines that the user should remove from, and add to, the configuration file */
+	struct words removed_lines, added_lines;
+	/* the recommended options for routes; the member "sets" has those for path prefixes */
 	struct options route_rules;
 	enum idem_level level;
 	const char *level_note; /* a note for a user who has selected no level, or NULL */
@@ -226,9 +240,12 @@ struct report {
 	struct words outdated; /* the codes of findings that later settings may have cured */
 	struct words unseen;   /* kinds of requests that have not come since the settings changed */
 	uint64_t outages, changed_callers, held_back, turned_away, strays,
-		failures;                              /* remaining refusals, by cause */
+		failures;                              /* six counts of refusals expected under the guard */
 	uint64_t outages_of[OUTAGES], guarded_outages; /* outages by kind, and those under a guard */
-	/* examples of turned_away, strays and malformed requests */
+	/*
+	 * examples of requests that the recommended gateway would still refuse: turned_away, strays and
+	 * malformed requests
+	 */
 	struct examples refused;
 	/* The given command with the new options, or else only those options.  NULL: no recommendation. */
 	const char *command;
@@ -238,10 +255,11 @@ struct report {
 
 struct path {
 	char normal[PATH_SIZE];     /* as nginx matches it, but unusual bytes are percent-encoded */
-	char folded[3 * PATH_SIZE]; /* with {id} */
+	char folded[3 * PATH_SIZE]; /* the path with "{id}" in place of each id */
 	const char *route;          /* the gateway's route that served it, or NULL */
-	size_t prefix_len;          /* the length of the prefix of normal that a rule can name */
-	size_t location_len;        /* the length of the prefix of normal that is its nginx location */
+	/* how many bytes of normal[] a recommended --set can use as its path prefix */
+	size_t prefix_len;
+	size_t location_len; /* how many bytes of normal[] are the path of the nginx location */
 };
 
 /* A log line's request, while it is being counted. */
@@ -255,7 +273,8 @@ struct request {
 
 	/* The time of the earlier request with the same key or digest, or 0. */
 	uint32_t earlier;
-	bool is_parted; /* by the settings, the earlier request has another id, so this is no duplicate */
+	/* not a duplicate: the settings deliberately give this request and the earlier one different ids */
+	bool is_parted;
 	bool earlier_succeeded;
 	unsigned earlier_error; /* for RECOVERED: the earlier error's status */
 	/* another host that had the same id (OTHER_HOST) or just the same caller; or NULL */
@@ -270,8 +289,8 @@ bool report_read(struct report *report, const struct words *files);
 /* tally.c */
 void report_count(struct report *report, const struct entry *entry, uint32_t file);
 /*
- * duplicates.c: report_has_line() tells whether the line was read before.  report_compare() adds the facts
- * that follow from earlier requests.
+ * duplicates.c: report_has_line() tells whether the line was read before.  report_compare() compares the
+ * request with earlier ones, and updates request->facts.
  */
 void report_prefetch(const struct report *report, const struct entry *entry);
 bool report_has_line(struct report *report, const struct entry *entry, uint32_t file);
@@ -293,8 +312,9 @@ void report_note_findings(struct report *report, const struct request *request);
 void examples_add(struct examples *examples, const struct request *request, size_t limit);
 void examples_join(struct examples *examples, const struct examples *more, size_t limit);
 /*
- * rules.c: report_note_need() notes what a request needs in order to pass a guard.  After the last request,
- * report_make_rules() turns those needs into report->sets and report->directives.
+ * rules.c: report_note_need() notes whether a guard would refuse the request, and why.  After the last
+ * request, report_make_rules() recommends settings that avoid such refusals, in report->sets and
+ * report->directives.
  */
 void report_note_need(struct report *report, const struct request *request);
 void report_make_rules(struct report *report);
@@ -310,7 +330,7 @@ struct decision *report_add_decision(struct report *report, const char *code, co
 /* Tells whether a decision with one of these codes is open, and not accepted. */
 bool report_has_open(const struct report *report, const char *codes);
 void report_note_outdated(struct report *report, const char *code);
-/* summary.c: makes decisions and warnings of the findings. */
+/* summary.c: turns the findings into decisions and warnings. */
 void report_judge_findings(struct report *report);
 /* callers.c */
 struct decision *report_judge_shared_scopes(struct report *report, const struct summary *found);
@@ -318,8 +338,8 @@ struct decision *report_judge_tenants(struct report *report, const struct summar
 struct decision *report_judge_jwts(struct report *report, const struct summary *found);
 struct decision *report_judge_credentials(struct report *report, const struct summary *found);
 /*
- * suggest.c: suggest_setting() takes a directive without "idempotency_", and suggests it for the finding's
- * place.
+ * suggest.c: these add suggested options to a decision.  suggest_setting() takes a directive without
+ * "idempotency_", and suggests it for the finding's route or path.
  */
 struct decision *suggest_option(const struct report *report, struct decision *decision, const char *name,
                                 const char *value);
@@ -333,19 +353,25 @@ void suggest_tenants(const struct report *report);
 const char *report_find_credential(const struct report *report);
 bool report_may_name_caller(const struct report *report);
 /*
- * Returns the idem_host (file or module) whose wording of advice to take from the tables of warnings and
- * causes.
+ * Returns whether advice on warnings and causes should use the syntax of idem.conf (IDEM_HOST_FILE) or of the
+ * nginx module.
  */
 enum idem_host report_choose_words(const struct report *report);
-/* Returns how a sentence names an option of idem serve: as a line of the file, or as a flag. */
+/*
+ * Formats an option's name for a message: in quotes, as a line of the configuration file, if report->file is
+ * set, and otherwise as a flag.
+ */
 const char *report_name_option(const struct report *report, const char *name);
 const char *report_name_guard(const struct report *report);
 /*
- * Returns the webhook contract that is set for the place, or NULL.  Such a place does not inherit the API's
- * caller setting.
+ * Returns the webhook contract that is set for this route or path prefix, or NULL.  With such a contract, the
+ * global "caller" setting does not apply.
  */
 const struct assignment *report_find_webhooks(const struct report *report, const char *place);
-/* Adds the route to changes, with this plain setting, or without it if value is NULL. */
+/*
+ * Adds the route to *changes, with a setting such as required=off.  If value is NULL, removes the named
+ * setting from the route instead.
+ */
 void report_change_route(const struct report *report, struct options *changes, const char *route,
                          const char *name, const char *value);
 /* warnings.c: describes the warnings that the gateway has logged. */
@@ -375,7 +401,9 @@ void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);
 /* Returns the options of the gateway's file if that was read, or else the newest logged ones. */
 const struct options *report_get_settings(const struct report *report);
-/* changes.c: for a report with a file.  It needs the commands. */
+/*
+ * changes.c: lists the lines to remove from and add to report->file.  Call it after report_write_commands().
+ */
 void report_list_changes(struct report *report);
 /* advice.c: judges the counted requests and makes the recommendation, using the functions above. */
 void report_advise(struct report *report);

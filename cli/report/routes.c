@@ -19,8 +19,8 @@ stint_count(struct stint **stints, const struct request *request)
 		*stints = stint;
 	}
 	/*
-	 * A client may use several places.  Keep the first place at which it retried with a new key, or else
-	 * the first that it used.
+	 * A client may use several routes or paths.  Remember the first route or path on which the client
+	 * retried with a new key.  Until then, remember the first one that it used.
 	 */
 	if (stint->place == NULL || ((request->facts & FACT(NEW_KEY)) && stint->counts[NEW_KEY] == 0))
 		stint->place = copy_printable(path->route != NULL ? path->route : path->normal);
@@ -51,9 +51,10 @@ was_refused(const struct request *request)
 }
 
 /*
- * A request fails if the API is broken or lacks the path, or if a guard refuses a request that is not a
- * retry.  Other client errors, such as a declined card, are normal answers.  A request with neither a key nor
- * a route is ignored, because it may be a scanner's.
+ * Counts a request as failed if the API is broken (5xx) or does not serve the path (404, 405, 301).  A
+ * guard's refusal also counts, unless the request is a retry or got 401 or 403.  Other client errors, such as
+ * a declined card, are normal answers.  A request with neither a key nor a route is ignored, because it may
+ * be a scanner's.
  */
 static bool
 has_failed(const struct request *request, unsigned status)

@@ -12,14 +12,14 @@
 #include "report/report.h"
 
 /*
- * If more than this many of a location's paths have blocking requests, the location stays observed, and its
- * other paths get rules that guard them.
+ * If a guard would wrongly refuse requests on more than this many paths of an nginx location, the whole
+ * location stays in observe mode.  Its other paths are then guarded one by one.
  */
 #define BLOCKED_PATHS_MAX 20
 
 /*
- * A path's refusals are strays if they are at most one in STRAY_SHARE of its requests, or a single one among
- * at least FEW.
+ * From level 0.5 on, a path is guarded despite its refusals if they are rare ("strays"): at most one in
+ * STRAY_SHARE requests, or a single refusal among at least FEW requests.
  */
 #define STRAY_SHARE 100
 #define FEW 10
@@ -39,12 +39,12 @@ enum obstacle {
 	BLOCKING
 };
 
-/* The requests of a place that met the same obstacle under the same settings. */
+/* The requests for one route or path prefix that have the same enum obstacle, under the same settings. */
 struct need {
 	struct need *next;
 	enum obstacle obstacle;
 	const struct settings *settings; /* NULL: any */
-	const struct row *client;        /* of the first request */
+	const struct row *client;        /* the client of the first of these requests */
 	size_t reason;
 	enum outage outage;
 	uint64_t count, guarded;
@@ -60,20 +60,37 @@ struct need {
 struct place {
 	size_t len, location_len, blocked_paths;
 	bool has_longer_paths;
-	const char *blocked_route; /* one that matches all blocking requests, or NULL */
-	uint64_t blocked_hash;     /* of the blocking requests' method and folded path */
+	/* a route that matches every request under this prefix that a guard would wrongly refuse, or NULL */
+	const char *blocked_route;
+	/* hash of the method and path->folded of the requests that a guard would wrongly refuse */
+	uint64_t blocked_hash;
 	struct place *location;
 	struct need *needs;
-	uint64_t lacking, blocking;              /* the requests that need each kind of rule */
-	uint64_t held_back, turned_away, strays; /* refusals for which no rule is made */
-	uint64_t keyless_turned_away;            /* these pass if keys become optional */
-	bool blocked_next[128];                  /* the bytes that follow the prefix in blocking requests */
-	const struct need *blame;                /* the need of the first blocking request */
-	struct examples refused;                 /* examples of turned_away and strays */
+	/*
+	 * the number of requests that pass only if keys are optional (lacking), or only in observe mode
+	 * (blocking)
+	 */
+	uint64_t lacking, blocking;
+	/*
+	 * refusals that the recommendation accepts: retries with no response to replay (held_back), client
+	 * errors (turned_away), and rare refusals (strays)
+	 */
+	uint64_t held_back, turned_away, strays;
+	/* requests in turned_away that pass if keys become optional */
+	uint64_t keyless_turned_away;
+	/*
+	 * blocked_next[c] is true if a guard would wrongly refuse a request whose path has the byte c right
+	 * after this prefix
+	 */
+	bool blocked_next[128];
+	/* the first group of refusals that keeps this path in observe mode */
+	const struct need *blame;
+	struct examples refused; /* examples of the refusals in turned_away and strays */
 
 	/*
-	 * report_make_rules() decides these.  The members observer and guard point to the place whose rule
-	 * keeps this place observed, or guards it; each may be NULL.
+	 * report_make_rules() sets the following members.  "observer" points to the route or prefix whose
+	 * setting keeps this one in observe mode, and "guard" to the one whose setting guards it.  Each may
+	 * be NULL.
 	 */
 	struct row *parent;
 	struct place *observer, *guard;
@@ -86,8 +103,12 @@ struct place {
 
 static const struct {
 	const char *code, *fault, *cure;
-	const char *settings;  /* those that may cure it; see settings_changed() */
-	const char *file_cure; /* replaces cure in the wording of idem.conf, or NULL */
+	const char *settings; /* the settings that may prevent this refusal; see settings_changed() */
+	/*
+	 * the advice in the syntax of idem.conf, or NULL; it replaces "cure" if report_may_name_caller() is
+	 * true
+	 */
+	const char *file_cure;
 } reasons[] = {
 	{"scope-missing", "names no caller", .settings = CALLER_CURES " anonymous"},
 	{"key-reused", "reuses keys", "It needs a new key for each operation.",
@@ -100,7 +121,10 @@ static const struct {
 	{NULL, "would be refused", "The table of refusals has the code.", .settings = ""},
 };
 
-/* Finds or adds the row of the path's place.  If the table is full, falls back to a shorter prefix. */
+/*
+ * Finds or adds the row for the request's route, or else for the first len bytes of its path.  If the table
+ * is full, falls back to a shorter prefix.
+ */
 static struct row *
 get_place(struct report *report, const struct path *path, size_t len)
 {
@@ -119,8 +143,8 @@ get_place(struct report *report, const struct path *path, size_t len)
 }
 
 /*
- * These statuses never keep a path observed: an expired session or a scanner must not switch the guard off
- * for everybody.
+ * Whether the request got 401, 403, 404 or 405.  Such a request is never a reason to leave its path
+ * unguarded: an expired session or a scanner must not switch the guard off for everybody.
  */
 static bool
 was_turned_away(const struct entry *entry)
@@ -146,7 +170,10 @@ name_obstacle(const struct request *request, const char *code)
 		return HELD_BACK; /* to let it pass would execute it twice */
 	if (was_turned_away(entry))
 		return TURNED_AWAY;
-	/* Under a guard, the status is Idem's own. */
+	/*
+	 * Only in observe mode does a 4xx show that the API rejected the request.  Under a guard, the status
+	 * comes from Idem.
+	 */
 	return entry->status[0] == '4' && !is(entry->status, "499") && (request->facts & FACT(OBSERVED))
 	               ? REJECTED
 	               : BLOCKING;
@@ -172,8 +199,8 @@ add_need(struct place *place, const struct request *request, enum obstacle obsta
 	size_t reason = find_reason(code);
 
 	/*
-	 * After NEEDS_MAX entries, stop telling settings apart.  This bounds the list, however often the
-	 * settings have changed.
+	 * Once place->needs has NEEDS_MAX entries, stop making separate entries for different settings.  This
+	 * bounds the list, however often the settings have changed.
 	 */
 	for (size_t passed = 0;
 	     (need = *link) != NULL &&
@@ -219,8 +246,9 @@ report_note_need(struct report *report, const struct request *request)
 	struct row *row = get_place(report, path, path->prefix_len);
 	struct place *place = row->data, *location = get_place(report, path, path->location_len)->data;
 	/*
-	 * A reused key counts as a refusal even if the gateway did not refuse it: an equal request may be a
-	 * new operation, which a replay would lose.
+	 * Count a reused key as a refusal even if the gateway did not refuse the request.  From a client that
+	 * reuses keys, even an identical request may be a new operation, which a guard would replay instead
+	 * of executing.
 	 */
 	const char *code = (request->facts & FACT(REFUSED))  ? request->entry->code
 	                   : (request->facts & FACT(REUSED)) ? "key-reused"
@@ -309,7 +337,11 @@ note_unseen(struct report *report, const struct row *row, const struct need *ear
 		ADD(&report->unseen, "%s", kind);
 }
 
-/* With optional keys, a request without a key needs no token, but only if the key is one header. */
+/*
+ * Whether a request with neither key nor token would pass if keys were optional.  The gateway must see that
+ * the key is missing before it checks the token, and the report assumes that only if the key comes from a
+ * single header.
+ */
 static bool
 may_pass_without_key(const struct report *report, const char *path)
 {
@@ -318,7 +350,7 @@ may_pass_without_key(const struct report *report, const char *path)
 	return key == NULL || (strncmp(key, "$http_", 6) == 0 && strchr(key, ' ') == NULL);
 }
 
-/* Tells whether the gateway's file has that rule already. */
+/* Tells whether the gateway's configuration file already makes keys optional for this path. */
 static bool
 has_optional_keys(const struct report *report, const char *path)
 {
@@ -327,7 +359,7 @@ has_optional_keys(const struct report *report, const char *path)
 	return report->file != NULL && required != NULL && is(required, "off");
 }
 
-/* Adds up the place's needs, except those that later settings may have cured. */
+/* Adds up the refusals of one route or path prefix, except those that later settings may have fixed. */
 static void
 weigh_needs(struct report *report, const struct row *row)
 {
@@ -383,7 +415,10 @@ weigh_needs(struct report *report, const struct row *row)
 	}
 }
 
-/* A rule for /files/a would also catch the blocking request /files/a1b2c3. */
+/*
+ * Whether this prefix can be guarded without also matching a request that a guard would wrongly refuse.  For
+ * example, a guard for /files/a would also match /files/a1b2c3.
+ */
 static bool
 may_guard(const struct row *row)
 {
@@ -417,7 +452,10 @@ add_up(struct report *report, const struct row *row)
 	}
 }
 
-/* Decides the rules for one route.  A route inherits no rule from another route. */
+/*
+ * Decides whether a route gets optional keys, and whether it stays in observe mode.  A route inherits neither
+ * from another route.
+ */
 static void
 decide_route(struct report *report, const struct row *row, const char *route)
 {
@@ -437,7 +475,10 @@ decide_route(struct report *report, const struct row *row, const char *route)
 	add_up(report, row);
 }
 
-/* Returns the route that gets the rules of this place, or NULL. */
+/*
+ * Returns the route on which to put the recommended settings for this row, or NULL if they go on a path
+ * prefix.
+ */
 static const char *
 find_route(const struct report *report, const struct row *row)
 {
@@ -445,7 +486,11 @@ find_route(const struct report *report, const struct row *row)
 
 	if (is_route(row->names[0]))
 		return row->names[0];
-	/* place->location is NULL for a location that has served only longer paths. */
+	/*
+	 * Replace a path prefix by a route only if the prefix is longer than the path of its nginx location.
+	 * The member "location" is NULL if this row is itself a location whose requests all belong to longer
+	 * prefixes.
+	 */
 	if (!report->has_api_words || place->location == NULL || place->location == place ||
 	    place->location->blame != NULL)
 		return NULL;
@@ -468,7 +513,10 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	struct place *place = row->data;
 	const char *path = row->names[0];
 	size_t before = report->sets.count;
-	/* This path was never observed, but the rule for a shorter prefix would guard it. */
+	/*
+	 * No request for this path was seen in observe mode or under a guard, but the guard of a shorter
+	 * prefix would cover it.
+	 */
 	bool untried =
 		above->guard != NULL && above->guard->len > place->location_len && row->counts[REQUESTS] == 0;
 
@@ -484,13 +532,15 @@ decide(struct report *report, const struct row *row, const struct place *above)
 	}
 	place->optional = above->optional || place->lacking > 0;
 	/*
-	 * Each location gets its own rule, because the location's contract would override an inherited rule.
+	 * Make keys optional for each nginx location separately, because a location's contract would override
+	 * an inherited "required=off".
 	 */
 	if (place->lacking > 0)
 		make_keys_optional(report, path);
 	/*
-	 * --guard /orders/ also guards /orders, but only while /orders has no rule.  Once /orders gets a
-	 * rule, it needs its own guard.
+	 * Unless this path stays in observe mode, guard it explicitly in two cases: its parent stays in
+	 * observe mode, or it is a location without longer paths that has just got a --set.  That --set can
+	 * end an implicit guard: --guard /orders/ also guards /orders, but only while /orders has no --set.
 	 */
 	if (place->observer == NULL)
 		place->guard = above->observer != NULL || (report->sets.count > before && place->listed &&
@@ -558,7 +608,11 @@ explain_blocking(struct report *report, const char *path, const struct place *pl
 	decision = report_add_decision(report, "path-unguarded",
 	                               pool_printf("Decide whether %s may stay unguarded", path), text);
 	examples_join(&decision->examples, &blame->examples, 1);
-	/* Where no request at all names a caller, the scope is misspelt. */
+	/*
+	 * If this client names no caller although it sends the usual credential header, and no request with a
+	 * key would be guarded, the "scope" setting is probably misspelt.  So suggest that header as the
+	 * scope, unless "token" or "whoami" is set.
+	 */
 	if (cure == NULL && header != NULL && is(blame->client->names[1], header) &&
 	    report->keys_guarded == 0 && !options_set_anywhere(&report->options, "token whoami"))
 		(void)suggest_option(report, decision, "scope",
@@ -639,7 +693,10 @@ report_make_rules(struct report *report)
 	}
 	for (size_t i = 0; i < report->places.count; i++)
 		explain(report, show_place(rows[i]->names[0]), rows[i]->data);
-	/* Add the examples of turned_away last, because those of strays matter more. */
+	/*
+	 * The list of examples is limited, and refusals of accepted requests matter most.  So requests that
+	 * got a client error anyway are added last.
+	 */
 	for (size_t i = 0; i < report->places.count; i++) {
 		const struct place *place = rows[i]->data;
 

@@ -9,7 +9,10 @@ void report_hide_secrets(const struct report *report);
 
 /* Returns the text as standard output will show it. */
 const char *without_secrets(const char *text);
-/* Masks the secrets in value if the text logged has a masked secret, so that the two can be compared. */
+/*
+ * Returns "value" with its secrets masked if "logged" contains a masked secret, so that the two strings can
+ * be compared.
+ */
 const char *value_like(const char *logged, const char *value);
 
 #endif

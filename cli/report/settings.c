@@ -1,4 +1,4 @@
-/* The settings and the stores under which the lines were written. */
+/* Tracks which settings and stores the gateways were using when they wrote each log line. */
 #include "report/settings.h"
 
 #include <inttypes.h>
@@ -10,13 +10,13 @@
 
 #define PIECES_MAX 1024
 /*
- * The most runs kept for one struct settings.  At this limit, the newest run is extended instead of adding
- * another.
+ * The maximum number of periods of use (struct run) kept for one struct settings.  At this limit, no period
+ * is added, and the newest one is extended instead.
  */
 #define RUNS_MAX 1024
 /*
- * If the log returns to each of two settings more often than this, its lines are taken to come from two
- * gateways with the same name.
+ * If the log switches back and forth between two settings more than this many times, it is taken to come from
+ * two gateways with the same name.
  */
 #define RETURNS_MAX 10
 
@@ -29,7 +29,10 @@ extend(struct span *span, uint32_t second)
 		span->last = second;
 }
 
-/* The id is a hash of the text, so a piece that a collector has changed is noticed. */
+/*
+ * Joins the logged pieces of the options text, and parses it.  Discards the text if its hash differs from
+ * settings->id, as when a log collector has changed a piece.
+ */
 static void
 join_pieces(struct settings *settings)
 {
@@ -46,7 +49,10 @@ join_pieces(struct settings *settings)
 		settings->options = (struct options){0};
 }
 
-/* Reads "2/3 TEXT".  The same options come in one piece if they are logged to a file. */
+/*
+ * Stores one piece of the logged options, such as "2/3 TEXT" for the second of three.  A gateway that logs to
+ * a file writes all options as piece 1/1, which replaces any pieces stored so far.
+ */
 static void
 take_piece(struct settings *settings, const char *piece)
 {
@@ -194,8 +200,8 @@ is_assigned(const struct options *options, const struct assignment *wanted)
 }
 
 /*
- * Returns the assignments that are in *changed but not in *others.  Comparing whole options is too coarse,
- * because a changed route keeps most of its assignments.
+ * Returns the individual settings that are in *changed but not in *others.  Comparing whole options would be
+ * too coarse, because a changed "route" option keeps most of its settings.
  */
 static const struct assignment *
 subtract_assignments(const struct options *changed, const struct options *others)
@@ -240,9 +246,10 @@ has_own_variable(const char *value)
 }
 
 /*
- * Whether some assignment in changes has a name listed in cures, and is in force at path under options, from
- * which the changes come.  Its value must also contain the text needed ("" for any value), or a variable that
- * the user may have defined.
+ * Whether a setting in the list "changes", which comes from *options, may fix a problem on this path.  The
+ * setting's name must be in the list "cures", and the setting must be in force on this path under *options.
+ * Its value must contain the string "needed" ("" for any value), or a variable that the user may have
+ * defined.
  */
 static bool
 may_cure(const struct options *options, const struct assignment *changes, const char *path, const char *cures,
@@ -305,8 +312,8 @@ are_of_two_gateways(const struct settings *one, const struct settings *other)
 }
 
 /*
- * Also compares the runs: after a rollback, the span of the restored settings encloses the other span,
- * although the two were never in use at once.
+ * Compares the individual periods of use as well as the overall time spans.  After a rollback from B to A,
+ * the span of A encloses the span of B, although the two were never in use at once.
  */
 bool
 settings_overlap(const struct settings *one, const struct settings *other)

@@ -1,4 +1,7 @@
-/* The settings and the stores under which the lines were written.  A log can have several of each. */
+/*
+ * The settings and stores that the gateways were using when they wrote each log line.  A log can have several
+ * of each.
+ */
 #ifndef IDEM_CLI_REPORT_SETTINGS_H
 #define IDEM_CLI_REPORT_SETTINGS_H
 
@@ -29,22 +32,30 @@ struct settings {
 	struct span span;
 	struct run *runs;
 	size_t run_count;
-	size_t returns;       /* the number of seconds in which a gateway switched back to these settings */
-	uint32_t last_return; /* the last of those */
+	/* how often a gateway switched back to these settings, counted at most once per second */
+	size_t returns;
+	uint32_t last_return; /* the Unix time of the last switch back to these settings */
 	enum idem_level level;
-	bool lacks_level;            /* a request was served without a level */
-	bool guards;                 /* it has guarded a request */
-	uint64_t watched, succeeded; /* of the requests that it has observed or guarded */
-	struct options options;      /* empty while they are unknown */
-	const char **pieces;         /* of the member "options" */
+	bool lacks_level; /* a request was served without a level */
+	bool guards;      /* a request was guarded under these settings */
+	/* the number of observed or guarded requests, and how many of them may have succeeded */
+	uint64_t watched, succeeded;
+	struct options options; /* empty until the log has shown all options */
+	/* the parts of the log field "options", which may be split over several lines */
+	const char **pieces;
 	size_t piece_count, pieces_seen;
 
 	/*
-	 * The member removed lists the options that the newest settings no longer have, and added lists those
-	 * that only the newest have.  Both are empty if the options of either side are unknown.
+	 * "removed" lists the options that the newest settings no longer have, and "added" those that only
+	 * the newest have.  Both lists are empty if the options of these or of the newest settings are
+	 * unknown.
 	 */
 	struct options removed, added;
-	const struct assignment *lost, *gained; /* like removed and added, but for single assignments */
+	/*
+	 * the individual values that the newest settings have dropped (lost) or added (gained), compared with
+	 * these settings
+	 */
+	const struct assignment *lost, *gained;
 	const struct options *newest_options;
 };
 
@@ -64,24 +75,23 @@ struct history {
 	struct table stores;   /* of struct store_log, by address, owner and route */
 	struct table gateways; /* each row holds the newest struct run, by machine and file */
 	const struct settings *newest;
-	bool has_server; /* one of the stores is on a server, so there may be replicas */
+	bool has_server; /* one of the stores is on a server, which replicas of the gateway may share */
 };
 
-/* Notes a line, and returns its settings. */
+/* Adds a log line to the history, and returns the settings under which it was written. */
 const struct settings *history_note(struct history *history, const struct entry *entry, uint32_t file);
 /* Compares all settings with the newest ones.  Call it after the last line. */
 void history_compare(struct history *history);
 
 /*
- * Tells whether a later change may have cured a problem that was found on path under these settings.  The
- * list cures names the assignments that could cure it, separated by spaces.  Returns false if settings is
- * NULL.
+ * Tells whether a later change of the settings may have fixed a problem that was found on this path.  "cures"
+ * is a space-separated list of the settings that could fix it.  Returns false if "settings" is NULL.
  */
 bool settings_changed(const struct settings *settings, const char *path, const char *cures);
 
 /*
- * Like settings_changed(), but counts only a new value that contains text, or a variable that the user may
- * have derived from text.
+ * Tells whether a later change gave a setting in the list "cures" a new value for this path.  The new value
+ * must contain the string "text", or a variable that the user may have derived from that string.
  */
 bool settings_added(const struct settings *settings, const char *path, const char *cures, const char *text);
 

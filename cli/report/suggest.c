@@ -1,6 +1,6 @@
 /*
- * Adds suggested options to decisions.  They use routes, callers and plain settings if the gateway was
- * configured that way.
+ * Adds suggested options to decisions.  The suggestions use "route", "caller" and settings such as "ttl 7d"
+ * if the gateway's configuration already uses that syntax.
  */
 #include "report/report.h"
 #include "report/secrets.h"
@@ -14,7 +14,7 @@ add(struct options *options, const char *name, const char *value, const struct s
 		options_add(options, name, value)->replaces = replaces;
 }
 
-/* Returns the option that sets name for exactly this place, or NULL. */
+/* Returns the option that sets the named setting for exactly this route or path prefix, or NULL. */
 static struct serve_option *
 find_source(const struct options *options, const char *place, const char *name)
 {
@@ -27,7 +27,10 @@ find_source(const struct options *options, const char *place, const char *name)
 
 /* ---- routes ---- */
 
-/* "ask=/a" and "in_doubt=retry" set the same thing. */
+/*
+ * Returns the name of the setting in a NAME=VALUE word.  "ask" gives "in-doubt", because "ask=/a" and
+ * "in_doubt=retry" set the same thing.
+ */
 static const char *
 name_setting(const char *word)
 {
@@ -118,7 +121,10 @@ report_find_credential(const struct report *report)
 	return header;
 }
 
-/* A gateway refuses "caller" beside the options that it replaces. */
+/*
+ * Whether the report may suggest the option "caller".  A gateway refuses "caller" together with "scope",
+ * "token" or "whoami".
+ */
 bool
 report_may_name_caller(const struct report *report)
 {
@@ -178,8 +184,8 @@ has_own_callers(const struct report *report, const char *place)
 }
 
 /*
- * If a global option would not reach this place, returns the prefix for a --set that would.  Otherwise
- * returns NULL.
+ * If a global option would not apply to this path, returns the prefix for a --set that would apply.
+ * Otherwise returns NULL.
  */
 static const char *
 find_own_prefix(const struct report *report, const char *place, const char *name)
@@ -227,7 +233,10 @@ suggest_caller(const struct report *report, struct decision *decision, const cha
 		    find_source(&report->options, "", "former_scope"));
 }
 
-/* Returns the caller that means the same as an option, or NULL. */
+/*
+ * Converts a "token", "whoami" or "scope" option to the equivalent value of the "caller" setting.  Returns
+ * NULL if there is no equivalent.
+ */
 static const char *
 translate_caller(const char *name, const char *value, bool has_caller)
 {
@@ -235,7 +244,10 @@ translate_caller(const char *name, const char *value, bool has_caller)
 		return "oidc ISSUER audience=AUDIENCE";
 	if (is(name, "whoami"))
 		return pool_printf("whoami %s", value);
-	/* Drop "$host:", because the existing caller already has the host as a tenant, and keeps it. */
+	/*
+	 * Drop "$host:", because the existing "caller" setting already has tenant=host, which keep_tenants()
+	 * preserves.
+	 */
 	if (is(name, "scope") && strncmp(value, "$host:", 6) == 0 && has_caller)
 		value += 6;
 	if (is(name, "scope") && strncmp(value, "$http_", 6) == 0 && strchr(value + 1, '$') == NULL)
@@ -280,8 +292,9 @@ suggest_option(const struct report *report, struct decision *decision, const cha
 /* ---- tenants ---- */
 
 /*
- * Suggests a scope with a tenant only if a token or whoami keeps anonymous callers out.  Such a scope is
- * never empty, so they would all share it.  Otherwise a namespace separates the tenants' keys just as well.
+ * Suggests adding the tenant to the scope, but only if a token or whoami keeps anonymous callers out.  A
+ * scope with a tenant is never empty, so all anonymous callers would share it.  Otherwise this function may
+ * suggest a namespace, which separates the tenants' keys just as well.
  */
 static void
 suggest_scope(const struct report *report, struct decision *decision, const char *variables)
@@ -321,7 +334,10 @@ name_variable(const char *tenant)
 	return is(tenant, "host") ? "$host" : header_variable(tenant);
 }
 
-/* The gateway logs a claim as a JSON Pointer (RFC 6901), whereas "tenant=" takes its name. */
+/*
+ * Returns the value for "tenant=".  The gateway logs a JWT claim as a JSON Pointer (RFC 6901), whereas
+ * "tenant=" takes the claim's plain name.
+ */
 static const char *
 name_parameter(const char *tenant)
 {
@@ -340,7 +356,11 @@ name_parameter(const char *tenant)
 	return name;
 }
 
-/* Each decision about tenants suggests all the tenants together, because a gateway has only one scope. */
+/*
+ * Makes each decision about tenants suggest the headers, hosts and JWT claims of all such decisions that the
+ * user has not accepted.  Separate suggestions would replace each other, because a gateway has only one
+ * "scope" setting.
+ */
 void
 suggest_tenants(const struct report *report)
 {

@@ -13,34 +13,51 @@ enum fact {
 	REQUESTS,
 	WITH_KEY,
 	KEYED,     /* a duplicate with the key of its first request */
-	KEYLESS,   /* a probable duplicate, without that key */
+	KEYLESS,   /* a probable duplicate that has no key, or another key than the first request */
 	REUSED,    /* its key belongs to another request */
 	RENEWED,   /* a retry with another credential */
-	REFUSED,   /* a guard refused it, or would have */
+	REFUSED,   /* a guard refused the request, or would have refused it */
 	PREVENTED, /* a duplicate that a guard kept from the backend */
 	DOUBTS,
-	NEW_KEY,    /* KEYLESS, but it has a key */
-	RECOGNISED, /* KEYED, and the gateway knew it */
-	LATE,       /* RECOGNISED, and more than --window after a success */
-	NEW_CALLER, /* RENEWED, and the gateway took it for another caller */
-	OUTSIDE,    /* WITH_KEY, on an unguarded path or method */
+	NEW_KEY,    /* a probable duplicate that was sent with a new key */
+	RECOGNISED, /* a duplicate that the gateway recognized by its key */
+	LATE,       /* a recognized duplicate that came more than --window after a successful try */
+	NEW_CALLER, /* a retry with a new credential, which the gateway took for another caller */
+	OUTSIDE,    /* a request with a key, on an unguarded path or method */
 	OBSERVED,
 	GUARDED,
-	DOUBLED,    /* KEYED, the API did not reject it, and the earlier try is not in doubt */
-	RECOVERED,  /* RECOGNISED, and it succeeded where a guard would have replayed an error */
+	/*
+	 * executed twice: a duplicate with the same key that the API did not reject, and whose earlier try is
+	 * not in doubt
+	 */
+	DOUBLED,
+	RECOVERED,  /* a recognized retry that succeeded where a guard would have replayed an error */
 	OTHER_HOST, /* no duplicate: it has the scope and the key of another host's request */
 	HARMLESS,   /* no duplicate: a repeated read, or a repeated part of an upload */
-	BLOCKED,    /* RECOGNISED, and a guard refuses it, because no earlier try is known to have run */
-	WOULD_ASK,  /* like BLOCKED, but a guard would ask the API; while observing, Idem does not ask */
-	RESUMED,    /* KEYED, and the settings let it run after a try in doubt */
-	AVERTED,    /* PREVENTED, and not BLOCKED */
-	SECOND_KEY, /* NEW_KEY, and the first repeat of its request */
-	AFTER_LOSS, /* NEW_KEY, and the client did not get the response to the earlier try */
-	SUBMIT,     /* it has no key, but the contract double-submit covers it */
-	RESUBMIT,   /* SUBMIT, and the gateway took it for a duplicate */
-	RESUBMIT_STOPPED, /* RESUBMIT under a guard; an observed RESUBMIT is KEYLESS instead */
-	STOPPABLE,        /* KEYLESS, and the contract double-submit would have stopped it */
-	UNSTOPPABLE, /* KEYLESS, and within the window, but that contract does not recognize its sender */
+	/*
+	 * a retry that a guard refuses because its key is in doubt, and no earlier try is known to have
+	 * succeeded
+	 */
+	BLOCKED,
+	/*
+	 * a retry of a key in doubt with no known success, for which a guard would ask the API whether the
+	 * first try ran; while observing, Idem does not ask
+	 */
+	WOULD_ASK,
+	RESUMED,    /* a retry that the settings allowed to run although its key was in doubt */
+	AVERTED,    /* a duplicate that a guard kept from the backend, unless it counts as BLOCKED */
+	SECOND_KEY, /* the first repeat of a request, sent with a new key */
+	AFTER_LOSS, /* a repeat with a new key, after the client missed the response to the earlier try */
+	SUBMIT,     /* a request without a key that the contract double-submit covers */
+	RESUBMIT,   /* a request that the contract double-submit recognized as a duplicate */
+	/* a double submit that a guard stopped; in observe mode, it counts as KEYLESS instead */
+	RESUBMIT_STOPPED,
+	STOPPABLE, /* a duplicate without a key that the contract double-submit would have stopped */
+	/*
+	 * a duplicate without a key that comes soon enough for the contract double-submit, but whose sender
+	 * the contract does not recognize
+	 */
+	UNSTOPPABLE,
 	FACTS
 };
 
@@ -51,8 +68,9 @@ enum fact {
 struct row {
 	const char *names[3]; /* printable ASCII */
 	uint64_t hash, counts[FACTS];
-	uint32_t number;   /* its index in the table, until that is sorted */
-	uint32_t children; /* of a row that stands for a group: the names that were seen in it */
+	uint32_t number; /* the row's index in table->rows; valid only until table_sort() */
+	/* for a parent row, such as a folder: how many different names were seen below it */
+	uint32_t children;
 	void *data;
 };
 
@@ -68,7 +86,10 @@ struct table {
 
 uint64_t hash_bytes(uint64_t seed, const char *text, size_t len);
 uint64_t hash_text(uint64_t seed, const char *text);
-/* Copies logged text for showing: cut, and with "?" for all but printable ASCII. */
+/*
+ * Returns a copy of logged text for display.  Truncates long text, and replaces each byte that is not
+ * printable ASCII with "?".
+ */
 const char *copy_printable(const char *text);
 /* Finds or adds a row.  In a full table, all new names share the row "(other)". */
 struct row *table_get(struct table *table, const char *first, const char *second, const char *third);
@@ -80,7 +101,7 @@ void count_facts(uint64_t counts[FACTS], unsigned facts);
 const char *count_of(uint64_t count, const char *noun);
 /* Returns "2026-03-01T14:05:09Z". */
 const char *date_of(uint64_t second);
-/* Returns "a, b, c".  There must be a word. */
+/* Returns "a, b, c".  The list must not be empty. */
 const char *list_words(const struct words *words);
 
 #endif

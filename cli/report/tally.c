@@ -4,8 +4,8 @@
 #define EXAMPLES_PER_ROUTE 2
 
 /*
- * Returns the facts of a request that the contract double-submit covers, which has an id but no key.  Its
- * doubts are not counted, because they end by themselves.
+ * Returns the FACT() bits of a request that the contract double-submit covers.  Such a request has an id but
+ * no key.  Never sets DOUBTS, because its in-doubt state ends by itself.
  */
 static unsigned
 read_submit(const struct entry *entry, bool is_duplicate)
@@ -20,8 +20,8 @@ read_submit(const struct entry *entry, bool is_duplicate)
 }
 
 /*
- * Returns the facts that follow from this line alone.  The line has an attempt only if Idem let the request
- * execute.
+ * Returns the FACT() bits that follow from this log line alone.  The log field "attempt" is set only if Idem
+ * let the request execute.
  */
 static unsigned
 read_facts(const struct entry *entry)
@@ -139,7 +139,7 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 	}
 	include_second(report, entry->second);
 	request.settings = history_note(&report->history, entry, file);
-	/* "idem check" misbehaves on purpose. */
+	/* Skip the requests of "idem check", which misbehaves on purpose. */
 	if (strncmp(entry->agent, "idem/", 5) == 0) {
 		report->checks++;
 		return;

@@ -51,7 +51,10 @@ judge_errors(struct report *report, const struct summary *found)
 	return decision;
 }
 
-/* The table of doubts is sorted, so its first row has the most frequent cause. */
+/*
+ * Returns advice on keys in doubt, and on their most frequent cause.  That cause is in the first row of
+ * report->doubts, which is sorted.
+ */
 static const char *
 advise_on_doubts(const struct report *report)
 {
@@ -244,7 +247,10 @@ judge_contracts(struct report *report, const struct summary *found)
 	return decision;
 }
 
-/* A route has only one contract, and webhooks need their own. */
+/*
+ * Whether the finding's route has or needs another contract, such as one for webhooks.  It then cannot get
+ * double-submit, because a route has only one contract.
+ */
 static bool
 has_other_contract(const struct report *report, const struct finding *finding)
 {

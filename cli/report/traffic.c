@@ -1,11 +1,14 @@
 /* Finds the reasons why a guard would do little for this traffic as a whole. */
 #include "report/report.h"
 
-/* If more than one in this many requests with a key met an outage, too little was observed. */
+/*
+ * If more than 1 in OUTAGE_SHARE requests with a key met an outage, the log is not enough evidence for
+ * switching the guard on.
+ */
 #define OUTAGE_SHARE 100
 /*
- * Equal requests may be intended.  A client that never keeps its key is suspect once it has repeated this
- * many different requests with a new key.
+ * A client that has never retried with the same key is reported once it has repeated this many different
+ * requests with a new key.  Fewer repeats may be intended.
  */
 #define REPEATED_REQUESTS_MIN 5
 /*
@@ -20,7 +23,7 @@
  */
 #define CURED_AFTER 20
 #define FAILURE_CURES API_CURES " upstream-timeout trusted-proxy route"
-/* These settings may cure refusals and the harm of a 5xx, but not failures on a path that the API lacks. */
+/* These settings may prevent refusals, and make a 5xx harmless.  They cannot fix a 404. */
 #define ERROR_CURES "store required key contract in_doubt retryable outcome " CALLER_CURES
 
 static const char client_sample[] =
@@ -41,7 +44,8 @@ ask_for_keys(struct report *report, const char *code, const char *title, const c
 }
 
 /*
- * Adds up the stints.  Skips a stint if one of the settings listed in cures has changed for its place since.
+ * Adds up the request counts over all versions of the settings.  Skips a version's counts if a setting in the
+ * list "cures" was later changed for their route or path.
  */
 static struct stint
 sum_stints(const struct stint *stints, const char *cures)
@@ -160,8 +164,9 @@ judge_failures(struct report *report)
 }
 
 /*
- * Compares only up to the prefix's first unusual byte, because the paths in report->places end at such a
- * byte, and because secrets are masked in the logged options.
+ * Tells whether any observed or guarded request had this path prefix.  Compares only up to the prefix's first
+ * special character, such as "%", because the paths in report->places are cut off there.  This also ignores a
+ * masked secret in the prefix.
  */
 static bool
 was_requested(const struct report *report, const char *prefix)
@@ -185,7 +190,11 @@ looks_like_pattern(const char *prefix)
 	return strstr(prefix, "/:") != NULL || strpbrk(prefix, "{<[") != NULL;
 }
 
-/* A path without traffic may only be rare.  Keys on other paths suggest that it is misspelt. */
+/*
+ * Reports guarded paths that had no traffic.  Normally this is only a warning, because such a path may just
+ * be rarely used.  But if requests with a key came for unguarded paths, the guarded path is probably
+ * misspelt, so the user is asked to decide.
+ */
 static void
 judge_unused(struct report *report, const struct words *unused)
 {

@@ -208,7 +208,10 @@ write_blank(const char *text, size_t len, const struct idem_route_segment *segme
 	                   (int)segment->after.len, (const char *)segment->after.data);
 }
 
-/* The check sends real requests, so its path has no id of a customer. */
+/*
+ * Returns the pattern with placeholders such as ID for its parameters.  "idem check" sends real requests, so
+ * the path must not contain a real customer's id.
+ */
 static const char *
 write_path(const char *pattern)
 {
@@ -260,7 +263,10 @@ rate_route(const struct report *report, const struct row *route)
 	return lacks_retry(report, route) ? 2 : 1;
 }
 
-/* The table is sorted, so the busiest of the best routes is chosen. */
+/*
+ * Returns the route with keys that rate_route() rates highest, or NULL.  Among equally rated routes, takes
+ * the first in the order of table_sort().
+ */
 static const struct row *
 choose_route(const struct report *report)
 {

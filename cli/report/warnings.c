@@ -31,7 +31,10 @@ make_sentences(const struct idem_wording *wording)
 	return pool_printf("%s%s. The cure: %s.", lead, wording->cause, wording->cure);
 }
 
-/* Returns " on /a*, /b*" for this finding and the later ones of its code, or nothing. */
+/*
+ * Lists the routes and path prefixes of this finding and of later findings with the same code, as in " on
+ * /orders*, /users*".  Returns "" if there are none to list.
+ */
 static const char *
 list_places(const struct finding *first)
 {
@@ -185,7 +188,10 @@ lacks_level(const struct report *report)
 	for (const struct finding *each = report->findings[GATEWAY_WARNING]; each != NULL; each = each->next)
 		if (each->warning == IDEM_WARN_LEVEL_MISSING)
 			return true;
-	/* Version 0.5.0 has no such warning, but it logs its options. */
+	/*
+	 * Version 0.5.0 does not log IDEM_WARN_LEVEL_MISSING, so infer that warning from the options that it
+	 * logs.
+	 */
 	return report->history.newest->lacks_level && report->options.first != NULL &&
 	       !options_set_anywhere(&report->options, "defaults") &&
 	       (silenced == NULL || !names_have(silenced, idem_warning_code(IDEM_WARN_LEVEL_MISSING)));

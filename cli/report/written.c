@@ -149,7 +149,11 @@ may_have_records(const struct report *report, const struct settings *settings)
 	return settings->guards && report->last - settings->span.last < ttl_ms / 1000;
 }
 
-/* A change of callers or keys that is already loaded stays a risk until the earlier records expire. */
+/*
+ * Asks the user to decide on each change after which retries could be executed again.  Also compares the
+ * configuration file with earlier settings, because a change of callers or keys that is already loaded stays
+ * a risk until the earlier records expire.
+ */
 static void
 judge_risks(struct report *report)
 {
@@ -200,8 +204,8 @@ has_same_value(const struct report *report, const struct stint *stint, const cha
 }
 
 /*
- * Tells whether the stint's requests without a key passed only because of the settings at that time, and not
- * for a reason that still holds.
+ * Tells whether these requests without a key passed only because of the settings at that time.  Either keys
+ * were optional, or some requests were unguarded and the settings have since changed.
  */
 static bool
 was_lenient(const struct report *report, const struct stint *stint)
@@ -247,8 +251,9 @@ keep_keys_optional(struct report *report, struct decision *decision, const char 
 }
 
 /*
- * demands has a row for each route on which the file requires a key.  REQUESTS counts the route's requests,
- * and REFUSED those that the file would refuse.
+ * Returns a text that lists the routes with refusals.  The table has a row for each route on which the
+ * configuration file requires a key.  REQUESTS counts the route's requests, and REFUSED those that the file
+ * would refuse.
  */
 static const char *
 list_refused(const struct table *demands)
