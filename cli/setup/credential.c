@@ -19,7 +19,9 @@ is_header(const char *line)
 	        strncasecmp(line, "Authorization:", len + 1) == 0);
 }
 
-/* Base64 has "=" only at its end. */
+/*
+ * Tells whether the line looks like NAME=VALUE.  A Base64 token does not, because it has "=" only at its end.
+ */
 static bool
 is_cookie(const char *line)
 {

@@ -6,7 +6,10 @@
 #include "setup/setup.h"
 #include "tokens/jwt.h"
 
-/* Some APIs hand out JWTs that last for years, as their API keys. */
+/*
+ * A JWT that is valid for longer than this counts as a fixed API key.  Some APIs hand out JWTs that last for
+ * years.
+ */
 #define LONG_LIFE_S ((int64_t)31 * 24 * 3600)
 
 static bool

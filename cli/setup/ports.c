@@ -12,7 +12,10 @@
 
 enum { LISTEN_PORT = 8080, STATUS_PORT = 8081, PORT_STEP = 10 };
 
-/* Binds as nginx does, so that the closed connections of an earlier server do not count. */
+/*
+ * Tells whether the address is in use.  Binds with SO_REUSEADDR, as nginx does, so that an earlier server's
+ * closed connections do not make it look taken.
+ */
 static bool
 is_bound(const struct addrinfo *address)
 {
@@ -56,7 +59,10 @@ is_taken(const struct setup *setup, const char *listener)
 	return taken;
 }
 
-/* Skips the ports that the settings name.  Many APIs listen on 8080 themselves. */
+/*
+ * Counts up from "port" in steps of PORT_STEP, and returns the first number that occurs in no setting.  For
+ * example, the upstream's URL often has port 8080.
+ */
 static unsigned
 find_unnamed_port(const struct serve *serve, unsigned port)
 {

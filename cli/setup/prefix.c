@@ -15,7 +15,10 @@ find_whoami_path(const char *caller)
 	                                                                            : NULL;
 }
 
-/* The text is a route, a guard or a whoami, or NULL.  In each, the first slash begins the path. */
+/*
+ * Returns the segments that both end the upstream's URL and begin the path in "text", or NULL.  "text" is
+ * NULL, or the value of "route", "guard" or "whoami".  Its path starts at its first slash.
+ */
 static const char *
 find_doubled_in(const struct serve *serve, const char *text)
 {

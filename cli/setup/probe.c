@@ -172,7 +172,10 @@ announces_close(CURL *curl)
 	       version == CURL_HTTP_VERSION_1_0;
 }
 
-/* libcurl connects anew if its connection has been closed, or breaks before the second response. */
+/*
+ * Repeats the request, to test whether the connection can be reused.  libcurl reconnects if the connection
+ * has been closed, or breaks before the second response.
+ */
 static CURLcode
 send_again(struct transfer *transfer, struct probe_response *response)
 {

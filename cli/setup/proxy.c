@@ -1,6 +1,6 @@
 /*
- * Points to the manual's recipes for a proxy between Idem and the API.  A recipe keeps more keys from being
- * in doubt than a health probe does.
+ * Points to the manual's recipes for a proxy between Idem and the API.  Following a recipe leaves fewer keys
+ * in doubt than a health probe alone does.
  */
 #define _GNU_SOURCE /* strcasestr() */
 #include <string.h>

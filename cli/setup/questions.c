@@ -130,8 +130,8 @@ ask_store(struct setup *setup)
 }
 
 /*
- * If the user has chosen no "caller", the new file only stops double submits.  "idem setup" never enables
- * that for all routes, so the user must name a route.
+ * Offers the answer "all" only if "caller" is set.  Without "caller", the new configuration uses only the
+ * contract double-submit, which "idem setup" never enables for all routes.
  */
 static const char *
 ask_route(const struct serve *serve)
@@ -290,7 +290,11 @@ settle(struct setup *setup, const struct question *question)
 	return true;
 }
 
-/* Finds a wrong URL before the first question, and the host name that the other checks need. */
+/*
+ * Checks before the first question that the API answers at this URL.  If the API seems to need its public
+ * host name, asks the user for that name, which the other checks use.  Does not ask with --yes or
+ * "upstream-host".
+ */
 static bool
 reaches_api(struct setup *setup, const char *url)
 {

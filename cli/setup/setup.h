@@ -12,7 +12,7 @@
 struct setup {
 	struct serve serve; /* the flags and the answers */
 	const char *url;    /* of the API, as it was given */
-	const char *file;   /* to be written */
+	const char *file;   /* the configuration file to write */
 	const char *credential_file;
 	const char *host;           /* the API's public name, for the checks; or NULL */
 	const char *probe;          /* the value that was found for the setting "probe"; or NULL */
@@ -45,7 +45,10 @@ const char *credential_find_cookie(const struct words *headers, const char *name
 /* Returns the value without "Bearer". */
 const char *credential_skip_scheme(const char *value);
 
-/* token.c, whoami.c: if the list of headers is empty, these check only what needs no credential */
+/*
+ * setup_check_token() (token.c) and setup_check_whoami() (whoami.c) test the "caller" setting with the
+ * credential in *headers.  If that list is empty, they skip the tests that need a credential.
+ */
 
 bool setup_check_token(struct setup *setup, const struct caller *caller, const struct words *headers);
 /* May ask the user for more headers, and adds those to *headers. */
@@ -55,7 +58,10 @@ bool setup_check_whoami(struct setup *setup, const struct caller *caller, struct
 
 /* Returns false if a flag has already set a probe, or the upstream is gRPC, which cannot be probed. */
 bool setup_needs_probe(const struct setup *setup);
-/* Sets setup->probe, or prints that it has found no usable path. */
+/*
+ * Sets setup->probe, or prints that it has found no usable path.  Does nothing with --no-check, or if no
+ * probe is needed.
+ */
 void setup_find_probe(struct setup *setup);
 
 /* identify.c */
@@ -75,7 +81,10 @@ void setup_warn_of_ports(struct setup *setup);
 
 /* prefix.c */
 
-/* Removes the end of the upstream's path if a route, a guard or whoami begins with it, and says so. */
+/*
+ * Removes a part of the upstream's path that the API would get twice, and prints a warning.  An example is
+ * /v1, with the upstream http://api/v1 and a route, guard or whoami path of /v1/orders.
+ */
 bool setup_drop_doubled_prefix(struct setup *setup);
 /* Warns if the upstream still has a path. */
 void setup_warn_of_prefix(struct setup *setup);

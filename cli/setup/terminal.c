@@ -26,7 +26,10 @@ give_up(const char *why)
 static void
 restore(void)
 {
-	/* Further lines of a pasted secret must not become answers, or commands of the shell. */
+	/*
+	 * TCSAFLUSH discards unread input, so that further lines of a pasted secret do not become answers or
+	 * shell commands.
+	 */
 	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &usual);
 }
 
@@ -111,7 +114,8 @@ terminal_ask_secret(const char *prompt)
 	hidden.c_lflag &= ~(tcflag_t)(ECHO | ICANON);
 	hidden.c_cc[VMIN] = 1;
 	hidden.c_cc[VTIME] = 0;
-	hidden.c_cc[VSUSP] = _POSIX_VDISABLE; /* the shell would switch the echo on */
+	/* disables Ctrl-Z, after which the shell would switch the echo on */
+	hidden.c_cc[VSUSP] = _POSIX_VDISABLE;
 	if (tcsetattr(STDIN_FILENO, TCSANOW, &hidden) == -1)
 		give_up(strerror(errno));
 	answer = read_answer(prompt, false);

@@ -27,7 +27,7 @@ show_audience(const struct idem_jwt *jwt)
 	return "has no audience";
 }
 
-/* Completes "the token ...". */
+/* Returns why the token was refused, as the rest of a sentence that begins with "the token". */
 static const char *
 explain(enum idem_jwt_result result, const struct idem_jwt *jwt, const struct caller *caller)
 {

@@ -1,4 +1,7 @@
-/* Asks the API's route for the current user, as nginx/request/whoami.c will. */
+/*
+ * Calls the API's whoami route, which returns the current user.  The call imitates the gateway's
+ * (nginx/request/whoami.c).
+ */
 #include <string.h>
 
 #include "base/bytes.h"
@@ -111,8 +114,8 @@ add_header(const struct setup *setup, const struct caller *caller, const struct 
 }
 
 /*
- * Tells whether the user's id is part of the credential.  Only a long id counts, because a short one may be
- * in a cookie by chance, or on purpose.
+ * Tells whether the user's id is part of the credential, and so may be secret.  Only a long id counts: a
+ * short one may match by chance, or be a harmless user id in a cookie.
  */
 static bool
 repeats_credential(const char *user, const struct words *headers)

@@ -225,7 +225,7 @@ find_section(const char *name)
 	return number;
 }
 
-/* Tells whether the section has any line. */
+/* Writes the section's comment and lines.  Returns false, and writes nothing, if the section has no lines. */
 static bool
 put_section(FILE *out, struct serve *serve, size_t number, const char *comment)
 {
