@@ -146,7 +146,10 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
 }
 
 
-/* Do the directives of the "ask=" location judge the answer as "unknown"? */
+/*
+ * Does the location of an "ask=" subrequest judge the backend's answer as
+ * "unknown"? That subrequest asks whether a key was executed.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
@@ -171,8 +174,8 @@ ngx_http_idempotency_ask_location_doubts(ngx_http_idempotency_exec_t *ask)
     }
 
     /*
-     * skip the settings that this location inherits from its server: the
-     * guarded location may have overridden them
+     * ignore the settings that the "ask=" location inherits from its server
+     * block, because the guarded location may have overridden them
      */
 
     outcome = (conf->outcome != server->outcome)

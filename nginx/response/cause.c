@@ -1,6 +1,7 @@
 
 /*
- * Why an execution leaves its key in doubt: for the store and for the log.
+ * Finds out why an execution leaves its key in doubt, and describes that cause
+ * for the store and the log.
  */
 
 
@@ -90,7 +91,10 @@ ngx_http_idempotency_name_failure(ngx_http_idempotency_exec_t *ex,
         return IDEM_CAUSE_TRUNCATED;
     }
 
-    /* nginx takes bytes without a status line for a response of HTTP/0.9 */
+    /*
+     * the backend sent an invalid response; header_time is set even then,
+     * because nginx treats bytes without a status line as HTTP/0.9
+     */
 
     if (state && state->header_time != (ngx_msec_t) -1 && ex->failure == 0) {
         return IDEM_CAUSE_BAD_RESPONSE;

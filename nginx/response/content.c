@@ -38,7 +38,10 @@ ngx_http_idempotency_open_content(ngx_http_idempotency_exec_t *ex)
     r = ex->request;
     type = ngx_http_idempotency_bytes(&r->headers_out.content_type);
 
-    /* the "ask=" location may have its own rules, so its answer may matter */
+    /*
+     * do not skip the body of a response to an "ask=" subrequest: that
+     * subrequest's location may have its own rules for judging a body
+     */
 
     if ((ex != ex->ctx->ask
          && !idem_content_matters(r->headers_out.status,
@@ -192,8 +195,9 @@ ngx_http_idempotency_note_content(ngx_http_idempotency_exec_t *ex)
     outcome = ngx_http_idempotency_judge_round(ex, outcome);
 
     /*
-     * like a 429, a "not-executed" body may describe the "ask=" request itself,
-     * not the original request
+     * in a response to an "ask=" subrequest, trust a body that says
+     * "not-executed" only if the status is 404; otherwise the body, like a 429,
+     * may describe the subrequest, not the original request
      */
 
     if (ex == ex->ctx->ask && outcome == IDEM_JUDGED_NOT_EXECUTED

@@ -151,7 +151,10 @@ ngx_http_idempotency_remove_header(ngx_http_request_t *r, ngx_str_t *name)
         }
     }
 
-    /* nginx writes these two even if they are not in the list */
+    /*
+     * also clear nginx's pointers to Location and Last-Modified, because nginx
+     * writes those fields even if they are not in headers_out.headers
+     */
 
     if (ngx_http_idempotency_key_is(*name, "Location")) {
         ngx_http_clear_location(r);

@@ -15,7 +15,10 @@
 #include "../../src/formats/jsonrpc.h"
 
 
-/* By how much unpacking, and then the new ids, may enlarge a body. */
+/*
+ * The limit, in bytes, on the size of a recorded body when it is decompressed.
+ * Inserting the retry's JSON-RPC id may add as many bytes again.
+ */
 #define NGX_HTTP_IDEMPOTENCY_GROWTH_MAX  (16 * 1024 * 1024)
 
 #define NGX_HTTP_IDEMPOTENCY_PIECE  32768
@@ -145,8 +148,8 @@ ngx_http_idempotency_lacks_result(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Is this request the next round of an MCP call, which the recorded answer is
- * waiting for? See round.c.
+ * An MCP call can consist of several requests (see round.c).  Is this request
+ * the follow-up that the recorded response asks for?
  */
 
 ngx_uint_t
@@ -195,7 +198,10 @@ ngx_http_idempotency_is_event_record(struct idem_response *response)
 }
 
 
-/* How many bytes follow the current piece of an adapted record. */
+/*
+ * A rewritten JSON-RPC body is produced piece by piece.  Returns how many of
+ * its bytes have not been produced yet.
+ */
 
 size_t
 ngx_http_idempotency_rewrite_left(ngx_http_idempotency_ctx_t *ctx)

@@ -18,8 +18,9 @@
 
 
 /*
- * A late execution holds two connections.  So with this limit, late executions
- * take at most a quarter of a worker's connections.
+ * The most executions that may continue after their backend's timeout.  Each
+ * holds two connections, so together they take at most a quarter of a worker's
+ * connections.
  */
 #define ngx_http_idempotency_late_max()  (ngx_cycle->connection_n / 8)
 
@@ -49,7 +50,11 @@ static void ngx_http_idempotency_check_answer(ngx_http_idempotency_exec_t *ex,
 static ngx_uint_t  ngx_http_idempotency_late_count;
 
 
-/* Call it when the upstream has created its request, and has a writer. */
+/*
+ * Hooks the upstream's output filter, so that the backend's timeouts can be
+ * intercepted.  Call it after u->create_request() has run and
+ * u->output.output_filter is set.
+ */
 
 void
 ngx_http_idempotency_watch_timeouts(ngx_http_upstream_t *u,
@@ -262,7 +267,8 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
     }
 
     /*
-     * record the bytes sent: nginx would not, and the request would seem unsent
+     * set bytes_sent here, or the request would seem unsent:
+     * ngx_http_upstream_next() does not set it if peer.sockaddr is NULL
      */
 
     u->state->bytes_sent = u->peer.connection->sent;
@@ -276,7 +282,10 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
     u->peer.free(&u->peer, u->peer.data, NGX_PEER_FAILED);
     u->peer.sockaddr = NULL;
 
-    /* the server may be removed from its zone before it answers */
+    /*
+     * drop the callback: before the backend answers, its entry may be removed
+     * from the upstream's shared memory zone
+     */
 
     u->peer.notify = NULL;
 #if (NGX_HTTP_UPSTREAM_SID)
@@ -286,8 +295,8 @@ ngx_http_idempotency_fail_peer(ngx_http_upstream_t *u)
 
 
 /*
- * Sends the 504 while the execution continues.  Then restores the request's
- * state, which the backend's response will need.
+ * Sends the client a 504 while the execution continues.  Then restores the
+ * request's state, which the backend's response will need.
  */
 
 static void
@@ -342,7 +351,7 @@ ngx_http_idempotency_send_in_progress(ngx_http_request_t *r,
     static const char  detail[] = "The request is taking longer than usual, "
         "and is still running. Retry with the same key to get its response.";
 
-    /* many clients never retry a 409 */
+    /* use 504 instead of 409, because many clients never retry a 409 */
 
     struct idem_problem  problem = {
         .code = IDEM_PROBLEM_IN_PROGRESS,
@@ -356,7 +365,10 @@ ngx_http_idempotency_send_in_progress(ngx_http_request_t *r,
     r->allow_ranges = 0;
     r->expect_trailers = 0;
 
-    /* nginx reads the next request only when this one has ended */
+    /*
+     * disable keepalive: nginx would not read the connection's next request
+     * until this execution has ended
+     */
 
     r->keepalive = 0;
 
@@ -421,9 +433,9 @@ ngx_http_idempotency_check_answer(ngx_http_idempotency_exec_t *ex, ngx_int_t rc)
 
 
 /*
- * Stops writing the early 504, if that is still in progress.  Also called when
- * the backend's response arrives, so that a client that does not read cannot
- * delay that response.
+ * Ends any unfinished writing of the 504 that the client gets when the backend
+ * times out.  If the backend's response arrives first, the 504 is cut short, so
+ * that a slow client cannot delay that response.
  */
 
 void

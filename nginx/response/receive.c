@@ -53,8 +53,9 @@ ngx_http_idempotency_receive_header(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * require the body in memory, unless it is a file that is too large to
-     * record; such a file may use sendfile()
+     * make nginx read the body into memory, unless it is a local file that is
+     * too large to record and is not an error page; such a file may use
+     * sendfile()
      */
 
     if (ex->body == NGX_HTTP_IDEMPOTENCY_KEPT || ex->upstreamed
@@ -103,7 +104,7 @@ ngx_http_idempotency_receive_body(ngx_http_idempotency_exec_t *ex,
     }
 
     if (ex->delivery != NGX_HTTP_IDEMPOTENCY_FORWARD) {
-        /* other filters may send buffers after the last one */
+        /* discard any buffers that other filters send after the last buffer */
         ngx_http_idempotency_consume(in);
     }
 
@@ -133,8 +134,9 @@ ngx_http_idempotency_upstream_ended(ngx_http_idempotency_exec_t *ex,
     }
 
     /*
-     * after a connection reset, ngx_event_pipe() does not pass on its remaining
-     * buffers, even if the body is complete
+     * After a connection reset, ngx_event_pipe() does not pass on its remaining
+     * buffers, even if the body is complete.  So take those in pipe->in here.
+     * Those in pipe->out are lost, which truncates the body.
      */
 
     if (u->pipe->out) {
@@ -173,9 +175,10 @@ ngx_http_idempotency_take(ngx_http_idempotency_exec_t *ex, ngx_buf_t *b)
     }
 
     /*
-     * A body that is too large to record is queued without a copy, so its
-     * source (the backend or a file) must wait for the client.  Only the last
-     * buffer is copied, because it is held back until the source has ended.
+     * If the body is too large to record, queue its buffers without copying
+     * them.  nginx then cannot refill them until the client has read them.  But
+     * copy the last buffer, because it is sent only after nginx has finished
+     * with the backend or file.
      */
 
     if (ex->body != NGX_HTTP_IDEMPOTENCY_KEPT

@@ -3,18 +3,22 @@
  * Idem's own response fields.  They inform an outer Idem, which is a proxy in
  * front of this one.
  *
- * An outer Idem sends Idempotency-Attempt in its requests.  It is told the
- * outcome of the backend's response, unless the status implies that outcome by
- * default.  Among our own error responses, outcome-unknown is reported as
- * "unknown", response-not-kept as "executed", and the others as "not-executed".
- * But a refusal is also reported as "unknown" if the request may have run, as
- * when the two Idems share a store and a scope.
+ * An outer Idem sends Idempotency-Attempt in its requests.  This Idem reports
+ * the outcome of the backend's response in a field, unless the status code
+ * implies that outcome under the default rules.  Our own error outcome-unknown
+ * is reported as "unknown", and response-not-kept as "executed".  Our other
+ * errors are reported as "not-executed".  But they are reported as "unknown" if
+ * the request may have run, as when the two Idems share a store and a scope.
  */
 
 #include "response.h"
 
 
-/* To an Idem in front of this one, we are the backend. */
+/*
+ * Adds the Idempotency-Outcome field to the response, if there is a judgement
+ * and the request came through another Idem.  That Idem treats this one as its
+ * backend.
+ */
 
 ngx_int_t
 ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
@@ -30,8 +34,9 @@ ngx_http_idempotency_tell_outcome(ngx_http_request_t *r,
 
 
 /*
- * Tells an outer Idem the outcome of the backend's own response.  A stream that
- * is still open is judged as if it will end without an error.
+ * Reports the outcome of the backend's response to another Idem in front of
+ * this one.  A stream that is still open is judged as if it will end without an
+ * error.
  */
 
 ngx_int_t
@@ -88,8 +93,10 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * report "refused", so that an outer Idem without the MCP contract accepts
-     * the next round as a corrected request
+     * The response asks the client to continue its MCP call with another
+     * request.  Report "refused" to the Idem in front of this one.  That Idem
+     * then lets the next request reuse the key, even if it lacks the MCP
+     * contract.
      */
 
     if (ex->is_round && now.outcome == IDEM_JUDGED_EXECUTED) {
@@ -97,8 +104,9 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * no field is needed if the outer Idem sees the backend's own response, not
-     * an error page, and its status gives the outcome
+     * omit Idempotency-Outcome if an Idem in front of this one can infer the
+     * outcome from the status code; that requires the backend's own response,
+     * not an error page
      */
 
     if (e->status == r->headers_out.status && !ex->tries.page
@@ -116,8 +124,8 @@ ngx_http_idempotency_relay_outcome(ngx_http_idempotency_exec_t *ex)
 /*
  * Removes Idem's own fields from a response.  Idempotent-Replayed is always
  * removed, because only a replay may have it.  Idempotency-Outcome and
- * Idempotency-Body are kept only for an outer Idem, if this Idem does not guard
- * the request.
+ * Idempotency-Body are kept only if another Idem is in front of this one, and
+ * this one does not guard the request.
  */
 
 void

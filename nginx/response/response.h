@@ -17,7 +17,10 @@
 #include "answer.h"
 
 
-/* An inner Idem tells an outer one that the body may be cut short. */
+/*
+ * This field tells another Idem in front of this one that the body may be
+ * truncated.
+ */
 #define NGX_HTTP_IDEMPOTENCY_BODY_FIELD  "Idempotency-Body"
 
 /*

@@ -24,8 +24,9 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
     struct idem_bytes   body, coding, id = { NULL, 0 };
 
     /*
-     * skip no events for an outer Idem, which would record a partial stream, or
-     * for a JSON-RPC call, which needs its result
+     * Ignore Last-Event-ID if another Idem is in front of this one, because
+     * that Idem would record a partial stream.  Also ignore the field for a
+     * JSON-RPC call, whose client needs the call's result.
      */
 
     if (!ctx->conf->settings.resumes || ctx->relayed || ctx->conf->jsonrpc

@@ -1,10 +1,11 @@
 
 /*
  * An MCP call can take several rounds of request and answer, all with one key.
- * Once a round may have done work, the record holds the answer to the latest
- * round.  Only the request for the next round is executed, and its answer
- * replaces the record.  Any other request gets a replay.  So a client that
- * repeats an earlier round continues from the latest one.
+ * As soon as any round may have had an effect, the latest round's answer is
+ * kept as the record.  After that, only the follow-up request that the record
+ * asks for is executed (see jsonrpc.c), and its answer replaces the record.
+ * Any other request gets a replay.  So a client that repeats an earlier round
+ * continues from the latest one.
  */
 
 
@@ -13,8 +14,10 @@
 
 
 /*
- * Adjusts the outcome of a complete body if the body asks for another MCP
- * round.
+ * Adjusts the outcome if the complete response body asks the client to continue
+ * its MCP call with another request.  Never changes "unknown".  Also keeps
+ * "not-executed" if the response asks the client a question, unless this
+ * request has taken over the key from an earlier request of the call.
  */
 
 enum idem_judgement
@@ -39,8 +42,8 @@ ngx_http_idempotency_judge_round(ngx_http_idempotency_exec_t *ex,
     }
 
     /*
-     * if each round has a different fingerprint, return "refused" so that the
-     * next round can claim the key
+     * if the requests of one MCP call differ in their fingerprints, return
+     * "refused", so that the call's next request can take over the key
      */
 
     return ex->conf->compares_rounds ? IDEM_JUDGED_REFUSED

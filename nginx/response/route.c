@@ -1,13 +1,14 @@
 
 /*
  * Records the internal redirects ("hops") of an execution after its claim.  If
- * a backend fails or delegates, another location may execute the request, with
- * its own access control and scope.  A retry cannot find the executing location
- * without asking the backend again.  So the record lists the hops, and each
- * replay follows them too.
+ * a backend fails or sends X-Accel-Redirect, another location may execute the
+ * request, with its own access control and scope.  A retry would not reach that
+ * location by itself, because it does not contact the backend.  So the record
+ * lists the hops, and each replay follows them too.
  *
- * The claim cannot move to the second backend's location: a retry might find
- * the first backend working again, and execute there.
+ * The key stays claimed in the first location.  If the claim moved to the
+ * second, a retry could be executed again by the first backend, once that
+ * backend has recovered.
  *
  * Each hop is recorded in base64, as an Idempotency-Outcome field.  Such a
  * record has 0x10 in host_flags.  Versions before 0.3 do not follow the hops.
@@ -33,8 +34,8 @@ static int ngx_http_idempotency_hop_location(ngx_http_request_t *r,
 
 
 /*
- * Appends a hop to ex->route.  If target is NULL, the hop is not a redirect,
- * and only records the scope of the current location.
+ * Appends an internal redirect (a "hop") to ex->route.  If target is NULL, the
+ * entry is not a redirect, and only records the scope of the current location.
  */
 
 ngx_int_t
@@ -88,7 +89,11 @@ ngx_http_idempotency_last_hop(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* Updates the last hop when the redirected request reaches a content phase. */
+/*
+ * Completes the last entry of ex->route with the location, the scope, and
+ * whether access was denied.  Called when a redirected request reaches a
+ * content phase.
+ */
 
 ngx_int_t
 ngx_http_idempotency_extend_hop(ngx_http_idempotency_exec_t *ex,
@@ -109,8 +114,9 @@ ngx_http_idempotency_extend_hop(ngx_http_idempotency_exec_t *ex,
     ex->error_page |= denied;
 
     /*
-     * replays must take a hop with an "if", which may refuse a caller, unless
-     * the "if" read $upstream_ variables: those are empty in a replay
+     * Replays must repeat a redirect that went through a block with an "if",
+     * because the "if" may refuse a caller.  The exception is an "if" that read
+     * $upstream_ variables, which are empty in a replay.
      */
 
     hop->needed |= (ex->scripted
@@ -152,7 +158,9 @@ ngx_http_idempotency_used_upstream(ngx_http_request_t *r)
 }
 
 
-/* Replays must take the last hop, if there is one. */
+/*
+ * Marks the last internal redirect, if there is one, so that replays repeat it.
+ */
 
 void
 ngx_http_idempotency_keep_hop(ngx_http_idempotency_exec_t *ex)
@@ -219,8 +227,9 @@ ngx_http_idempotency_hop_caller(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Checks that this request's caller is the one recorded in the hop.  Returns
- * NGX_DECLINED if neither the request's scope nor its former scope matches.
+ * Checks that this request's scope matches the one that was recorded for the
+ * internal redirect "hop".  Also tries "idempotency_former_scope".  Returns
+ * NGX_DECLINED if neither scope matches.
  */
 
 ngx_int_t
@@ -264,7 +273,8 @@ ngx_http_idempotency_hop_location(ngx_http_request_t *r,
 
 
 /*
- * Is the request in the location to which this hop led the original execution?
+ * "hop" is an internal redirect of the original execution.  Is the request now
+ * in the location where that redirect ended?
  */
 
 ngx_uint_t
@@ -278,7 +288,10 @@ ngx_http_idempotency_ends_hop(ngx_http_request_t *r,
 }
 
 
-/* Appends the hops to the fields of ex->response. */
+/*
+ * Appends a field to ex->response for each internal redirect that replays must
+ * repeat.
+ */
 
 ngx_int_t
 ngx_http_idempotency_record_route(ngx_http_idempotency_exec_t *ex,
@@ -313,7 +326,10 @@ ngx_http_idempotency_record_route(ngx_http_idempotency_exec_t *ex,
 }
 
 
-/* Sets ctx->hop to the next hop of the record.  NGX_DECLINED: there is none. */
+/*
+ * Sets ctx->hop to the next internal redirect that the record lists.  Returns
+ * NGX_DECLINED if there is none.
+ */
 
 ngx_int_t
 ngx_http_idempotency_next_hop(ngx_http_idempotency_ctx_t *ctx,

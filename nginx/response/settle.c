@@ -65,10 +65,10 @@ ngx_http_idempotency_settle(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * If an outer guard with the same store has claimed this request, the
-     * backend records its response under the outer key.  So read that key to
-     * see whether the backend did so; our own write cannot show it.  Only a
-     * warning depends on this read, so nothing waits for it.
+     * If another Idem in front of this one has claimed the request in the same
+     * store, the backend should record its response under that Idem's key.  Our
+     * own write cannot show whether it did.  So read that key in the
+     * background, only to warn if the record is missing.
      */
 
     if (ctx->outer
@@ -123,10 +123,11 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
                       : IDEM_RESULT_NOT_KEPT;
 
         /*
-         * idem_guard_refuse() lets a different request take over the key.  Use
-         * it also for a "lenient" method, whose key a POST may take over.  Do
-         * not use it for the final answer of an MCP call whose earlier rounds
-         * were executed.
+         * idem_guard_refuse() records the response, but lets a different
+         * request take over the key.  Use it for a refused request, unless the
+         * response ends an MCP call whose earlier requests were executed.  Also
+         * use it for a "lenient" method, whose key a POST may take over
+         * (request/lenient.c).
          */
 
         rc = (ctx->lenient
@@ -155,8 +156,9 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         ctx->result = IDEM_RESULT_IN_DOUBT;
 
         /*
-         * if the backend was given the claim, it may have recorded a response
-         * itself; then the doubt is logged only after the store has answered
+         * log the doubt now, unless the backend got $idempotency_claim: such a
+         * backend may have recorded a response itself, which the store's answer
+         * will show
          */
 
         if (!ex->has_claim) {
@@ -208,10 +210,11 @@ ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
               || ex->evidence.configured != IDEM_JUDGED_NONE);
 
     /*
-     * The response lacks the call's result.  An event stream's 200 proves
-     * nothing, because it is sent before the work is done.  Any other 2xx means
-     * that the server has accepted the call.  So do not leave an accepted call
-     * in doubt if a retry could then execute it again.
+     * The response lacks the JSON-RPC call's result.  An event stream's 200
+     * proves nothing, because it is sent before the work is done.  Any other
+     * 2xx means that the server has accepted the call.  If retries may execute
+     * a key in doubt, record the response of an accepted call, so that the call
+     * does not run twice.
      */
 
     type = &ex->request->headers_out.content_type;
@@ -232,7 +235,10 @@ ngx_http_idempotency_make_record(ngx_http_idempotency_exec_t *ex, size_t *len)
         return NULL;
     }
 
-    /* the call is known to be executed, and only its result is missing */
+    /*
+     * the JSON-RPC call was executed, but its result is missing, so record the
+     * response without its body
+     */
 
     ex->body = NGX_HTTP_IDEMPOTENCY_MAYBE_CUT;
 

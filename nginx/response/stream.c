@@ -32,7 +32,10 @@ static ngx_chain_t *ngx_http_idempotency_dequeue(
 ngx_http_output_body_filter_pt  ngx_http_idempotency_next_body_filter;
 
 
-/* Also sets ex->events. */
+/*
+ * Must the response be streamed to the client? Also sets ex->events for
+ * server-sent events, or if streaming is configured.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
@@ -53,9 +56,9 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
                      || ngx_http_idempotency_key_is(type, "text/event-stream"));
 
     /*
-     * "observe" mode streams responses, but not a redirect that will be
-     * recorded: the client follows it on seeing the header, and the record must
-     * exist by then
+     * "Observe" mode streams responses, except for a redirect that will be
+     * recorded.  The client follows a redirect as soon as it sees the header,
+     * so the record must be written first.
      */
 
     return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
@@ -95,8 +98,9 @@ ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex)
 
     if (r->headers_out.status != ex->response.status) {
         /*
-         * nginx's range filter runs before this one, and will pass on only part
-         * of the body
+         * nginx's range filter has changed the status, and will pass only the
+         * requested part of the body to this filter, so expect that part's
+         * length
          */
         ex->length = r->headers_out.content_length_n;
     }
@@ -108,7 +112,11 @@ ngx_http_idempotency_stream_header(ngx_http_idempotency_exec_t *ex)
 }
 
 
-/* Without a length or chunks, only a reset shows that a body is incomplete. */
+/*
+ * Sets whether closing the client's connection sends a TCP reset.  Without
+ * Content-Length or chunked encoding, only a reset tells the client that the
+ * body is incomplete.
+ */
 
 static void
 ngx_http_idempotency_reset_on_close(ngx_http_request_t *r, int on)
@@ -172,7 +180,10 @@ ngx_http_idempotency_stream_body(ngx_http_idempotency_exec_t *ex)
 
     if (rc == NGX_ERROR && ex->state == NGX_HTTP_IDEMPOTENCY_RECEIVING) {
 
-        /* the stream outlives its client */
+        /*
+         * the client cannot be written to: drop the queued data, but keep
+         * receiving the stream from the backend
+         */
 
         r->connection->error = (ex->client != NGX_HTTP_IDEMPOTENCY_GONE);
         ngx_http_idempotency_check_client(ex);
@@ -217,8 +228,8 @@ ngx_http_idempotency_stream_next(ngx_http_idempotency_exec_t *ex)
     }
 
     /*
-     * until the response may end, hold back the last byte of a body of known
-     * length: that byte would complete the response
+     * if the body has a known length, hold back its last byte until the outcome
+     * is settled: that byte would complete the response for the client
      */
 
     limit = (last || ex->length == -1) ? NGX_MAX_OFF_T_VALUE : ex->length - 1;
@@ -282,7 +293,10 @@ ngx_http_idempotency_stream_next(ngx_http_idempotency_exec_t *ex)
     ex->flush &= (ex->unsent && ex->sent < limit);
 
     if (b->last_buf) {
-        /* "add_after_body" sends another last buffer through all filters */
+        /*
+         * pass later buffers through unchanged, because "add_after_body" sends
+         * another last buffer through all filters
+         */
         ex->delivery = NGX_HTTP_IDEMPOTENCY_FORWARD;
 
         ngx_http_idempotency_reset_on_close(ex->request, 0);

@@ -32,7 +32,8 @@ typedef struct {
 
 typedef struct {
     ngx_str_t                       literal;
-    ngx_http_complex_value_t       *variable;  /* NULL: the text ends */
+    /* NULL in the template's last piece */
+    ngx_http_complex_value_t       *variable;
     ngx_str_t                       name;      /* without "$" and braces */
     ngx_http_idempotency_escape_e   escape;
 } ngx_http_idempotency_piece_t;
@@ -471,7 +472,10 @@ ngx_http_idempotency_is_json(ngx_str_t *text)
 {
     json_t  *json;
 
-    /* jansson skips a null byte that follows a number or a literal */
+    /*
+     * reject null bytes here, because jansson would ignore one that follows a
+     * number or a literal
+     */
 
     if (ngx_strlchr(text->data, text->data + text->len, '\0')) {
         return 0;

@@ -143,10 +143,10 @@ ngx_http_idempotency_is_visitor(ngx_http_request_t *r, ngx_array_t *routes)
 
 
 /*
- * Does this request have a caller according to conf's scope?  The request may
- * be for another route, so returns 0 unless the scope comes from the client.  A
- * caller with a login may therefore get the cookie too, but the cookie does not
- * change that caller's key ids.
+ * Does conf's scope identify a caller in this request? Returns 0 unless the
+ * scope comes from the client's input, because the request may be for another
+ * route.  A logged-in caller may therefore get the visitor cookie too, but the
+ * cookie does not change that caller's key ids.
  */
 
 static ngx_uint_t
@@ -166,7 +166,10 @@ ngx_http_idempotency_has_configured_caller(ngx_http_request_t *r,
     cmcf = ngx_http_get_module_main_conf(r, ngx_http_core_module);
     v = cmcf->variables.elts;
 
-    /* nginx warns of a variable whose "set" has not run */
+    /*
+     * do not evaluate a variable that is defined by "set": nginx logs a warning
+     * if that "set" has not run
+     */
 
     ngx_http_idempotency_each_variable(index, conf->scope->value) {
         if (v[*index].flags & NGX_HTTP_VAR_WEAK) {
