@@ -121,7 +121,10 @@ ngx_http_idempotency_list_assignments(ngx_conf_t *cf,
 }
 
 
-/* A "rewrite" with "break" or "last" is followed by a null instruction. */
+/*
+ * Is the instruction at p a "break", or the end of a "rewrite" with "break" or
+ * "last"? Such a "rewrite" is followed by a null instruction.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_break(u_char *p, u_char *last)

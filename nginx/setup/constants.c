@@ -1,14 +1,14 @@
 
 /*
  * A scope may use a variable to which "set" assigns a constant.  nginx may skip
- * that "set".  This file decides, for scope/skipped.c, whether skipping is
- * harmless.
+ * that "set", for example after a "break".  This file decides, for
+ * scope/skipped.c, whether skipping is harmless.
  *
  * Skipping is harmless if the constant is not needed to keep apart locations
- * that share a store.  The scope then stays as nginx computes it, so that its
+ * that share a store.  The scope is then used without the constant, so that its
  * existing records are found.  But other gateways on the store may use other
  * constants.  So unless the store is in memory, the scope must also contain the
- * caller's credential.
+ * caller's credential, which keeps different callers apart.
  */
 
 
@@ -32,7 +32,7 @@ typedef struct {
     ngx_http_idempotency_verified_store_t  *blocks;  /* servers and locations */
     ngx_uint_t                              nblocks;
 
-    /* the block with the expression */
+    /* the block whose scope or namespace is being checked */
     ngx_http_idempotency_loc_conf_t        *conf;
     ngx_http_complex_value_t               *expression;
     ngx_http_idempotency_loc_conf_t        *owner;   /* has the "set" */
@@ -67,8 +67,8 @@ static ngx_uint_t ngx_http_idempotency_may_claim(
 
 
 /*
- * Call it before ngx_http_idempotency_finish_origins(), which shortens the list
- * of blocks.
+ * Call it before ngx_http_idempotency_finish_origins().  This check needs all
+ * blocks in mcf->verified, and that function removes some.
  */
 
 ngx_int_t
@@ -196,9 +196,10 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
 
 
 /*
- * Does the constant stand before or after all variables that name the caller?
- * Between two of them, it might be their separator.  In
- * "idempotency_namespace", such variables are optional.
+ * Is the constant of c->set a prefix or suffix of the variables that name the
+ * caller in c->expression? Between two of those variables, it might be needed
+ * as a separator.  Returns 0 if there are no such variables, unless the
+ * expression is an "idempotency_namespace".
  */
 
 static ngx_uint_t
@@ -267,8 +268,8 @@ ngx_http_idempotency_is_fixed(ngx_http_idempotency_constant_t *c,
 
 
 /*
- * If the constant were missing, could a caller in this location get the same
- * scope as a caller in another location?
+ * If nginx skipped the "set" in c->set, could a caller in this location get the
+ * same scope as a caller in another location?
  */
 
 static ngx_uint_t
@@ -285,7 +286,10 @@ ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
     for (i = 0; i < c->nblocks; i++) {
         other = c->blocks[i].conf;
 
-        /* an unguarded location can give its scope to a redirected request */
+        /*
+         * also check an unguarded location that has its own scope, because a
+         * request that is redirected there can get that scope
+         */
 
         if (!ngx_http_idempotency_may_claim(other)
             || !(ngx_http_idempotency_same_store(c->conf, other)
@@ -303,8 +307,9 @@ ngx_http_idempotency_separates_locations(ngx_http_idempotency_constant_t *c)
         }
 
         /*
-         * without the constant, "$tenant:$user" gives ":alice", which still
-         * differs from "alice" in a scope that has no separator
+         * A scope with a separator counts as distinct from a scope without one.
+         * Even with an empty $tenant, "$tenant:$user" gives ":alice", which
+         * differs from "alice".
          */
 
         if (!has_separator || other->fallback_scope || other->former_scope
@@ -397,8 +402,8 @@ ngx_http_idempotency_may_skip(ngx_http_idempotency_constant_t *c)
 
 
 /*
- * May this variable depend on the constant?  Assumes yes for a "map", whose
- * inputs are not visible here.
+ * May this variable depend on the variable that c->set assigns? Assumes yes for
+ * a "map", whose inputs are not visible here.
  */
 
 static ngx_uint_t
@@ -411,7 +416,7 @@ ngx_http_idempotency_may_read(ngx_http_idempotency_constant_t *c,
     ngx_http_core_main_conf_t          *cmcf;
     ngx_http_idempotency_assignment_t  *set;
 
-    /* variables can read each other in a circle */
+    /* limit the depth, because variables can depend on each other in a cycle */
 
     if (index == c->set->index || depth > 8) {
         return 1;
@@ -486,9 +491,9 @@ ngx_http_idempotency_gives_same(ngx_http_idempotency_constant_t *c,
 
 
 /*
- * Can a key be claimed with this block's settings? Without a content handler,
- * only if the block has its own Idem directives: inherited ones do not survive
- * an internal redirect.
+ * Can a key be claimed with this block's settings? A block without a content
+ * handler counts only if it has its own Idem directives.  Inherited settings do
+ * not count, because an internal redirect drops them.
  */
 
 static ngx_uint_t

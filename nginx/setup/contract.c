@@ -62,7 +62,10 @@ ngx_http_idempotency_merge_contract(ngx_conf_t *cf,
     ngx_uint_t                        named;
     ngx_http_idempotency_loc_conf_t  *outer;
 
-    /* the "http" level is never merged itself */
+    /*
+     * nginx calls no merge function for the "http" level itself, so set up that
+     * level's contract here
+     */
 
     ngx_conf_init_ptr_value(prev->contract, NULL);
 
@@ -113,7 +116,10 @@ ngx_http_idempotency_keep_plain(ngx_conf_t *cf,
 }
 
 
-/* Applies the file's directives, except those that conf already has. */
+/*
+ * Applies the directives of a contract or a default, except those that conf
+ * already has.
+ */
 
 ngx_int_t
 ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
@@ -132,7 +138,10 @@ ngx_http_idempotency_apply_file(ngx_conf_t *cf, const struct contract *file,
         rc = ngx_http_idempotency_apply_directive(cf, &directive, conf);
     }
 
-    /* a contract's own "ignore=" applies only to JSON, not to form fields */
+    /*
+     * restore reads_fields, which "idempotency_fingerprint_body" sets: a
+     * contract's "ignore=" applies only to JSON, not to form fields
+     */
 
     conf->reads_fields = reads_fields;
 
@@ -196,9 +205,9 @@ ngx_http_idempotency_apply_directive(ngx_conf_t *cf,
 
 
 /*
- * A contract ignores JSON members that change between retries.  Warns if the
- * location compares such a member, because its own directive has replaced the
- * contract's whole directive.
+ * Warns if the location compares a JSON member that its contract ignores
+ * because it changes between retries.  This can happen because the location's
+ * directive replaces the contract's whole directive.
  */
 
 ngx_int_t

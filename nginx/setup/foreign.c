@@ -146,7 +146,11 @@ ngx_http_idempotency_try_files_fallback(ngx_conf_t *cf)
 }
 
 
-/* Call it in a location, before ngx_http_idempotency_passes_by(). */
+/*
+ * Finds the content handler of each upstream module, which
+ * ngx_http_idempotency_passes_by() needs.  Call it while cf refers to a
+ * location.
+ */
 
 ngx_int_t
 ngx_http_idempotency_find_handlers(ngx_conf_t *cf)
@@ -224,7 +228,7 @@ ngx_http_idempotency_pass_handler(ngx_conf_t *cf, ngx_module_t *module,
 }
 
 
-/* The module by which the location passes requests on, or NULL. */
+/* Returns the location's upstream module, such as proxy or FastCGI, or NULL. */
 
 ngx_http_idempotency_upstream_t *
 ngx_http_idempotency_passes_by(ngx_conf_t *cf)

@@ -45,7 +45,11 @@ ngx_http_idempotency_check_idle(ngx_conf_t *cf,
 }
 
 
-/* request/body.c has the reason for this rule. */
+/*
+ * Warns if a route that stops double submits inherits the "only=" option from
+ * an outer level.  That option is ignored for requests without a key;
+ * request/body.c explains why.
+ */
 
 static void
 ngx_http_idempotency_check_general_only(ngx_conf_t *cf,
@@ -86,8 +90,8 @@ ngx_http_idempotency_check_pointer(ngx_conf_t *cf, ngx_str_t *text)
 
 
 /*
- * Is any configured value of this setting without effect in all locations that
- * have that value?
+ * Returns 1 if some value of the setting has no effect in any location that has
+ * this value.
  */
 
 static ngx_uint_t
@@ -130,8 +134,9 @@ ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
 
 
 /*
- * has_token is true if any location verifies tokens, because even an unguarded
- * location can read a token's variables.
+ * Describes how a location uses its settings. has_token is true if any location
+ * verifies tokens, because even an unguarded location can read a token's
+ * variables.
  */
 
 static struct idem_setting_use

@@ -66,7 +66,10 @@ ngx_http_idempotency_find_replacement(ngx_conf_t *cf,
     ngx_uint_t                         i;
     ngx_flag_t                        *passes;
     ngx_array_t                       *set;
-    /* ngx_http_upstream_param_t begins with the same members */
+    /*
+     * may also point to an ngx_http_upstream_param_t, which begins like
+     * ngx_keyval_t
+     */
     ngx_keyval_t                      *field;
     ngx_http_compile_complex_value_t   ccv;
 

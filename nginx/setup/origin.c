@@ -1,6 +1,7 @@
 
 /*
- * Finds out where scopes get their values, for scope/trust.c.
+ * Finds out whether each scope's value comes from the client, a token or a
+ * login. scope/trust.c uses the result.
  */
 
 
@@ -69,7 +70,10 @@ ngx_http_idempotency_note_origins(ngx_conf_t *cf,
 }
 
 
-/* For a location that has "auth_request". */
+/*
+ * For a location with "auth_request", lists the variables of "auth_request_set"
+ * in conf->auth_vars.  Omits those that only copy the client's input.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_note_auth(ngx_conf_t *cf,
@@ -281,8 +285,8 @@ ngx_http_idempotency_is_from_any_auth(ngx_array_t *all, ngx_uint_t index)
 
 
 /*
- * Warns if Idem cannot tell whether a scope is verified, and so a verified
- * scope might share a store with a scope that clients choose.
+ * Warns if Idem cannot tell whether a scope is verified, and verified callers
+ * might therefore share a store with clients that choose their own scope.
  */
 
 static void
@@ -304,8 +308,9 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
     }
 
     /*
-     * for an unchecked $remote_user, give only this warning: the one below
-     * advises "verified", which would merely hide the leak
+     * For an unchecked $remote_user, give only this warning.
+     * IDEM_WARN_TRUST_UNKNOWN below advises marking the scope "verified", which
+     * would only hide that a client can pose as any user.
      */
 
     if (here->location.len
@@ -349,7 +354,10 @@ ngx_http_idempotency_check_origin(ngx_conf_t *cf, ngx_array_t *all,
 }
 
 
-/* nginx sets $remote_user from the request, whatever its password is. */
+/*
+ * Does the scope use $remote_user although no password is checked? nginx sets
+ * that variable from the request, even if the password is wrong.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_has_unchecked_user(ngx_conf_t *cf,

@@ -14,7 +14,7 @@ typedef struct {
     ngx_conf_t                       *cf;
     ngx_http_core_srv_conf_t         *server;
     ngx_http_idempotency_loc_conf_t  *conf;       /* of the guarded location */
-    /* the state after the first backend has answered */
+    /* what has been sent to backends, as of the first backend's answer */
     ngx_http_idempotency_tries_t      tries;
     /* "error_page" has changed the method to GET */
     ngx_uint_t                        made_get;
@@ -73,7 +73,7 @@ ngx_http_idempotency_note_intercepts(ngx_conf_t *cf)
 }
 
 
-/* NULL: the location passes nothing on. */
+/* Returns NULL if the location has no "proxy_pass" or similar directive. */
 
 static ngx_http_upstream_conf_t *
 ngx_http_idempotency_upstream_conf(ngx_conf_t *cf)
@@ -239,8 +239,8 @@ ngx_http_idempotency_page_resends(ngx_conf_t *cf,
     static ngx_str_t  get = ngx_string("GET");
 
     /*
-     * an expression with variables yields IDEM_JUDGED_NONE here, which is right
-     * if it is empty at run time
+     * variables have no values at configuration time, so if conf->outcome
+     * contains any, the result is IDEM_JUDGED_NONE, as for an empty value
      */
 
     if (conf->outcome) {
@@ -282,7 +282,10 @@ ngx_http_idempotency_known_part(ngx_str_t *target)
 
     known = *target;
 
-    /* also stop at a NUL, which "try_files" includes in the length */
+    /*
+     * sizeof("$?") includes the NUL, so the loop also stops at a NUL;
+     * "try_files" includes one in target->len
+     */
 
     for (known.len = 0; known.len < target->len; known.len++) {
         if (memchr("$?", known.data[known.len], sizeof("$?"))) {
@@ -492,9 +495,9 @@ ngx_http_idempotency_check_refusals(ngx_conf_t *cf)
 
 
 /*
- * Is this a status with which nginx's access control or rate limits refuse a
- * request?  A refused request gets separate keys.  So if nginx admits its
- * retry, that retry is executed again.
+ * Does nginx's access control or rate limiting refuse requests with this
+ * status? A refused request that "error_page" sends to a backend can run twice:
+ * if nginx admits the retry, Idem treats its key as a different one.
  */
 
 static ngx_uint_t
@@ -535,8 +538,8 @@ ngx_http_idempotency_only_serves_page(ngx_conf_t *cf, ngx_str_t *name)
     }
 
     /*
-     * with "idempotency off", the operator states that no "rewrite" leads from
-     * here to a backend
+     * a "rewrite" could still lead from this location to a backend; an explicit
+     * "idempotency off" counts as the operator's promise that none does
      */
 
     return conf->core->handler == NULL && conf->own && !conf->enable;

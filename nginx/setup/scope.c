@@ -122,8 +122,8 @@ ngx_http_idempotency_set_former_scope(ngx_conf_t *cf, ngx_command_t *cmd,
     }
 
     /*
-     * no warnings here: a former scope must repeat the old scope exactly, even
-     * with its faults
+     * give no warnings: this directive must repeat the previously configured
+     * scope exactly, even with its faults
      */
 
     lcf->former_scope = ngx_http_idempotency_read_scope(cf);
