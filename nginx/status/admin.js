@@ -7,7 +7,7 @@ const admin = {token: null, who: "", store: null, keys: [], found: null, warning
 
 const countKeys = count => counted(count, "key");
 
-// An error has the API's code, if the API has answered.
+// If the API answers with an error, the thrown Error has that answer's "code".
 async function callApi(method, path, body, headers = {}) {
   const response = await fetch(path, {
     method, body: body && JSON.stringify(body), cache: "no-store", signal: AbortSignal.timeout(API_PATIENCE),

@@ -1,12 +1,13 @@
 
 /*
  * The census: every few seconds, the first worker counts each store's keys in
- * doubt.  It also logs the keys that dead gateways left in doubt.  It reads a
- * store server's index of keys in doubt, or LMDB's list of unfinished keys.
- * Neither read blocks the worker.
+ * doubt, and logs the keys that dead gateways left in doubt.  For Redis or
+ * PostgreSQL, the worker reads an index of the keys in doubt.  For LMDB, it
+ * reads a list of unfinished keys.  Neither read blocks the worker.
  *
- * The memory store has no index, so that its format need not change.  For that
- * store, the worker checks 4,096 entries in each iteration of its event loop.
+ * The memory store has no index, because adding one would change its format.
+ * For that store, the worker checks 4,096 entries in each iteration of its
+ * event loop.
  */
 
 
@@ -15,18 +16,20 @@
 
 
 /*
- * The pause between two counts, in milliseconds: CENSUS_PAGE for each page of
- * keys that was read, but at least CENSUS_PAUSE. (Without an index, a million
- * keys fill 250 pages.) While a store server's index is being built, the pause
- * is CENSUS_AGAIN.
+ * Pauses between two counts of the keys in doubt, in milliseconds.  The pause
+ * is CENSUS_PAGE for each page of keys read, but at least CENSUS_PAUSE.
+ * (Without an index, a million keys fill about 250 pages.) While the index of
+ * keys in doubt is being built in Redis or PostgreSQL, the pause is
+ * CENSUS_AGAIN.
  */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_PAUSE  5000
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_PAGE   30
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_AGAIN  1000
 
 /*
- * Reading from a store server costs more.  There, each page of keys adds a
- * second to the minimum pause between counts, up to this many seconds.
+ * Reading Redis or PostgreSQL is costly.  So there, the pause between two
+ * counts is at least one second for each page of keys read, up to this many
+ * seconds.
  */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_SERVER  12
 
@@ -40,7 +43,10 @@
  */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_CRASHED  3600000
 
-/* A dead gateway's key is found within this time after its lease. */
+/*
+ * The census finds a dead gateway's key within this many milliseconds after the
+ * key's lease has expired.
+ */
 #define NGX_HTTP_IDEMPOTENCY_CENSUS_DELAY  60000
 
 
@@ -50,22 +56,28 @@ typedef struct {
     ngx_event_t                     event;
     ngx_http_idempotency_round_t    round;
     struct idem_recount             recount;
-    ngx_uint_t                      pages;     /* 0: between two counts */
+    /* pages of keys read in this census; 0 while none is running */
+    ngx_uint_t                      pages;
     ngx_uint_t                      last_pages;
-    /* the page being read is included in shared->open_pages */
+    /*
+     * true while a page of keys is being read from a local store;
+     * shared->open_pages then counts that page
+     */
     ngx_uint_t                      reading;
-    /* advice from any page of this count, or NULL */
+    /* advice for the operator about a problem in this census, or NULL */
     const char                     *advice;
-    int                             status;    /* of the last count */
+    /* the result of the last census: IDEM_OK or an error code */
+    int                             status;
     time_t                          reminded;
 
     /*
-     * the ids of abandoned keys and of dead gateways' keys: "dead" is from this
-     * count, "logged" (sorted) from the previous one
+     * the ids of the keys in doubt whose gateway died or whose work was
+     * abandoned: "dead" from the current census, and "logged" (sorted) from the
+     * previous one
      */
     ngx_array_t                     dead;
     ngx_array_t                     logged;
-    /* when the previous worker's last count began, or 0 */
+    /* when the previous worker's last census began, or 0 */
     ngx_msec_t                      inherited;
 } ngx_http_idempotency_counter_t;
 
@@ -118,8 +130,8 @@ ngx_http_idempotency_start_census(ngx_cycle_t *cycle,
         }
 
         /*
-         * at a normal exit, mark the current page as finished; otherwise the
-         * exit would count as a crash
+         * if the worker exits normally while reading a page of keys, decrement
+         * shared->open_pages; otherwise the exit would count as a crash
          */
 
         cln = ngx_pool_cleanup_add(cycle->pool, 0);
@@ -289,8 +301,9 @@ ngx_http_idempotency_census_unreadable(struct idem_scan *scan,
 
 
 /*
- * Logs a key in doubt whose cause is a dead gateway or abandoned work.  For
- * other causes, the gateway that ran the request logs the key.
+ * Logs a key that is in doubt because its gateway died, or because no retry
+ * came in time to finish its work ("abandoned").  For other causes, the gateway
+ * that ran the request logs the key.
  */
 
 static void
@@ -311,7 +324,10 @@ ngx_http_idempotency_census_log(ngx_http_idempotency_counter_t *c,
         return;
     }
 
-    /* if this allocation fails, the next count logs the key again */
+    /*
+     * remember the key, so that the next census does not log it again; ignore a
+     * failed allocation
+     */
 
     dead = ngx_array_push(&c->dead);
 
@@ -378,7 +394,7 @@ ngx_http_idempotency_census_page(struct idem_listing *listing)
         return;
     }
 
-    /* a server's store logs its own failures */
+    /* the Redis and PostgreSQL stores log their own failures */
 
     if (listing->scan.status != IDEM_OK && listing->scan.status != c->status
         && !c->store->kind->on_server)
@@ -403,8 +419,9 @@ ngx_http_idempotency_census_end(ngx_http_idempotency_counter_t *c, int status)
     ngx_array_t  spare;
 
     /*
-     * LMDB: ignore a single long count; it has built the list of unfinished
-     * keys, so the next count will be short
+     * For LMDB, base the pause on the shorter of the last two scans.  The scan
+     * that builds the list of unfinished keys is long, but the scans after it
+     * are short.
      */
 
     pages = c->store->kind->in_directory ? ngx_min(c->pages, c->last_pages)

@@ -64,8 +64,8 @@ function explainFailure(error) {
   return error.code ? error.message : `The write was not confirmed, and may have taken effect (${error.message}).`;
 }
 
-// Returns the number of keys that were written, and lines about the others.  It stops when the dialog closes, and at an
-// error that is not about one key.
+// Resolves the keys. Returns how many were resolved, and error messages for the others. Stops when the dialog closes,
+// or at an error that is not specific to one key.
 async function writeAll(keys, response, headers) {
   const waiting = [...keys], failures = [], written = new Set();
   let hasStopped = false;

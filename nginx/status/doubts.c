@@ -1,15 +1,20 @@
 
 /*
  * Chooses which count of the keys in doubt is shown.  Usually it is the
- * periodic count of census.c.  The full scan of keys.c is used instead if it is
- * more recent, as in a small store, or if the store's server has no index.
+ * periodic count of census.c.  The count from the full scan of keys.c is used
+ * instead if it is more recent, as in a small store.  It is also used if
+ * census.c has no count, as when Redis or PostgreSQL lacks the index of keys in
+ * doubt.
  */
 
 
 #include "status.h"
 
 
-/* For this many milliseconds, a complete scan of the store counts as exact. */
+/*
+ * The number of keys in doubt from a complete scan is treated as exact for this
+ * many milliseconds.
+ */
 #define NGX_HTTP_IDEMPOTENCY_ROUND_FRESH  15000
 
 
@@ -32,7 +37,8 @@ ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
     }
 
     /*
-     * refresh the cached time, so that no time in the census is in the future
+     * refresh the cached time; otherwise another worker's timestamps could seem
+     * to be in the future
      */
 
     ngx_time_update();
@@ -70,7 +76,10 @@ ngx_http_idempotency_view_doubts(ngx_http_idempotency_store_t *store,
 }
 
 
-/* Milliseconds until the first of a round's keys in doubt expires. */
+/*
+ * Returns the milliseconds until the earliest expiry among the keys in doubt
+ * that a scan has found.
+ */
 
 int64_t
 ngx_http_idempotency_doubts_expire_in(ngx_http_idempotency_round_t *round)

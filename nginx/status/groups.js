@@ -2,7 +2,7 @@
 
 const ROWS = 50;  // the number of rows that a group shows at first
 
-// Control characters and those that turn the direction of text could make one key pass for another.
+// Replaces control and formatting characters, such as right-to-left marks, which could make one key look like another.
 const printable = text => text.replace(/[\p{Cc}\p{Cf}]/gu, "?");
 
 // The first half of an id depends on the scope alone.

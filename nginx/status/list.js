@@ -1,6 +1,6 @@
 // ---- the admin page: reading and searching the keys in doubt ----
 
-const LOADED_MAX = 10000;  // keys in doubt that the page holds
+const LOADED_MAX = 10000;  // the page stops loading keys in doubt at this number
 const CHECK_EVERY = 5000;  // ms between two checks for new keys, at least
 
 // The list is a snapshot that only the operator refreshes. Otherwise a new key could appear while the operator checks
@@ -81,7 +81,7 @@ at("search").addEventListener("input", () => {
 
 at("refresh").addEventListener("click", refresh);
 
-// 64 hexadecimal digits are an id, or else a key that looks like one.
+// Looks up a key, or returns null. A text of 64 hexadecimal digits is tried first as an id, and then as a client's key.
 async function lookUp(key, scope, namespace, unverified) {
   const unlessMissing = error => (error.code === "no-such-key" ? null : Promise.reject(error));
   return (/^[0-9a-f]{64}$/.test(key) && await callApi("GET", `keys/${key}?body=false`).catch(unlessMissing))

@@ -1,6 +1,6 @@
 // ---- what happened between two answers ----
 
-// Returns the requests of all routes, by the name of their column.
+// Returns the request counts, summed over all routes, by column name.
 function totals(status) {
   const counts = {};
   for (const route of status.routes)
@@ -13,7 +13,7 @@ function added(status, operation) {
   return all.length ? all[0].map((_, i) => sum(all.map(buckets => buckets[i]))) : [];
 }
 
-// A counter that is smaller than before has begun anew.
+// Returns a counter's increase. A counter that is smaller than before has been reset, so its whole value is new.
 function difference(now, then) { return now >= then ? now - then : now; }
 
 function point(status) {

@@ -11,7 +11,10 @@
 #include "status.h"
 
 
-/* Milliseconds.  After this time, a worker with a lease counts as dead. */
+/*
+ * A worker that holds the right to scan a store for longer than this many
+ * milliseconds counts as dead.
+ */
 #define NGX_HTTP_IDEMPOTENCY_SCAN_LEASE    5000
 
 /*
@@ -21,8 +24,9 @@
 #define NGX_HTTP_IDEMPOTENCY_SCAN_PAUSE    500
 
 /*
- * A scan has a budget that grows with time.  At most this many milliseconds of
- * it can be saved up.
+ * Scanning a store is rate-limited: its budget grows by one unit per
+ * millisecond, and reading keys uses it up.  At most this many units can be
+ * saved up.
  */
 #define NGX_HTTP_IDEMPOTENCY_SCAN_SAVINGS  200000
 
@@ -31,7 +35,10 @@ static void ngx_http_idempotency_progress_load(
     ngx_http_idempotency_store_t *store, ngx_http_idempotency_progress_t *p);
 
 
-/* Another worker's time may be a little ahead of ours. */
+/*
+ * Returns the milliseconds since "then".  The result can be negative, because
+ * another worker's time may be a little ahead of ours.
+ */
 
 static ngx_inline ngx_msec_int_t
 ngx_http_idempotency_since(ngx_msec_t then)
@@ -57,8 +64,8 @@ ngx_http_idempotency_hash_address(ngx_http_idempotency_store_t *store)
 
 
 /*
- * Copies the shared progress to *p.  Returns a lease if this worker may change
- * the progress, or else 0.
+ * Copies the shared progress of the store's scan to *p, and tries to lock it
+ * for writing.  Returns the lock's token ("lease"), or 0 on failure.
  */
 
 ngx_msec_t
@@ -80,7 +87,7 @@ ngx_http_idempotency_progress_take(ngx_http_idempotency_store_t *store,
 
     ngx_http_idempotency_progress_load(store, p);
 
-    /* so that no time in the copy is ahead of ours, and no age negative */
+    /* refresh the cached time, so that no timestamp in *p is in the future */
 
     ngx_time_update();
 
@@ -105,8 +112,8 @@ ngx_http_idempotency_progress_resume(ngx_http_idempotency_store_t *store,
         p->current.began = ngx_current_msec;
 
         /*
-         * skip the existing entries of shared->doubted: the new round will find
-         * those keys itself
+         * skip the ids that have been reported in shared->doubted so far,
+         * because the new scan will find those keys itself
          */
 
         p->current.doubts = store->row->shared->doubts;
@@ -153,8 +160,9 @@ ngx_http_idempotency_progress_load(ngx_http_idempotency_store_t *store,
 
 
 /*
- * Ends the lease.  If another worker has taken it over, the copy is dropped.
- * p NULL: nothing has changed.
+ * Writes *p to the shared progress, unless p is NULL, and releases the lock
+ * whose token is "lease".  Does nothing if another worker has taken over the
+ * lock.
  */
 
 void
@@ -184,8 +192,8 @@ ngx_http_idempotency_progress_save(ngx_http_idempotency_store_t *store,
 
 
 /*
- * Charges cost to the scan's budget.  A store that reads a whole page in one
- * operation is not charged.
+ * Deducts a read's cost from the scan's rate-limit budget.  Only a store that
+ * is scanned with one operation per key has this limit.
  */
 
 void

@@ -4,8 +4,8 @@
  * oldest unfinished keys.
  *
  * The round that the status page shows is kept up to date.  Its unfinished keys
- * are looked up again, and so are keys in doubt that requests have caused or
- * seen.
+ * are looked up again.  So are keys that a request has left or found in doubt,
+ * while the round's list has room.
  */
 
 
@@ -114,9 +114,9 @@ ngx_http_idempotency_round_add(ngx_http_idempotency_round_t *round,
 
 
 /*
- * Keeps the earliest expiry in round->first_expiry, where 0 means none.  A key
- * whose transaction was rolled back is ignored, because its expiry does no
- * harm.
+ * Keeps the earliest expiry of a key in doubt in round->first_expiry, where 0
+ * means none.  Ignores a key whose transaction was rolled back, because
+ * executing that key again after its expiry does no harm.
  */
 
 static void
@@ -131,7 +131,10 @@ ngx_http_idempotency_round_expiry(ngx_http_idempotency_round_t *round,
 }
 
 
-/* Returns the count of a cause, which is added if it is new. */
+/*
+ * Returns the counter of the keys that are in doubt for the named cause.  A new
+ * cause gets its own counter if there is room, and otherwise counts as "other".
+ */
 
 static uint64_t *
 ngx_http_idempotency_round_cause(ngx_http_idempotency_round_t *round,
@@ -202,8 +205,9 @@ ngx_http_idempotency_round_place(ngx_http_idempotency_round_t *round,
 
 
 /*
- * Sets *id to the next key to look up, or returns 0 if none is due.  The key
- * stays due until round_update() gets its result.
+ * Sets *id to the next key whose state should be read again from the store, or
+ * returns 0 if there is none.  The key remains pending until
+ * ngx_http_idempotency_round_update() gets the result.
  */
 
 ngx_uint_t
@@ -220,8 +224,9 @@ ngx_http_idempotency_round_next(ngx_http_idempotency_round_t *round,
     }
 
     /*
-     * take a key from shared->doubted only if round->keys holds all unfinished
-     * keys; otherwise the key might be counted twice
+     * Take a newly reported key from shared->doubted only if round->keys lists
+     * every key that is running or in doubt.  Otherwise we cannot tell whether
+     * the key has already been counted.
      */
 
     if (round->doubts != doubts
@@ -251,7 +256,10 @@ ngx_http_idempotency_round_next(ngx_http_idempotency_round_t *round,
 }
 
 
-/* A key has been looked up. */
+/*
+ * Updates the scan's counts and list of keys with the state that was just read
+ * for one key.
+ */
 
 void
 ngx_http_idempotency_round_update(ngx_http_idempotency_round_t *round,

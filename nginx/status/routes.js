@@ -17,7 +17,8 @@ const COMMON_COLUMNS = [
   {name: "unfinished", count: ofResults("none"), meaning: "The client left early, or its body was unreadable."},
 ];
 
-// The results of an observed route say what a guard would have done, so they have other names.  The first two columns are always shown.
+// The columns differ by the route's mode. In "observe" mode, their names say what a guard would have done. The first
+// two columns are always shown.
 const COLUMNS = {
   guard: [
     {name: "executed", count: ofResults("executed"), colour: 0, meaning: "Your API executed the request."},
@@ -44,12 +45,12 @@ const routesIn = (status, mode) => status.routes.filter(route => route.mode === 
 const countAll = (routes, count) => sum(routes.map(count));
 const countRequests = route => sum(Object.values(route.requests));
 
-// nginx calls the guard of a whole server "_".
+// The route "_" stands for a guard on a whole server block. It counts the requests that match no location.
 const nameRoute = route => (route.route === "_" ? "(no location)" : route.route);
 
-// Returns the same string for all nginx locations that come from one line of idem.conf. A route that stops double
-// submits has a second location for PUT, PATCH and DELETE. A prefix route has a second location without the final
-// slash.
+// Returns a name for grouping the nginx locations that come from one line of idem.conf. One line can give several
+// locations. A route that stops double submits has a second location for PUT, PATCH and DELETE. A prefix route has a
+// second location without the final slash.
 function nameLine(route) {
   const name = route.double_submit ? route.route.replace(/^(PUT,PATCH,DELETE|[A-Z,]*POST[A-Z,]*) /, "POST ") : route.route;
   return JSON.stringify([name.replace(/^(\/.+)\/$/, "$1"), route.server, route.store, route.mode, route.level, route.store_error]);
@@ -76,7 +77,8 @@ function joinRoutes(routes) {
   return [...lines.values()];
 }
 
-// A reload resets the counts of routes, but not those of servers.
+// The servers' totals since the start can exceed the routes' totals, because a reload resets only the latter. Returns a
+// sentence with the servers' totals in that case, and otherwise "".
 function describeEarlier(routes, mode, status) {
   const all = status.servers.map(server => ({requests: mode === "guard" ? server.requests : server.observed}));
   const headline = COLUMNS[mode].slice(0, 2);

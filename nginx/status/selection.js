@@ -1,6 +1,7 @@
 // ---- the admin page: the selected keys ----
 
-// By id, each key as it was when it was selected.  The selection outlasts a search, so that keys can be collected one by one.
+// Maps each selected key's id to the key as it was when selected. The selection survives a new search, so that keys can
+// be collected one by one.
 const selected = new Map();
 const keysOfCheckbox = new WeakMap();
 

@@ -10,7 +10,8 @@ function labelWithoutKey({label, client_key: key}) {
   return key && `${label} `.startsWith(key + " ") ? label.slice(key.length + 1) : label;
 }
 
-// The client's key is known only if the label has it.  A column that no key fills is left out.
+// Returns the table's columns, except those that would be empty in every row. A row has client_key, the key that the
+// client sent, only if its label contains that key.
 function columnsOfKeys(keys, status) {
   return [
     status.stores.length > 1 && {name: "store", className: "text", of: key => key.store},

@@ -1,11 +1,12 @@
 // ---- the verdict: whether requests are guarded ----
 
-// A finding is {kind, headline, text}.  The page shows the first headline, the colour of the worst kind, and all texts.
+// Each check below returns findings, {kind, headline, text}, for the summary at the top of the page. The summary shows
+// the first headline, the colour of the worst kind, and all texts.
 const WORST_FIRST = ["bad", "doubt", "good"];
 
 const capitalized = text => text[0].toUpperCase() + text.slice(1);
 
-// A screen reader repeats the verdict whenever it is replaced.
+// Replaces the summary's text only if it has changed, because a screen reader reads it out after each replacement.
 function say(kind, headline, texts = []) {
   const state = at("state");
   if (state.textContent !== headline + texts.join("")) state.replaceChildren(element("h2", headline), ...texts.map(text => element("p", text)));
@@ -13,7 +14,8 @@ function say(kind, headline, texts = []) {
   document.title = `${kind === "bad" ? "✗ " : ""}${headline} – Idem`;
 }
 
-// A store that is down or full takes no new key.  An observed route is not guarded anyway, so it gives no headline.
+// Describes a store that is down or full, and so takes no new key. The result has a headline only if a guarded route
+// uses the store. Routes that Idem only observes are unguarded anyway.
 function judgeOutage(store, status) {
   const problem = `${nameStore(store.store, status)} is ${store.up ? "full" : "down"}`, advice = 'Run "idem doctor" for details.';
   const all = routesIn(status, "guard"), routes = all.filter(route => route.store === store.store);
@@ -76,7 +78,8 @@ function countUnattended({doubts}) {
 function showVerdict(status) {
   const doubts = sum(status.stores.map(countUnattended)), warnings = status.warnings.filter(warning => warning.harm !== "note").length;
   const outages = status.stores.filter(store => !store.up || store.full).map(store => judgeOutage(store, status))
-    .concat(status.holds.map(judgeHold), (status.backlogs ?? []).map(judgeBacklog)); // An older replica reports no backlogs.
+    // The status may come from an older version of Idem, which reports no backlogs.
+    .concat(status.holds.map(judgeHold), (status.backlogs ?? []).map(judgeBacklog));
   const findings = [
     ...outages, judgeObserved(status), !outages.some(outage => outage.headline) && judgeGuarded(status),
     ...status.stores.flatMap(store => judgeStore(store, status)),
