@@ -27,7 +27,10 @@ static void ngx_http_idempotency_check_safety(
     ngx_http_idempotency_store_t *store);
 
 
-/* The worker has just opened the store. */
+/*
+ * Starts the periodic check of the store's capacity, if this kind of store can
+ * have a limit.  Call it when the worker has opened the store.
+ */
 
 void
 ngx_http_idempotency_capacity_watch(ngx_http_idempotency_store_t *store)
@@ -91,7 +94,10 @@ ngx_http_idempotency_capacity_handler(ngx_event_t *ev)
 
     if (ngx_exiting) {
 
-        /* an exiting worker's configuration may be outdated */
+        /*
+         * stop checking, because an exiting worker's configuration may be
+         * outdated
+         */
 
         return;
     }
@@ -156,7 +162,10 @@ ngx_http_idempotency_expire(ngx_http_idempotency_store_t *store)
         if (store->kind->expire(idem_store_unwrap(store->env.store), &more)
             != IDEM_OK)
         {
-            /* requests meet the same error, and report it */
+            /*
+             * do not log the store's error here: requests get the same error,
+             * and report it
+             */
 
             return 0;
         }
@@ -203,8 +212,8 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
     }
 
     /*
-     * withdraw the "too small" warning only when the store can hold what it
-     * needed then, not just because traffic is low now
+     * withdraw the "too small" warning only when the store can hold
+     * store->needed bytes; a drop in traffic is not enough
      */
 
     if (cap->is_too_small) {
@@ -229,7 +238,7 @@ ngx_http_idempotency_capacity_warn(ngx_http_idempotency_store_t *store,
 }
 
 
-/* Withdraws store-volatile when Redis has got an append-only file. */
+/* Withdraws the warning "store-volatile" once Redis has an append-only file. */
 
 static void
 ngx_http_idempotency_check_safety(ngx_http_idempotency_store_t *store)

@@ -2,14 +2,15 @@
 /*
  * Under "nginx -t", tells "idem doctor" what the configuration says.
  *
- * The doctor names a descriptor in IDEM_DOCTOR_FD, and cli/doctor/report.c
- * reads it.  Each field ends with a null byte:
+ * The doctor passes a file descriptor in the environment variable
+ * IDEM_DOCTOR_FD.  This module writes a report there, which cli/doctor/report.c
+ * reads.  Each field ends with a null byte:
  *
  *     pid file, number of workers, prefix, number of stores
  *     for each store: name, number of words, the URI and the words after it
  *
- * The command and the module may differ in version, so another format needs
- * another variable.
+ * The command and the module may differ in version, so if this format changes,
+ * rename the variable.
  */
 
 
@@ -19,7 +20,10 @@
 static ngx_fd_t  ngx_http_idempotency_doctor_fd = NGX_INVALID_FILE;
 
 
-/* Finds the descriptor.  Call it early: the perl module replaces "environ". */
+/*
+ * Reads the file descriptor in IDEM_DOCTOR_FD.  Call it early, because the perl
+ * module replaces "environ".
+ */
 
 void
 ngx_http_idempotency_find_doctor(void)

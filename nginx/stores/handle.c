@@ -101,8 +101,9 @@ ngx_http_idempotency_store_check(ngx_conf_t *cf, void *data)
 
 
 /*
- * The master passes a memory store on to a new binary.  A worker passes it on
- * to no program that it starts.
+ * Each worker sets FD_CLOEXEC on a memory store's file descriptor, so that the
+ * programs it starts do not inherit the store.  The master does not set the
+ * flag, because a new nginx binary must inherit the store.
  */
 
 ngx_int_t
@@ -192,8 +193,8 @@ ngx_http_idempotency_store_open(ngx_http_idempotency_store_t *store,
                            &store->env.store, why, sizeof(why));
 
     /*
-     * refresh the cached time, from which timers start: loading certificates
-     * can be slow
+     * opening the store may have loaded TLS certificates, which is slow;
+     * refresh the cached time, so that new timers do not expire early
      */
 
     ngx_time_update();

@@ -55,7 +55,9 @@ ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
 
     if (dir == NGX_INVALID_FILE) {
 
-        /* the check of the store reports this error */
+        /*
+         * ignore the error: ngx_http_idempotency_lmdb_check() reports it next
+         */
 
         return NGX_OK;
     }
@@ -70,9 +72,9 @@ ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
     lock.l_len = 1;
 
     /*
-     * flock() serializes masters that start at the same time.  If the directory
-     * cannot be locked, each worker whose id is in use still reports the
-     * conflict itself.
+     * flock() serializes masters that start at the same time.  Locking errors
+     * can be ignored, because a worker later reports a conflict of process ids
+     * itself.
      */
 
     (void) flock(dir, LOCK_EX);
@@ -89,7 +91,10 @@ ngx_http_idempotency_lmdb_claim(ngx_conf_t *cf,
         return NGX_OK;
     }
 
-    /* a new configuration may be tested while the old container runs */
+    /*
+     * under "nginx -t", only warn: a new configuration may be tested while the
+     * old container still runs
+     */
 
     ngx_conf_log_error(ngx_test_config ? NGX_LOG_WARN : NGX_LOG_EMERG, cf, 0,
                        "idempotency store \"%V\": \"%V\" is in use in another "
@@ -116,7 +121,10 @@ ngx_http_idempotency_lmdb_is_foreign(ngx_fd_t dir, off_t own)
 
     if (ngx_http_idempotency_is_locked(dir, own, 1, &holder)) {
 
-        /* a reload, a binary upgrade, or a second nginx beside the first */
+        /*
+         * our own namespace holds the lock, so there is no conflict: this is a
+         * reload, a binary upgrade, or a second nginx
+         */
 
         return 0;
     }

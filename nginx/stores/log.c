@@ -1,7 +1,5 @@
 
-/*
- * What is logged of a store.
- */
+/* Logs the errors and messages of stores. */
 
 #include "stores.h"
 #include "../../src/stores/report.h"

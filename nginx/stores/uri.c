@@ -123,7 +123,10 @@ ngx_http_idempotency_parse_words(ngx_conf_t *cf,
 }
 
 
-/* Lets relative paths begin at the prefix, as those of other directives do. */
+/*
+ * Resolves relative paths against nginx's prefix directory, as other directives
+ * do.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_resolve_paths(ngx_conf_t *cf,
@@ -257,7 +260,7 @@ ngx_http_idempotency_refuse_scheme(ngx_conf_t *cf, ngx_str_t *uri)
 }
 
 
-/* Refuses an option of a local store, and lists those that it has. */
+/* Refuses an invalid option of a local store, and lists the valid options. */
 
 static void
 ngx_http_idempotency_refuse_option(ngx_conf_t *cf,
