@@ -65,8 +65,8 @@ hear_addresses(struct descriptor *lookup, uint32_t type, struct idem_bytes rest)
 }
 
 /*
- * Has the host program look up the name, and appends the addresses to *list.  Returns an EAI_ error if the
- * list stays empty.
+ * Asks the embedding program to resolve the host name, and appends the addresses to *list.  Returns an EAI_
+ * error if the list stays empty.
  */
 static int
 ask_host(struct addrinfo **list, const char *host, const char *port, bool only_configured)

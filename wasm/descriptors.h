@@ -24,8 +24,8 @@ struct descriptor {
 };
 
 /*
- * Makes a zeroed structure of this size, which begins with a descriptor.  close(2) frees it when no duplicate
- * is left.  Returns its entry in the table, or -1 and sets errno.
+ * Allocates a zeroed structure of this size, whose first member is a struct descriptor. close(2) frees it
+ * when no duplicate is left.  Returns its file descriptor number, or -1 and sets errno.
  */
 int descriptor_open(size_t size);
 

@@ -1,8 +1,8 @@
 /*
- * The interface of the engine, a WebAssembly module that contains the driver (src/host/) and its stores.  The
- * engine takes messages, returns messages, and never waits.  Its host is Idem's package for a language.  The
- * host provides sockets, TLS, cryptography, SQLite, and a PostgreSQL driver.  The interface is private: a
- * package and its engine are built together.
+ * The interface of the engine, a WebAssembly module that contains Idem's request handling (src/host/) and its
+ * stores.  The engine takes messages, returns messages, and never waits.  Its host is Idem's package for a
+ * language.  The host provides sockets, TLS, cryptography, SQLite, and a PostgreSQL driver.  The interface is
+ * private: a package and its engine are built together.
  *
  *   host --- reserve(), step() ---> engine        engine --- digest(), read_file(), aes_gcm() ---> host
  *
@@ -14,8 +14,8 @@
  * such as one about a socket that it has shut.
  *
  * A host never reconnects by itself, and never repeats a write or a statement.  If an instance traps, or
- * returns NULL, the host closes its connections, fails the instance's pending exchanges, and drops the
- * instance.
+ * returns NULL, the host closes its connections, fails the instance's pending requests and jobs, and drops
+ * the instance.
  */
 #ifndef IDEM_WASM_ENGINE_H
 #define IDEM_WASM_ENGINE_H
@@ -34,8 +34,8 @@
 /* ---- steps ---- */
 
 /*
- * Precedes the messages of an input.  The engine's clocks do not advance during a step, so keep the step
- * short: limit an input to a few MB.
+ * Precedes the messages that the host passes to step().  The engine's clocks do not advance during step(), so
+ * keep each call short by passing at most a few MB.
  */
 struct input_head {
 	double monotonic_ms; /* from any origin */
@@ -44,17 +44,20 @@ struct input_head {
 
 /* Precedes the messages of an output. */
 struct output_head {
-	uint32_t len;     /* of those messages */
+	uint32_t len;     /* the total length of the messages after this head */
 	uint32_t wait_ms; /* call step() again within this time, even without messages */
 };
 
-/* Returns room for the next input, which has len bytes with its head.  NULL: out of memory. */
+/*
+ * Returns a buffer of len bytes for the next input of step(). len includes the struct input_head.  Returns
+ * NULL if memory runs out.
+ */
 void *EXPORTED(reserve)(size_t len);
 
 /*
  * Processes the input, and returns the output, which is valid until the next call.  Returns NULL if memory
- * runs out.  Before a late call, the host must read all sockets.  Otherwise the engine counts the unread
- * replies as overdue.
+ * runs out.  If the host calls step() later than wait_ms asked for, it must first read all sockets.
+ * Otherwise the engine counts the unread replies as overdue.
  */
 const struct output_head *EXPORTED(step)(void);
 
@@ -71,14 +74,20 @@ const struct output_head *EXPORTED(step)(void);
 /* The types of the messages to the engine. */
 enum input_type {
 	/* The engine answers each of these with OUT_DONE or OUT_FAILED, under the same number. */
-	/* the input of idem_channel_compute(); needs no store, and is answered in the same step */
+	/*
+	 * Carries the input of idem_channel_compute().  No store is needed, and the same call of step()
+	 * returns the answer.
+	 */
 	IN_COMPUTE = 32,
 	/*
 	 * a "process" (see below), and the store's URI; OUT_DONE has the margin, in milliseconds, that the
 	 * engine adds to the grace time of IN_STOP
 	 */
 	IN_OPEN,
-	/* a "process" (see below), and the inputs of struct schema_task; OUT_DONE has the task's output */
+	/*
+	 * Sets up PostgreSQL's schema.  Carries a description of the host's process (see "process" below),
+	 * and the input members of struct schema_task.  OUT_DONE has the task's output.
+	 */
 	IN_INIT,
 
 	/*
@@ -97,17 +106,19 @@ enum input_type {
 	IN_SUMMARIZE,
 
 	/*
-	 * Messages about sockets.  The message's number identifies the socket.  IN_READY follows OUT_CONNECT,
-	 * OUT_SECURE, OUT_TRUST and IN_FULL.  After IN_FULL, the engine stops sending, which limits how much
-	 * data can reach a server late.  The host need not call step() just to deliver IN_FULL.
+	 * Messages about sockets.  The message's number identifies the socket.  The host sends IN_READY after
+	 * OUT_CONNECT, OUT_SECURE, OUT_TRUST and IN_FULL.  Between IN_FULL and IN_READY, the engine sends
+	 * nothing to the socket.  This limits how much data can wait in the host's buffer and reach the
+	 * server late.  The host need not call step() just to deliver IN_FULL.
 	 */
 	IN_READY = 40, /* the socket is ready; the whole payload is the peer's address */
 	IN_FULL,       /* some of the sent bytes still wait in the host's buffer */
-	IN_RECEIVED,   /* bytes, as the whole rest */
+	IN_RECEIVED,   /* the whole payload is the received bytes */
 	IN_ENDED,      /* a fault, or nothing if the peer has closed the socket */
-	IN_FOUND,      /* the addresses of OUT_LOOKUP as texts, the best first; none if it has failed */
+	/* answers OUT_LOOKUP: the addresses as strings, best first; empty if the lookup failed */
+	IN_FOUND,
 
-	/* About PostgreSQL's connections, by their numbers. */
+	/* Messages about PostgreSQL.  The message's number identifies the connection. */
 	IN_LOGIN = 48, /* success: the role, used_password, and the id of the server's process */
 	IN_NO_LOGIN,   /* failure: the role, used_password, and a fault */
 	IN_ANSWER,     /* the transaction's status ('I', 'T' or 'E'), and results; see below */
@@ -119,7 +130,7 @@ enum input_type {
 
 	/* The answers to the messages about SQLite; see below. */
 	IN_SQL_DONE = 56, /* the whole payload is the text that the query returned, if any */
-	IN_SQL_FAILED,    /* the error's words, as the whole rest */
+	IN_SQL_FAILED,    /* the whole payload is the error message */
 	IN_SQL_UNREAD,    /* like IN_SQL_FAILED, but the statement succeeded and only the query failed */
 	IN_SQL_REPLACED,  /* nothing was done, because the path no longer names the file that was last opened
 	                   */
@@ -128,8 +139,12 @@ enum input_type {
 /* The types of the messages to the host.  A number that names a connection is never used again. */
 enum output_type {
 	OUT_DONE = 32,
-	OUT_FAILED, /* the whole payload is the reason; if IN_OPEN has failed, drop the instance */
-	OUT_REPORT, /* a sentence about a trouble of the store, as the whole rest */
+	/*
+	 * the whole payload is the reason; after a failed IN_OPEN, the host must discard this WebAssembly
+	 * instance
+	 */
+	OUT_FAILED,
+	OUT_REPORT, /* the whole payload is a sentence about a problem with the store */
 
 	OUT_CONNECT = 40, /* an address and a port, or the path of a Unix socket and 0 */
 	/*
@@ -138,21 +153,25 @@ enum output_type {
 	 */
 	OUT_TRUST,
 	/*
-	 * the server name for SNI (may be empty), and then the names to accept in the certificate; see "TLS"
-	 * below
+	 * Starts TLS on a socket.  Carries the server name for SNI (may be empty), and then the accepted host
+	 * names.  If there are any, the server's certificate must match one of them; see "TLS" below.
 	 */
 	OUT_SECURE,
-	OUT_SEND, /* bytes, as the whole rest */
+	OUT_SEND, /* the whole payload is the bytes to send */
 	OUT_SHUT,
 	OUT_LOOKUP, /* only_configured (the flag AI_ADDRCONFIG), and the name to resolve */
 
 	OUT_LOGIN = 48, /* reach_ms (a time limit for connecting), and libpq's options as fields; see below */
-	OUT_SCRIPT,     /* statements for the simple protocol, as the whole rest */
+	OUT_SCRIPT,     /* the whole payload is SQL statements for the simple query protocol */
 	OUT_STATEMENT,  /* the SQL text, has_binary_results, and each parameter's type, is_binary and bytes */
-	OUT_CANCEL, /* ends the running statement, if the driver can without waiting; OUT_LOGOUT follows */
-	OUT_LOGOUT, /* also ends a login that is under way or has failed */
+	/*
+	 * cancels the running statement, if the PostgreSQL driver can do so without waiting; OUT_LOGOUT
+	 * follows
+	 */
+	OUT_CANCEL,
+	OUT_LOGOUT, /* closes the connection, even if its login is under way or has failed */
 
-	OUT_SQL_OPEN = 56, /* the file's path, as the whole rest */
+	OUT_SQL_OPEN = 56, /* the whole payload is the file's path */
 	/* a statement, a query to run after it (may be empty), and the blobs to bind to the statement */
 	OUT_SQL_RUN,
 	OUT_SQL_CLOSE,
@@ -161,15 +180,16 @@ enum output_type {
 /*
  * A "process" in a message consists of the machine's name, the process id, the user id, the working
  * directory, the environment variables as fields, and three texts about the PostgreSQL driver.  Those texts
- * are the driver's default host, the libpq options that it supports (separated by spaces), and its reason for
- * refusing other options ("needs the addon").  Only IDEM_CENSUS and the PG* variables have their real values.
- * Any other value that is not empty is sent as "1".
+ * are the driver's default host, the libpq options that it supports (separated by spaces), and the words that
+ * explain why any other option is refused, such as "needs the addon".  Of the environment variables, only
+ * IDEM_CENSUS and PG* are sent with their real values.  Any other variable that is not empty is sent as "1".
  *
  * SQLite.  The host has one connection, in autocommit mode, and answers each message before it gets the next.
  * The host creates a missing file with the mode 0600.  A host that runs as root gives that file to the
  * directory's owner.  Only SQLite may open an existing file, because closing any descriptor of that file
  * drops the process's locks.  Before OUT_SQL_OPEN and OUT_SQL_RUN, the host checks whether the file was
- * replaced (IN_SQL_REPLACED).  Otherwise the connection would use another file's journal.
+ * replaced (IN_SQL_REPLACED).  Otherwise the connection would still use the old file, but with the new file's
+ * journal.
  *
  * TLS.  OUT_TRUST comes while a Redis store opens.  The host loads the named files, and answers with IN_READY
  * or IN_ENDED.  Without "ca", it loads the certificate authorities that its language trusts.  OUT_SECURE then

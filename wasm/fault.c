@@ -1,4 +1,4 @@
-/* The host's account of a failure, as engine.h describes it. */
+/* Reads the error code and message with which the host program reports a failure (a "fault" in engine.h). */
 #include "fault.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* The host's account of a failure, as engine.h describes it. */
+/* The error code and message with which the host program reports a failure (a "fault" in engine.h). */
 #ifndef IDEM_WASM_FAULT_H
 #define IDEM_WASM_FAULT_H
 
@@ -16,7 +16,7 @@ int fault_find_errno(const char *code);
 /* Tells whether the server's certificate was the cause. */
 bool fault_is_distrust(const struct fault *fault);
 
-/* Copies as much of a text as fits, and a NUL. */
+/* Copies text to buf, truncating it if needed, and appends a NUL. */
 void copy_text(struct idem_bytes text, char *buf, size_t cap);
 
 #endif

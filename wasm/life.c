@@ -1,6 +1,6 @@
 /*
- * Opens and closes the instance's store, and answers the messages that need no open store.  The instance's
- * memory is never freed.
+ * Opens and closes the store of this WebAssembly instance, and answers the messages that need no open store.
+ * The store's URI, event loop and memory region are never freed.
  */
 #include "life.h"
 
@@ -83,8 +83,8 @@ make_region(struct store_host *host)
 }
 
 /*
- * Some kinds of store have a longer default timeout.  That does not increase stop_extra_ms, because hosting
- * platforms kill a process that stops slowly.
+ * Sets the store's timeout, and the extra time for stopping (stop_extra_ms).  The extra time ignores the
+ * longer default timeout of some stores, because hosting platforms kill a process that stops slowly.
  */
 static void
 choose_timeouts(void)
@@ -164,7 +164,10 @@ drain_and_close(void *store)
 {
 	while (env.busy > 0 && now_ms() < stop_at_ms)
 		await_turn(now_ms() + DRAIN_POLL_MS);
-	/* Stops the store's loop, which must not run while idem_store_close() waits for the server. */
+	/*
+	 * With env.store NULL, life_take_turn() no longer runs the event loop.  That loop must not run while
+	 * idem_store_close() waits for the server.
+	 */
 	env.store = NULL;
 	idem_store_close(store);
 	state = ENDED;
@@ -219,7 +222,7 @@ begin_use(uint32_t type, uint32_t number, struct idem_bytes in)
 		fail(number, "an instance of the engine serves only one store");
 		return;
 	}
-	state = ENDED; /* unless a store opens */
+	state = ENDED; /* begin_opening() changes this to OPEN if it succeeds */
 	first_number = number;
 	process_read(&in);
 	if (type == IN_OPEN)

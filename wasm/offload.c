@@ -59,7 +59,10 @@ idem_offload_cancel(struct idem_offload *offload)
 	offload->is_cancelled = true;
 }
 
-/* There is no exit(3) or fork(2) that would have to wait for a thread. */
+/*
+ * Natively, the functions below make exit(3) and fork(2) wait for threads.  WebAssembly has neither call, so
+ * they are stubs.
+ */
 
 int
 idem_offload_watch_exit(void)

@@ -17,8 +17,8 @@
 
 /* Collects the input of HMAC or AES-GCM, so that the host can process it in one call. */
 struct context {
-	struct gcm_secrets secrets; /* HMAC uses the key */
-	struct idem_writer text;    /* HMAC's input, or the associated data */
+	struct gcm_secrets secrets; /* HMAC uses only secrets.key */
+	struct idem_writer text;    /* HMAC's input, or AES-GCM's associated data */
 	bool encrypts;
 	unsigned char *data;
 	size_t data_len;

@@ -1,9 +1,9 @@
-/* The messages that a step has for the host. */
+/* Collects the messages that step() returns to the host program. */
 #include "output.h"
 
 #include <stdlib.h>
 
-/* A larger buffer is freed after its step. */
+/* If the output buffer has grown beyond this size, the next call of step() frees it. */
 #define KEPT_BYTES (1 << 20)
 
 struct idem_writer output;

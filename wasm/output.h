@@ -1,4 +1,4 @@
-/* The messages that a step has for the host. */
+/* Collects the messages that step() returns to the host program. */
 #ifndef IDEM_WASM_OUTPUT_H
 #define IDEM_WASM_OUTPUT_H
 
@@ -12,7 +12,7 @@
  */
 extern struct idem_writer output;
 
-/* Adds a message whose rest is these bytes. */
+/* Adds a message to the output.  "rest" is its payload. */
 void output_post(enum output_type type, uint32_t number, struct idem_bytes rest);
 
 /* Empties the output for a new step. */

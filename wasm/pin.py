@@ -13,7 +13,7 @@ def main() -> None:
     for name, pin in pins.items():
         for platform in pin["sha256"]:
             print(name, platform, flush=True)
-            # With --platform, pip takes no wheel for an older Linux unless that is named too.
+            # With --platform, pip ignores wheels built for an older Linux, so name the older platform too.
             older = platform.replace("musllinux_1_2", "musllinux_1_1").replace("manylinux_2_28", "manylinux2014")
             with tempfile.TemporaryDirectory() as directory:
                 Tool(name).download(pathlib.Path(directory), f"--platform={platform}", f"--platform={older}")

@@ -17,7 +17,7 @@ run_until_idle(struct idem_loop *loop)
 	is_idle = false;
 	rc = idem_poll_loop_run(loop, &is_idle, -1);
 	is_idle = true;
-	/* The loop counts in whole milliseconds. */
+	/* Round the time down, because the event loop counts in whole milliseconds. */
 	return rc == IDEM_OK && idle_ms >= 0 ? floor(now_ms()) + idle_ms : HUGE_VAL;
 }
 
@@ -40,8 +40,8 @@ count_ready(struct pollfd *fds, nfds_t count)
 }
 
 /*
- * Instead of sleeping, this makes the store's loop return, if that loop is the caller.  If a thread is the
- * caller, it is suspended while it waits.
+ * Never blocks.  If the store's event loop calls this and would have to wait, the loop is told to return.  If
+ * a cooperative thread calls this, the thread is suspended until a descriptor is ready or the timeout ends.
  */
 int
 poll(struct pollfd *fds, nfds_t count, int timeout_ms)

@@ -25,7 +25,7 @@ struct process process = {
 	.machine = "", .directory = "", .default_host = "", .driver_options = "", .why_no_option = ""};
 
 static double monotonic_ms = FIRST_MS, unix_ms;
-static double origin_ms = NAN; /* the host's clock at the first step */
+static double origin_ms = NAN; /* the host's monotonic clock at the first call of step() */
 
 /* Returns a copy with a NUL after it. */
 static char *
@@ -118,7 +118,7 @@ geteuid(void)
 	return process.user;
 }
 
-/* The copy is never freed, so call this only while a store opens. */
+/* Returns a copy of the value that is never freed, so call this only while a store opens. */
 char *
 getenv(const char *name)
 {

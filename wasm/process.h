@@ -19,7 +19,7 @@ struct process {
 
 extern struct process process;
 
-/* Reads a process from a message. */
+/* Reads the description of the host's process from a message into the global "process". */
 void process_read(struct idem_bytes *in);
 
 /* Reads a text from a message, and keeps it for good.  Without memory it traps. */

@@ -12,7 +12,7 @@
 
 #define DEPTH_MAX 8
 #define STRING_MAX (512 << 20)
-/* A larger buffer is freed when it is empty. */
+/* If the reader's buffer has grown beyond this size, it is freed once it is empty. */
 #define KEPT_BYTES (256 << 10)
 
 redisReader *
@@ -67,7 +67,7 @@ fail(redisReader *reader, int error)
 	return NULL;
 }
 
-/* A reply's text or elements follow it in the same block. */
+/* Allocates a reply, with more_bytes of space after the structure for its text or elements. */
 static redisReply *
 make_reply(redisReader *reader, redisReply value, size_t more_bytes)
 {

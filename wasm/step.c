@@ -14,7 +14,7 @@
 
 #define WAIT_MAX_MS 3600e3
 
-/* A larger input is freed after its step. */
+/* If the input buffer has grown beyond this size, it is freed at the end of step(). */
 #define KEPT_BYTES (1 << 20)
 
 static struct idem_writer input;
@@ -98,7 +98,10 @@ engine_step(void)
 	}
 	output_begin();
 	read_news(in);
-	/* After a stall, leases are renewed before a command can find them expired. */
+	/*
+	 * Run overdue timers before the host's commands.  The timers renew leases, which a command could
+	 * otherwise find expired.
+	 */
 	if (now_ms() >= next_turn_ms)
 		take_turns();
 	read_commands(in);

@@ -132,7 +132,10 @@ stream_await_trust(void)
 	return find_socket(trust_fd)->state == ENDED ? find_socket(trust_fd)->fault.words : NULL;
 }
 
-/* Frees nothing.  The certificates last as long as the instance, which has only this store. */
+/*
+ * Frees nothing: a WebAssembly instance serves only one store, so the certificates can live as long as the
+ * instance.
+ */
 void
 idem_redis_tls_deinit(struct tls *tls)
 {

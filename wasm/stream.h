@@ -1,8 +1,14 @@
-/* What stream.c has besides the functions of stores/redis/net/net.h. */
+/*
+ * Waiting for the TLS certificates of a Redis store.  The other functions of stream.c are declared in
+ * stores/redis/net/net.h.
+ */
 #ifndef IDEM_WASM_STREAM_H
 #define IDEM_WASM_STREAM_H
 
-/* Waits on a thread until the host has loaded the store's certificates.  Returns NULL, or why it cannot. */
+/*
+ * Suspends the calling thread until the host has loaded the store's certificates.  Returns NULL, or the error
+ * message if loading failed.
+ */
 const char *stream_await_trust(void);
 
 #endif

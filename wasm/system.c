@@ -8,7 +8,7 @@
 
 #pragma clang diagnostic ignored "-Wunused-parameter"
 
-/* With one thread, every lock is free. */
+/* The lock functions are stubs that always succeed, because only one thread runs at a time. */
 
 int
 idem_shared_lock_init(pthread_mutex_t *lock)
@@ -34,7 +34,10 @@ idem_shared_lock_repaired(pthread_mutex_t *lock)
 	return IDEM_OK;
 }
 
-/* There are no sockets to wake a waiting request, so the request polls the store instead. */
+/*
+ * Always fails, so a waiting request polls the store instead.  The native build wakes such requests through
+ * sockets, which are not available here.
+ */
 
 int
 idem_wake_watch(struct wake *wake, struct idem_watch *watch)
@@ -62,14 +65,17 @@ idem_wake_close(struct wake *wake)
 {
 }
 
-/* There is no LMDB. */
+/* A stub, because the WebAssembly build has no LMDB. */
 
 void
 idem_lmdb_serve_gateway(struct idem_store *base)
 {
 }
 
-/* The C library would import these for its standard streams and files, which the engine never uses. */
+/*
+ * Defines stubs for WASI functions, so that the module does not import them.  The C library refers to them
+ * for its standard streams and files, which the engine never uses.
+ */
 
 #define DEFINE_WASI(name, result, ...)                                                                       \
 	int __imported_wasi_snapshot_preview1_##name(__VA_ARGS__);                                           \

@@ -24,7 +24,10 @@ void ASYNCIFY(stop_unwind)(void);
 void ASYNCIFY(start_rewind)(struct saved_calls *saved);
 void ASYNCIFY(stop_rewind)(void);
 
-/* Variables whose address is taken are on a stack in memory, which Asyncify does not save. */
+/*
+ * Asyncify does not save the stack in memory, which holds variables whose address is taken.  So each thread
+ * has its own stack, and these macros switch the stack pointer.
+ */
 __asm__(".globaltype __stack_pointer, i32");
 #define GET_STACK_POINTER(to) __asm__ volatile("global.get __stack_pointer\nlocal.set %0" : "=r"(to))
 #define SET_STACK_POINTER(from)                                                                              \

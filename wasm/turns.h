@@ -10,7 +10,10 @@
 
 /* ---- threads.c ---- */
 
-/* The thread begins in the next turn.  False: out of memory. */
+/*
+ * Creates a thread, which begins at the latest in the next call of threads_take_turn().  Returns false if
+ * memory runs out.
+ */
 bool thread_start(void *(*run)(void *), void *data);
 
 /*
