@@ -4,7 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Output is always compact, unpacking strict, and a repeated name an error. */
+/*
+ * The flags that are defined as 0 have no effect, because their behaviour is always on: output is compact,
+ * unpacking is strict, and a repeated name is an error.
+ */
 enum { JSON_COMPACT = 0, JSON_STRICT = 0, JSON_REJECT_DUPLICATES = 0, JSON_ALLOW_NUL = 1 };
 enum { json_error_unknown, json_error_end_of_input_expected };
 

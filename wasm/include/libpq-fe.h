@@ -1,4 +1,4 @@
-/* What Idem uses of libpq.  libpq/ implements it over the host's driver. */
+/* The part of libpq that Idem uses.  libpq/ implements it with the host program's PostgreSQL driver. */
 #pragma once
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,7 +42,7 @@ PQconninfoOption *PQconninfoParse(const char *uri, char **ret_error);
 PQconninfoOption *PQconninfo(PGconn *conn);
 void PQconninfoFree(PQconninfoOption *options);
 
-/* Waits for DNS lookups, so call it on a thread. */
+/* Waits for DNS lookups, so call it from a cooperative thread (turns.h), not from the event loop. */
 PGconn *PQconnectStartParams(const char *const *names, const char *const *values, int expands);
 PostgresPollingStatusType PQconnectPoll(PGconn *conn);
 int PQsocket(const PGconn *conn);

@@ -1,4 +1,4 @@
-/* There are no signals to block. */
+/* WebAssembly has no signals to block, so these macros do nothing. */
 #include <__typedef_sigset_t.h>
 
 #define sigfillset(set) 0

@@ -1,4 +1,4 @@
-/* What Idem uses of OpenSSL's EVP.  Each function has one algorithm, and openssl.c ignores its name. */
+/* The part of OpenSSL's EVP that Idem uses.  In openssl.c, each function supports only one algorithm. */
 #pragma once
 #include <openssl/crypto.h>
 
@@ -40,12 +40,12 @@ int EVP_CipherUpdate(EVP_CIPHER_CTX *context, void *out, int *ret_len, const voi
 int EVP_CipherFinal_ex(EVP_CIPHER_CTX *context, void *out, int *ret_len);
 int EVP_CIPHER_CTX_ctrl(EVP_CIPHER_CTX *context, int command, int len, void *tag);
 
-/* base64.c has the rest. */
+/* Base64.  The two functions below are in base64.c. */
 #define EVP_ENCODE_CTX_new context_new
 #define EVP_ENCODE_CTX_free context_free
 #define EVP_DecodeInit(context) ((void)0)
 #define EVP_DecodeFinal(context, out, ret_len) (*(ret_len) = 0, 1)
 
 int EVP_EncodeBlock(unsigned char *out, const void *in, int len);
-/* Takes the whole text at once. */
+/* Unlike with OpenSSL, the caller must pass the whole text in one call. */
 int EVP_DecodeUpdate(EVP_ENCODE_CTX *context, void *out, int *ret_len, const void *in, int len);

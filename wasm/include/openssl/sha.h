@@ -1,6 +1,7 @@
 /*
- * SHA-256 from the host.  A short input is hashed in one call, which is several times as fast.  For a long
- * one, the host keeps the state by the address of its context.  So never copy a context.
+ * SHA-256, computed by the host program.  A short input is hashed in one call to the host, which is several
+ * times faster than separate calls.  For a long input, the host keeps the hash's state, and finds it by the
+ * address of the SHA256_CTX.  So never copy a SHA256_CTX.
  */
 #pragma once
 #include <stdbool.h>

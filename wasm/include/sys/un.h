@@ -1,4 +1,4 @@
-/* The address of a Unix socket, which has no path in WASI. */
+/* Defines struct sockaddr_un with sun_path, a member that WASI's version lacks. */
 #pragma once
 #include <sys/socket.h>
 
