@@ -1,4 +1,6 @@
-/* The formats of json_pack() and json_unpack_ex() that Idem uses.  Any other traps. */
+/*
+ * Implements the formats of json_pack() and json_unpack_ex() that Idem uses.  Any other format calls abort().
+ */
 #include <errno.h>
 #include <stdarg.h>
 

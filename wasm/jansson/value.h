@@ -1,4 +1,4 @@
-/* The values of the engine's jansson. */
+/* The JSON values of this replacement for jansson, which the WebAssembly build uses. */
 #ifndef IDEM_WASM_JANSSON_VALUE_H
 #define IDEM_WASM_JANSSON_VALUE_H
 
