@@ -1,4 +1,4 @@
-/* A connection of the host's driver.  login.c makes it, and query.c uses it. */
+/* A connection through the host program's PostgreSQL driver. login.c makes it, and query.c uses it. */
 #ifndef IDEM_WASM_LIBPQ_CONNECTION_H
 #define IDEM_WASM_LIBPQ_CONNECTION_H
 
@@ -22,7 +22,7 @@ struct pg_conn {
 
 	/* The login. */
 	PQconninfoOption *options;
-	struct target *targets, *target; /* all, and the current one */
+	struct target *targets, *target; /* the list of servers to try, and the current one */
 	bool tries_next_target;
 	char user[256];
 	bool used_password;
@@ -35,7 +35,7 @@ struct pg_conn {
 	bool is_lost;
 	char why_lost[512];
 	int transaction;
-	struct idem_writer notifications; /* as texts */
+	struct idem_writer notifications; /* the unread NOTIFY payloads, each preceded by its length */
 	size_t notifications_taken;
 	void (*receive_notice)(void *data, const PGresult *notice);
 	void *notice_data;

@@ -1,6 +1,7 @@
 /*
- * Has the host's driver log in to PostgreSQL, trying one address after another.  The error messages here use
- * libpq's wording, because the store's login.c and why.c recognize some of libpq's messages.
+ * Logs in to PostgreSQL through the host program's PostgreSQL driver, trying one address after another.  The
+ * error messages here use libpq's wording, because the store's login.c and why.c recognize some of libpq's
+ * messages.
  */
 #include <netdb.h>
 #include <unistd.h>
@@ -14,7 +15,7 @@
 /* How long an address may take to accept a connection, if another address remains to be tried. */
 #define REACH_MS 1000
 
-/* The most options that one login passes to the host's driver. */
+/* The most options that one login passes to the host program's PostgreSQL driver. */
 #define FIELDS_MAX 48
 
 #define INVALID_PASSWORD "28P01"
@@ -91,7 +92,10 @@ take_failure(PGconn *conn, struct idem_bytes in)
 	struct fault fault;
 
 	fault_read(&in, &fault);
-	/* Not every driver can tell whether a password was used. */
+	/*
+	 * Some PostgreSQL drivers do not report whether a password was used, so also infer that from the
+	 * error code.
+	 */
 	conn->used_password |= strcmp(fault.code, INVALID_PASSWORD) == 0;
 	if (fault_is_distrust(&fault))
 		connection_add_error(conn, "certificate verify failed (%s)\n", fault.words);
@@ -125,7 +129,7 @@ hear_login(struct descriptor *descriptor, uint32_t type, struct idem_bytes rest)
 	conn->error[0] = '\0';
 }
 
-/* Returns "" for an option that the driver shall not get. */
+/* Returns the value to pass to the host program's PostgreSQL driver, or "" to omit the option. */
 static const char *
 choose_value(const PGconn *conn, const PQconninfoOption *option)
 {
@@ -133,14 +137,16 @@ choose_value(const PGconn *conn, const PQconninfoOption *option)
 		return conn->target->host;
 	if (strcmp(option->keyword, "hostaddr") == 0)
 		return conn->target->address;
-	/* If no port is set, the driver chooses it, because a PostgreSQL service file may set one. */
+	/*
+	 * If no port is set, pass none, so that the PostgreSQL driver can take the port from a service file.
+	 */
 	if (strcmp(option->keyword, "port") == 0 && option->val != NULL)
 		return conn->target->port;
 	if (option->val == NULL || !options_suit_driver(option->keyword))
 		return "";
 	/*
-	 * For target_session_attrs, the driver always gets "any".  The store checks by itself whether the
-	 * server is a standby, so that it does not depend on a driver's error message.
+	 * Replace any value of target_session_attrs by "any".  The store itself checks whether the server is
+	 * a standby, so that it does not depend on the PostgreSQL driver's error message.
 	 */
 	return strcmp(option->keyword, "target_session_attrs") == 0 ? "any" : option->val;
 }
@@ -177,8 +183,8 @@ log_in(PGconn *conn, struct target *target)
 /* ---- as libpq has them ---- */
 
 /*
- * The store's connect.c looks for the error message below.  It passes an invalid target_session_attrs on
- * purpose, to read the options without connecting.
+ * The store's connect.c passes an invalid target_session_attrs on purpose, so that the options are parsed but
+ * no connection is made.  It then looks for the error message below.
  */
 static void
 check_session(PGconn *conn)
@@ -241,7 +247,11 @@ PQfinish(PGconn *conn)
 	}
 	PQconninfoFree(conn->options);
 	free(conn->notifications.bytes);
-	conn->base.hear = NULL; /* a duplicate of conn->fd may stay open */
+	/*
+	 * A duplicate of conn->fd may keep this structure alive after close(), so stop handling messages for
+	 * it.
+	 */
+	conn->base.hear = NULL;
 	(void)close(conn->fd);
 }
 

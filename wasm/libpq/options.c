@@ -7,13 +7,13 @@
 #include "../process.h"
 
 /*
- * The options of libpq 17.  An option that the host's driver lacks is refused in a URI, and also in the
- * environment variable that is listed here.  Ignoring such a variable could select another server, or weaken
- * the checks of the server.
+ * The options of libpq 17.  If neither this C code nor the host program's PostgreSQL driver supports an
+ * option, setting it is an error, whether in the URI or in the environment variable listed here.  Ignoring
+ * the variable could select another server, or weaken the checks of the server.
  */
 static const struct option {
 	const char *name, *variable;
-	bool is_for_engine; /* the engine handles the option, so it works with every driver */
+	bool is_for_engine; /* the option is handled in this C code, so it works with any PostgreSQL driver */
 } known[] = {
 	{"host", "PGHOST", true},
 	{"hostaddr", "PGHOSTADDR", true},
@@ -60,7 +60,10 @@ static const struct option {
 
 #define KNOWN_COUNT (sizeof known / sizeof *known)
 
-/* The state of option parsing.  The store's uri.c decides which error messages the user may see. */
+/*
+ * The state of option parsing.  "why" is an error message, which stores/postgres/uri.c may hide from the
+ * user.
+ */
 struct reading {
 	PQconninfoOption *options;
 	char why[WHY_MAX]; /* the first thing that was wrong */
@@ -309,8 +312,9 @@ uses_service(const PQconninfoOption *options)
 }
 
 /*
- * If a PostgreSQL service is named, the environment variables are left to the driver.  The service file takes
- * precedence over them, and only the driver reads that file.
+ * Fills in unset options from the environment variables, unless a PostgreSQL service is named.  A service
+ * file takes precedence over the variables, and only the host program's PostgreSQL driver reads that file.
+ * So in that case, the driver applies the variables itself.
  */
 static void
 read_variables(struct reading *reading)

@@ -17,10 +17,10 @@ PQconninfoOption *options_gather(const char *const *names, const char *const *va
 /* NULL: out of memory. */
 PQconninfoOption *options_copy(const PQconninfoOption *options);
 
-/* Returns the value of an option that exists, or "" if it has none. */
+/* Returns the option's value, or "" if it is unset.  The name must be that of a known option. */
 const char *options_get(const PQconninfoOption *options, const char *name);
 
-/* Tells whether the host's driver honours the option. */
+/* Tells whether the host program's PostgreSQL driver supports the option. */
 bool options_suit_driver(const char *name);
 
 #endif

@@ -1,4 +1,7 @@
-/* Sends one query at a time through the host's driver, and takes what the server says. */
+/*
+ * Sends one query at a time through the host program's PostgreSQL driver, and receives the server's results,
+ * notices and notifications.
+ */
 #include <poll.h>
 #include <stdarg.h>
 
@@ -54,7 +57,10 @@ take_notice(PGconn *conn, struct idem_bytes in)
 {
 	PGresult *notice = result_read_report(&in);
 
-	/* The unreadable notice might be a WARNING, which makes a write's outcome uncertain. */
+	/*
+	 * If the notice cannot be read, treat the connection as lost.  The notice might be a WARNING, after
+	 * which the store must not trust that a write succeeded.
+	 */
 	if (notice == NULL)
 		note_loss(conn, idem_bytes_of("a notice from PostgreSQL cannot be read"));
 	else if (conn->receive_notice != NULL)
@@ -166,7 +172,7 @@ PQtransactionStatus(const PGconn *conn)
 
 /* ---- to the server ---- */
 
-/* False: nothing may be sent. */
+/* Marks the connection as busy with a new query.  Returns false if it is unusable or already has a query. */
 static bool
 begin_query(PGconn *conn)
 {

@@ -8,7 +8,7 @@
 #include "../../src/host/wire.h"
 #include "../engine.h"
 
-/* The texts of a report. */
+/* The parts of a PostgreSQL error or notice (a "report" in engine.h). */
 enum { SEVERITY, SQLSTATE, PRIMARY, WHOLE, REPORT_TEXTS };
 
 struct value {
@@ -25,7 +25,7 @@ struct pg_result {
 	size_t columns;
 	struct value *values;
 	size_t count, capacity;
-	struct idem_writer text; /* each value, and a NUL */
+	struct idem_writer text; /* all values, each followed by a NUL */
 };
 
 /* Adds SQL's NULL if bytes.data is NULL. */
