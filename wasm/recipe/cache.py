@@ -1,4 +1,4 @@
-"""Keeps the result of each step, for all checkouts of one user."""
+"""Caches the result of each build step. All checkouts of one user share the cache."""
 
 import atexit
 import fcntl
@@ -45,9 +45,11 @@ def remove_unused(results: pathlib.Path) -> None:
     """Removes old results, and what killed builds have left. The caller has the step's lock."""
     for folder in list(results.glob("result-*")):
         if folder.stat().st_mtime < time.time() - UNUSED_MAX_S:
-            folder.replace(tempfile.mkdtemp(prefix="partial-", dir=results))  # A kill must not leave half a result.
+            # Rename before deleting, so that a killed build cannot leave a half-deleted result.
+            folder.replace(tempfile.mkdtemp(prefix="partial-", dir=results))
     for folder in list(results.glob("partial-*")):
-        shutil.rmtree(folder, ignore_errors=True)  # A killed build's compiler may still write there. The next call tries again.
+        # Ignore errors, because a killed build's compiler may still write there. The next cleanup tries again.
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def make_once(step: str, inputs: object, doing: str, make: Callable[[pathlib.Path], object]) -> pathlib.Path:

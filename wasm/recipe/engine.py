@@ -46,11 +46,11 @@ QUEUE_HEADER = "lib/libc/include/generic-glibc/sys/queue.h"
 # its C library too.
 REPLACED = "access close fcntl fstat getenv getsockopt open poll pthread_cond_broadcast pthread_cond_timedwait pthread_create read time"
 FLAGS = (
-    # Zig's defaults would add newer instructions, and NDEBUG.
+    # Overrides Zig's defaults, which would use newer WebAssembly instructions, and define NDEBUG.
     *("--target=wasm32-wasi", "-mcpu=mvp+bulk_memory", "-UNDEBUG"),
     *("-std=gnu11", "-O1", "-g0", "-D_Thread_local="),
     *(f"-D{name}=engine_{name}" for name in REPLACED.split()),
-    # Zig would search its own headers before those of -isystem.
+    # Uses -I, because Zig searches its own headers before the folders of -isystem.
     *("-Iinclude", "-Iwasm/include", "-Itexts"),
     *("-Werror", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Wstrict-prototypes", "-Wmissing-prototypes"),
     # These warnings are off because the memory store uses 64-bit sizes, although it holds at most 1 GB in the engine.
@@ -128,7 +128,7 @@ def convert(source: pathlib.Path, output: str, doing: str, program: str, *option
 
 @functools.cache
 def build_wasm() -> pathlib.Path:
-    """Returns what Node runs."""
+    """Returns the path of idem.wasm, which the Node package runs."""
     doing = "step 2 of 2: letting the engine wait for the network"
     return convert(build_linked(), "idem.wasm", doing, "binaryen/bin/wasm-opt", "--strip-dwarf", *ASYNCIFY)
 
@@ -149,7 +149,7 @@ def build_go() -> pathlib.Path:
     def translate(into: pathlib.Path) -> None:
         translator = into / "wasm2go"
         run(go, "build", "-o", translator, "github.com/ncruces/wasm2go", cwd=tools.PINS, **tools.GO_VARIABLES)
-        # With -unsafe, each access to the engine's memory is still checked, but is one instruction.
+        # -unsafe turns each access to the engine's memory into a single instruction. The bounds are still checked.
         run(translator, "-pkg", "translated", "-unsafe", "-embed", "-o", "engine.go", source, cwd=into)
         translator.unlink()
 

@@ -15,6 +15,7 @@ def use_terminal() -> None:
 def say(text: str) -> None:
     if _is_output_hidden and not sys.stderr.isatty():
         with contextlib.suppress(OSError), open("/dev/tty", "w", encoding="utf-8") as terminal:
-            print(f"\r\033[Kidem: {text}", file=terminal)  # It first erases the installer's spinner.
+            print(f"\r\033[Kidem: {text}", file=terminal)  # The escape sequence erases the spinner of pip, uv or npm.
             return
-    print(f"idem: {text}\n", end="", file=sys.stderr, flush=True)  # One write keeps the lines of threads apart.
+    # A single write, so that the lines of different threads do not interleave.
+    print(f"idem: {text}\n", end="", file=sys.stderr, flush=True)

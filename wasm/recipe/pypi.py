@@ -46,7 +46,8 @@ def hash_folder(folder: pathlib.Path) -> str:
 def find_installer(python: str = sys.executable) -> list[str]:
     """Returns the command that installs packages for that interpreter."""
     if importlib.util.find_spec("pip"):
-        other = [] if python == sys.executable else ["--python", python]  # The pip of macOS is too old for this option.
+        # Pass --python only if needed, because the pip that comes with macOS is too old for that option.
+        other = [] if python == sys.executable else ["--python", python]
         return [sys.executable, "-m", "pip", *other, "install", "--no-user", "--no-compile"]
     if shutil.which("uv"):
         return ["uv", "pip", "install", "--link-mode=copy", "--python", python]

@@ -45,13 +45,15 @@ def find_node() -> str:
 
 
 def get_node_modules() -> pathlib.Path:
-    """Returns the folder with Binaryen and WABT. npm checks the hashes of the lock file, which names no registry."""
+    """Returns the folder with Binaryen and WABT. npm checks the downloads against the hashes in the lock file, which
+    names no registry.
+    """
     pins = read_matching(PINS, "package*.json")
     npm = ["npm"] if has_node() else [find_node(), str(NODE.get() / "lib/node_modules/npm/bin/npm-cli.js")]
 
     def install(into: pathlib.Path) -> None:
         write_all(into, pins)
-        # If npm runs this build, it passes on its own options. These options override them.
+        # If this build runs under npm, "npm ci" inherits the outer npm's options. Override those that would interfere.
         options = ["--no-global", "--location=project", "--no-dry-run", "--no-package-lock-only", f"--prefix={into}"]
         options += ["--ignore-scripts", "--no-audit", "--no-update-notifier", f"--cache={into / 'downloads'}"]
         advice = "If you use a mirror of npm, name it in ~/.npmrc or in NPM_CONFIG_REGISTRY."
