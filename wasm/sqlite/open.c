@@ -1,4 +1,4 @@
-/* Opens the instance's SQLite store, but refuses a path or a platform on which keys would be lost. */
+/* Opens the SQLite store, but refuses a path or a platform on which keys would be lost. */
 #include "open.h"
 
 #include <ctype.h>
@@ -34,7 +34,10 @@ has_drive(const char *path)
 	return isalpha((unsigned char)path[0]) && path[1] == ':' && (path[2] == '/' || path[2] == '\\');
 }
 
-/* Never opens the file itself, because closing it would drop the application's locks on its database. */
+/*
+ * Tells whether the path names a file instead of a directory.  Avoids opening the file, which may be the
+ * application's own database: closing it would drop the process's locks on it.
+ */
 static bool
 names_file(const char *path)
 {

@@ -1,4 +1,4 @@
-/* Connects the instance's SQLite store to the host's messages. */
+/* Passes the host program's answers about SQLite to the SQLite store. */
 #ifndef IDEM_WASM_SQLITE_OPEN_H
 #define IDEM_WASM_SQLITE_OPEN_H
 

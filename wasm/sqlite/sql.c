@@ -2,8 +2,9 @@
  * The SQL of the SQLite store, for SQLite 3.25 and later: see sql.h.
  *
  * A batch is one statement, which locks, writes and commits inside one call of SQLite.  So the file is never
- * locked while the host's language runs, or waits for Python's GIL.  The statement inserts into a temporary
- * view, whose trigger serves as a procedure, and leaves its results in the temporary table "seen".
+ * locked while the host program runs its own code, or waits for Python's GIL.  The statement inserts into a
+ * temporary view.  The view's trigger acts as a stored procedure, and leaves its results in the temporary
+ * table "seen".
  */
 #include "sql.h"
 
@@ -34,7 +35,10 @@ _Static_assert(IDEM_ABSENT == 0 && IDEM_STORED == 2 && IDEM_TAG_LEN == 16, "the 
 
 /* clang-format off */
 
-/* SQLite reads the date once in a statement, after it has the lock. */
+/*
+ * The current Unix time in milliseconds.  It is constant within a statement: SQLite reads the clock once,
+ * after it has the lock.
+ */
 #define NOW "CAST((julianday('now') - 2440587.5) * 86400000 + 0.5 AS INTEGER)"
 
 #define USED_BYTES \
@@ -54,7 +58,7 @@ _Static_assert(IDEM_ABSENT == 0 && IDEM_STORED == 2 && IDEM_TAG_LEN == 16, "the 
 	"  substr(payload, 1, " TEXT(IDEM_SCAN_PAYLOAD) ")" \
 	" FROM cells WHERE id >= NEW.first AND " filter " ORDER BY id LIMIT " TEXT(SQL_PAGE_ROWS) ";"
 
-/* Hosts bind only blobs. */
+/* An integer parameter.  It needs a cast, because the host program binds all parameters as blobs. */
 #define NUMBER "CAST(? AS INTEGER)"
 #define SWAP_ROW \
 	"(" NUMBER "," NUMBER ",?,?," NUMBER ",?," NUMBER "," NUMBER "," NUMBER "," NUMBER ",?,?)"
@@ -70,14 +74,18 @@ static const char set_limit[] =
 	" SELECT 1, " NUMBER ", ifnull(max(name = 'idem_format'), 1) FROM main.sqlite_master";
 
 static const char *const opening[] = {
-	"PRAGMA busy_timeout = 3", /* the store tries again itself */
+	"PRAGMA busy_timeout = 3", /* wait only briefly for a lock, because the store retries by itself */
 	"PRAGMA fullfsync = ON",   /* on macOS, fsync() leaves the data in the disk's cache */
 	"PRAGMA synchronous = FULL",
-	"PRAGMA secure_delete = FAST", /* Debian's default would overwrite each expired response */
+	/* Debian's default would zero each expired response, which costs extra writes */
+	"PRAGMA secure_delete = FAST",
 	"PRAGMA journal_size_limit = 4194304",
 	"PRAGMA temp_store = MEMORY",
 
-	/* Nothing changes a file that is foreign, or has another format. */
+	/*
+	 * These constraints make a statement fail before it changes another program's database, or a file in
+	 * another format.
+	 */
 	("CREATE TEMP TABLE store(limit_bytes, used_bytes, has_swept,"
 	" is_own CONSTRAINT " SQL_OWN_FILE " CHECK(is_own),"
 	" format CONSTRAINT " SQL_KNOWN_FORMAT " CHECK(format = " FORMAT "),"
@@ -119,7 +127,10 @@ static const char *const opening[] = {
 	" UPDATE store SET used_bytes = " USED_BYTES ";"
 	"END"),
 
-	/* RAISE(IGNORE) goes on with the next swap. */
+	/*
+	 * Each row inserted into "swap" is one compare-and-swap.  In the trigger below, RAISE(IGNORE) skips
+	 * to the next row.
+	 */
 	("CREATE TEMP VIEW swap(number, is_rider, id, expect, wants_payload,"
 	" tag, state, attempt, lease_ms, retain_ms, fingerprint, payload)"
 	" AS SELECT 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0"),
@@ -136,7 +147,10 @@ static const char *const opening[] = {
 	" DELETE FROM cells WHERE NEW.state = 0 AND id = NEW.id AND tag = NEW.expect;"
 	" SELECT RAISE(IGNORE) WHERE NEW.state = 0;"
 	" INSERT INTO sweep SELECT 0 FROM store WHERE NOT has_swept;"
-	/* A full store refuses only new cells, so that running requests can finish. */
+	/*
+	 * A full store refuses only new entries and still updates existing ones, so that running requests can
+	 * finish.
+	 */
 	" UPDATE seen SET verdict = " TEXT(SQL_NO_ROOM)
 	"  WHERE number = NEW.number AND tag IS NULL AND (SELECT used_bytes >= limit_bytes FROM store);"
 	" REPLACE INTO cells(id, tag, state, attempt, lease_ms, written_ms, expires_ms, fingerprint, payload)"
@@ -153,7 +167,7 @@ static const char *const opening[] = {
 	"END"),
 };
 
-/* The result is one text, because Python would wait for its GIL after each row. */
+/* Returns all rows of "seen" as one string, because Python would wait for its GIL after fetching each row. */
 static const char read_result[] =
 	"SELECT (SELECT used_bytes FROM store) || ',' || ifnull(group_concat("
 	" printf('%d %s %d %s %d %d %d %d %s ', verdict, hex(id), state, hex(tag),"
@@ -273,7 +287,7 @@ read_integer(struct idem_bytes *line, uint64_t *ret_value)
 	return true;
 }
 
-/* SQLite's hex() writes only digits and capitals. */
+/* Converts a hexadecimal digit.  Only 0-9 and A-F are handled, because SQLite's hex() writes nothing else. */
 static int
 read_digit(char digit)
 {

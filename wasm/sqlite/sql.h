@@ -1,4 +1,7 @@
-/* The SQL of the SQLite store.  These functions write the rest of an OUT_SQL_RUN, and read its result. */
+/*
+ * The SQL of the SQLite store.  These functions write the payload of an OUT_SQL_RUN message, and read its
+ * result.
+ */
 #ifndef IDEM_WASM_SQLITE_SQL_H
 #define IDEM_WASM_SQLITE_SQL_H
 
@@ -7,8 +10,8 @@
 #include "../../src/host/wire.h"
 
 /*
- * The most swaps in a batch.  Even if each has a rider (engine/rider.h), a batch stays below the limit of 999
- * parameters in old versions of SQLite.
+ * The most compare-and-swap operations in a batch.  Even if each also writes a pin (engine/rider.h), a batch
+ * stays below the limit of 999 parameters in old versions of SQLite.
  */
 #define SQL_SWAPS_MAX 32
 /*
@@ -18,12 +21,12 @@
 #define SQL_BATCH_BYTES 1048576
 #define SQL_PAGE_ROWS 100
 
-/* The names of constraints.  SQLite's error contains the one that the file does not meet. */
+/* The names of CHECK constraints.  When a check fails, SQLite's error message contains its name. */
 #define SQL_OWN_FILE "idem_own_file"
 #define SQL_KNOWN_FORMAT "idem_known_format"
 #define SQL_NO_WAL "idem_no_wal"
 
-/* What has become of a swap. */
+/* The results of a compare-and-swap. */
 #define SQL_CONFLICT 0
 #define SQL_APPLIED 1
 #define SQL_NO_ROOM 2
@@ -34,18 +37,22 @@ extern const size_t sql_opening_steps;
 void sql_write_opening(struct idem_writer *out, size_t step, uint64_t limit_bytes);
 
 /*
- * Tells whether this is the step that takes the file out of WAL mode.  If the file is in that mode, the step
- * fails while any other connection is open.
+ * Tells whether this step of opening a connection takes the file out of WAL mode.  If the file is in that
+ * mode, the step fails while any other connection is open.
  */
 bool sql_leaves_wal(size_t step);
 
 /*
- * The result has a row for each swap, except for trailing swaps that were left for another batch.  If a swap
- * was applied and has a rider (engine/rider.h), the rider's row follows the swap's row.
+ * Writes the statement for a batch of compare-and-swap operations.  Its result has a row for each operation
+ * that ran; the last operations may be left for another batch.  If an applied operation also writes a pin
+ * (engine/rider.h), a row for the pin follows.
  */
 void sql_write_swaps(struct idem_writer *out, const struct idem_io *const *ios, size_t count);
 
-/* The result has up to SQL_PAGE_ROWS rows, in the order of their ids.  An expired cell is absent. */
+/*
+ * Writes the statement that reads the next page of a scan.  Its result has up to SQL_PAGE_ROWS rows, ordered
+ * by id.  An expired entry has the state IDEM_ABSENT.
+ */
 void sql_write_scan(struct idem_writer *out, const struct idem_scan *scan);
 
 struct sql_row {
@@ -54,10 +61,13 @@ struct sql_row {
 	struct idem_cell cell; /* the caller frees its payload */
 };
 
-/* A result begins with the bytes in use. */
+/* Reads the number at the start of a batch's result: how many bytes of the database file are in use. */
 uint64_t sql_read_usage(struct idem_bytes *result);
 
-/* Takes the next row.  Returns IDEM_OK, or IDEM_E_CORRUPT or IDEM_E_NOMEM with a part of the row. */
+/*
+ * Reads the next row.  Returns IDEM_OK, IDEM_E_CORRUPT or IDEM_E_NOMEM.  After an error, *row is only partly
+ * filled.
+ */
 int sql_read_row(struct idem_bytes *result, struct sql_row *row);
 
 #endif

@@ -14,14 +14,17 @@
 #include "trouble.h"
 
 #define FILE_NAME "/idem.sqlite3"
-#define RETRY_MS 1   /* after the file was locked */
+#define RETRY_MS 1   /* the pause before a retry, if another process had locked the file */
 #define REOPEN_MS 20 /* the pause before reopening, so that other workers can close the file too */
 
 /* SQLite's lock has no queue.  So after a slow batch, the store pauses to let other processes take it. */
 #define SLOW_BATCH_MS 10
 #define YIELD_MS 3
 
-/* A queued swap or scan.  If it is cancelled while its batch runs, both "io" and "scan" become NULL. */
+/*
+ * A queued compare-and-swap or scan.  If it is cancelled while its batch runs, both "io" and "scan" become
+ * NULL.
+ */
 struct call {
 	TAILQ_ENTRY(call) entry;
 	struct idem_io *io;
@@ -29,7 +32,11 @@ struct call {
 	uint64_t due_ms;
 	bool has_rider;
 	bool is_sent;
-	bool goes_alone; /* run the call in a batch of its own, because its last batch found the disk full */
+	/*
+	 * retry this call in a batch of its own: its last batch found the disk full, and one call may still
+	 * fit
+	 */
+	bool goes_alone;
 };
 
 struct sqlite_store {
@@ -41,7 +48,7 @@ struct sqlite_store {
 	struct store_usage usage;
 	TAILQ_HEAD(, call) calls; /* the calls of the running batch come first */
 	enum { CLOSED, OPENING, OPEN, MUST_CLOSE } state;
-	size_t step; /* of the opening */
+	size_t step; /* the index of the next setup statement for a new connection */
 	bool awaits_host;
 	bool was_locked; /* the last statement did not get the lock */
 	/* a call with due_ms <= locked_due_ms began before SQLite last reported that the file was locked */
@@ -71,7 +78,7 @@ schedule(struct sqlite_store *self)
 	                             self->resumes_ms > now_ms ? self->resumes_ms - now_ms : 0);
 }
 
-/* The error has the host's own words, or is empty. */
+/* Reports a problem.  "error" is the host program's error message, or is empty. */
 static void
 report(struct sqlite_store *self, enum sqlite_trouble trouble, const char *error)
 {
@@ -79,7 +86,10 @@ report(struct sqlite_store *self, enum sqlite_trouble trouble, const char *error
 	            error[0] != '\0' ? ". The error was: " : "", error);
 }
 
-/* Blames another process only if SQLite has reported a lock while the call waited. */
+/*
+ * Reports a call that has timed out.  Names another process's lock as the cause only if SQLite reported a
+ * lock while the call waited.
+ */
 static void
 report_overdue(struct sqlite_store *self, const struct call *call)
 {
@@ -149,7 +159,7 @@ static void
 fail_all(struct sqlite_store *self, int status)
 {
 	for (struct call *call = TAILQ_FIRST(&self->calls); call != NULL; call = TAILQ_NEXT(call, entry))
-		call->is_sent = true; /* fail_batch() then spares calls that a callback adds later */
+		call->is_sent = true; /* fail only these calls, not those that done() callbacks add */
 	fail_batch(self, status);
 }
 
@@ -174,8 +184,8 @@ finish_swap(struct sqlite_store *self, struct call *call, struct idem_bytes *res
 
 	if (call->has_rider && row.verdict == SQL_APPLIED) {
 		/*
-		 * A read error can be ignored: if the rider (engine/rider.h) is not confirmed, the guard
-		 * writes the pin itself.
+		 * Reads the row of the pin that was sent with this claim (engine/rider.h).  A read error can
+		 * be ignored: an unconfirmed pin is written again separately.
 		 */
 		(void)sql_read_row(result, &rider);
 		if (call->io != NULL && rider.verdict == SQL_APPLIED)
@@ -218,7 +228,8 @@ finish_scan(struct sqlite_store *self, struct call *call, struct idem_bytes resu
 		else if (row.cell.state != IDEM_ABSENT)
 			scan->found(scan, &row.id, &row.cell);
 		free((void *)row.cell.payload.data);
-		if (memcmp(&row.id, &last, sizeof last) > 0) /* a damaged id reads as zeros */
+		/* keep the highest id, not the last, because a damaged id reads as zeros */
+		if (memcmp(&row.id, &last, sizeof last) > 0)
 			last = row.id;
 	}
 	scan->end = rows < SQL_PAGE_ROWS;
@@ -394,8 +405,8 @@ take_turn(struct idem_timer *timer)
 		fail(self, call, IDEM_E_UNAVAILABLE);
 	}
 	/*
-	 * Closes an idle connection whose last statement found the file locked.  The file may have been
-	 * switched to WAL mode unnoticed, and this connection would then keep it in that mode.
+	 * Closes an idle connection whose last statement found the file locked.  Another program may have
+	 * switched the file to WAL mode unnoticed, and an open connection would prevent switching back.
 	 */
 	if (call == NULL && self->was_locked && self->state != CLOSED)
 		self->state = MUST_CLOSE;

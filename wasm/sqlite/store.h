@@ -5,7 +5,7 @@
 #include "../../src/stores/sqlite.h"
 #include "../engine.h"
 
-/* The host's connection to the file. */
+/* The link to the host program's SQLite connection. */
 struct sqlite_link {
 	struct idem_store *store; /* is set while the store is open */
 	void (*send)(struct sqlite_link *link, enum output_type type, struct idem_bytes rest);

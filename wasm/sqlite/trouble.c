@@ -31,7 +31,10 @@ const char *const sqlite_advice[] = {
 	[SQLITE_TROUBLE_OTHER] = "a statement has failed. Check the disk, and that SQLite is 3.25 or later",
 };
 
-/* Drivers have no common way to give SQLite's code, but all pass on its text for that code. */
+/*
+ * Classifies an error by its message.  The SQLite libraries of the host languages have no common way to give
+ * the error code, but all pass on SQLite's message.
+ */
 enum sqlite_trouble
 sqlite_find_trouble(const char *error)
 {
