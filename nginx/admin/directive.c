@@ -62,7 +62,10 @@ ngx_http_idempotency_set_admin(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 }
 
 
-/* For the location, and for its "if" and "limit_except" blocks. */
+/*
+ * Completes the configuration of the admin location.  It also runs for the
+ * location's "if" and "limit_except" blocks.
+ */
 
 char *
 ngx_http_idempotency_merge_admin(ngx_conf_t *cf,

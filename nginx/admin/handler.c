@@ -9,7 +9,8 @@
 
 
 typedef struct {
-    struct idem_admin_task   task;     /* first, for the callbacks */
+    /* must be first: the callbacks cast the task to this struct */
+    struct idem_admin_task   task;
     ngx_http_request_t      *request;
 } ngx_http_idempotency_admin_ctx_t;
 
@@ -38,7 +39,10 @@ ngx_http_idempotency_admin_handler(ngx_http_request_t *r)
 
     lcf = ngx_http_get_module_loc_conf(r, ngx_http_idempotency_module);
 
-    /* "rewrite ... break" may have changed the URI */
+    /*
+     * check the location's prefix again, because "rewrite ... break" may have
+     * changed the URI
+     */
 
     if (r != r->main
         || !ngx_http_idempotency_after(&r->uri,
@@ -200,7 +204,10 @@ ngx_http_idempotency_admin_start(ngx_http_request_t *r,
 }
 
 
-/* The level is "error", because by default nginx logs nothing below it. */
+/*
+ * Logs an operator's change of a key.  The log level is "error", because by
+ * default nginx logs nothing below that level.
+ */
 
 static void
 ngx_http_idempotency_admin_audit(struct idem_admin_task *task, bool confirmed)

@@ -156,7 +156,10 @@ ngx_http_idempotency_admin_send(ngx_http_request_t *r,
         }
     }
 
-    /* nginx would compare If-Match again, and answer 412 after a write */
+    /*
+     * turn off nginx's own If-Match check, which would compare the header again
+     * and answer 412 after a successful write
+     */
 
     r->disable_not_modified = 1;
 
