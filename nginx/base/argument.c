@@ -75,7 +75,10 @@ ngx_http_idempotency_compile_key(ngx_conf_t *cf, ngx_str_t *text)
 }
 
 
-/* ngx_http_compile_complex_value() lists all variables in "flushes". */
+/*
+ * Tells whether the expression reads the variable with this index.  nginx lists
+ * all of an expression's variables in the array "flushes".
+ */
 
 ngx_uint_t
 ngx_http_idempotency_uses(ngx_http_idempotency_key_t *expression,
@@ -318,7 +321,10 @@ ngx_http_idempotency_invalid(ngx_conf_t *cf, ngx_str_t *value, const char *fmt,
     p = ngx_vslprintf(cure, cure + sizeof(cure), fmt, args);
     va_end(args);
 
-    /* every argument ends with a NUL, also if value is only a part of it */
+    /*
+     * value->data can be read as a C string: it points into one of the
+     * directive's arguments, and each of those ends with a NUL
+     */
 
     if (value->len && idem_address_has_secret((char *) value->data)) {
         value = ngx_http_idempotency_public(value);

@@ -51,8 +51,9 @@ typedef struct {
 
 
 /*
- * The stages of one turn of the event loop.  Commits run first, so that a retry
- * which arrives in the same turn as the response need not wait.
+ * The stages of one turn of the event loop.  Responses are stored (COMMIT)
+ * first, so that a retry which arrives in the same turn as the response need
+ * not wait.
  */
 
 typedef enum {

@@ -21,7 +21,7 @@
 
 #define NGX_HTTP_IDEMPOTENCY_STORE_NAME_MAX  63
 
-/* nginx's modules for access control */
+/* The number of nginx's modules for access control. */
 #define NGX_HTTP_IDEMPOTENCY_ACCESS  3
 
 /*
@@ -138,8 +138,8 @@ typedef struct {
     struct idem_keyring             *keyring;
 
     /*
-     * true if backends can finish this store's claims in their transactions,
-     * and the configuration uses $idempotency_claim
+     * true if a backend can mark this store's keys as done in its own
+     * transaction, and the configuration uses $idempotency_claim
      */
     ngx_uint_t                       shares_claims;
 
@@ -162,7 +162,11 @@ typedef struct {
     int64_t                          unchecked;
     /* the size in bytes that the store needs, while it is too small */
     uint64_t                         needed;
-    ngx_uint_t                       was_unsafe;  /* at the last check */
+    /*
+     * the last check found that a restart of the store's server would lose the
+     * keys
+     */
+    ngx_uint_t                       was_unsafe;
     /* the removal of expired records has begun, and is not finished */
     ngx_uint_t                       expiring;
     /* the status of the last attempt to open the store */
@@ -170,7 +174,8 @@ typedef struct {
     ngx_msec_t                       failed;
     int                              trouble;  /* the last error logged */
     time_t                           trouble_logged;
-    ngx_str_t                        logged;   /* its name in the access log */
+    /* the store's name in the access log */
+    ngx_str_t                        logged;
 } ngx_http_idempotency_store_t;
 
 
@@ -252,7 +257,7 @@ typedef struct {
     ngx_module_t                    *auth_request;  /* or NULL */
     u_char                          *log_secret;    /* IDEM_SHA256_LEN bytes */
 
-    /* warnings about scopes */
+    /* a list with one detector of mistakes for each guarded location */
     ngx_http_idempotency_watch_t    *watches;
     ngx_http_idempotency_registry_t *registry;
     ngx_int_t                        host;     /* indices of variables */
@@ -277,8 +282,8 @@ typedef struct {
     /* this method is exempt from the setting that requires a key */
     ngx_uint_t                       optional;
     /*
-     * at the level "off", a client may use one key for several requests with
-     * this method: see request/lenient.c
+     * a client may reuse a key for different requests with this method (see
+     * request/lenient.c); applies only at the level "off"
      */
     ngx_uint_t                       lenient;
 } ngx_http_idempotency_method_t;
@@ -297,8 +302,9 @@ typedef struct {
  * capture, the field "code" points to the instruction of the "if".
  */
 typedef struct {
-    ngx_uint_t                       index;     /* of its variable */
-    ngx_http_complex_value_t        *value;     /* NULL: it is not known */
+    ngx_uint_t                       index;     /* of the assigned variable */
+    /* the assigned expression, or NULL if this module cannot evaluate it */
+    ngx_http_complex_value_t        *value;
     /* the indices of the variables that the value and the condition read */
     ngx_array_t                      inputs;
     ngx_uint_t                       reads_itself;
@@ -381,15 +387,19 @@ struct ngx_http_idempotency_loc_conf_s {
 
     ngx_http_complex_value_t        *fingerprint;
     ngx_http_complex_value_t        *label;    /* NULL: none */
-    ngx_http_complex_value_t        *sent_request_id;   /* NULL: the client's */
+    /*
+     * the X-Request-Id that the location sends to the backend, or NULL if it
+     * passes on the client's
+     */
+    ngx_http_complex_value_t        *sent_request_id;
     ngx_http_complex_value_t        *sent_traceparent;  /* likewise */
     struct idem_body_rules          *body_rules;  /* the rules as configured */
     struct idem_body_rules           body;
     /* a copy of "body" that ignores "only=" */
     struct idem_body_rules           whole_body;
     /*
-     * the body rules come from a general setting, not from one for double
-     * submits
+     * the body rules were not written for double submits: they come from an
+     * enclosing block, or apply to all routes
      */
     ngx_uint_t                       has_general_body;
     /* a compressed body is unpacked for the fingerprint */
@@ -452,14 +462,16 @@ struct ngx_http_idempotency_loc_conf_s {
      * "auth_request"
      */
     ngx_array_t                     *auth_vars;
-    ngx_uint_t                       password;   /* "auth_basic" must pass */
+    /* every request must pass "auth_basic" */
+    ngx_uint_t                       password;
     uintptr_t                        access[NGX_HTTP_IDEMPOTENCY_ACCESS];
 };
 
 
 /*
- * Anonymous requests are not refused if the key's namespace includes the body,
- * because the key's id is then as secret as the body.
+ * Anonymous requests are not refused if "idempotency_namespace" has the option
+ * "body".  The key's id is then derived from the request body, so it is as hard
+ * to guess as that body.
  */
 
 #define ngx_http_idempotency_refuses_anonymous(conf)                          \

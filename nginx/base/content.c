@@ -1,7 +1,5 @@
 
-/*
- * Content that the module makes itself, on its way to the client.
- */
+/* Helpers that send the module's own responses to the client. */
 
 #include "base.h"
 
@@ -82,7 +80,10 @@ ngx_http_idempotency_send_all(ngx_http_request_t *r, ngx_chain_t *out)
 }
 
 
-/* The start of a page's handler.  NGX_OK, or the status to return. */
+/*
+ * Accepts only GET and HEAD, and discards the request's body.  Returns NGX_OK,
+ * or the status that the handler must return.
+ */
 
 ngx_int_t
 ngx_http_idempotency_only_get(ngx_http_request_t *r)
@@ -99,7 +100,7 @@ ngx_http_idempotency_only_get(ngx_http_request_t *r)
 }
 
 
-/* The end of a page's handler. */
+/* Sends the text as a 200 response, with security headers. */
 
 ngx_int_t
 ngx_http_idempotency_send_page(ngx_http_request_t *r,

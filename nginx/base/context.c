@@ -122,9 +122,9 @@ ngx_http_idempotency_get_exec(ngx_http_request_t *r)
 
 
 /*
- * Tells whether the location "later", which the request reaches after the
- * guarding location, has its own scope.  A scope does not count if the guarding
- * location inherits or overrides that same setting.
+ * Tells whether a location that the request reaches after the guarding location
+ * sets its own scope.  A scope that is set in the guarding location, or in a
+ * block around it, does not count.
  */
 
 ngx_uint_t

@@ -24,7 +24,8 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_HOLD = 0,
     /* as it arrives; only its end is held back until the response is stored */
     NGX_HTTP_IDEMPOTENCY_STREAM,
-    NGX_HTTP_IDEMPOTENCY_FORWARD,      /* untouched; nothing waits */
+    /* unchanged, and without waiting for the store */
+    NGX_HTTP_IDEMPOTENCY_FORWARD,
     /* never, because the response answers Idem's own question to the backend */
     NGX_HTTP_IDEMPOTENCY_DISCARD
 } ngx_http_idempotency_delivery_e;
@@ -53,11 +54,14 @@ typedef enum {
 } ngx_http_idempotency_client_e;
 
 
-/* An internal redirect after the claim.  Records store these exact bytes. */
+/*
+ * An internal redirect after the claim.  Records store this struct byte for
+ * byte.
+ */
 typedef struct {
     /* replays must repeat this redirect */
     u_char                           needed;
-    /* how often the request has reached a content phase in this redirect */
+    /* how many content phases the request has reached in this redirect */
     u_char                           steps;
     u_char                           get;        /* the method became GET */
     u_char                           error_page; /* r->error_page */
@@ -76,7 +80,11 @@ typedef struct {
     ngx_http_request_t              *request;
     ngx_http_idempotency_ctx_t      *ctx;
     ngx_http_idempotency_loc_conf_t *conf;        /* of the guarding location */
-    ngx_http_idempotency_loc_conf_t *claimed_in;  /* may be a later location */
+    /*
+     * the location that claimed the key; the request may have reached it after
+     * the guarding location
+     */
+    ngx_http_idempotency_loc_conf_t *claimed_in;
 
     ngx_http_idempotency_exec_state_e  state;
     ngx_msec_t                       began;
@@ -128,7 +136,10 @@ typedef struct {
         ngx_event_handler_pt         backend_event;
     } original;
 
-    /* the response, as it was before other filters: response/receive.c */
+    /*
+     * the response, saved before other filters change it: see
+     * response/receive.c
+     */
 
     struct idem_response             response;
     off_t                            length;   /* announced, or -1 */
@@ -160,12 +171,16 @@ typedef struct {
     /* the client: base/client.c */
 
     ngx_http_idempotency_client_e    client;
-    ngx_event_handler_pt             read_handler;   /* NULL: not replaced */
+    /*
+     * the connection's original handlers; read_handler is NULL unless
+     * base/client.c has replaced them
+     */
+    ngx_event_handler_pt             read_handler;
     ngx_event_handler_pt             write_handler;
     ngx_event_t                     *timer;
     /*
-     * when to cut off a stream whose client has left, or which a record has
-     * superseded; otherwise 0
+     * the time at which a streamed response is cut off, or 0; set once the
+     * client has left, or the store turns out to have a record for the key
      */
     ngx_msec_t                       linger_end;
 
@@ -178,8 +193,11 @@ typedef struct {
     /* writes the rest of the answer sent at the timeout, or NULL */
     ngx_http_event_handler_pt        flush_answer;
 
-    /* flags about the tries */
-    /* the request is sent as a trial, although the probe is failing */
+    /* flags about the tries to reach a backend */
+    /*
+     * "idempotency_probe" is failing, but this request is sent anyway, to test
+     * the backend
+     */
     unsigned    is_trial:1;
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
     unsigned    timed_out:1;     /* the last try has timed out */
@@ -190,12 +208,15 @@ typedef struct {
     unsigned    paused:1;        /* we have set r->aio to pause the upstream */
     /* the last redirect has not reached a content handler yet */
     unsigned    redirected:1;
-    /* the last redirect has passed a block with an "if" */
+    /* the last redirect has led through a block that contains an "if" */
     unsigned    scripted:1;
-    /* an "error_page" applies to 502, to 504, or to a denied caller */
+    /*
+     * an "error_page" is set for 502 or 504, or one has run after access
+     * control denied the request
+     */
     unsigned    error_page:1;
 
-    /* of the response */
+    /* flags about the response */
     unsigned    upstreamed:1;    /* the response comes from r->upstream */
     /*
      * the response is a stream, so its header arrives before the backend has
@@ -206,7 +227,9 @@ typedef struct {
     unsigned    peeked:1;
     unsigned    superseded:1;    /* the check before streaming found a record */
     unsigned    sending:1;       /* the next body filters are running */
-    /* the filters are sending Idem's answer at the backend's timeout */
+    /*
+     * the filters are sending Idem's own 504, because the backend has timed out
+     */
     unsigned    answering:1;
     unsigned    flush:1;         /* a flush is due */
     /* another Idem behind this one has said that the body may be cut off */
@@ -224,8 +247,8 @@ typedef struct {
     /* another request has taken the key over; never set in observe mode */
     unsigned    lost:1;
     /*
-     * observe mode has let a timeout or the client's leaving cut the execution
-     * off; a real guard would have let it go on
+     * the execution was cut off only because of observe mode, after a timeout
+     * or after the client left
      */
     unsigned    cut_by_observing:1;
 } ngx_http_idempotency_exec_t;

@@ -177,7 +177,10 @@ ngx_http_idempotency_credential_rank(ngx_table_elt_t *h)
 }
 
 
-/* The field of the highest rank, or NULL. */
+/*
+ * Returns the header field that most likely holds the request's credential, or
+ * NULL.
+ */
 
 ngx_table_elt_t *
 ngx_http_idempotency_find_credential(ngx_http_request_t *r)

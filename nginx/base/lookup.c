@@ -1,7 +1,7 @@
 
 /*
- * Which location a URI leads to.  nginx's own search needs a request, and is
- * for that request's URI alone.
+ * Finds the location that a URI leads to.  nginx's own search cannot be used,
+ * because it works only on the URI of a request.
  */
 
 

@@ -1,11 +1,17 @@
 
 /*
- * An orphan is an execution whose client has cancelled its HTTP/2 or HTTP/3
- * stream.  nginx still counts that stream against the connection's limit, which
- * bounds the work that one connection can start.  But the client takes the
- * stream for closed, and would have its requests refused or delayed.  So a full
- * connection with an orphan is shut down gracefully, as for a reload: its
- * streams go on, and the client opens another connection.
+ * Shuts down an HTTP/2 or HTTP/3 connection that is blocked by cancelled
+ * requests.
+ *
+ * In this file, an "orphan" is a request that still executes after its client
+ * has cancelled the stream.  nginx still counts that stream against the
+ * connection's limit on streams, which bounds the work that one connection can
+ * start.  The client does not count it, so nginx would refuse or delay the
+ * client's new requests.
+ *
+ * So a connection that has an orphan and no free stream is shut down
+ * gracefully, as for a reload.  Its streams go on, and the client opens another
+ * connection.
  */
 
 
@@ -16,7 +22,10 @@
 #endif
 
 
-/* In the pool of a connection that has had an orphan. */
+/*
+ * Counts a connection's cancelled requests that still run.  It is allocated
+ * from the connection's pool when first needed.
+ */
 typedef struct {
     ngx_uint_t         count;
     ngx_event_t        event;
@@ -230,7 +239,10 @@ ngx_http_idempotency_orphans_event(ngx_event_t *ev)
 
 #if (NGX_HTTP_V2)
 
-/* As ngx_close_idle_connections(): nginx's read handler sends the GOAWAY. */
+/*
+ * Makes nginx's read handler send a GOAWAY, in the same way as
+ * ngx_close_idle_connections().
+ */
 
 static void
 ngx_http_idempotency_shutdown_http2(ngx_connection_t *c)

@@ -15,13 +15,15 @@
  *                   +-----> ASKING <----+
  *
  * A request that is not executed under a claim ends in ANSWERED or PASSING.
- * One without a key returns to ROUTING in a location that reads another key.
+ * A request without a key returns to ROUTING if a later location looks for the
+ * key elsewhere.
  */
 typedef enum {
     /* the request has not reached a location with a backend yet */
     NGX_HTTP_IDEMPOTENCY_ROUTING = 0,
     NGX_HTTP_IDEMPOTENCY_READING,      /* the request body is being read */
-    NGX_HTTP_IDEMPOTENCY_CLAIMING,     /* the store decides */
+    /* the key is being claimed in the store */
+    NGX_HTTP_IDEMPOTENCY_CLAIMING,
     /* a replay repeats the internal redirects of the original request */
     NGX_HTTP_IDEMPOTENCY_RETRACING,
     /* Idem asks the backend about the caller or the key */
@@ -51,8 +53,9 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_TRYING = 0,   /* backends get the request */
     NGX_HTTP_IDEMPOTENCY_RECEIVING,    /* the response has begun */
     NGX_HTTP_IDEMPOTENCY_JUDGED,       /* the outcome is known */
-    NGX_HTTP_IDEMPOTENCY_SETTLING,     /* the store was told */
-    NGX_HTTP_IDEMPOTENCY_SETTLED,      /* it has acknowledged, or failed */
+    NGX_HTTP_IDEMPOTENCY_SETTLING,     /* the outcome was sent to the store */
+    /* the store has acknowledged the outcome, or has failed */
+    NGX_HTTP_IDEMPOTENCY_SETTLED,
     NGX_HTTP_IDEMPOTENCY_DELIVERING    /* the client gets what was withheld */
 } ngx_http_idempotency_exec_state_e;
 

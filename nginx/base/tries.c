@@ -13,9 +13,11 @@ static bool ngx_http_idempotency_tries_allow(
 
 
 /*
- * Notes that the request has reached a location.  A GET there does not count as
- * delegated by the last backend if that backend said that it has executed the
- * request, if the location serves a file, or if an error page has led here.
+ * Notes that the request has reached a location.  After "X-Accel-Redirect", a
+ * GET may be a mere download, which does not execute the request.  This
+ * function assumes so, and clears tries->delegated, in three cases: the last
+ * backend said that it has executed the request, the location serves a file, or
+ * an "error_page" has led here.
  */
 
 void
@@ -32,9 +34,10 @@ ngx_http_idempotency_tries_reach(ngx_http_idempotency_tries_t *tries,
 
 
 /*
- * Notes that a content handler runs.  The handler counts as a backend itself,
- * unless it turns out to have an upstream.  In that case, pass the return value
- * as was_handled to ngx_http_idempotency_tries_skip() or _start().
+ * Notes that a content handler runs, by setting tries->handled.  Returns the
+ * flag's old value.  If the handler creates an upstream instead of executing
+ * the request itself, pass that value as was_handled to
+ * ngx_http_idempotency_tries_skip() or _start().
  */
 
 bool
@@ -50,8 +53,9 @@ ngx_http_idempotency_tries_run_handler(ngx_http_idempotency_tries_t *tries)
 
 
 /*
- * Notes that the handler has failed before its upstream could start.  Returns
- * true if this failure counts as the first try, which has sent nothing.
+ * Notes that the content handler has created an upstream, but has failed before
+ * sending anything.  Returns true if no backend has had the request yet; the
+ * failure then counts as the first try.
  */
 
 bool
@@ -88,9 +92,9 @@ ngx_http_idempotency_tries_start(ngx_http_idempotency_tries_t *tries,
     } else if (next->sends_get && (!tries->by_get || next->own_method)) {
 
         /*
-         * This GET only fetches a page.  If the request itself was also sent as
-         * a GET, the location must have its own "proxy_method" to count as a
-         * page.
+         * Treat this GET as a fetch of content such as an error page, and not
+         * as a resend.  If the client's request was itself sent as a GET, this
+         * applies only in a location with its own "proxy_method".
          */
 
         tries->page = true;
@@ -112,9 +116,9 @@ ngx_http_idempotency_tries_start(ngx_http_idempotency_tries_t *tries,
 
 
 /*
- * Decides whether a subrequest may run.  After an upstream has ended, an error
- * page's script can use a subrequest to send the request again.  Any other
- * subrequest is part of a handler's own work, and the result is FETCH_PAGE.
+ * Decides whether a subrequest may run.  It can be refused only if it resends
+ * the request, as a script may do after an "error_page".  Returns FETCH_PAGE
+ * for a subrequest that is not a resend.
  */
 
 ngx_http_idempotency_try_e
@@ -146,7 +150,10 @@ ngx_http_idempotency_tries_allow(const ngx_http_idempotency_tries_t *tries,
 }
 
 
-/* Notes the end of the upstream that has had the request. */
+/*
+ * Notes that an upstream has finished its try of the request, and decides
+ * whether a resend is allowed.
+ */
 
 void
 ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
@@ -168,9 +175,9 @@ ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
     outcome = idem_judge(end->rules, &last);
 
     /*
-     * Allow a resend after an intercepted 404 or 302, which only routes the
-     * request.  Do not allow it after a 500, because the backend may have done
-     * its work.
+     * Allow a resend after an intercepted 3xx or 4xx, because a backend uses a
+     * status such as 404 or 302 only to route the request elsewhere.  Do not
+     * allow it after a 500, because the backend may have done its work.
      */
 
     tries->may_resend = (outcome == IDEM_JUDGED_EXECUTED)
@@ -183,10 +190,10 @@ ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
 
 
 /*
- * Tells whether a response with this status comes from a handler that has
- * executed the request itself, as Lua or DAV does.  If an upstream had the
- * request before, an error status counts as a mere error page, unless the
- * request was delegated or forwarded.
+ * Tells whether the response comes from a content handler that has executed the
+ * request itself, as Lua or DAV does.  After an upstream has had the request,
+ * an error status counts as a mere error page, unless "X-Accel-Redirect" or a
+ * subrequest has passed the request on.
  */
 
 bool

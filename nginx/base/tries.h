@@ -3,9 +3,10 @@
  * Decides whether nginx may send an executing request to another backend.
  *
  * "error_page", "X-Accel-Redirect" and scripts lead a request from location to
- * location, and each of them may pass it on.  request/try.c reports these
- * events and obeys.  Only tries.c writes the flags.  It uses nothing of nginx,
- * so that a unit test can run all short sequences of events.
+ * location, and each location may send it to a backend. request/try.c calls the
+ * functions here at each step, and follows their decisions.  Only tries.c
+ * changes the struct that holds the state.  That file does not depend on nginx,
+ * so that a unit test can run all short sequences of steps.
  */
 
 #ifndef _NGX_HTTP_IDEMPOTENCY_TRIES_H_INCLUDED_
@@ -18,11 +19,16 @@
 /* All zero: the request has not reached a handler. */
 typedef struct {
     bool  tried;        /* an upstream has had the request */
-    bool  by_get;       /* the request itself is sent as a GET */
+    /* the client's request is sent to the backend as a GET */
+    bool  by_get;
     bool  may_resend;   /* the last upstream's outcome allows a resend */
-    /* "X-Accel-Redirect" has passed the request on, and not just to a page */
+    /*
+     * "X-Accel-Redirect" has passed the request on to be executed elsewhere,
+     * rather than to fetch content
+     */
     bool  delegated;
-    bool  after_error;  /* r->error_page when the last upstream ended */
+    /* the value that r->error_page had when the last upstream ended */
+    bool  after_error;
     bool  handled;      /* a handler without an upstream has run */
     /* a handler without an upstream has sent the request on in a subrequest */
     bool  forwarded;
@@ -35,7 +41,8 @@ typedef struct {
 typedef struct {
     bool  is_get;         /* r->method */
     bool  after_error;    /* r->error_page */
-    bool  serves_file;    /* it has no handler, and the URI is no directory */
+    /* the location has no content handler, and the URI is not a directory */
+    bool  serves_file;
     /* the last backend said that it has executed the request */
     bool  said_executed;
 } ngx_http_idempotency_stop_t;
@@ -51,7 +58,7 @@ typedef struct {
 } ngx_http_idempotency_try_t;
 
 
-/* Describes the end of the upstream that was given the request. */
+/* Describes how an upstream's try of the request has ended. */
 typedef struct {
     const struct idem_judge_rules  *rules;
     const struct idem_evidence     *evidence;
@@ -64,13 +71,16 @@ typedef struct {
 
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_SEND = 0,    /* the request is sent to the backend */
-    /* the upstream or subrequest runs, but only to fetch a page */
+    /*
+     * the upstream or subrequest may run, because it only fetches content such
+     * as an error page
+     */
     NGX_HTTP_IDEMPOTENCY_FETCH_PAGE,
     NGX_HTTP_IDEMPOTENCY_REFUSE       /* it must not run */
 } ngx_http_idempotency_try_e;
 
 
-/* The events. */
+/* Functions that note a step of the request. */
 
 void ngx_http_idempotency_tries_reach(ngx_http_idempotency_tries_t *tries,
     const ngx_http_idempotency_stop_t *stop);
@@ -87,7 +97,7 @@ ngx_http_idempotency_try_e ngx_http_idempotency_tries_forward(
 void ngx_http_idempotency_tries_end(ngx_http_idempotency_tries_t *tries,
     const ngx_http_idempotency_try_end_t *end);
 
-/* The questions. */
+/* Functions that only read the flags. */
 
 bool ngx_http_idempotency_tries_handler_executes(
     const ngx_http_idempotency_tries_t *tries, bool is_get, unsigned status);
