@@ -11,9 +11,9 @@
 
 
 /*
- * The upper bounds of a histogram's buckets, in microseconds.  An extra bucket
- * counts times above the highest bound.  That bound is 1s, to match a store
- * "timeout" of 1s.
+ * The number of a histogram's buckets that have an upper bound.  The bounds are
+ * in microseconds, and the highest is 1s, to match a store "timeout" of 1s.
+ * One more bucket counts longer times.
  */
 #define NGX_HTTP_IDEMPOTENCY_BOUNDS   15
 #define NGX_HTTP_IDEMPOTENCY_BUCKETS  (NGX_HTTP_IDEMPOTENCY_BOUNDS + 1)
@@ -117,7 +117,10 @@ enum {
 };
 
 
-/* The cells of a route: one for each result, and then these. */
+/*
+ * Indices of a route's counters.  The first indices are the values of enum
+ * idem_result, and these follow.
+ */
 
 enum {
     /* requests that passed unguarded ("bypass") only because they had no key */
@@ -137,7 +140,8 @@ enum {
 
 struct ngx_http_idempotency_route_s {
     ngx_http_idempotency_route_t    *next;
-    ngx_http_idempotency_row_t      *row;      /* its store and server */
+    /* the counters for the route's store and server */
+    ngx_http_idempotency_row_t      *row;
     ngx_str_t                        name;
     char                            *mode;     /* "guard" or "observe" */
     /* the oldest "idempotency_defaults" level among these locations */

@@ -62,8 +62,9 @@ ngx_http_idempotency_watch_subrequest(ngx_http_request_t *sr)
 
 
 /*
- * Does the subrequest pass on the main request's method and URI?  FastCGI, SCGI
- * and uwsgi put up to two bytes between a parameter's name and its value.
+ * Tells whether the subrequest sends the main request's method and URI as the
+ * parameters REQUEST_METHOD and REQUEST_URI.  FastCGI, SCGI and uwsgi put up to
+ * two bytes between a parameter's name and its value.
  */
 
 static ngx_uint_t
@@ -141,7 +142,11 @@ ngx_http_idempotency_watch_preflight(ngx_http_request_t *r)
 }
 
 
-/* Browsers send the fields "Sec-Fetch-..." only to HTTPS and to loopback. */
+/*
+ * Tells whether a browser has sent the request from another origin.  If
+ * Sec-Fetch-Site is missing, this compares Origin with Host, because browsers
+ * send "Sec-Fetch-..." only over HTTPS or to loopback.
+ */
 
 static ngx_uint_t
 ngx_http_idempotency_is_cross_origin(ngx_http_request_t *r)
@@ -202,7 +207,10 @@ ngx_http_idempotency_watch_status(ngx_http_request_t *r)
 }
 
 
-/* Called for a request with the right token. */
+/*
+ * Warns if the admin token has crossed the network without TLS.  Called only
+ * for a request with a valid admin token.
+ */
 
 void
 ngx_http_idempotency_watch_admin(ngx_http_request_t *r)

@@ -22,7 +22,9 @@ ngx_http_idempotency_note_ignored_https(ngx_http_request_t *r)
 {
     ngx_pool_cleanup_t  *cln;
 
-    /* without memory, a later request raises the warning */
+    /*
+     * ignore a failed allocation, because a later request can raise the warning
+     */
 
     cln = ngx_pool_cleanup_add(r->pool, 0);
 
@@ -36,7 +38,10 @@ ngx_http_idempotency_note_ignored_https(ngx_http_request_t *r)
 static void
 ngx_http_idempotency_https_mark(void *data)
 {
-    /* unlike a context, a cleanup outlives internal redirects */
+    /*
+     * this cleanup only marks the request; unlike a module's context, a cleanup
+     * survives internal redirects
+     */
 }
 
 
@@ -57,7 +62,10 @@ ngx_http_idempotency_watch_redirect(ngx_http_request_t *r)
         return;
     }
 
-    /* a form often leads back to its own page */
+    /*
+     * ignore a 303 after a form is submitted, because it often leads back to
+     * the form's own URL
+     */
 
     if (status == NGX_HTTP_SEE_OTHER
         && !(r->method & (NGX_HTTP_GET|NGX_HTTP_HEAD)))

@@ -1,7 +1,8 @@
 
 /*
- * Counts the results of each route.  There can be any number of routes, so their
- * cells are not in the zone, and a reload resets them.
+ * Counts the results of each route.  There can be any number of routes, so
+ * their counters are not in the shared memory zone of zone.c, and a reload
+ * resets them.
  */
 
 

@@ -18,7 +18,10 @@
 
 #define NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN  50
 
-/* The last one is "other", and counts all further causes. */
+/*
+ * The number of counters for the causes of doubts.  The last counter is named
+ * "other", and counts all further causes.
+ */
 #define NGX_HTTP_IDEMPOTENCY_CAUSES      32
 
 typedef struct {
@@ -71,12 +74,18 @@ typedef struct {
     /* a hash of the store's address */
     uint32_t                         address;
     uint8_t                          cursor[IDEM_CURSOR_LEN];
-    /* when the last complete round ended */
+    /* when the last complete scan of the store ended */
     ngx_msec_t                       ended;
-    /* the scan must wait until this time, because it has spent its budget */
+    /*
+     * the scan of the store must pause until this time, to stay within its time
+     * budget
+     */
     ngx_msec_t                       paid;
     ngx_http_idempotency_round_t     current;
-    /* the last complete round; before there is one, the first round so far */
+    /*
+     * the result of the last complete scan; during the first scan, its partial
+     * result
+     */
     ngx_http_idempotency_round_t     last;
 } ngx_http_idempotency_progress_t;
 
@@ -86,12 +95,16 @@ typedef struct {
 typedef struct {
     /* a hash of the store's address */
     uint32_t                         address;
-    ngx_msec_t                       next;      /* when the next count begins */
-    /* when the next count should have ended */
+    /* when to count the keys in doubt again */
+    ngx_msec_t                       next;
+    /* when this count of the keys in doubt becomes out of date */
     ngx_msec_t                       overdue;
     /* the store has no index of its keys in doubt */
     ngx_uint_t                       denied;
-    /* why the count is not exact, and what to do; empty if it is exact */
+    /*
+     * why the count of keys in doubt is not exact, and what to do; empty if it
+     * is exact
+     */
     u_char                           advice[256];
     ngx_http_idempotency_round_t     round;
 } ngx_http_idempotency_census_t;
@@ -128,8 +141,8 @@ struct ngx_http_idempotency_shared_s {
     ngx_atomic_t                     open_pages;
 
     /*
-     * a ring buffer of keys in doubt that requests have caused or seen; needed
-     * for a store server that has no index of such keys
+     * a ring buffer of the keys that requests have left in doubt or found in
+     * doubt; needed for a store server that has no index of such keys
      */
     ngx_atomic_t                     doubts;    /* number of ids ever added */
     struct idem_id                   doubted[NGX_HTTP_IDEMPOTENCY_KEYS_SHOWN];

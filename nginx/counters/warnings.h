@@ -14,8 +14,8 @@
 
 
 /*
- * A set keeps the texts of this many warnings.  Further warnings are active
- * too, but their texts are only in the log.
+ * Each set of warnings keeps the texts of this many warnings.  Further warnings
+ * are active too, but their texts are only in the log.
  */
 #define NGX_HTTP_IDEMPOTENCY_TEXTS_KEPT   16
 
@@ -34,13 +34,17 @@ typedef struct {
 } ngx_http_idempotency_texts_t;
 
 
-/* The part of a set that is in shared memory. */
+/* The part of a set of warnings that is in shared memory. */
 
 typedef struct {
-    atomic_uint                      count;    /* of kinds that were raised */
+    /* how many kinds of warning were raised */
+    atomic_uint                      count;
     /* a worker has begun to raise the warning */
     atomic_bool                      taken[IDEM_WARN_COUNT];
-    /* the warning is active, and any kept texts have been written */
+    /*
+     * the warning is active; if it has an entry in "texts", that entry is fully
+     * written
+     */
     atomic_bool                      holds[IDEM_WARN_COUNT];
     /* 1 + the warning's index in "texts", or 0 if it was never raised */
     u_char                           number[IDEM_WARN_COUNT];
@@ -54,7 +58,7 @@ struct ngx_http_idempotency_warnings_s {
     ngx_http_idempotency_raised_t   *raised;
     struct idem_warning_set          silenced;
 
-    /* those that do not apply are empty */
+    /* what the warnings are about; a name that does not apply is empty */
     ngx_str_t                        server;
     ngx_str_t                        location; /* without its secrets */
     ngx_str_t                        store;

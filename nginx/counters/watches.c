@@ -1,6 +1,6 @@
 
 /*
- * Gives each guarded location its detector and its set of warnings.
+ * Gives each guarded location a detector for mistakes, and a set of warnings.
  */
 
 
@@ -29,8 +29,8 @@ ngx_http_idempotency_add_watch(ngx_conf_t *cf,
     clcf = ngx_http_conf_get_module_loc_conf(cf, ngx_http_core_module);
 
     /*
-     * an "if" or "limit_except" block shares its location's watch, which is
-     * found by the identical name pointer
+     * an "if" or "limit_except" block shares conf->watch with its location;
+     * find that location by clcf->name.data, which is the same pointer in both
      */
 
     for (watch = clcf->noname ? mcf->watches : NULL; watch; watch = watch->next)
@@ -187,7 +187,8 @@ ngx_http_idempotency_warn_about(ngx_http_request_t *r,
     ngx_http_idempotency_warning_t  warning = {
         .kind = kind,
         .subject = *subject,
-        .detail = watch->conf->key->text,  /* for key-not-found */
+        /* the warning "key-not-found" shows this text */
+        .detail = watch->conf->key->text,
         .log = r->connection->log
     };
 
