@@ -1,6 +1,7 @@
 
 /*
- * A request that is not executed under a claim is refused, replayed or passed.
+ * Answers a request that is not executed under a claim: refuses it, replays a
+ * record, or lets it pass unguarded.
  */
 
 #include "flow.h"
@@ -17,8 +18,9 @@ ngx_http_idempotency_pass(ngx_http_idempotency_ctx_t *ctx,
     enum idem_result result)
 {
     /*
-     * watch the client's connection again, unless the client has left already:
-     * then keep ignoring it until the response
+     * In observe mode, let nginx notice again when the client disconnects.  But
+     * if the client has already left, keep ignoring the disconnect until the
+     * response arrives.
      */
 
     if (ctx->observed && !ctx->request->connection->read->pending_eof
@@ -92,8 +94,9 @@ ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
 
 
 /*
- * While we only observe, the request goes on, and what would have been answered
- * is logged.
+ * Sends the problem to the client as an error response.  The request passes
+ * unguarded instead in observe mode, or if its "lenient" method is exempt from
+ * this error.
  */
 
 ngx_int_t
@@ -126,8 +129,9 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
     if (ctx->conf->observe) {
 
         /*
-         * outside observe mode, "ask=" would ask the backend first, so we
-         * cannot know which error the client would have got
+         * Note the error that the client would get outside observe mode.  For a
+         * key in doubt with "ask=", the error is unknown, because it would
+         * depend on the backend's answer.
          */
 
         if (result != IDEM_RESULT_IN_DOUBT
@@ -144,7 +148,11 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
     ngx_http_idempotency_set_state(ctx, NGX_HTTP_IDEMPOTENCY_ANSWERED);
     ngx_http_idempotency_body_free(ctx);
 
-    /* "error_page 405 =200 @app" must not make an error a success */
+    /*
+     * Clear err_status, or "error_page 405 =200 @app" would replace the status
+     * of our error with 200.  But keep an error status if access control has
+     * refused the request.
+     */
 
     if (!ctx->refused || r->err_status < NGX_HTTP_BAD_REQUEST) {
         r->err_status = 0;

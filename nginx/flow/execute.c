@@ -1,6 +1,8 @@
 
 /*
- * A request that has claimed its key goes to the backend, once that is up.
+ * Sends a request that has claimed its key to the backend.  With
+ * "idempotency_probe", the request may first wait until the backend is known to
+ * be up.
  */
 
 
@@ -26,8 +28,9 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
     if (ctx->state == NGX_HTTP_IDEMPOTENCY_PASSING) {
 
         /*
-         * release the key: in observe mode this duplicate has gone to the
-         * backend already, and it is too late to record its response
+         * In observe mode, a duplicate is sent to the backend without waiting.
+         * This one has won the claim afterwards, too late to record its
+         * response, so release the key.
          */
 
         if (idem_guard_release(ctx->guard) != IDEM_E_INVALID) {
@@ -48,7 +51,9 @@ ngx_http_idempotency_execute(ngx_http_request_t *r,
         return ngx_http_idempotency_begin_execution(r, ctx, step);
     }
 
-    /* if the client leaves now, its key is released */
+    /*
+     * suspend the request; if the client leaves meanwhile, the key is released
+     */
 
     rc = ngx_http_idempotency_park(r);
 
@@ -72,8 +77,8 @@ ngx_http_idempotency_unhold(ngx_http_idempotency_ctx_t *ctx,
     c->log->action = NULL;
 
     /*
-     * refuse the request if its lease has expired, as when the store was down
-     * too, because a retry may have taken the key over
+     * Refuse the request if its lease has expired during the wait, as it can if
+     * the store was down.  A retry may have taken the key over.
      */
 
     if (idem_guard_lease_is_over(ctx->guard)) {

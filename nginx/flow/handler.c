@@ -57,7 +57,10 @@ ngx_http_idempotency_after_redirect(ngx_http_request_t *r)
 
     clcf = ngx_http_get_module_loc_conf(r, ngx_http_core_module);
 
-    /* "limit_except" has the name of its location, but is not "named" */
+    /*
+     * test for "@" instead of clcf->named, which is not set in a "limit_except"
+     * block of a named location
+     */
 
     target = (clcf->name.len && clcf->name.data[0] == '@') ? &clcf->name
                                                            : &r->uri;
@@ -180,7 +183,10 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
 
     case NGX_HTTP_IDEMPOTENCY_READING:
 
-        /* the body could not be read, and an error_page leads here */
+        /*
+         * the body could not be read, and "error_page" has redirected the
+         * request here; let it pass unguarded
+         */
 
         return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
 
@@ -214,8 +220,8 @@ ngx_http_idempotency_before_content(ngx_http_request_t *r)
     default:
 
         /*
-         * the request was being refused or replayed, and an error page must not
-         * lead it to a backend now
+         * an "error_page" has redirected a request that Idem was refusing or
+         * replaying; do not let it reach a backend
          */
 
         return (ngx_http_idempotency_has_backend(r)
@@ -325,7 +331,10 @@ ngx_http_idempotency_cleanup_request(void *data)
 }
 
 
-/* Afterwards no event of the module resumes the request.  May run twice. */
+/*
+ * Cancels all of the module's waits and events for the request, so that none
+ * resumes it.  It is safe to call this twice.
+ */
 
 static void
 ngx_http_idempotency_detach(ngx_http_idempotency_ctx_t *ctx)
