@@ -28,7 +28,10 @@ typedef struct {
     /* "idem_serve_follow" */
     ngx_http_upstream_srv_conf_t  *upstream;
     ngx_array_t                   *servers;   /* ngx_str_t */
-    /* true if the upstream still uses our load-balancing method */
+    /*
+     * false if another directive has replaced our load-balancing method in the
+     * "upstream" block
+     */
     ngx_uint_t                     balancer;
 
     /* "idem_serve_headers" and "idem_serve_trusted" */

@@ -56,9 +56,10 @@ ngx_http_idem_serve_begin_generation(ngx_conf_t *cf,
 
 
 /*
- * Reports the result of a reload to "idem serve".  A successful reload frees
- * the old cycle, which is still ngx_cycle.  A failed reload frees the new
- * cycle.  The file "reloading" exists only if "idem serve" started the reload.
+ * Tells "idem serve" the result of a reload that it has started, by deleting or
+ * renaming the file "reloading".  This runs when nginx frees a cycle.  After a
+ * successful reload, nginx frees the old cycle, which is still ngx_cycle.
+ * After a failed reload, it frees the new one.
  */
 
 static void

@@ -1,19 +1,20 @@
 
 /*
  * Removes the request headers that a client could use to pose as the gateway or
- * as the balancer before it.
+ * as the load balancer in front of it.
  *
- * nginx's variables and CGI-style backends cannot tell "X_User" from "X-User",
- * so by default nginx drops every name with an underscore or a dot.  With
- * "ignore_invalid_headers off" and "idem_serve_headers", such a header is
- * dropped only if it could pass for one that the gateway reads or sets.
+ * nginx's variables and CGI-style backends treat "X_User" and "X-User" as the
+ * same header, so by default nginx drops every name with an underscore or a
+ * dot.  With "ignore_invalid_headers off" and "idem_serve_headers", such a
+ * header is dropped only if it could be mistaken for one that the gateway reads
+ * or sets.
  */
 
 
 #include "gateway.h"
 
 
-/* Longer names are compared by their beginning. */
+/* Only this many bytes of a header's name are compared. */
 #define NGX_HTTP_IDEM_SERVE_NAME_MAX    256
 
 /*
@@ -33,7 +34,9 @@ static ngx_uint_t ngx_http_idem_serve_is_read(ngx_http_request_t *r,
 static ngx_uint_t ngx_http_idem_serve_begins(ngx_str_t *name, char *prefix);
 
 
-/* The arguments are the headers that the configuration sets. */
+/*
+ * "idem_serve_headers NAME...": lists the headers that the configuration sets.
+ */
 
 char *
 ngx_http_idem_serve_set_headers(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
@@ -95,7 +98,10 @@ ngx_http_idem_serve_set_trusted(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
 }
 
 
-/* Returns what a phase handler would. */
+/*
+ * Removes the request headers that a client could use to pose as a proxy.
+ * Returns NGX_DECLINED to continue, or an HTTP error status.
+ */
 
 ngx_int_t
 ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
@@ -113,15 +119,17 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
     dropped = 0;
 
     /*
-     * mark each dropped header in place: the list is rebuilt below, but
-     * pointers into the old list remain
+     * blank each dropped header in the old list too, because pointers into that
+     * list remain after it is rebuilt below
      */
 
     ngx_http_idempotency_each_field(h, &r->headers_in.headers) {
 
         /*
-         * note an ignored "https" from a possible load balancer: any peer if
-         * none is trusted, or else an untrusted peer with a private address
+         * Note an ignored "X-Forwarded-Proto: https" if it may come from a load
+         * balancer.  If no trusted proxies are configured, any peer may be one.
+         * Otherwise, only an untrusted peer with a private address is assumed
+         * to be one.
          */
 
         if (ngx_http_idempotency_key_is(h->key, "X-Forwarded-Proto")
@@ -178,9 +186,10 @@ ngx_http_idem_serve_filter_headers(ngx_http_request_t *r,
 
 
 /*
- * $idem_serve_request_id: the X-Request-Id header.  The log avoids
- * $http_x_request_id, because using that variable would make check_alias() drop
- * a client's X_Request_Id header.
+ * $idem_serve_request_id: the X-Request-Id header, for the log.  If the log
+ * used $http_x_request_id, check_alias() would drop a client's X_Request_Id
+ * header, as by default it drops the aliases of any header whose $http_
+ * variable is used.
  */
 
 ngx_int_t

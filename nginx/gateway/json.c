@@ -9,7 +9,7 @@
 
 
 typedef struct {
-    ngx_int_t   source;    /* the index of the variable that it is made of */
+    ngx_int_t   source;    /* the index of the input variable */
     ngx_int_t   max_len;   /* the limit for a text after escaping */
     /* the limit for this text and the "others" together */
     ngx_int_t   total_len;
@@ -146,8 +146,9 @@ ngx_http_idem_serve_json_text(ngx_http_request_t *r,
 
 
 /*
- * Returns how many bytes the escaped text may take.  The log has already
- * cleared the cached values of json->others, so it will reuse the values
+ * Returns how many bytes the escaped text may take.  That depends on the
+ * variables in json->others, so they are evaluated here.  nginx has already
+ * cleared their cached values for this log line, so it will log the values
  * computed here.
  */
 
@@ -191,7 +192,10 @@ ngx_http_idem_serve_character_len(u_char *p, u_char *last)
 }
 
 
-/* JSON allows no leading zeros.  A value that is no number becomes 0. */
+/*
+ * Formats the source variable as a JSON number, without leading zeros.  A value
+ * that is not a number becomes 0.
+ */
 
 ngx_int_t
 ngx_http_idem_serve_json_number(ngx_http_request_t *r,

@@ -8,10 +8,16 @@
 #include "../request/request.h"
 
 
-/* The free heap that a worker keeps: enough for about 200 requests at once. */
+/*
+ * How many bytes of free heap a worker keeps for reuse.  That is enough for the
+ * buffers of about 200 concurrent requests.
+ */
 #define NGX_HTTP_IDEM_SERVE_HEAP_KEPT   (16 * 1024 * 1024)
 
-/* The heap does not grow for a larger block, which gets its own mapping. */
+/*
+ * An allocation above this size gets its own mapping, instead of growing the
+ * heap.
+ */
 #define NGX_HTTP_IDEM_SERVE_HEAP_BLOCK  (4 * 1024 * 1024)
 
 
@@ -220,7 +226,10 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
 
     ngx_http_idempotency_guard_upstream(cf, NULL);
 
-    /* the last handler runs first, so this sees the peer before realip */
+    /*
+     * nginx runs a phase's handlers in reverse order of addition, so ours sees
+     * the client's address before the realip module changes it
+     */
 
     cmcf = ngx_http_conf_get_module_main_conf(cf, ngx_http_core_module);
 
@@ -243,8 +252,9 @@ ngx_http_idem_serve_init(ngx_conf_t *cf)
 
 
 /*
- * Logs a body's temporary file as "info".  That file keeps memory bounded, so
- * it deserves no warning.  nginx sets the level whenever it chooses a location.
+ * Lowers nginx's warning about a body in a temporary file to the level "info",
+ * because such files keep memory bounded.  This runs for each location, because
+ * nginx resets the level whenever it chooses one.
  */
 
 static ngx_int_t
@@ -267,14 +277,17 @@ ngx_http_idem_serve_handler(ngx_http_request_t *r)
 
     /*
      * this worker has no upstream address yet, so read the state file now:
-     * another worker may already have reported "ready"
+     * requests can arrive as soon as any other worker has reported "ready"
      */
 
     if (conf->upstream && conf->peers == NULL) {
         ngx_http_idem_serve_read_state(conf);
     }
 
-    /* a TCP balancer moves only new connections to another replica */
+    /*
+     * while draining, close the connection after this request, because a TCP
+     * load balancer sends only new connections to another gateway
+     */
 
     if (conf->draining) {
         r->keepalive = 0;
@@ -311,10 +324,13 @@ ngx_http_idem_serve_init_process(ngx_cycle_t *cycle)
 
 
 /*
- * Each request has a buffer of 64 kB for the response's header.  So glibc would
- * shrink its heap after every burst, and the next one would fault those pages
- * in again.  Setting one threshold stops glibc from adapting the other, so both
- * are set.  musl has no such settings.
+ * Makes glibc keep more free heap, instead of returning it to the system.  Each
+ * request has a buffer of 64 kB for the response's header, so a burst of
+ * requests grows the heap. glibc would shrink it afterwards, and the next burst
+ * would cause page faults again.
+ *
+ * Both thresholds are set, because setting one stops glibc from adapting the
+ * other. musl has no such settings.
  */
 
 static void

@@ -119,7 +119,10 @@ ngx_http_idem_serve_options_variable(ngx_http_request_t *r,
                          &piece)
              - v->data;
 
-    /* "idem report" skips a line without a path */
+    /*
+     * advance to the next piece of the text only if the request has a path,
+     * because "idem report" skips log lines without a path
+     */
 
     if (r->unparsed_uri.len) {
         options->next = (options->next + 1 < count) ? options->next + 1 : 0;

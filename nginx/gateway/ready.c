@@ -70,7 +70,7 @@ ngx_http_idem_serve_ready_handler(ngx_http_request_t *r)
     ngx_chain_t                 *out;
     ngx_http_idem_serve_conf_t  *conf;
 
-    /* any method: HAProxy checks with OPTIONS by default */
+    /* accept any method, because HAProxy checks with OPTIONS by default */
 
     rc = ngx_http_discard_request_body(r);
     if (rc != NGX_OK) {
@@ -211,7 +211,10 @@ ngx_http_idem_serve_probe(ngx_event_t *ev)
         return;
     }
 
-    /* read with a compare-and-swap that always fails: no entry has this tag */
+    /*
+     * test the store with a compare-and-swap that writes nothing, because no
+     * entry has the expected tag (version) of all 0xff
+     */
 
     probe->io = (struct idem_io) { .write.state = IDEM_DOUBT,
                                    .done = ngx_http_idem_serve_probe_done };

@@ -84,7 +84,10 @@ ngx_http_idem_serve_set_route(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
         return NGX_CONF_ERROR;
     }
 
-    /* logs, warnings and metrics show the name of the location */
+    /*
+     * rename the location after the route, because logs, warnings and metrics
+     * show that name
+     */
 
     ngx_sprintf(name, "%V %V%Z", &route->methods, &route->pattern);
 
@@ -153,7 +156,10 @@ ngx_http_idem_serve_choose_route(ngx_http_request_t *r)
 }
 
 
-/* Returns the configuration of a route's location, or the request's own. */
+/*
+ * Returns the loc_conf of the route that is chosen for the request.  If no
+ * route is chosen, returns r->loc_conf.
+ */
 
 static void **
 ngx_http_idem_serve_find_route(ngx_http_request_t *r, ngx_array_t *routes)
@@ -209,9 +215,10 @@ ngx_http_idem_serve_sent_path(ngx_http_request_t *r)
 
 
 /*
- * Rates a location: 0 if it is unguarded, 1 if observed, 2 if guarded.  A
- * location that requires a key rates no higher.  If it did, existing
- * configurations would refuse requests that they now accept.
+ * Rates a location, for choosing among the routes that match a request: 0 if it
+ * is unguarded, 1 if observed, 2 if guarded.  A location that requires a key
+ * gets no higher rating.  If it did, existing configurations would refuse some
+ * requests that they now accept.
  */
 
 static struct idem_rated_route

@@ -112,8 +112,8 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
     ngx_http_idem_serve_read_state(conf);
 
     /*
-     * ngx_exiting alone is not enough: a worker also exits after a reload,
-     * while the gateway keeps listening
+     * test conf->stopping too, because ngx_exiting is also set after a reload,
+     * when the gateway keeps listening
      */
 
     if (ngx_exiting && conf->stopping) {
@@ -146,8 +146,9 @@ ngx_http_idem_serve_poll(ngx_event_t *ev)
 
 
 /*
- * Starts the timer after which requests stop waiting for the backend.  Counting
- * polls would not do, because a busy worker polls late.
+ * Starts the timer after which held requests stop waiting for the backend.  A
+ * timer is more exact than counting the calls of ngx_http_idem_serve_poll(),
+ * which come late in a busy worker.
  */
 
 static void

@@ -44,7 +44,10 @@ ngx_http_idem_serve_note_unrouted(ngx_http_request_t *r)
     ngx_http_idem_serve_conf_t        *conf;
     ngx_http_idempotency_main_conf_t  *mcf;
 
-    /* the connection's log would add the request line, with any secrets */
+    /*
+     * use the cycle's log, because the connection's log appends the request
+     * line, which may hold secrets
+     */
 
     ngx_http_idempotency_warning_t  warning = {
         .kind = IDEM_WARN_ROUTE_MISSING,

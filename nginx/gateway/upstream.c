@@ -13,7 +13,10 @@
 
 
 struct ngx_http_idem_serve_peers_s {
-    ngx_http_upstream_srv_conf_t   upstream;   /* a copy with these servers */
+    /*
+     * a copy of the configured upstream, with the addresses from the state file
+     */
+    ngx_http_upstream_srv_conf_t   upstream;
     ngx_pool_t                    *pool;
     ngx_uint_t                     references;
 };
@@ -58,7 +61,10 @@ ngx_http_idem_serve_set_follow(ngx_conf_t *cf, ngx_command_t *cmd, void *data)
     conf->servers = ngx_array_create(cf->pool, n, sizeof(ngx_str_t));
     name = conf->servers ? ngx_array_push_n(conf->servers, n) : NULL;
 
-    /* without addresses, requests find only this server, which is down */
+    /*
+     * add a placeholder server that is marked as down; it is used while the
+     * upstream has no addresses
+     */
 
     if (name == NULL
         || ngx_http_idem_serve_add_server(us->servers, &us->host, &nowhere)
@@ -263,7 +269,10 @@ ngx_http_idem_serve_create_peers(ngx_http_idem_serve_conf_t *conf,
 
         conf->resolved = 1;
 
-        /* "-": the name had addresses, and has none now */
+        /*
+         * skip the address "-", which means that the name has lost all its
+         * addresses
+         */
 
         if (address.len > 1
             && ngx_http_idem_serve_add_server(servers, &name, &address)
@@ -291,7 +300,7 @@ ngx_http_idem_serve_create_peers(ngx_http_idem_serve_conf_t *conf,
 }
 
 
-/* With the defaults of the directive "server". */
+/* Adds a server with the default parameters of nginx's "server" directive. */
 
 static ngx_int_t
 ngx_http_idem_serve_add_server(ngx_array_t *servers, ngx_str_t *name,
