@@ -51,7 +51,10 @@ ngx_http_idempotency_log_body(ngx_http_request_t *r,
     ngx_table_elt_t                      *length;
     ngx_http_idempotency_passing_body_t  *passing;
 
-    /* nginx counts content_length_n down while it discards a body */
+    /*
+     * test the Content-Length header instead of content_length_n, which nginx
+     * counts down while it discards a body
+     */
 
     length = r->headers_in.content_length;
 

@@ -1,7 +1,8 @@
 
 /*
- * $idempotency_log_failure: why nginx itself has failed a request.  That
- * happens with or without a guard, and the status alone could be the backend's.
+ * $idempotency_log_failure: why nginx itself has failed a request, guarded or
+ * not.  The status alone does not show this, because a backend can send the
+ * same status.
  */
 
 

@@ -66,7 +66,10 @@ ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
      || (conf)->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH)
 
 
-/* After an error page, only the request line has the client's method. */
+/*
+ * Tells whether the client's method is other than GET, HEAD and OPTIONS.  GET
+ * is tested in the request line, because "error_page" changes r->method to GET.
+ */
 
 static ngx_inline ngx_uint_t
 ngx_http_idempotency_may_write(ngx_http_request_t *r)

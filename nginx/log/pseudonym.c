@@ -75,7 +75,10 @@ ngx_http_idempotency_set_log_secret(ngx_conf_t *cf, ngx_command_t *cmd,
 }
 
 
-/* Without a file, the master draws a secret, and keeps it across reloads. */
+/*
+ * If "idempotency_log_secret" is not set, the master generates a random secret,
+ * and keeps it across reloads.
+ */
 
 ngx_int_t
 ngx_http_idempotency_init_log_secret(ngx_conf_t *cf)

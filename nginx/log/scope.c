@@ -5,7 +5,10 @@
 #include "log.h"
 
 
-/* The flow has no scope for a request without a key, so this evaluates it. */
+/*
+ * Finds the request's scope for the log.  For a request without a key,
+ * ctx->scope may be unset, so this evaluates the scope itself.
+ */
 
 ngx_int_t
 ngx_http_idempotency_logged_scope(ngx_http_idempotency_ctx_t *ctx,

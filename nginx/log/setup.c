@@ -130,7 +130,7 @@ ngx_http_idempotency_logged_warnings(ngx_http_request_t *r,
 }
 
 
-/* Returns how many it has added to the list. */
+/* Writes the set's active warnings to the list, and returns their number. */
 
 static ngx_uint_t
 ngx_http_idempotency_list_warnings(ngx_http_idempotency_warnings_t *set,
@@ -155,8 +155,9 @@ ngx_http_idempotency_list_warnings(ngx_http_idempotency_warnings_t *set,
 
 /*
  * Tells whether, in observe mode, the scope holds a JWT that expires before the
- * record does.  The usual detector is too late for a pinned key: it warns only
- * after a retry has been refused.
+ * record does.  The location's detector of mistakes (conf->watch) skips this
+ * check if a pin ties the key to its caller.  It then gives a different
+ * warning, and only after a retry has been refused.
  */
 
 static ngx_uint_t

@@ -1,8 +1,8 @@
 
 /*
- * Logs how the double-submit contract identifies a request without a key, even
- * if that contract is not enabled.  This spares "idem report" its own rules for
- * cookies.
+ * Logs how "idempotency_double_submit" would identify a request without a key,
+ * even if that directive is not enabled.  So "idem report" does not need its
+ * own rules for cookies.
  */
 
 
@@ -18,10 +18,12 @@ static ngx_int_t ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
 
 
 /*
- * Returns in *value "submit=none" if the contract would let the request pass
- * unguarded, and otherwise "submit=PLACE.SENDER" with two pseudonyms.  A
- * duplicate has the same PLACE and SENDER as its original.  An edit needs only
- * the same PLACE.
+ * For a write request without a key, sets *value to "submit=none" if
+ * "idempotency_double_submit" would let the request pass unguarded, and
+ * otherwise to "submit=PLACE.SENDER".  Both parts are pseudonyms.  PLACE stands
+ * for the caller, host and path.  A duplicate has the same PLACE and SENDER as
+ * its original.  Other requests with the same PLACE count as edits of the
+ * original.
  */
 
 ngx_int_t
@@ -80,7 +82,10 @@ ngx_http_idempotency_logged_submit(ngx_http_request_t *r,
 }
 
 
-/* NGX_DECLINED: the contract would let the request pass. */
+/*
+ * Fills in *submit as if "idempotency_double_submit" were enabled.  Returns
+ * NGX_DECLINED if the request would then pass unguarded.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,

@@ -1,6 +1,6 @@
 
 /*
- * The log's variables for what kind of request it is, and for which host.
+ * The log variables that show a request's host, and what kind of request it is.
  */
 
 
@@ -53,14 +53,14 @@ ngx_http_idempotency_logged_key_header(ngx_http_request_t *r,
 /*
  * Lists the words by which "idem report" classifies a request:
  *
- *     read       it only reads, as a GraphQL query does
- *     upload     it is a part of an upload
- *     random     its key is random
- *     verified   its scope is verified
- *     namespace  its key has a namespace
+ *     read       the request only reads, as a GraphQL query does
+ *     upload     the request is a part of an upload
+ *     random     the key is random
+ *     verified   the scope is verified
+ *     namespace  the key has a namespace
  *     forwarded  the log's host comes from X-Forwarded-Host
- *     left       the client hung up while it was executed
- *     unframed   its key's response was not kept, because it had no length
+ *     left       the client hung up during the execution
+ *     unframed   the key's response was not kept, because it had no length
  *     submit=    see submit.c
  */
 

@@ -53,7 +53,10 @@ static ngx_http_idempotency_log_variable_t  ngx_http_idempotency_log_vars[] = {
 };
 
 
-/* A configuration's own variable of such a name is left alone. */
+/*
+ * Adds the variables $idempotency_log_*, except those that the configuration
+ * has already defined.
+ */
 
 ngx_int_t
 ngx_http_idempotency_add_log_variables(ngx_conf_t *cf)
@@ -224,8 +227,8 @@ ngx_http_idempotency_logged_credential(ngx_http_request_t *r,
 
 
 /*
- * Logs the key's pseudonym and length, even if the key is invalid or no guard
- * has looked for it.
+ * Logs a keyed hash of the idempotency key, and the key's length.  It does so
+ * even if the key is invalid or the request is unguarded.
  */
 
 static ngx_int_t
@@ -266,11 +269,13 @@ ngx_http_idempotency_logged_key(ngx_http_request_t *r,
 
 
 /*
- * Logs a digest of the request.  The digest includes something that a stranger
- * cannot send: a verified scope, or else the credential, or else the client's
- * address.  Otherwise a reader of the log could test a guessed body by sending
- * it and comparing the digests.  If the request has session cookies, its other
- * cookies are ignored.
+ * Logs a digest of the request.
+ *
+ * A reader of the log must not be able to test a guessed body by sending it and
+ * comparing the digests.  So the digest includes something that only this
+ * caller can send.  That is the first available of: a verified scope, the
+ * credential, the client's address.  If the credential is a Cookie header with
+ * session cookies, only those cookies count.
  */
 
 static ngx_int_t
@@ -298,7 +303,7 @@ ngx_http_idempotency_logged_digest(ngx_http_request_t *r,
         body = ctx->call;
     }
 
-    /* a retry may use another version of HTTP */
+    /* leave out the HTTP version, because a retry may use another one */
 
     parts[REQUEST].len -= ngx_min(r->http_protocol.len, r->request_line.len);
 
