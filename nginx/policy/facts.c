@@ -141,7 +141,10 @@ ngx_http_idempotency_policy_answers(ngx_http_idempotency_loc_conf_t *conf,
 }
 
 
-/* An example of an answer's configured text. */
+/*
+ * Returns an example of the body that is configured for the error with this
+ * code.
+ */
 
 ngx_str_t
 ngx_http_idempotency_policy_body(ngx_http_idempotency_text_t *text,
