@@ -1,8 +1,8 @@
 
 /*
  * Shares among the workers how long the oldest held request has been waiting.
- * After an outage, requests can still be queued although the probe passes
- * again.
+ * The probe's state does not show that, because requests can still be queued
+ * after the probe passes again.
  */
 
 
@@ -28,7 +28,10 @@ ngx_http_idempotency_publish_backlog(ngx_http_idempotency_prober_t *prober)
 }
 
 
-/* A new worker may replace one that has died with requests in its queues. */
+/*
+ * Resets this worker's shared waiting times.  A new worker may replace one that
+ * died while it held requests.
+ */
 
 void
 ngx_http_idempotency_clear_backlogs(ngx_http_idempotency_main_conf_t *mcf)
@@ -57,7 +60,9 @@ ngx_http_idempotency_backlog_ms(ngx_http_idempotency_prober_t *prober)
     for (i = 0; i < NGX_MAX_PROCESSES; i++) {
         since = prober->oldest[i];
 
-        /* it is negative if another worker's clock is ahead */
+        /*
+         * age is negative, and thus ignored, if another worker's clock is ahead
+         */
 
         age = (ngx_msec_int_t) (ngx_current_msec - since);
 

@@ -240,10 +240,11 @@ ngx_http_idempotency_decide_hold(ngx_http_idempotency_prober_t *prober,
 
 
 /*
- * Tells whether a request may still be held while the worker is stopping.  This
- * concerns a request that arrives here after ngx_http_idempotency_end_holds(),
- * such as a slow upload.  It may wait for the probe of a healthy backend, but
- * not for the end of an outage or a backlog.
+ * Tells whether a request may still wait for the backend while the worker is
+ * stopping.  It may only if it became ready to send after
+ * ngx_http_idempotency_end_holds(), for example after a slow upload.  Even then
+ * it waits only for a probe's result: not for an outage to end, and not behind
+ * requests that an outage has queued.
  */
 
 static ngx_uint_t

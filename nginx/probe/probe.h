@@ -12,7 +12,10 @@
 #include "../../src/http/probe.h"
 
 
-/* Resumes a held request.  "step" is never IDEM_PROBE_HOLD. */
+/*
+ * Resumes a request that was held until the backend is up.  "step" is never
+ * IDEM_PROBE_HOLD.
+ */
 typedef void (*ngx_http_idempotency_unhold_pt)(ngx_http_idempotency_ctx_t *ctx,
     enum idem_probe_step step);
 
@@ -23,8 +26,8 @@ struct ngx_http_idempotency_prober_s {
     ngx_http_idempotency_prober_t    *next;
     ngx_http_idempotency_probe_t     *probe;
     /*
-     * the watch of the first location with this probe; it gets the probe's
-     * warnings
+     * receives the probe's warnings; it is conf->watch of the first location
+     * that uses this probe
      */
     ngx_http_idempotency_watch_t     *watch;
     struct idem_probe                 state;

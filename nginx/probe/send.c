@@ -76,7 +76,7 @@ ngx_http_idempotency_init_sender(ngx_http_idempotency_prober_t *prober,
 }
 
 
-/* A probe that cannot be sent has failed. */
+/* Starts a probe.  If the probe cannot be sent, it counts as failed. */
 
 void
 ngx_http_idempotency_send_probe(ngx_http_idempotency_prober_t *prober)
@@ -125,7 +125,10 @@ ngx_http_idempotency_connect_probe(ngx_http_idempotency_prober_t *prober)
 }
 
 
-/* Sets up what ngx_event_accept() would.  It takes over the socket. */
+/*
+ * Creates a client connection for the socket s, as ngx_event_accept() does.
+ * The caller must not close s, even after an error.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_accept_probe(ngx_http_idempotency_prober_t *prober,
@@ -193,9 +196,9 @@ ngx_http_idempotency_is_probe(ngx_http_request_t *r)
 
 
 /*
- * A handler of the first phase.  It lets a probe use "internal" locations, and
- * exempts it from limit_req and limit_conn.  It also sets $scheme to "https",
- * so that the probe is not redirected to HTTPS.
+ * A handler of nginx's post-read phase.  It lets a probe use "internal"
+ * locations, and exempts it from limit_req and limit_conn.  It also sets
+ * $scheme to "https", so that the probe is not redirected to HTTPS.
  */
 
 ngx_int_t
@@ -224,7 +227,11 @@ ngx_http_idempotency_get_prober(ngx_http_request_t *r)
 }
 
 
-/* Called with the response's header.  Only the backend's own status counts. */
+/*
+ * Notes the probe's status when the response's header arrives.  If the response
+ * comes from nginx itself or its cache, and not from the backend, the status is
+ * 0.
+ */
 
 ngx_int_t
 ngx_http_idempotency_probe_answered(ngx_http_request_t *r)
@@ -236,7 +243,7 @@ ngx_http_idempotency_probe_answered(ngx_http_request_t *r)
     if (prober->socket == (ngx_socket_t) -1
         || prober->number != r->connection->number)
     {
-        return NGX_ERROR;  /* it has timed out */
+        return NGX_ERROR;  /* the probe has timed out */
     }
 
     prober->status = r->upstream ? r->upstream->headers_in.status_n : 0;
@@ -254,9 +261,9 @@ ngx_http_idempotency_probe_answered(ngx_http_request_t *r)
 
 
 /*
- * Lets nginx read the body of the probe's response while the held requests go
- * on.  Otherwise nginx would close the connection to the backend, which would
- * log a broken pipe.
+ * Lets nginx read the body of the probe's response, without delaying the
+ * requests that waited for the probe.  If nginx closed the connection instead,
+ * the backend would log a broken pipe.
  */
 
 static ngx_int_t
