@@ -12,7 +12,10 @@
 #define NGX_HTTP_IDEMPOTENCY_SKEW  (5 * 60 * 1000)
 
 
-/* NGX_OK; NGX_DECLINED, and *found says why; or NGX_ERROR. */
+/*
+ * Reads when the client first sent the request.  Returns NGX_OK, NGX_DECLINED
+ * with the reason in *found, or NGX_ERROR.
+ */
 
 ngx_int_t
 ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
@@ -49,7 +52,10 @@ ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Runs just before the claim, because the body may have taken long. */
+/*
+ * Checks how long ago the request was first sent.  This runs just before the
+ * claim, because reading the body may have taken a long time.
+ */
 
 void
 ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx)

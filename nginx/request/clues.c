@@ -134,10 +134,11 @@ ngx_http_idempotency_sent_field(ngx_http_request_t *r, ngx_str_t name,
 
 
 /*
- * Copies the variables of a trial evaluation into the request, so that the
- * backend gets the same $request_id as the trial.  Returns NGX_DECLINED instead
- * if the trial has read a variable that may change before the request is sent,
- * such as $msec or $proxy_host, even through a "map".
+ * Copies the variable values in "trial", which come from a trial evaluation of
+ * the expression, into the request.  Thus the backend gets the same values,
+ * such as $request_id.  Copies nothing and returns NGX_DECLINED if the
+ * expression has read, even through a "map", a variable that may change before
+ * the request is sent, such as $msec or $proxy_host.
  */
 
 static ngx_int_t

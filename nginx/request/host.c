@@ -8,8 +8,8 @@
 
 
 /*
- * Uses "X-Forwarded-Host" only if "Host" cannot name a tenant, as when it is
- * the IP address of a replica.
+ * Sets *host from "Host".  Uses "X-Forwarded-Host" instead only if "Host" is
+ * not the name of a site, as when it is the IP address of a replica.
  */
 
 ngx_int_t

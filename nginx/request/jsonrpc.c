@@ -68,8 +68,8 @@ ngx_http_idempotency_read_call(ngx_http_request_t *r,
     case IDEM_JSONRPC_OTHER:
 
         /*
-         * a later location with other methods or keys may still guard the
-         * message
+         * mark the request as keyless, so that a later location with other
+         * JSON-RPC methods or another key setting can still guard it
          */
 
         ctx->keyless = 1;
@@ -161,7 +161,10 @@ ngx_http_idempotency_limit_codings(ngx_http_request_t *r)
 }
 
 
-/* Without memory it chooses "identity", which is always safe. */
+/*
+ * Returns "gzip" if the client accepts it, and otherwise "identity".  If
+ * allocation fails, returns "identity", which is always safe.
+ */
 
 static ngx_str_t
 ngx_http_idempotency_choose_coding(ngx_http_request_t *r)
@@ -197,7 +200,10 @@ ngx_http_idempotency_choose_coding(ngx_http_request_t *r)
         }
     }
 
-    /* "x-gzip" is an alias, which must not match the "*" of "gzip;q=0, *" */
+    /*
+     * "x-gzip" is an alias of "gzip".  Do not test it if "*" is accepted:
+     * "gzip;q=0, *" refuses gzip, but its "*" would match "x-gzip".
+     */
 
     if (idem_http_accepts_coding(list, idem_bytes_of("gzip"))
         || (idem_http_accepts_coding(list, idem_bytes_of("x-gzip"))

@@ -106,8 +106,8 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
 
 
 /*
- * Returns NGX_DECLINED if no former key is configured, or if the request has no
- * valid one.
+ * Makes the key that "idempotency_former_key" selects.  Returns NGX_DECLINED if
+ * that directive is not set, or if the request has no valid key there.
  */
 
 ngx_int_t
@@ -156,9 +156,9 @@ ngx_http_idempotency_keyless(ngx_http_request_t *r,
     }
 
     /*
-     * This runs before the token is verified.  A key that consists of parts is
-     * checked so early only if it is an event's id, which is recognized by a
-     * namespace that includes the body.
+     * This check runs before the token is verified.  Of the keys that consist
+     * of parts, it covers only the ids of events, such as a webhook's.  They
+     * are recognized by the option "body" of "idempotency_namespace".
      */
 
     if (!conf->key_space_body || conf->jsonrpc) {
@@ -196,8 +196,8 @@ ngx_http_idempotency_needs_key(ngx_http_request_t *r,
     ctx = ngx_http_idempotency_get_ctx(r);
 
     /*
-     * a client that says when it first sent the request expects that request to
-     * be guarded
+     * require a key if the client says when it first sent the request, because
+     * such a client expects the request to be guarded
      */
 
     if (conf->first_sent && conf->first_sent->required && conf->first_sent->date

@@ -1,17 +1,18 @@
 
 /*
- * "lenient" methods: their clients may use one key for several requests, such
- * as all changes to a cart.
+ * Handles "lenient" methods, for which a client may use one key for several
+ * requests, such as all changes to a cart.
  *
  * The first request with a key is stored under the key's usual id, where every
  * version of Idem finds it.  A different request with that key gets a second
- * id, made of the key, the method and the path.  So it never removes the record
- * of a POST.  Only the latest request is kept under the second id, because a
- * PUT that restores an earlier value is not a retry.
+ * id, made of the key, the method and the path.  Thus it never overwrites a
+ * POST's record.  The second id keeps only the latest request: if a client PUTs
+ * A, B and then A again, the last PUT is not a retry.
  *
- * A POST takes over a key that a lenient PUT has used first, so a retry of the
- * PUT is executed again.  But if the PUT still runs or was ever in doubt, the
- * POST gets key-reused.  Each request costs up to two more reads of the store.
+ * If a lenient PUT has used the key first, a POST replaces the PUT's record, so
+ * a retry of the PUT is executed again.  But if the PUT still runs or was ever
+ * in doubt, the POST gets key-reused.  Each request costs up to two more reads
+ * of the store.
  */
 
 
@@ -43,7 +44,10 @@ ngx_http_idempotency_note_lenient(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* Stored ids depend on this text. */
+/*
+ * Makes ctx->lenient->id from the usual id, the method and the path.  Do not
+ * change the hashed text, because stored ids depend on it.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_make_second_id(ngx_http_idempotency_ctx_t *ctx)
@@ -74,7 +78,7 @@ ngx_http_idempotency_make_second_id(ngx_http_idempotency_ctx_t *ctx)
         return NGX_ERROR;
     }
 
-    /* the first half of an id is its scope */
+    /* keep the first half of the id, which stands for the scope */
 
     ctx->lenient->id = ctx->id;
     ngx_memcpy(ctx->lenient->id.b + IDEM_ID_LEN / 2, digest.b, IDEM_ID_LEN / 2);
@@ -116,8 +120,9 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * read the payload too, so that the cell can be restored if this request
-     * replaces it and is then not executed
+     * this request may replace the entry under ctx->lenient->id; read that
+     * entry's data too, so that it can be restored if the request is not
+     * executed
      */
 
     if (of_second
@@ -143,8 +148,8 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Chooses the final ctx->id.  Returns the cell that the request replaces under
- * that id, or NULL.
+ * Chooses the final ctx->id.  Returns the store's entry under that id if it
+ * belongs to another request and must be overwritten.  Otherwise returns NULL.
  */
 
 struct idem_cell *
@@ -180,7 +185,10 @@ ngx_http_idempotency_place_lenient(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Does the request pass unguarded, instead of getting this answer? */
+/*
+ * Tells whether a request with a lenient method passes unguarded, instead of
+ * getting the error with this code.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_is_excused(ngx_http_idempotency_ctx_t *ctx,

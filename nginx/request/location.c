@@ -1,6 +1,7 @@
 
 /*
- * What the current location is about to do with a request.
+ * Finds out what the current location will do with a request, and which
+ * location's settings guard the request.
  */
 
 
@@ -198,7 +199,11 @@ ngx_http_idempotency_has_prefix(ngx_http_request_t *r, ngx_str_t *prefix)
 }
 
 
-/* The entry with the longest prefix, or NULL.  Without r, any prefix fits. */
+/*
+ * Finds the method with this name in conf->methods, or returns NULL.  If
+ * several elements have the name, the longest prefix that matches r's path
+ * wins.  If r is NULL, every prefix matches.
+ */
 
 ngx_http_idempotency_method_t *
 ngx_http_idempotency_find_method(ngx_http_idempotency_loc_conf_t *conf,
@@ -226,9 +231,11 @@ ngx_http_idempotency_find_method(ngx_http_idempotency_loc_conf_t *conf,
 
 /*
  * Tells whether the request's method is guarded.  If so, saves the method, URI
- * and arguments for ngx_http_idempotency_expand().  A GET from an internal
- * redirect counts as the client's method if an earlier location has left the
- * claim to this one, or if "proxy_method" restores that method.
+ * and arguments for ngx_http_idempotency_expand().
+ *
+ * An internal redirect may have changed the method to GET.  The client's
+ * original method is tested instead if an earlier location has left the claim
+ * to this one, or if "proxy_method" sends that method.
  */
 
 ngx_uint_t

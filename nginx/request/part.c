@@ -23,9 +23,10 @@ static ngx_int_t ngx_http_idempotency_read_form(ngx_http_request_t *r,
 
 
 /*
- * NGX_OK: *value lasts as long as ctx->body.  NGX_DONE: the part is absent, and
- * found->detail is set if it may be in a body that cannot be read.
- * NGX_DECLINED, and *found says why; or NGX_ERROR.
+ * Reads one part of the key.  On NGX_OK, *value is valid as long as ctx->body
+ * is.  Returns NGX_DONE if the part is absent; found->detail is then set if the
+ * body might hold the part but cannot be read.  Otherwise returns NGX_DECLINED
+ * with the reason in *found, or NGX_ERROR.
  */
 
 ngx_int_t
@@ -69,7 +70,10 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
 
     fields = 0;
 
-    /* lines are counted before nginx combines them */
+    /*
+     * count each header's lines in the request, because nginx joins repeated
+     * lines in a $http_ variable
+     */
 
     name = expression->headers.elts;
 
@@ -100,8 +104,10 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
     }
 
     /*
-     * A "map" or "set" may hide a repeated header, so check the value too.
-     * Skip that if the expression itself contains a comma.
+     * The loop above misses headers that are read through a "map" or "set".  So
+     * also check whether the value is one text twice, "K,K", as a repeated
+     * header would make it.  Skip that check if the expression itself contains
+     * a comma.
      */
 
     if (!expression->fields
@@ -124,9 +130,9 @@ ngx_http_idempotency_read_expression(ngx_http_request_t *r,
 
 
 /*
- * Tells whether a proxy has joined two equal header lines into "K,K".  A short
- * text such as "7,7" is more likely a pair of numbers, so it counts as joined
- * only if the expression is a single header.
+ * Tells whether the value has the form "K,K", as when a proxy joins a repeated
+ * header.  A short value such as "7,7" is more likely a pair of numbers.  So a
+ * short value counts only if "expression" is a single $http_ variable.
  */
 
 static ngx_uint_t
@@ -219,7 +225,10 @@ ngx_http_idempotency_read_form(ngx_http_request_t *r,
 
     case IDEM_FORM_ABSENT:
 
-        /* curl and others send JSON with the type of a form by default */
+        /*
+         * a body that looks like JSON does not count as a parsed form, because
+         * curl and others send JSON with a form's Content-Type by default
+         */
 
         ctx->body_parsed |= ctx->text.len && ctx->text.data[0] != '{'
                             && ctx->text.data[0] != '[';

@@ -1,8 +1,8 @@
 
 /*
- * A question to the backend: a GET with the fields of the request, without a
- * body.  Its response goes to response/asked.c.  The main request is parked
- * meanwhile, and nothing is held in the store.
+ * Sends a "question" to the backend: a GET subrequest with the client's header
+ * fields, but without a body. response/asked.c receives the response.
+ * Meanwhile the main request waits, and holds no claim in the store.
  */
 
 
@@ -45,8 +45,10 @@ static ngx_str_t  ngx_http_idempotency_ask_omitted[] = {
 
 
 /*
- * NGX_OK: nginx calls the request's write handler when ctx->ask is JUDGED.
- * NGX_ERROR must end the request: a half-prepared subrequest must not be sent.
+ * Starts a subrequest to the target.  After NGX_OK, nginx calls the main
+ * request's write handler when the answer has been judged.  After NGX_ERROR,
+ * the caller must end the request, so that a half-prepared subrequest is not
+ * sent.
  */
 
 ngx_int_t
@@ -68,7 +70,10 @@ ngx_http_idempotency_send_question(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    /* the subrequest is only posted, and does not run before we return */
+    /*
+     * we can still prepare the subrequest, because nginx runs it only after we
+     * return
+     */
 
     ctx->ask = ngx_http_idempotency_create_exec(sr, ctx);
     if (ctx->ask == NULL) {
@@ -250,8 +255,9 @@ ngx_http_idempotency_ask_variables(ngx_http_request_t *r,
     }
 
     /*
-     * match the server name before copying the variables, because the main
-     * request may have changed a named capture since it matched that name
+     * Match the server name before copying the variables.  Matching sets the
+     * named captures, but the subrequest must get the main request's values,
+     * which may have changed.
      */
 
     if (ngx_http_idempotency_match_server_name(sr) != NGX_OK) {
@@ -337,7 +343,10 @@ ngx_http_idempotency_ask_done(ngx_http_request_t *r, void *data, ngx_int_t rc)
         return rc;
     }
 
-    /* with buffered output, nginx finalizes the subrequest once more */
+    /*
+     * do not judge the answer while output is buffered, because nginx will then
+     * call this handler again
+     */
 
     if (ask->state < NGX_HTTP_IDEMPOTENCY_JUDGED && !r->buffered) {
         ngx_http_idempotency_ask_restore(ask);

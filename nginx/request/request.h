@@ -21,7 +21,10 @@ ngx_int_t ngx_http_idempotency_read_first_sent(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_finding_t *found);
 void ngx_http_idempotency_check_age(ngx_http_idempotency_ctx_t *ctx);
 
-/* A kind of question to the backend.  It must outlive its subrequests. */
+/*
+ * The callbacks for one kind of subrequest to the backend, such as "ask=" or
+ * whoami.  The struct must outlive the subrequests that use it.
+ */
 
 typedef struct {
     ngx_uint_t                 (*omits)(ngx_http_idempotency_ctx_t *ctx,

@@ -29,7 +29,8 @@ typedef struct {
     ngx_http_upstream_init_peer_pt  init;
     ngx_event_free_peer_pt          free;
     ngx_flag_t                      is_guarded;
-    ngx_flag_t                      is_asked;  /* gets questions */
+    /* the upstream gets the subrequests of "ask=" or whoami */
+    ngx_flag_t                      is_asked;
 } ngx_http_idempotency_srv_conf_t;
 
 
@@ -121,7 +122,11 @@ ngx_http_idempotency_init_peer(ngx_http_request_t *r,
         mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
         ctx = ngx_http_idempotency_get_ctx(r);
 
-        /* a question or a redirect can lead to any location */
+        /*
+         * decide at run time whether the upstream gets guarded requests or the
+         * subrequests of "ask=" or whoami, because redirects and subrequests
+         * can lead to any location
+         */
 
         if (mcf->guards_any_upstream || (ctx && ctx->exec)) {
             original->is_guarded = 1;
@@ -139,8 +144,9 @@ ngx_http_idempotency_init_peer(ngx_http_request_t *r,
     }
 
     /*
-     * Wrap u->peer.free only if it is the one function that we have saved.
-     * "keepalive" always sets the same function, but a balancer may not.
+     * Our wrapper always calls original->free, so do not wrap any other
+     * function.  "keepalive" sets the same u->peer.free for every request, but
+     * a balancer may not.
      */
 
     if (u->peer.free == original->free) {
@@ -214,16 +220,16 @@ ngx_http_idempotency_body_may_follow(ngx_http_request_t *r,
         || u->headers_in.status_n == NGX_HTTP_NOT_MODIFIED)
     {
         /*
-         * after these statuses, gunicorn may send a body with a Content-Type
-         * but no length; uvicorn instead closes the connection without
-         * announcing it
+         * for a 204 or 304, a Content-Type alone also makes reuse unsafe:
+         * gunicorn may send a body without a length, and uvicorn may close the
+         * connection unannounced
          */
 
         return u->headers_in.content_length_n > 0 || u->headers_in.chunked
                || u->headers_in.content_type;
     }
 
-    /* a cache sends GET in the place of HEAD */
+    /* prefer u->method, because nginx's cache turns a HEAD into a GET */
 
     method = u->method.len ? u->method : ngx_http_idempotency_proxy_method(r);
 
@@ -232,11 +238,13 @@ ngx_http_idempotency_body_may_follow(ngx_http_request_t *r,
 
 
 /*
- * Tells whether the backend may be about to close the connection, because a
- * probe or a question was the first request on it.  A second response shows
- * that the backend keeps the connection.  Needless closing would use up the
- * local ports of a busy gateway, so this also returns false for an upstream
- * that gets only questions.
+ * Tells whether the backend may be about to close the connection.  That is
+ * assumed if its only request so far was a probe, or a subrequest of "ask=" or
+ * whoami.  A second response would show that the backend keeps connections
+ * open.
+ *
+ * Returns false for an upstream that gets no guarded requests, because closing
+ * its connections needlessly would use up the local ports of a busy gateway.
  */
 
 static ngx_uint_t

@@ -1,6 +1,7 @@
 
 /*
- * "idempotency_double_submit": gives src/http/submit.h the facts of a request.
+ * "idempotency_double_submit": describes a request for the functions in
+ * src/http/submit.h.
  */
 
 
@@ -121,9 +122,10 @@ ngx_http_idempotency_whom_scope_names(ngx_http_idempotency_ctx_t *ctx)
 
 
 /*
- * Returns the token that has verified the scope, or "" if a client certificate
- * has.  Otherwise returns bytes with NULL data, because nginx does not know
- * which header the backend or an "auth_request" has read.
+ * Returns the credential that proves the scope: the token, or "" for a client
+ * certificate.  Otherwise the result's data is NULL.  If the backend or an
+ * "auth_request" has verified the caller, nginx cannot know which header was
+ * checked.
  */
 
 static struct idem_bytes

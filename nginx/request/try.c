@@ -31,7 +31,11 @@ static void ngx_http_idempotency_finalize_request(ngx_http_request_t *r,
     ngx_int_t rc);
 
 
-/* Takes over the handler of each location that the execution reaches. */
+/*
+ * Wraps the current location's content handler in
+ * ngx_http_idempotency_content_handler(), which prevents unsafe resends.
+ * Called in each location that the execution reaches.
+ */
 
 void
 ngx_http_idempotency_wrap_handler(ngx_http_request_t *r,
@@ -74,8 +78,8 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
     if (r != r->main) {
 
         /*
-         * the subrequest is a clone of the request, which fetches another slice
-         * or updates a cache
+         * nginx has cloned the request to fetch another slice or to update a
+         * cache; refuse the clone if it would execute the request again
          */
 
         if (ex->tries.page || ex->conf->observe) {
@@ -98,9 +102,7 @@ ngx_http_idempotency_content_handler(ngx_http_request_t *r)
 
     rc = ex->original.content_handler(r);
 
-    /*
-     * if the handler has responded or redirected, the pause has ended already
-     */
+    /* ex->paused is already 0 if the handler has responded or redirected */
 
     paused = ex->paused;
     ngx_http_idempotency_unpause(ex);
@@ -166,7 +168,11 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
     u->reinit_request = ngx_http_idempotency_reinit_request;
     u->finalize_request = ngx_http_idempotency_finalize_request;
 
-    /* nginx reads these before it calls create_request() */
+    /*
+     * change these settings now, in a temporary copy of u->conf;
+     * create_request() would be too late, because nginx reads them before
+     * calling it
+     */
 
     conf = *u->conf;
     conf.ignore_client_abort = 1;
@@ -194,8 +200,9 @@ ngx_http_idempotency_start_upstream(ngx_http_request_t *r,
 
 
 /*
- * "error_page" and "X-Accel-Redirect" ask for a page with GET, unless
- * "proxy_method" or a parameter REQUEST_METHOD restores the client's method.
+ * Tells whether the upstream will send a GET.  "error_page" and
+ * "X-Accel-Redirect" change the method to GET, but "proxy_method" or a
+ * parameter REQUEST_METHOD may restore the client's method.
  */
 
 static ngx_uint_t
@@ -265,7 +272,10 @@ ngx_http_idempotency_check_subrequest(ngx_http_request_t *r,
     next.sends_get = (r->method == NGX_HTTP_GET);
     next.observing = ex->conf->observe;
 
-    /* a script may begin its own response before it passes the request on */
+    /*
+     * the response counts as begun only if it comes from an upstream, because a
+     * script may begin its own response before it passes the request on
+     */
 
     next.responding = (ex->state != NGX_HTTP_IDEMPOTENCY_TRYING
                        && ex->upstreamed);
@@ -394,7 +404,10 @@ ngx_http_idempotency_create_request(ngx_http_request_t *r)
         return NGX_ERROR;
     }
 
-    /* HTTP/2 has its own writer, and refuses an upload without closing */
+    /*
+     * do not wrap the writer for HTTP/2, which has its own; an HTTP/2 backend
+     * refuses an upload without closing the connection
+     */
 
     if (u->output.output_filter == NULL) {
         u->output.output_filter = ngx_http_idempotency_write_request;
@@ -458,7 +471,10 @@ ngx_http_idempotency_write_request(void *data, ngx_chain_t *in)
 }
 
 
-/* ngx_http_upstream_reinit() drops the fields of a try before the next one. */
+/*
+ * Notes the previous try before nginx starts the next one, because
+ * ngx_http_upstream_reinit() clears the previous response's header fields.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_reinit_request(ngx_http_request_t *r)
@@ -473,7 +489,10 @@ ngx_http_idempotency_reinit_request(ngx_http_request_t *r)
 }
 
 
-/* Runs before any redirect.  NGX_DECLINED stands for "X-Accel-Redirect". */
+/*
+ * Notes how the upstream has ended, before nginx follows any internal redirect.
+ * rc is NGX_DECLINED if the backend sent "X-Accel-Redirect".
+ */
 
 static void
 ngx_http_idempotency_finalize_request(ngx_http_request_t *r, ngx_int_t rc)

@@ -3,8 +3,9 @@
  * "idempotency_whoami": identifies the caller by asking the backend's route for
  * the current user.
  *
- * Each worker first asks once without a login.  A caller who later gets the
- * same user id is a guest, and shares that id with all other guests.
+ * Each worker first asks once without a login, to learn the user id that guests
+ * get.  If a caller later gets that id, the caller is a guest, because all
+ * guests share it.
  */
 
 
@@ -72,8 +73,9 @@ static ngx_str_t  ngx_http_idempotency_whoami_omitted[] = {
 
 
 /*
- * NGX_OK: the scope can be evaluated.  NGX_BUSY: the backend must be asked
- * first.  NGX_DECLINED, and *found says why; or NGX_ERROR.
+ * Looks for the caller's user id.  Returns NGX_OK if the scope can be evaluated
+ * now, and NGX_BUSY if the whoami route must be asked first.  Otherwise returns
+ * NGX_DECLINED with the reason in *found, or NGX_ERROR.
  */
 
 ngx_int_t
@@ -157,7 +159,10 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
         return NGX_ERROR;
     }
 
-    /* this answer is no record, so the limit for records does not apply */
+    /*
+     * the whoami response is not stored, so the size limit for records does not
+     * apply
+     */
 
     *conf = *ctx->conf;
     conf->settings.max_response = NGX_HTTP_IDEMPOTENCY_JSON_MAX;
@@ -192,8 +197,8 @@ ngx_http_idempotency_ask_whoami(ngx_http_idempotency_ctx_t *ctx)
 /*
  * Tells whether to ask the whoami route now, without a login.  This is tried
  * once a minute until the backend has answered.  It is skipped for a request
- * with a client certificate, because the question could not leave the
- * certificate out.
+ * with a client certificate, because a subrequest always shares the client's
+ * certificate.
  */
 
 static ngx_uint_t
@@ -225,8 +230,9 @@ ngx_http_idempotency_has_certificate(ngx_http_request_t *r)
 
 
 /*
- * Clears the subrequest's variables, except those from a login.  Otherwise a
- * "map" or "set" of the client's URI could send the subrequest to that URI.
+ * Clears the subrequest's variables, except those that a login has set.  A
+ * "map" or "set" may have stored the client's URI in a variable, and the
+ * subrequest could then go to that URI instead of the whoami route.
  */
 
 static void
@@ -248,8 +254,9 @@ ngx_http_idempotency_forget_variables(ngx_http_request_t *sr)
 
 
 /*
- * Clears the subrequest's variables and the pointers in headers_in, which would
- * still hold the client's credentials.
+ * Clears the subrequest's variables and most of headers_in, which would still
+ * hold the client's credentials.  The header list, the host and User-Agent
+ * stay.
  */
 
 static void
@@ -409,8 +416,9 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
     }
 
     /*
-     * once the route has ever returned a user id, these answers only mean that
-     * nobody is logged in, so do not log them as errors
+     * A 3xx, 403, 204 or missing JSON member only means that the caller is not
+     * logged in, provided that the whoami route has ever returned a user id.
+     * Do not log an error then.
      */
 
     usual = (status / 100 == 3 || status == NGX_HTTP_FORBIDDEN
@@ -430,7 +438,10 @@ ngx_http_idempotency_whoami_judge(ngx_http_idempotency_exec_t *ask)
 }
 
 
-/* Says why the answer tells nothing of the caller, or returns NULL. */
+/*
+ * Returns a message that says why the whoami subrequest has failed, or NULL if
+ * it has not.
+ */
 
 static char *
 ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
@@ -477,8 +488,9 @@ ngx_http_idempotency_whoami_failure(ngx_http_idempotency_exec_t *ask,
 
 
 /*
- * Returns NGX_OK if the answer names a user, NGX_DONE if it is JSON without the
- * user's member, NGX_DECLINED if it is unusable, or NGX_ERROR.
+ * Returns NGX_OK if the whoami response names a user, NGX_DONE if its JSON
+ * lacks the member for the user id, NGX_DECLINED if it is unusable, or
+ * NGX_ERROR.
  */
 
 static ngx_int_t
@@ -499,7 +511,10 @@ ngx_http_idempotency_read_user(ngx_http_idempotency_exec_t *ask,
         return rc;
     }
 
-    /* a NUL or a line break could imitate the prefixes of scope.h */
+    /*
+     * refuse a user id with a NUL or a line break, which could imitate a scope
+     * prefix such as NGX_HTTP_IDEMPOTENCY_UNVERIFIED
+     */
 
     return (user->len && user->len <= NGX_HTTP_IDEMPOTENCY_USER_MAX
             && !memchr(user->data, '\0', user->len)
@@ -537,8 +552,9 @@ ngx_http_idempotency_user_in_header(ngx_http_idempotency_exec_t *ask,
 
 
 /*
- * Returns NGX_DONE if the body is JSON without the user's member, and
- * NGX_DECLINED if the body or the member is unusable.
+ * Reads the user id from the configured member of the JSON body.  Returns
+ * NGX_DONE if that member is absent, and NGX_DECLINED if the body or the member
+ * is unusable.
  */
 
 static ngx_int_t
@@ -674,9 +690,9 @@ ngx_http_idempotency_cache_slot(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * The location may pass the client's address or certificate to the backend.
-     * The digest covers the address but not the certificate, so do not cache a
-     * request that has a certificate.
+     * Do not use the cache if the client has sent a certificate.  The backend
+     * may identify the user by the client's address or certificate, but the
+     * cache key covers only the address.
      */
 
     if (ngx_http_idempotency_has_certificate(r)) {
