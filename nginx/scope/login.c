@@ -23,7 +23,11 @@ static ngx_pool_cleanup_t *ngx_http_idempotency_next_login(
 static void ngx_http_idempotency_login_mark(void *data);
 
 
-/* Kept among the pool's cleanups, which internal redirects do not clear. */
+/*
+ * If the request has passed "auth_basic" or "auth_request" in this location,
+ * records that login.  The data is kept in a pool cleanup, which survives
+ * internal redirects.
+ */
 
 ngx_int_t
 ngx_http_idempotency_note_login(ngx_http_request_t *r,
@@ -37,8 +41,8 @@ ngx_http_idempotency_note_login(ngx_http_request_t *r,
     mcf = ngx_http_get_module_main_conf(r, ngx_http_idempotency_module);
 
     /*
-     * "auth_request" is the last access check, so if it has run, it has
-     * admitted the request
+     * This runs after the access checks, of which "auth_request" is the last.
+     * So if "auth_request" has run, it has admitted the request.
      */
 
     asked = conf->auth_vars

@@ -12,8 +12,10 @@
 
 
 /*
- * Prefixes that set a scope apart.  Stored ids depend on them.  Neither a
- * header field nor a token's claim can hold a NUL or a line break.
+ * Prefixes for the scopes of requests that access control has refused, and for
+ * scopes declared "unverified".  Stored ids depend on them.  A client cannot
+ * imitate them, because neither a header field nor a token's claim can hold a
+ * NUL or a line break.
  */
 #define NGX_HTTP_IDEMPOTENCY_REJECTED    (ngx_str_t) ngx_string("refused\0")
 #define NGX_HTTP_IDEMPOTENCY_UNVERIFIED  (ngx_str_t) ngx_string("unverified\n")
@@ -22,9 +24,9 @@
 /* Where the variables of a scope get their values. */
 typedef enum {
     NGX_HTTP_IDEMPOTENCY_FROM_CLIENT = 0,  /* all from the request */
-    /* a "map" or "set" hides the origin */
+    /* a "map" or "set" hides where the values come from */
     NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN,
-    /* perhaps from an "auth_request" in an earlier location */
+    /* the values may come from an "auth_request" in an earlier location */
     NGX_HTTP_IDEMPOTENCY_FROM_ROUTE,
     NGX_HTTP_IDEMPOTENCY_FROM_AUTH,        /* nginx's access control */
     /* at least one variable comes from a verified token */
@@ -33,9 +35,9 @@ typedef enum {
 
 
 /*
- * An element of mcf->verified: a location that verifies callers, so that its
- * store has verified callers.  Until the configuration is complete,
- * mcf->verified lists every location.
+ * An element of mcf->verified, the list of locations that verify callers.  That
+ * list shows which stores have verified callers.  Until the configuration is
+ * complete, it holds every location.
  */
 typedef struct {
     ngx_http_idempotency_loc_conf_t  *conf;
@@ -47,7 +49,10 @@ typedef enum {
     NGX_HTTP_IDEMPOTENCY_SET_NOT_REACHED = 0,
     NGX_HTTP_IDEMPOTENCY_SET_NOT_WANTED,   /* its "if" was false */
     NGX_HTTP_IDEMPOTENCY_SET_RAN,
-    /* a "set" in "server" has overwritten the value */
+    /*
+     * the "set" ran, but a "set" in the "server" block has run again and
+     * overwritten the value
+     */
     NGX_HTTP_IDEMPOTENCY_SET_UNDONE
 } ngx_http_idempotency_set_e;
 
@@ -63,7 +68,10 @@ struct ngx_http_idempotency_fate_s {
     ngx_uint_t                          inputs;
     ngx_http_idempotency_set_e          state;
     unsigned                            of_server:1;
-    /* no earlier "set" had been skipped or undone when this one ran */
+    /*
+     * when this "set" ran, no earlier "set" had been skipped or had its value
+     * overwritten
+     */
     unsigned                            is_sound:1;
     /* no later "set" overrides this one */
     unsigned                            matters:1;
@@ -71,18 +79,25 @@ struct ngx_http_idempotency_fate_s {
 
 
 /*
- * An expression that still distinguishes callers if nginx skips a "set" that
- * assigns a constant.
+ * Marks a "set" that assigns a constant as harmless to skip, for this scope
+ * expression and store.  The expression distinguishes callers even without the
+ * constant.
  */
 typedef struct {
     ngx_http_complex_value_t      *expression;
     ngx_http_idempotency_store_t  *store;
-    ngx_int_t                      credential;  /* a variable that must have a
-                                                   value, or NGX_DECLINED */
+    /*
+     * the index of a variable that must have a value for the skip to be
+     * harmless, or NGX_DECLINED
+     */
+    ngx_int_t                      credential;
 } ngx_http_idempotency_harmless_t;
 
 
-/* The scope, the fallback, the former scope and the namespace. */
+/*
+ * The most expressions that ngx_http_idempotency_list_scopes() lists: the
+ * scope, the fallback scope, the former scope and the namespace.
+ */
 #define NGX_HTTP_IDEMPOTENCY_SCOPES  4
 
 /* *index runs through the expression's variables, from left to right. */
@@ -93,8 +108,9 @@ typedef struct {
 
 
 /*
- * Tells whether the request has a former id, and the last read of the store
- * (ctx->peek) was for another id.
+ * Tells whether the store's entry under ctx->former_id, the request's id under
+ * earlier settings, can be read next.  Returns false if there is no such id, or
+ * if ctx->peek has just read it.
  */
 
 static ngx_inline ngx_uint_t
@@ -105,7 +121,10 @@ ngx_http_idempotency_may_peek_former(ngx_http_idempotency_ctx_t *ctx)
 }
 
 
-/* What a check returns for a scope that callers may share by mistake. */
+/*
+ * Refuses a scope that callers may share by mistake.  Returns NGX_ERROR, or
+ * NGX_OK in observe mode.
+ */
 
 static ngx_inline ngx_int_t
 ngx_http_idempotency_refuse_scope(ngx_http_idempotency_ctx_t *ctx)
@@ -114,7 +133,10 @@ ngx_http_idempotency_refuse_scope(ngx_http_idempotency_ctx_t *ctx)
         return NGX_OK;
     }
 
-    /* an "error_page" for 500 could lead the request to a backend, unguarded */
+    /*
+     * disable "error_page", because a page for 500 could send the request to a
+     * backend unguarded
+     */
 
     ctx->request->error_page = 1;
 

@@ -106,7 +106,10 @@ ngx_http_idempotency_latest_set(ngx_http_request_t *r)
 }
 
 
-/* Stands in for the instruction of a "set". */
+/*
+ * Replaces nginx's script instruction for "set".  Runs the original
+ * instruction, and records that the "set" has run.
+ */
 
 void
 ngx_http_idempotency_run_set(ngx_http_script_engine_t *e)
@@ -120,7 +123,10 @@ ngx_http_idempotency_run_set(ngx_http_script_engine_t *e)
 
     ngx_http_script_set_var_code(e);
 
-    /* most subrequests share the variables of their request */
+    /*
+     * ignore a subrequest that has its own variables; most share those of the
+     * main request
+     */
 
     if (r->variables != r->main->variables) {
         return;
@@ -153,9 +159,10 @@ ngx_http_idempotency_run_set(ngx_http_script_engine_t *e)
     }
 
     /*
-     * A "set" in a subrequest's location changes the variable on purpose.  But
-     * a "set" in "server" runs again for each redirect and subrequest, with
-     * another URI, and so may undo an earlier value.
+     * A "set" in a subrequest's location changes the variable on purpose, so
+     * accept its value.  But a "set" in the "server" block runs again for each
+     * redirect and subrequest, with another URI.  So check whether it has
+     * overwritten a value by accident.
      */
 
     if (last && own == NULL) {
@@ -206,7 +213,10 @@ ngx_http_idempotency_count_inputs(ngx_http_request_t *r,
 }
 
 
-/* Was this "set", or an earlier one, skipped or undone? */
+/*
+ * Tells whether this "set" or an earlier one was skipped, or had its value
+ * overwritten by a "set" in the "server" block.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_may_have_lost(ngx_http_idempotency_fate_t *fate)
@@ -221,7 +231,10 @@ ngx_http_idempotency_may_have_lost(ngx_http_idempotency_fate_t *fate)
 }
 
 
-/* Stands in for the instruction of an "if". */
+/*
+ * Replaces nginx's script instruction for "if".  Runs the original instruction,
+ * and marks each "set" that a false condition skips.
+ */
 
 void
 ngx_http_idempotency_run_if(ngx_http_script_engine_t *e)

@@ -1,12 +1,13 @@
 
 /*
- * Refuses a scope that depends on a "set" which nginx has skipped or undone.
- * Callers would share that scope.
+ * Refuses a scope that depends on a skipped or overwritten "set", because
+ * different callers would share that scope.
  *
- * nginx runs no "set" of a location for requests in its "limit_except" or in a
- * nested location, and none after "break" or a final "rewrite".  That matters
- * only if the variable now lacks a value that the "set" would have given it.
- * setup/constants.c finds the constants that a scope can do without.
+ * nginx skips a location's "set" if the request goes to a "limit_except" block
+ * or a nested location.  It also skips a "set" after "break" or a final
+ * "rewrite".  That matters only if the variable now lacks a value that the
+ * "set" would have given it. setup/constants.c decides when it is harmless to
+ * skip a "set" that assigns a constant.
  */
 
 
@@ -16,11 +17,15 @@
 
 /* What is known of each of nginx's variables. */
 typedef struct {
-    unsigned  decided:1;  /* its last assignment has been found */
-    /* it lacks the value that its last assignment should give it */
+    /* the last "set" that should assign the variable has been found */
+    unsigned  decided:1;
+    /* the variable lacks the value that its last "set" should give it */
     unsigned  lost:1;
-    unsigned  needed:1;   /* the scope depends on it */
-    /* its lost value matters only if another variable reads it */
+    unsigned  needed:1;   /* the scope depends on the variable */
+    /*
+     * the variable's "set" was skipped or overwritten, but that matters only if
+     * another variable is computed from this one
+     */
     unsigned  harmless:1;
 } ngx_http_idempotency_marks_t;
 
@@ -72,7 +77,9 @@ ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
         return NGX_ERROR;
     }
 
-    /* nginx would warn of each variable of "set" as uninitialized */
+    /*
+     * suppress nginx's warnings about uninitialized variables during the search
+     */
 
     level = log->log_level;
     log->log_level = ngx_min(level, NGX_LOG_ERR);
@@ -104,9 +111,10 @@ ngx_http_idempotency_check_skipped(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Searches for a variable that the expression depends on and whose "set" was
- * skipped or undone.  Returns NGX_OK and sets *index, or NGX_DECLINED if there
- * is none.  The caller must have made r->variables a scratch copy of "real".
+ * Searches for a variable that the expression depends on, and whose "set" was
+ * skipped or overwritten.  Returns NGX_OK and sets *index, or NGX_DECLINED if
+ * there is none.  "real" holds the request's actual variables. r->variables
+ * must be a copy, because this function changes it.
  */
 
 static ngx_int_t
@@ -163,9 +171,10 @@ ngx_http_idempotency_find_lost(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Tells whether the "set" was meant to run.  Returns false if the condition of
- * its "if" was false or would have been false, or if the "set" only supplies a
- * fallback value.
+ * Tells whether the configuration intends this "set" to apply to the request.
+ * Returns false if the condition of the enclosing "if" is false; if nginx never
+ * reached that "if", the condition is evaluated here.  Also returns false if
+ * the "set" only supplies a fallback value.
  */
 
 static ngx_uint_t
@@ -205,12 +214,14 @@ ngx_http_idempotency_is_wanted(ngx_http_request_t *r,
 /*
  * Tells whether a skipped "set" only supplies a fallback value.
  *
- * nginx has no "else", so configurations leave the block from within an "if".
- * A "set" after that "if" is a fallback if the variable got its value in an
- * "if", or if the "set" would replace a computed value by a constant.
+ * nginx has no "else".  Instead, an "if" ends with a directive such as "break",
+ * and a "set" after the "if" acts as the else branch.  That "set" is a fallback
+ * if the variable got its value in an "if", or if the "set" would replace a
+ * computed value by a constant.
  *
- * Such a constant also counts as a fallback if the scope uses the variable
- * directly.  It could only make callers share that part of the scope.
+ * If the scope uses the variable directly, any "set" that would replace a
+ * computed value by a constant is a fallback.  The constant could not
+ * distinguish callers anyway.
  */
 
 static ngx_uint_t
@@ -296,11 +307,14 @@ ngx_http_idempotency_is_lost(ngx_http_request_t *r,
 
 
 /*
- * Finds the variables that the expression reads.  On entry only the variables
- * marked "needed" have values, so any other variable that gets a value was
- * read.  Returns NGX_AGAIN if it has marked another variable as needed: with
- * that variable's real value, a "map" may read further variables.  Otherwise
- * returns the same values as ngx_http_idempotency_find_lost().
+ * Finds the variables that the expression reads, by evaluating them.  The
+ * caller has cleared all variables without marks[i].needed.  So if one of those
+ * has a value afterwards, it was read.
+ *
+ * Returns NGX_AGAIN after marking another variable as needed.  The caller must
+ * then restore that variable's value and call again, because with that value a
+ * "map" may read further variables.  Otherwise returns the same values as
+ * ngx_http_idempotency_find_lost().
  */
 
 static ngx_int_t
@@ -378,8 +392,8 @@ ngx_http_idempotency_is_harmless(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Reads the expression's variables except the harmless ones.  They see the same
- * request as in ngx_http_idempotency_expand().
+ * Evaluates the expression's variables, except those with marks[i].harmless.
+ * It uses the same method, URI and arguments as ngx_http_idempotency_expand().
  */
 
 static void
@@ -418,7 +432,10 @@ ngx_http_idempotency_read_variables(ngx_http_idempotency_ctx_t *ctx,
 }
 
 
-/* Lists up to NGX_HTTP_IDEMPOTENCY_SCOPES, and returns their number. */
+/*
+ * Writes the location's scope and namespace expressions to the list, and
+ * returns their number.  There are at most NGX_HTTP_IDEMPOTENCY_SCOPES.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_list_scopes(ngx_http_idempotency_loc_conf_t *conf,

@@ -2,11 +2,13 @@
 /*
  * Refuses a scope that may have been computed before the token was verified.
  *
- * A "set" in "server" runs before nginx has chosen the location, so it finds
- * $idempotency_caller empty, and all callers would get one scope.  nginx does
- * not track which variables were computed from which.  So after such an early
- * read, a scope is accepted in only two cases: it still contains the verified
- * value, or its variables get the same values when they are computed again.
+ * A "set" in the "server" block runs before nginx has chosen the location.
+ * $idempotency_caller is still empty then, so all callers would get one scope.
+ *
+ * nginx does not track which variables were computed from which.  So if a
+ * variable of the token was read that early, a scope is accepted in only two
+ * cases: it contains that variable's verified value, or its variables have the
+ * same values when computed again.
  */
 
 
@@ -21,10 +23,15 @@
 /* A token's variable that was read without its verified value. */
 typedef struct {
     ngx_uint_t  index;
-    ngx_uint_t  unverified;  /* no location has given it a value */
+    /* no location has verified a token that gives the variable a value */
+    ngx_uint_t  unverified;
     /* the variable was read only where "idempotency_token off" applies */
     ngx_uint_t  in_vain;
-    ngx_uint_t  rewritten;   /* arguments or headers have changed since */
+    /*
+     * the request's arguments or headers have changed since the first read of
+     * any variable of the token
+     */
+    ngx_uint_t  rewritten;
 } ngx_http_idempotency_missed_t;
 
 
@@ -44,10 +51,11 @@ static ngx_uint_t ngx_http_idempotency_may_be_stale(ngx_http_request_t *r,
 
 
 /*
- * Checks an expression for a scope or a namespace, right after its evaluation.
- * If the value may depend on a token's variable that was read too early, or on
- * a skipped "set", this logs the reason and returns NGX_ERROR.  In observe mode
- * it only logs, and returns NGX_OK.
+ * Checks the value of a scope or namespace expression, right after its
+ * evaluation.  The value must not depend on a skipped "set", or on a token's
+ * variable that was read before the token was verified.  If it may, this logs
+ * the reason and returns NGX_ERROR.  In observe mode it only logs, and returns
+ * NGX_OK.
  */
 
 ngx_int_t
@@ -98,9 +106,9 @@ ngx_http_idempotency_check_stale(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Searches for a token's variable that was read too early, so that the scope
- * lacks its value.  Returns NGX_OK and fills in *missed, or NGX_DECLINED if
- * there is no such variable.
+ * Searches for a variable of the token that was read too early, before
+ * verification, so that the scope lacks its value.  Returns NGX_OK and fills in
+ * *missed, or NGX_DECLINED if there is none.
  */
 
 static ngx_int_t
@@ -166,9 +174,9 @@ ngx_http_idempotency_find_missed(ngx_http_idempotency_ctx_t *ctx,
 
 /*
  * Tells whether the request has a JWT that the scope does not contain.  In a
- * location that verifies no token, a "map" may fall back on an API key or on
- * the raw token.  But if the request has a JWT, a scope without that JWT does
- * not identify the caller.
+ * location that verifies no token, a "map" may make the scope from an API key
+ * or from the raw token.  But a caller who sends a JWT is identified by that
+ * JWT, so the scope must contain it.
  */
 
 static ngx_uint_t
@@ -266,7 +274,10 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
     again = r->variables;
     ngx_memzero(again, cmcf->variables.nelts * sizeof(*again));
 
-    /* nginx would warn of each variable of "set" as uninitialized */
+    /*
+     * suppress nginx's warnings about uninitialized variables during this
+     * evaluation
+     */
 
     log = r->connection->log;
     level = log->log_level;
@@ -290,8 +301,8 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
         }
 
         /*
-         * accept the scope: it uses a value from nginx's access control instead
-         * of the token
+         * accept the scope: no token was verified, but the scope uses variable
+         * i, which nginx's access control has set
          */
 
         if (missed->unverified && !used[i].not_found && used[i].len
@@ -301,9 +312,10 @@ ngx_http_idempotency_find_stale(ngx_http_idempotency_ctx_t *ctx,
         }
 
         /*
-         * If the token's variable was read only under "idempotency_token off",
-         * no other variable is stale.  An inherited "limit_req" can cause such
-         * a read.
+         * Skip the other variables if missed->in_vain is set.  The token's
+         * variable was then read only under "idempotency_token off", for
+         * example by an inherited "limit_req".  Such a read does not count as
+         * too early.
          */
 
         is_stale = (i == missed->index)
@@ -342,8 +354,9 @@ ngx_http_idempotency_may_be_stale(ngx_http_request_t *r, ngx_http_variable_t *v,
     if (v->flags & NGX_HTTP_VAR_PREFIX) {
 
         /*
-         * a variable such as $http_x or $arg_x is stale only if the request was
-         * rewritten, or if "set" has replaced its value
+         * a variable such as $http_x or $arg_x can have been computed before
+         * the token was verified only if the request was rewritten, or if "set"
+         * has replaced its value
          */
 
         return rewritten || (!same && !used->not_found && used->len);
@@ -354,10 +367,10 @@ ngx_http_idempotency_may_be_stale(ngx_http_request_t *r, ngx_http_variable_t *v,
     }
 
     /*
-     * An empty value is stale unless both evaluations point to the same
-     * constant of a "map".  Equal text proves nothing here: a variable that
-     * only "set" or a similar directive fills is always empty in the second
-     * evaluation.
+     * The value that the scope used is stale if it differs from the recomputed
+     * one ("again").  Two empty values count as equal only if they point to the
+     * same constant of a "map".  That is because a variable that only "set" or
+     * a similar directive fills is always empty when recomputed.
      */
 
     return !same

@@ -130,9 +130,9 @@ ngx_http_idempotency_actual_origin(ngx_http_request_t *r,
 
 
 /*
- * Returns the trust in a scope whose origin is hidden by a "map" or "set".  The
- * usual result is IDEM_TRUST_UNVERIFIED: the scope finds its own cells, but not
- * those of a verified caller.
+ * Returns the trust level for a scope whose source is hidden by a "map" or
+ * "set".  The usual result is IDEM_TRUST_UNVERIFIED, which cannot use the
+ * entries that a verified caller has stored.
  */
 
 static enum idem_trust
@@ -147,10 +147,11 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * After a login, the scope may name the logged-in caller, so let it share
-     * keys with other locations.  "nginx -t" can warn of such a scope
-     * (IDEM_WARN_TRUST_UNKNOWN).  But if the scope looks like a caller's name
-     * from a token, trust it only in a location that verifies tokens.
+     * After a login, the scope may be the logged-in caller's name.  So return
+     * IDEM_TRUST_ANY, which can also use the records of verified callers from
+     * other locations.  "nginx -t" can warn of this (IDEM_WARN_TRUST_UNKNOWN).
+     * But if this location verifies no tokens, do not trust a scope that
+     * imitates the caller's name from a token.
      */
 
     if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_UNKNOWN
@@ -163,8 +164,8 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * the login that should set the scope was skipped, in this location or an
-     * earlier one
+     * the client may have chosen the scope: it should come from a login such as
+     * "auth_request", but the request has not passed that login
      */
 
     if (conf->scope_origin == NGX_HTTP_IDEMPOTENCY_FROM_AUTH
@@ -178,10 +179,10 @@ ngx_http_idempotency_judge_unknown(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Returns the trust in a scope that the client may have chosen.  The scope's
- * cells are marked as unverified only if the store also has verified callers.
- * Otherwise they stay unmarked, so that they are still found if the scope
- * becomes verified later.
+ * Returns the trust level for a scope that the client may have chosen.  The
+ * scope's entries in the store are marked as unverified only if the store also
+ * has verified callers.  Otherwise they stay unmarked, so that they remain
+ * usable if the scope becomes verified later.
  */
 
 static enum idem_trust
@@ -208,8 +209,9 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
         }
 
         /*
-         * a scope with "ISSUER#" imitates a caller's name from a token, but it
-         * is not suspect if the configured expression itself contains a "#"
+         * When a token names the caller, the name contains the token's issuer
+         * and a "#".  Return IDEM_TRUST_SUSPECT for a scope that imitates such
+         * a name, unless the configured expression itself contains a "#".
          */
 
         if (conf->verifier && ngx_strchr(expression->text.data, '#') == NULL
@@ -228,8 +230,9 @@ ngx_http_idempotency_distrust(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Makes the scope's digest, which a record keeps with each redirect that
- * replays must repeat.  One bit is flipped if the scope is verified.
+ * Makes the scope's digest.  A record stores one for each internal redirect
+ * that replays must repeat.  One bit is flipped for a verified scope, so that
+ * its digest differs from that of an equal unverified scope.
  */
 
 ngx_int_t
@@ -250,8 +253,8 @@ ngx_http_idempotency_scope_digest(ngx_str_t *scope, enum idem_trust trust,
 
 /*
  * Compares a scope with a stored digest.  Returns NGX_DECLINED if the scopes
- * differ, or if the stored scope is verified and this "trust" may not use
- * verified records.
+ * differ, or if the stored scope is verified and the argument "trust" is
+ * neither IDEM_TRUST_VERIFIED nor IDEM_TRUST_ANY.
  */
 
 ngx_int_t
@@ -274,7 +277,10 @@ ngx_http_idempotency_scope_matches(ngx_str_t *scope, enum idem_trust trust,
 }
 
 
-/* Two names may stand for one store. */
+/*
+ * Tells whether both locations use the same store.  Stores with different names
+ * count as the same if their URIs are equal.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_same_store(ngx_http_idempotency_loc_conf_t *a,
@@ -314,7 +320,10 @@ ngx_http_idempotency_is_from_client(ngx_str_t *name)
 }
 
 
-/* The variable says where a request goes, and not who sends it. */
+/*
+ * Tells whether the variable with this name says where a request goes, rather
+ * than who sends it.
+ */
 
 ngx_uint_t
 ngx_http_idempotency_is_place(ngx_str_t *name)

@@ -55,8 +55,8 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
     }
 
     /*
-     * ngx_http_idempotency_check_token() cannot detect a missing JWT claim if
-     * the scope reads it through a "map" or "set"
+     * refuse an empty scope here, because ngx_http_idempotency_check_token()
+     * misses an absent JWT claim that the scope reads through a "map" or "set"
      */
 
     if (ctx->scope.len == 0 && conf->verifier) {
@@ -83,8 +83,10 @@ ngx_http_idempotency_find_scope(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * NGX_OK: the request has no JWT, and *scope names its caller instead.
- * NGX_DECLINED: it needs a valid token, if the location verifies tokens.
+ * Tells whether the fallback scope applies.  Returns NGX_OK if the request has
+ * no JWT and *scope, the fallback scope's value, identifies the caller.  After
+ * NGX_DECLINED, the request needs a valid token if the location verifies
+ * tokens.
  */
 
 ngx_int_t
@@ -150,9 +152,10 @@ ngx_http_idempotency_is_complete(ngx_http_request_t *r,
 
 
 /*
- * Returns true if the request has no bearer token, or if the scope contains it,
- * as when the token is an API key.  Any other bearer token here is a broken
- * JWT, or identifies a caller that the scope would not distinguish from others.
+ * Returns true if the request has no bearer token, or if the fallback scope
+ * contains that token, as with an API key.  Otherwise the fallback scope must
+ * not be used: the token is a broken JWT, or the scope would not distinguish
+ * its caller from others.
  */
 
 static ngx_uint_t
@@ -180,8 +183,9 @@ ngx_http_idempotency_covers_bearer(ngx_http_request_t *r, ngx_str_t *scope)
 
 
 /*
- * Evaluates the former scope.  Returns NGX_DECLINED if none is configured, or
- * if this request would have been refused under it.
+ * Evaluates "idempotency_former_scope", the scope from before a change of the
+ * configuration.  Returns NGX_DECLINED if it is not set, or if the old
+ * configuration would have refused this request.
  */
 
 ngx_int_t
@@ -216,8 +220,9 @@ ngx_http_idempotency_former_scope(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * All variables that could name a caller are empty, as in "$host $account".  A
- * scope without such variables is shared on purpose.
+ * Tells whether all of the scope's variables that could name a caller are
+ * empty, such as $account in "$host $account".  Returns false if the scope has
+ * no such variable, because it is then shared on purpose.
  */
 
 ngx_uint_t
