@@ -1,8 +1,9 @@
 
 /*
- * Remembers what the token's variables held when the configuration read them.
- * They are empty, or come from another "idempotency_token", until the request
- * reaches the location that guards it.  scope/stale.c draws the conclusions.
+ * Records reads of a variable that comes from a token, such as
+ * $idempotency_caller.  Until the request reaches the guarding location, such a
+ * variable is empty or comes from another "idempotency_token". scope/stale.c
+ * uses the recorded reads to detect a scope that was computed too early.
  */
 
 
@@ -30,7 +31,11 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
 
     if (reads == NULL) {
 
-        /* do not note this read if no later read can give a better value */
+        /*
+         * do not start recording if no later read can give a better value: this
+         * location uses the configuration's only token verifier, or the
+         * response has begun
+         */
 
         if ((verifier && mcf->verifiers.nelts == 1) || r->header_sent) {
             return NGX_OK;
@@ -70,7 +75,10 @@ ngx_http_idempotency_note_read(ngx_http_request_t *r,
 }
 
 
-/* Kept among the pool's cleanups, which internal redirects do not clear. */
+/*
+ * Returns the recorded reads of the token's variables, or NULL.  They are kept
+ * in a pool cleanup, which survives internal redirects.
+ */
 
 ngx_http_idempotency_reads_t *
 ngx_http_idempotency_find_reads(ngx_http_request_t *r)

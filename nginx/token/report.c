@@ -122,8 +122,9 @@ ngx_http_idempotency_json_key_troubles(ngx_http_idempotency_text_t *text,
 
 
 /*
- * An nginx need not have a status page, so cli/doctor/tokens.c looks for memfds
- * of this name among the master's descriptors.
+ * Creates the memfd that reports the key file's problems to "idem doctor",
+ * which cannot rely on a status page. cli/doctor/tokens.c finds the memfd by
+ * its name among the master's descriptors.
  */
 
 void
@@ -140,7 +141,10 @@ ngx_http_idempotency_open_key_report(ngx_http_idempotency_key_file_t *file,
 }
 
 
-/* Overwrites the last report.  A reader ignores what follows the object. */
+/*
+ * Writes the key file's problems as a JSON object to the start of the memfd.
+ * "idem doctor" ignores any older bytes after the object.
+ */
 
 void
 ngx_http_idempotency_report_keys(ngx_http_idempotency_key_file_t *file,
@@ -167,7 +171,10 @@ ngx_http_idempotency_report_keys(ngx_http_idempotency_key_file_t *file,
     out = (ngx_file_t) { .fd = file->doctor, .log = log,
                          .name = ngx_string("memfd:idempotency-token-keys") };
 
-    /* nginx logs a failure, and the next report follows within a second */
+    /*
+     * ignore a failed write: nginx logs it, and the next report follows within
+     * a second
+     */
 
     if (!text.failed) {
         (void) ngx_write_chain_to_file(&out, text.first, 0, text.pool);

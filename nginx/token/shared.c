@@ -10,7 +10,9 @@
 #include "token.h"
 
 
-/* Key ids that are remembered; the oldest is forgotten first. */
+/*
+ * How many ids of signing keys are remembered.  The oldest is forgotten first.
+ */
 #define NGX_HTTP_IDEMPOTENCY_KNOWN        4096
 
 /*
@@ -22,7 +24,10 @@
 #define NGX_HTTP_IDEMPOTENCY_SCORE_ALARM  (3 * NGX_HTTP_IDEMPOTENCY_MISS)
 #define NGX_HTTP_IDEMPOTENCY_SCORE_MAX    (25 * NGX_HTTP_IDEMPOTENCY_MISS)
 
-/* Seconds after the last miss at which the alarm ends in any case. */
+/*
+ * The alarm about missing signing keys ends at the latest this many seconds
+ * after a token last needed such a key.
+ */
 #define NGX_HTTP_IDEMPOTENCY_MISS_TIME    900
 
 
@@ -34,14 +39,18 @@ typedef struct {
 
 
 struct ngx_http_idempotency_key_state_s {
-    /* without the lock: a lost update does no harm */
+    /*
+     * "score" and "missed" are updated without the lock, because a lost update
+     * does no harm
+     */
     ngx_atomic_t                     score;
     /* when a token's signing key was last found missing */
     ngx_atomic_t                     missed;
     /* when the file's text last changed */
     ngx_atomic_t                     changed;
 
-    ngx_uint_t                       known_count;  /* ever added */
+    /* how many ids were ever added to "known" */
+    ngx_uint_t                       known_count;
     uint64_t                         known[NGX_HTTP_IDEMPOTENCY_KNOWN];
 
     /*
@@ -102,7 +111,10 @@ ngx_http_idempotency_init_key_zone(ngx_shm_zone_t *zone, void *data)
     file = zone->data;
     file->shpool = (ngx_slab_pool_t *) zone->shm.addr;
 
-    /* a new mapping is full of zeros, and its pages stay unused until needed */
+    /*
+     * Zero the new state only up to its large texts.  A new mapping is already
+     * full of zeros, and untouched pages use no memory.
+     */
 
     if (file->shpool->data == NULL) {
         file->shpool->data = ngx_slab_alloc(file->shpool,
@@ -151,7 +163,7 @@ ngx_http_idempotency_share_keys(ngx_http_idempotency_key_file_t *file,
     news = 0;
 
     if (file->reading.order <= now->reading.order) {
-        /* another process has read the file since */
+        /* another process has read the file more recently than this one */
 
     } else if (ngx_memcmp(file->reading.digest, now->reading.digest,
                           IDEM_SHA256_LEN)
@@ -283,8 +295,9 @@ ngx_http_idempotency_is_known(ngx_http_idempotency_key_state_t *state,
 
 
 /*
- * A hash collision does little harm: an unknown signing key looks withdrawn, so
- * the client gets 401 instead of 503.
+ * Hashes the id of a signing key.  A collision does little harm: a new key is
+ * mistaken for one that the issuer has withdrawn, so the client gets 401
+ * instead of 503.
  */
 
 static uint64_t
@@ -303,9 +316,9 @@ ngx_http_idempotency_keys_changed(ngx_http_idempotency_key_file_t *file)
 
 
 /*
- * Raises the score if a token's signing key is missing, and lowers it
- * otherwise.  In normal traffic the score stays 0, so nothing is written to
- * shared memory.
+ * Updates the score that triggers the alarm about missing signing keys.  It
+ * rises if a token's key is missing, and falls otherwise.  In normal traffic it
+ * stays 0, so nothing is written to shared memory.
  */
 
 void

@@ -67,8 +67,9 @@ ngx_http_idempotency_find_token(ngx_http_request_t *r,
 
 
 /*
- * NGX_DECLINED: there are two values.  The backend might take the other one,
- * and its response would be recorded for the wrong caller.
+ * Reads the token from one header field or cookie.  Returns NGX_DECLINED if the
+ * request has two different values for it.  Idem and the backend might pick
+ * different ones, and the response would be recorded for the wrong caller.
  */
 
 static ngx_int_t
@@ -105,7 +106,11 @@ ngx_http_idempotency_from_source(ngx_http_request_t *r,
 }
 
 
-/* nginx's own function ignores the case of names, and finds only the first. */
+/*
+ * Reads all cookies with this name from a Cookie header, and returns
+ * NGX_DECLINED if their values differ.  nginx's own cookie parser ignores the
+ * case of names, and finds only the first.
+ */
 
 static ngx_int_t
 ngx_http_idempotency_from_cookies(ngx_str_t *line, ngx_str_t *name,

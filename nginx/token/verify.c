@@ -1,6 +1,7 @@
 
 /*
- * From a token to the values of its variables, or to the reason of a refusal.
+ * Verifies a token, and yields the values of its variables or the reason for
+ * refusing it.
  */
 
 
@@ -8,8 +9,8 @@
 
 
 /*
- * The seconds that may pass between the download of a key file and its mtime,
- * including a margin for rounding.
+ * A key file's mtime may be this many seconds later than the download of its
+ * keys.  This includes a margin for rounding.
  */
 #define NGX_HTTP_IDEMPOTENCY_KEYS_LAG  2
 
@@ -133,8 +134,9 @@ ngx_http_idempotency_verify_token(ngx_http_request_t *r,
 
 
 /*
- * The claims are checked before the signature.  An expired token of an unknown
- * key must get the 401 that makes its client renew it, not a 503.
+ * Checks the token's claims first, and then its signature.  An expired token
+ * with an unknown signing key must get the 401 that makes the client renew it,
+ * not a 503.
  */
 
 static ngx_http_idempotency_jwt_e
@@ -179,8 +181,9 @@ ngx_http_idempotency_judge_token(ngx_http_request_t *r,
     }
 
     /*
-     * a signing key that the file lacks looks like a wrong signature if the
-     * issuer's keys have no "kid", or reuse a "kid"
+     * count a wrong signature as a missing signing key too: if the issuer's
+     * keys have no "kid", or reuse one, a missing key shows up as a wrong
+     * signature
      */
 
     if (result == IDEM_JWT_SIGNATURE || result == IDEM_JWT_WRONG_ALGORITHM) {
@@ -252,12 +255,13 @@ ngx_http_idempotency_check_signature(ngx_http_idempotency_key_file_t *file,
  * Tells whether the token's signing key, which the file lacks, was withdrawn by
  * the issuer.  Otherwise it may be a new key that has not been fetched yet.
  *
- * The key counts as withdrawn if the file once had it.  A restart forgets such
- * keys, so it also counts as withdrawn if the file is newer than the token: an
- * issuer publishes a key before signing with it.
+ * The key counts as withdrawn if the file once had it.  But nginx forgets old
+ * keys when it restarts.  So the key also counts as withdrawn if the file is
+ * newer than the token, because an issuer publishes a key before signing with
+ * it.
  *
  * That guess is wrong if the file is a fresh copy of old keys.  The client then
- * renews its token in vain, and gets the 503 afterwards.
+ * renews its token in vain, and the new token gets 503 "token-key-unknown".
  */
 
 static ngx_uint_t
@@ -268,7 +272,10 @@ ngx_http_idempotency_is_withdrawn(ngx_http_idempotency_key_file_t *file,
 
     if (ngx_http_idempotency_was_known(file, jwt->key_id)) {
 
-        /* if the issuer still signs with it, renewing will not help */
+        /*
+         * report the removed key if the issuer still signs with it, because
+         * then a new token will not help the client
+         */
 
         if (jwt->issued > ngx_http_idempotency_keys_changed(file)) {
             ngx_http_idempotency_miss_key(file, jwt, "is no longer in", log);
@@ -277,7 +284,10 @@ ngx_http_idempotency_is_withdrawn(ngx_http_idempotency_key_file_t *file,
         return 1;
     }
 
-    /* the result below is only a guess, so log the missing key in any case */
+    /*
+     * the code below only guesses whether the issuer has withdrawn the key, so
+     * log the missing key in any case
+     */
 
     ngx_http_idempotency_miss_key(file, jwt, "is not in", log);
 
@@ -308,7 +318,10 @@ ngx_http_idempotency_first_seen(ngx_http_idempotency_key_file_t *file,
 }
 
 
-/* Anybody can cause this line, so it is an error only once a minute. */
+/*
+ * Logs and counts a token whose signing key is missing or unusable.  Any client
+ * can trigger this message, so it has the level "error" only once a minute.
+ */
 
 static void
 ngx_http_idempotency_miss_key(ngx_http_idempotency_key_file_t *file,
