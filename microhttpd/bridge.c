@@ -1,9 +1,12 @@
-/* Makes a connection wait for the driver, and wakes it for the reply. */
+/*
+ * Makes an HTTP connection wait while the driver (src/host/driver.h) handles its request, and wakes the
+ * connection when the driver replies.
+ */
 #include "adapter.h"
 
 #include "../src/base/container.h"
 
-/* Afterwards the request may be gone, and the adapter too. */
+/* Wakes the waiting request.  Once woken, the request may be freed, and the adapter too. */
 void
 idem_mhd_wake(struct idem_exchange *exchange)
 {
@@ -20,7 +23,7 @@ idem_mhd_wake(struct idem_exchange *exchange)
 		wake(wake_cls);
 }
 
-/* The handler's thread must not use the guard, so it gets copies. */
+/* Copies the id, attempt and claim for the handler, whose thread must not use exchange.guard. */
 static void
 describe_execution(struct request *request)
 {
