@@ -11,11 +11,12 @@
 
 /* Pointers into the text; NULL if it has no such part. */
 struct parts {
-	const char *body;     /* after the scheme, or the whole text */
-	const char *at;       /* the last "@"; NULL if it is in a file's path, or a bad port follows it */
-	const char *password; /* ends at "at", or else with the text */
-	const char *equals;   /* the "=" of the first secret option */
-	bool is_url;          /* the body follows "://" */
+	const char *body; /* after the scheme, or the whole text */
+	const char *at;   /* the last "@"; NULL if it is in a file's path, or a bad port follows it */
+	/* the password ends at parts.at, or at the end of the text if parts.at is NULL */
+	const char *password;
+	const char *equals; /* the "=" of the first secret option */
+	bool is_url;        /* the body follows "://" */
 };
 
 static const char *
@@ -58,7 +59,10 @@ find_secret_option(const char *text)
 	return NULL;
 }
 
-/* A shell or nginx cuts "redis://user:pass;word@host" short, which leaves a port that is no number. */
+/*
+ * Returns the first port that is not a number, or NULL.  Such a port results when a shell or nginx cuts
+ * "redis://user:pass;word@host" at the ";".
+ */
 static const char *
 find_bad_port(const char *hosts)
 {

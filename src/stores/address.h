@@ -22,7 +22,7 @@ char *idem_address_public(const char *text, size_t len, char buf[ADDRESS_MAX]);
 /* Calls idem_address_public() for a string.  The result lives until the end of the enclosing block. */
 #define PUBLIC_ADDRESS(text) idem_address_public(text, SIZE_MAX, (char[ADDRESS_MAX]){0})
 
-/* Parts of the text, which may overlap.  A length of 0 means that there is none. */
+/* The secret parts of an address, which may overlap.  An absent part has the length 0. */
 struct address_secrets {
 	struct idem_bytes password; /* up to the last "@" */
 	struct idem_bytes option;   /* everything after the first "password=" or the like */
@@ -35,8 +35,8 @@ bool idem_address_has_secret(const char *text);
 bool idem_address_is_ambiguous(const char *text);
 
 /*
- * Returns advice if an option of the URI's kind of store stands inside the address or another option's value,
- * or else NULL.  This function is defined in uri.c, so a plugin cannot call it.
+ * Returns advice if one of the store's options is misplaced inside the address or inside another option's
+ * value.  Otherwise returns NULL.  A plugin cannot call this function, which is defined in uri.c.
  */
 const char *idem_address_nested_option(const char *text);
 

@@ -29,31 +29,34 @@ bool idem_doubt_index_is_denied(struct idem_store *store);
 /* What an open store does for the index of doubts.  Each role after INDEX_WRITER is a writer too. */
 enum index_role {
 	INDEX_READER,
-	INDEX_WRITER,     /* adds its doubts to the index, and sends heartbeats after its first claim */
-	INDEX_KEEPER,     /* for the packages: like INDEX_MAINTAINER, but searches less */
+	/* adds its keys in doubt to the index, and renews a heartbeat there after its first claim */
+	INDEX_WRITER,
+	/* for the packages: like INDEX_MAINTAINER, but runs fewer full-speed scans of all keys */
+	INDEX_KEEPER,
 	INDEX_GATEWAY,    /* builds and repairs the index once it has made many claims */
 	INDEX_MAINTAINER, /* builds and repairs the index at once, and slowly checks all keys */
 };
 
 /*
- * Sets the store's role.  With INDEX_KEEPER or a later role, an LMDB store runs its scans in the background.
+ * Sets the store's role.  With a role >= INDEX_KEEPER, an LMDB store runs its scans in the background.
  * The memory store ignores the role.
  */
 void idem_doubt_index_set_role(struct idem_store *store, enum index_role role);
 
 /*
- * Declares that this process may exit without closing the store.  For its first few claims, the store then
- * removes the process's heartbeat whenever it holds no more locks.
+ * Declares that this process may exit without closing the store.  For its first few claims, the process then
+ * removes its heartbeat from the index of doubts whenever it holds no lock.
  */
 void idem_doubt_index_expect_exit(struct idem_store *store);
 
-/* For stores: the last byte of a cursor says what its scan reads. */
+/* For implementations of stores: the last byte of a cursor says what the scan reads. */
 #define SCAN_MODE_AT (IDEM_CURSOR_LEN - 1)
 
 enum {
 	SCAN_ALL,
 	SCAN_DOUBTS,
-	SCAN_SEARCH, /* on a server: shows nothing, and adds all unfinished cells to the index */
+	/* only for a server store: adds all locks and doubts to the index, and never calls found() */
+	SCAN_SEARCH,
 };
 
 #endif

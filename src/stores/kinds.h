@@ -43,19 +43,20 @@ struct store_kind {
 	const char *min_size_text, *max_size_text;
 	bool remembers_size; /* size=0 keeps the size of an existing store */
 
-	uint64_t default_timeout_ms; /* 0: the host chooses it */
+	uint64_t default_timeout_ms; /* 0: the hosting program chooses the timeout */
 
 	/* Where the keys are.  Exactly one is true. */
 	bool in_region;    /* in shared memory that the host provides */
 	bool in_directory; /* in files of this machine */
 	bool on_server;    /* on a server; such a store supports idem_store_observe() */
 
-	bool may_evict;         /* its server may drop keys, and it has the option "evicting" */
-	bool scans_key_by_key;  /* a page of a scan costs an operation for each key */
-	bool has_transactions;  /* a backend can record a response in its own transaction */
-	const char *limit_name; /* the setting that limits its size; NULL: a client sees no limit */
-	size_t payload_max;     /* of one cell */
-	size_t reserve_pages;   /* the most pages of its disk that it keeps for running requests */
+	bool may_evict;        /* the server may drop keys, and the URI accepts the option "evicting" */
+	bool scans_key_by_key; /* a page of a scan costs an operation for each key */
+	bool has_transactions; /* a backend can record a response in its own transaction */
+	/* the name of the setting that limits the store's size; NULL if Idem knows of no limit */
+	const char *limit_name;
+	size_t payload_max;   /* of one cell */
+	size_t reserve_pages; /* the most pages of its disk that it keeps for running requests */
 
 	/*
 	 * These return a library status, and may explain a failure in why.  Only open() and usage() are
@@ -79,11 +80,13 @@ struct store_kind {
 	/* Removes some expired cells, as idem_memory_expire() does.  NULL: the store does that by itself. */
 	int (*expire)(struct idem_store *store, bool *ret_more);
 
-	/* Tells whether a server would forget the keys at a restart, or a directory is remote.  May be NULL.
+	/*
+	 * Tells whether the store is unsafe: its server would forget the keys at a restart, or its directory
+	 * is remote.  May be NULL.
 	 */
 	bool (*is_unsafe)(const struct store_uri *uri, struct idem_store *store);
 
-	/* Estimates the bytes that a record takes.  NULL: the host measures the store's growth instead. */
+	/* Estimates the bytes that a record takes.  If NULL, the store's growth is measured instead. */
 	size_t (*footprint)(size_t payload_bytes);
 };
 

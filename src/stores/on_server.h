@@ -31,8 +31,8 @@ uint64_t idem_store_get_extra_ms(struct idem_store *store, uint64_t timeout_ms);
 void idem_store_hurry(struct idem_store *store);
 
 /*
- * Sends PostgreSQL nothing until the next call, so that a serverless database can sleep.  Returns false if
- * the store has work, is in trouble, or is of another kind.
+ * Stops all traffic to PostgreSQL until the store is used again, so that a serverless database can sleep.
+ * Returns false if the store has work, has connection trouble, or is not a PostgreSQL store.
  */
 bool idem_store_rest(struct idem_store *store);
 

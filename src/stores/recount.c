@@ -1,11 +1,14 @@
-/* Tells a census whether it must count the keys in doubt again: see recount.h. */
+/* Decides whether the keys in doubt must be counted again: see recount.h. */
 #include "recount.h"
 
 #include "../engine/doubt.h"
 #include "../engine/guard_submit.h"
 #include "server/store.h"
 
-/* With fewer doubts, always count again: that costs no more than asking whether they have changed. */
+/*
+ * If fewer keys than this are in doubt, they are always counted again.  Counting so few costs no more than
+ * asking the server whether they have changed.
+ */
 #define DOUBTS_MIN 8
 #define PER_DOUBT_MS 2000
 #define LIMIT_MS 1800000 /* count again after half an hour at the latest */
@@ -32,7 +35,10 @@ idem_recount_add(struct idem_recount *recount, const struct idem_cell *cell)
 		return;
 	if (idem_cell_is_in_doubt(cell)) {
 		recount->doubts++;
-		/* Count again soon enough to see abandoned work before it expires. */
+		/*
+		 * If no retry comes, the cause of this doubt may change to IDEM_CAUSE_ABANDONED.  Count again
+		 * soon enough to see that before the key expires.
+		 */
 		limit_ms = cell->retain_ms / 4;
 	} else {
 		/* count again when the lease ends: its owner may be dead */

@@ -10,22 +10,25 @@
 
 #include <idem/store.h>
 
-/* What is known of the last count.  With all zeros, the next one is due. */
+/* Describes the last count of the keys in doubt.  If all members are zero, a new count is due. */
 struct idem_recount {
 	uint64_t began_ms, news, doubts;
 	uint64_t limit_ms; /* the count may be reused for at most this long */
 };
 
-/* Call these when a count begins, and for each cell that it finds. */
+/*
+ * Call idem_recount_begin() when a count of the keys in doubt begins, and idem_recount_add() for each cell
+ * that the count finds.
+ */
 void idem_recount_begin(struct idem_recount *recount, struct idem_store *store);
 void idem_recount_add(struct idem_recount *recount, const struct idem_cell *cell);
 
-/* Call it only if the last count was exact. */
+/* Tells whether the keys in doubt must be counted again.  Call it only if their last count was exact. */
 bool idem_recount_is_due(const struct idem_recount *recount, struct idem_store *store);
 
 /*
- * Call this instead of a count that is not due.  It asks the server whether the doubts have changed, and a
- * later idem_recount_is_due() uses the answer.
+ * Call this when you skip counting the keys in doubt.  It asks the server whether the doubts have changed,
+ * and a later idem_recount_is_due() uses the answer.
  */
 void idem_recount_skip(struct idem_store *store);
 

@@ -13,7 +13,7 @@
 #define IDEM_SQLITE_EXAMPLE "sqlite:/var/lib/myapp/idem"
 #define IDEM_SQLITE_PAYLOAD_MAX ((size_t)128 << 20)
 
-/* Works in a build without this store too. */
+/* This function works even in a build without the SQLite store. */
 static inline bool
 idem_uri_is_sqlite(const char *text)
 {

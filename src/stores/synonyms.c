@@ -1,7 +1,8 @@
 /*
  * Lists the URI options of other PostgreSQL and Redis clients.  Idem drops an option only if it tunes that
- * client's own pool, statements or session.  An option that asks to verify the server, or that separates
- * keys, is translated.  If it is not listed here, the URI is refused.
+ * client's own pool, statements or session.  An option that asks to verify the server, or that selects a
+ * separate set of keys, is translated.  A URI with another client's option that is not listed here is
+ * refused.
  */
 #include "synonyms.h"
 
@@ -21,7 +22,10 @@ const struct uri_synonym idem_postgres_synonyms[] = {
 	{.from = "sslcert=", .beside = "sslaccept=accept_invalid_certs"},
 	{.from = "sslaccept=accept_invalid_certs"},
 
-	/* The TLS of pg, Postgres.js and asyncpg.  Of the values of ssl=, libpq accepts only true. */
+	/*
+         * The TLS options of pg, Postgres.js and asyncpg.  libpq accepts ssl=true, but no other value of
+         * ssl=.
+         */
 	{.from = "sslmode=no-verify", .to = "sslmode=require"},
 	{.from = "ssl=", .to = "ssl=", .beside = "sslmode="},
 	{.from = "ssl=", .to = "ssl=", .beside = STRICT},
@@ -87,7 +91,7 @@ const struct uri_synonym idem_postgres_synonyms[] = {
 };
 
 const struct uri_synonym idem_redis_synonyms[] = {
-	/* The TLS and the login of redis-py, Celery and go-redis */
+	/* The TLS and login options of redis-py, Celery and go-redis */
 	{.from = "ssl_cert_reqs=none", .to = "verify=none"},
 	{.from = "ssl_cert_reqs=CERT_NONE", .to = "verify=none"},
 	{.from = "ssl_cert_reqs=", .to = "verify=full"},
@@ -98,7 +102,7 @@ const struct uri_synonym idem_redis_synonyms[] = {
 	{.from = "skip_verify=false", .to = "verify=full"},
 	{.from = "username=", .to = "user="},
 
-	/* ioredis.  Idem tries the addresses of both families. */
+	/* The options of ioredis.  "family" is dropped, because Idem tries both IPv4 and IPv6. */
 	{.from = "commandTimeout="},
 	{.from = "connectionName="},
 	{.from = "connectTimeout="},
@@ -139,7 +143,7 @@ const struct uri_synonym idem_redis_synonyms[] = {
 	{0},
 };
 
-/* The option ends at "&", or with the text. */
+/* Tells whether the option matches the pattern.  The option ends at "&" or at the end of the string. */
 static bool
 fits(const char *pattern, const char *option)
 {

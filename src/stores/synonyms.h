@@ -1,4 +1,7 @@
-/* Translates the options of a server's other clients, so that an application's own URL works. */
+/*
+ * Translates the URI options of other PostgreSQL and Redis clients, so that Idem accepts the URL that an
+ * application already uses.
+ */
 #ifndef IDEM_STORES_SYNONYMS_H
 #define IDEM_STORES_SYNONYMS_H
 
@@ -11,7 +14,7 @@
 struct uri_synonym {
 	const char *from;   /* NULL ends the list */
 	const char *to;     /* "NAME=" keeps the value; NULL drops the option */
-	const char *beside; /* if it is set, the row applies only if the URI has this option too */
+	const char *beside; /* NULL, or a second option that the URI must have for this rule to apply */
 };
 
 extern const struct uri_synonym idem_postgres_synonyms[], idem_redis_synonyms[];

@@ -24,7 +24,10 @@ free_secret(char *text)
 	free(text);
 }
 
-/* Replaces *text, which may be NULL, with the three parts.  They may point into it. */
+/*
+ * Replaces *text, which may be NULL, with the concatenation of the three parts.  The parts may point into
+ * *text.
+ */
 static bool
 join(char **text, struct idem_bytes first, const char *middle, struct idem_bytes last)
 {
@@ -59,8 +62,8 @@ refuse(const struct store_kind *kind, enum uri_fault_type type, const char *text
 }
 
 /*
- * Refuses a text that has an option inside another's value.  This must run first, because later steps remove
- * that value or quote it in a message.
+ * Refuses a text in which one option is inside another option's value.  Call it before the other parsing
+ * steps, because they remove that value or quote it in a message.
  */
 static int
 check_nesting(const struct store_kind *kind, const char *text, struct uri_fault *ret_fault)
@@ -217,7 +220,7 @@ take_option(struct store_uri *uri, const char *text, size_t len, struct uri_faul
 	return rc;
 }
 
-/* Takes an option of another client under Idem's name for it, or drops it. */
+/* Translates another client's option into Idem's equivalent, or drops it. */
 static int
 take_synonym(struct store_uri *uri, const struct uri_synonym *row, const char *text, size_t len,
              struct uri_fault *ret_fault)
@@ -276,8 +279,9 @@ take_all(struct store_uri *uri, const char *text, struct uri_fault *ret_fault)
 }
 
 /*
- * Tells whether the URI ends in a directory, a prefix or a password.  A line break can be a working part of
- * those, so removing it would hide the stored keys, or fail the login.
+ * Tells whether the URI ends in a directory, a prefix or a password.  Such a URI is not trimmed, because a
+ * final line break may be part of the value that is in use.  Without the line break, Idem would not find its
+ * stored keys, or could not log in.
  */
 static bool
 ends_in_free_text(const struct store_kind *kind, const char *text)
@@ -410,7 +414,8 @@ idem_uri_explain(const struct uri_fault *fault, char *why, size_t cap)
 		(void)snprintf(why, cap, "%s", idem_strerror(IDEM_E_NOMEM));
 		break;
 	case URI_FAULT_SCHEME:
-		if (text[strcspn(text, ":=")] == '=') { /* any of its values may be a secret */
+		/* do not quote a list of key=value: any value may be a secret */
+		if (text[strcspn(text, ":=")] == '=') {
 			(void)snprintf(why, cap,
 			               "the store must be a URI, not a list of key=value: for PostgreSQL, "
 			               "write postgres://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=MODE");

@@ -12,7 +12,10 @@
 #include "address.h"
 #include "options.h"
 
-/* The parser drops these from a URI's end, unless that is a directory, a prefix or a password. */
+/*
+ * The parser trims these characters from a URI's end, unless the URI ends in a directory, a prefix or a
+ * password.
+ */
 #define URI_WHITE_SPACE " \t\r\n"
 
 struct store_kind;
@@ -51,12 +54,13 @@ enum uri_fault_type {
 	URI_FAULT_KEY_FILE,
 };
 
-/* Why a URI was refused.  A host writes its own message from this, or calls idem_uri_explain(). */
+/* Why a URI was refused.  The caller writes its own message from this, or calls idem_uri_explain(). */
 struct uri_fault {
 	enum uri_fault_type type;
 	const struct store_kind *kind;   /* NULL: the scheme is unknown */
 	const struct uri_option *option; /* NULL: no known option is at fault */
-	char text[ADDRESS_MAX];          /* the wrong part without secrets, or the fix for a nested option */
+	/* the invalid text without secrets; for URI_FAULT_NESTED, how to fix the URI */
+	char text[ADDRESS_MAX];
 };
 
 /*

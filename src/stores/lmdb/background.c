@@ -7,7 +7,10 @@
 #include "../offload.h"
 #include "layout.h"
 
-/* A cancelled page keeps its thread and its reader slot for as long as the disk hangs. */
+/*
+ * Limits the scan threads, because a cancelled scan keeps its thread and its reader slot for as long as the
+ * disk hangs.
+ */
 #define THREADS_MAX 64
 
 struct scan_job {
@@ -108,7 +111,7 @@ cancel_job(struct scan_job *job)
 void
 idem_lmdb_scan_cancel(struct idem_store *base, struct idem_scan *scan)
 {
-	if (((struct lmdb_store *)base)->is_gateway) /* other handles have no pending scans */
+	if (((struct lmdb_store *)base)->is_gateway) /* without is_gateway, a scan is never pending */
 		cancel_job(scan->store_data);
 }
 

@@ -22,15 +22,18 @@ idem_lmdb_estimate_limit(const char *path, size_t size, const struct idem_lmdb_u
 	available = (uint64_t)st.st_size + (uint64_t)fs.f_bavail * fs.f_frsize;
 	reserve = MIN(reserve, LMDB_RESERVE_PAGES_MAX * (uint64_t)sysconf(_SC_PAGESIZE));
 	/*
-	 * A store refuses new keys when only its reserve is free, normally at 15/16 of its size.  A small
-	 * disk does not shrink the reserve.  So choose the limit such that refusals still begin at 15/16 of
-	 * it.
+	 * A store refuses new keys when only its reserved space is free, normally at 15/16 of its size limit.
+	 * The reserved space is just as large on a small disk.  So lower the limit such that refusals still
+	 * begin at 15/16 of it.
 	 */
 	available = MIN(available, (available - MIN(available, reserve)) / 15 * 16);
 	return MIN(usage->bytes_total, MAX(available, usage->bytes_used));
 }
 
-/* A record takes 200 bytes for its cell.  Its payload shares a page with others, or takes whole pages. */
+/*
+ * A record takes 200 bytes for its cell, plus space for its payload.  A payload either shares a page with
+ * other payloads, or takes whole pages.
+ */
 size_t
 idem_lmdb_estimate_footprint(size_t payload_bytes)
 {

@@ -1,4 +1,4 @@
-/* Estimates how much an LMDB store can hold, so that a host can warn before it is full. */
+/* Estimates how much an LMDB store can hold, so that Idem can warn before the store is full. */
 #ifndef IDEM_STORES_LMDB_ESTIMATE_H
 #define IDEM_STORES_LMDB_ESTIMATE_H
 

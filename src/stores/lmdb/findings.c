@@ -1,5 +1,6 @@
 /*
- * Repairs the list of unfinished cells with the findings of scans: see unfinished.h.
+ * Repairs the list of unfinished cells (locks and doubts) with "findings": the missing or stale entries that
+ * scans have found.  See unfinished.h.
  *
  * It is safe to drop a finding, because the next scan reads the same cells again.
  */
@@ -11,8 +12,8 @@
 /* Bounds the queue to 16 MB while the writer is blocked. */
 #define QUEUED_MAX 4096
 /*
- * A transaction stops applying findings after this many list entries, because requests need the writer thread
- * too.
+ * A transaction stops repairing the list of unfinished cells after this many entries, because requests need
+ * the writer thread too.
  */
 #define PLACES_PER_COMMIT 2048
 /* The disk space of one entry in the list of unfinished cells, assuming half-full pages. */
@@ -59,7 +60,7 @@ idem_lmdb_findings_clear(struct lmdb_env *env)
 		free(take_finding(env));
 }
 
-/* The cell may have been claimed again since the scan. */
+/* Checks the cell again before removing its entry, because it may have been claimed since the scan. */
 static int
 remove_if_stale(const struct lmdb_env *env, MDB_txn *txn, struct place place)
 {
@@ -75,8 +76,8 @@ static bool
 is_useful(const struct lmdb_env *env, const struct finding *finding, const struct coverage *coverage)
 {
 	/*
-	 * Skip an outdated finding: after its scan, the files were reopened, or an older Idem wrote to the
-	 * store.
+	 * A scan's result is out of date if, since that scan, the files were reopened or an older version of
+	 * Idem has written to the store.
 	 */
 	if (finding->generation != env->generation || finding->commit < coverage->since_commit)
 		return false;
@@ -87,8 +88,8 @@ is_useful(const struct lmdb_env *env, const struct finding *finding, const struc
 }
 
 /*
- * Deducts the space for the finding's entries from room.  Returns false if too little would be left: half of
- * a full store's reserve must remain for the responses of running requests.
+ * Deducts the space for the new list entries from room->bytes.  Returns false if too little would be left:
+ * half of the store's reserved space must remain for the responses of running requests.
  */
 static bool
 take_room(struct room *room, const struct finding *finding)

@@ -16,11 +16,11 @@
 #define QUICK_PART_OF_COMMIT 0.6
 #define SLOW_US 1200
 #define AVERAGED_FLUSHES 16
-/* One stall must not make a fast disk count as slow. */
+/* Caps each measured time, so that one stall does not make a fast disk count as slow. */
 #define SAMPLE_MAX_US 3000
 /*
- * Each commit lowers the average flush time a little, so that flushing is tried again after some hundred
- * commits.
+ * While the average flush time is high, a busy writer does not flush after each commit.  So each commit
+ * multiplies the average by this factor, and flushing is tried again after a few hundred commits.
  */
 #define DECAY_PER_COMMIT 0.9997
 

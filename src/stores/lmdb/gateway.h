@@ -5,8 +5,8 @@
 #include <idem/store.h>
 
 /*
- * Makes the handle's scans read in the background, and repair the list of unfinished cells.  Ignores a store
- * of another kind.
+ * Makes this store's scans read in the background.  Those scans also repair the list of unfinished cells.
+ * Ignores a store of another kind.
  */
 void idem_lmdb_serve_gateway(struct idem_store *base);
 

@@ -2,8 +2,8 @@
  * Pauses briefly between two commits, so that more operations join the second one.
  *
  * With a fast backend, the response is ready for recording right after its claim is answered, and the
- * client's next claim may follow as quickly.  Without a pause, each would just miss the next commit, and wait
- * for three flushes instead of two.
+ * client's next claim may follow as quickly.  Without a pause, each of these operations would just miss a
+ * commit and have to wait for the next: three flushes instead of two.
  *
  * With a slow backend or busy processors, a pause only delays the other operations.  So pauses have a budget.
  * The budget gains the time that pauses are estimated to save, plus 2% of the writer's time.  It loses the
@@ -17,7 +17,7 @@
 #define PAUSE_MAX_US 2000
 #define POLL_US 50
 #define ALLOWANCE_PERCENT 2
-/* Bounds both savings and debt, so that the writer soon adapts to a new load. */
+/* The budget for pauses stays within plus or minus this, so that the writer soon adapts to a new load. */
 #define BUDGET_MAX_US 20000
 
 size_t
@@ -33,9 +33,11 @@ idem_lmdb_count_waiting(struct lmdb_env *env)
 }
 
 /*
- * Pauses until the expected number of operations is queued, but at most for limit_us.  Returns the time
- * saved, which is negative if too few came or this thread woke too late.  It polls, so that other threads
- * need not wake the writer for each operation that they add.
+ * Pauses until the expected number of operations is queued, but at most for limit_us.  Polls the queue, so
+ * that other threads need not wake this thread for each operation.
+ *
+ * Returns an estimate of the time saved: the unused part of limit_us, which is negative if this thread woke
+ * too late.  Returns 0 if it did not pause, and minus the time paused if too few operations came.
  */
 static int64_t
 pause_for(struct lmdb_env *env, size_t expected, int64_t limit_us)
@@ -57,8 +59,8 @@ void
 idem_lmdb_gather(struct lmdb_env *env, size_t expected, uint64_t commit_us)
 {
 	/*
-	 * Each operation waits for two pauses, so a pause that is longer than half a commit costs more than
-	 * it saves.
+	 * Limit the pause to half a commit's time.  Each operation waits through two pauses, so a longer
+	 * pause would cost more than the commit that it saves.
 	 */
 	int64_t limit_us = (int64_t)MIN(commit_us / 2, PAUSE_MAX_US);
 	int64_t budget_us = env->pause_budget_us + (int64_t)commit_us * ALLOWANCE_PERCENT / 100;

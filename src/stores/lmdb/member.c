@@ -5,9 +5,9 @@
  * attach it.  Unlike a file, it needs no disk and writes no responses to disk.  It disappears with its last
  * user, so it is never stale.
  *
- * The team's name selects a range of bytes in idem.run.  Each member locks the byte whose offset in that
- * range is the segment's id, so that new members find the segment.  It locks a second byte to show that it is
- * alive.  A process id could not show that, because ids repeat across PID namespaces.
+ * The team's name selects a range of bytes in idem.run.  Each member locks one byte in that range.  The
+ * byte's offset tells new members the segment's id.  A member locks a second byte to show that it is alive.
+ * A process id could not show that, because ids repeat across PID namespaces.
  */
 #include <errno.h>
 #include <string.h>
@@ -19,7 +19,10 @@
 #include "../shared_lock.h"
 #include "team.h"
 
-/* A team's range in idem.run has this many lock bytes for segment ids, and then as many for members. */
+/*
+ * Each team of processes has 2 * IDS bytes in idem.run that it can lock.  The first half has one byte for
+ * each shared memory id, and the second half has one for each member.
+ */
 #define IDS ((off_t)1 << 32)
 
 /*
@@ -40,7 +43,9 @@ make_name(const struct lmdb_env *env, uint8_t name[IDEM_SHA256_LEN])
 	       idem_sha256_end(&sha, name) == IDEM_OK;
 }
 
-/* Returns the start of the team's range in idem.run.  It lies beyond the bytes that run.c locks. */
+/*
+ * Returns the offset of the bytes that this team locks in idem.run.  They lie beyond those that run.c locks.
+ */
 static off_t
 range_of(const uint8_t *name)
 {
@@ -56,8 +61,8 @@ attach(int id)
 }
 
 /*
- * Attaches the team's existing segment, or returns NULL.  The last member may just have died, and the id may
- * then belong to an unrelated segment, so the segment is checked.
+ * Attaches the team's existing segment, or returns NULL.  Verifies the segment, because its id may have been
+ * reused if the last member has just died.
  */
 static struct team *
 find(const struct lmdb_env *env, const uint8_t *name, int *ret_id)

@@ -1,4 +1,4 @@
-/* Reads and writes the two records that describe the whole store: its meta record and its coverage. */
+/* Reads and writes the two records that describe the whole store: struct meta and struct coverage. */
 #include <string.h>
 
 #include "unfinished.h"
@@ -28,7 +28,7 @@ idem_lmdb_meta_get(const struct lmdb_env *env, MDB_txn *txn, struct meta *ret_me
 		return MDB_INCOMPATIBLE;
 	if (ret_meta->version != IDEM_LMDB_VERSION || value.mv_size != sizeof *ret_meta)
 		return MDB_VERSION_MISMATCH;
-	/* Somebody wrote another store's file over the one that is open. */
+	/* A different uuid means that the open file was overwritten with another store's file. */
 	if (memcmp(env->uuid, unknown, sizeof unknown) != 0 &&
 	    memcmp(env->uuid, ret_meta->uuid, sizeof env->uuid) != 0)
 		return MDB_INVALID;

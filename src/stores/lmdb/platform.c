@@ -21,12 +21,14 @@
 #include "layout.h"
 
 /*
- * This must be below RUN_VERSION.  If a closed store had a higher version, old releases would ignore
- * run->unsynced and run->floor.
+ * This must be below RUN_VERSION.  If idem.run had a higher version, old releases would not trust the file,
+ * and would ignore run->unsynced and run->floor when they open the store.
  */
 #define RUN_VERSION_WITHOUT_GLIBC 0
 
-/* index_commit only fills former padding, so the later fields stay where released versions expect them. */
+/*
+ * index_commit occupies former padding, so the fields after it have the same offsets as in earlier releases.
+ */
 _Static_assert(offsetof(struct run, board) == offsetof(struct run, suspect) + 8, "the board has moved");
 _Static_assert(offsetof(struct run, former_index_commit) == offsetof(struct run, index_session) + 8,
                "the table above needs this distance");
@@ -70,8 +72,8 @@ idem_lmdb_platform_is_own(const struct run *run)
 	if (is_recorded(run))
 		return memcmp(&run->platform, &own, sizeof own) == 0;
 	/*
-	 * No platform is recorded.  A mutex of another size would shift the fields of struct run that
-	 * describe the index, so check that their values are plausible.
+	 * idem.run does not name its platform.  A platform with another mutex size would have put the index's
+	 * fields at other offsets.  So check that those fields hold plausible values.
 	 */
 	return idem_lmdb_index_has_valid_size(run);
 }

@@ -34,7 +34,7 @@ idem_lmdb_read_end(struct lmdb_store *store)
 }
 
 /*
- * Calls view() in a read transaction, and returns its result or an error.  The caller holds the gate.
+ * Calls view() in a read transaction, and returns its result or an error.  The caller holds env->gate.
  * Sets *ret_resized if the transaction could not begin because another process has enlarged the map.
  */
 static int
@@ -81,7 +81,8 @@ idem_lmdb_read(struct lmdb_store *store, int (*view)(struct lmdb_store *store, M
 }
 
 /*
- * Asks the index whether the cell may exist, which rules out nearly all new keys.  The caller holds the gate.
+ * Asks the index whether the cell may exist.  The answer is no for nearly all new keys.  The caller holds
+ * env->gate.
  */
 static bool
 may_exist(const struct lmdb_env *env, const struct idem_id *id)
@@ -115,8 +116,8 @@ look_up(struct lmdb_store *store, MDB_txn *txn, void *data)
 }
 
 /*
- * Never waits for env->gate, and never enlarges the map.  Either could block for long: the writer thread
- * holds the gate for reading during an fsync, and for writing while it reopens the files.
+ * Reads a cell without waiting for the lock env->gate or enlarging the map.  Both could block for long: the
+ * writer thread holds that lock for reading during an fsync, and for writing while it reopens the files.
  */
 int
 idem_lmdb_try_read(struct lmdb_store *store, struct idem_io *io)

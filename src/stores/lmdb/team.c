@@ -157,7 +157,8 @@ read_answer(const struct slot *slot, struct op *op)
 	if (slot->cell.payload.len > 0) {
 		op->seen_payload = malloc(slot->cell.payload.len);
 		if (op->seen_payload == NULL) {
-			op->status = IDEM_E_NOMEM; /* it was a conflict, so nothing was written */
+			/* the operation has written nothing: it found a conflicting cell */
+			op->status = IDEM_E_NOMEM;
 			return;
 		}
 		memcpy(op->seen_payload, slot->payload, slot->cell.payload.len);
@@ -298,8 +299,9 @@ idem_lmdb_team_answer(struct lmdb_env *env, struct op *op)
 }
 
 /*
- * Wakes the members that have posted operations.  Members post first and then look for a leader, so each one
- * either sees that there is no leader, or is woken here.
+ * Ends this process's role as the team's leader, and wakes the members that have posted operations.  No
+ * member is missed: a member posts before it checks has_leader, so it either sees that there is no leader, or
+ * is woken here.
  */
 void
 idem_lmdb_team_resign(struct lmdb_env *env)

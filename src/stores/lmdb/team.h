@@ -27,7 +27,10 @@
 
 #include "layout.h"
 
-/* Raise it with any change to struct team or its rules.  Each version forms its own team. */
+/*
+ * Raise this version with any change to struct team or the rules above.  Only processes with the same version
+ * form a team.
+ */
 #define TEAM_VERSION 3
 #define SLOT_BYTES 65536
 
@@ -46,11 +49,12 @@ struct slot {
 };
 
 struct team {
-	uint8_t name[32];                   /* a hash of all that the members have in common */
-	pthread_mutex_t lead;               /* robust, and never waited for */
-	_Atomic bool has_leader;            /* stays set if the leader dies */
-	_Atomic uint32_t members;           /* how many have ever joined */
-	_Atomic uint32_t bells[TEAM_BELLS]; /* futexes; members that share one wake needlessly */
+	uint8_t name[32];         /* a hash of what all members must share: see make_name() */
+	pthread_mutex_t lead;     /* the leader holds this robust mutex; others only use trylock */
+	_Atomic bool has_leader;  /* stays set if the leader dies */
+	_Atomic uint32_t members; /* the number of processes that have ever joined */
+	/* futexes that wake the members; if members share one, they only wake needlessly */
+	_Atomic uint32_t bells[TEAM_BELLS];
 	_Atomic uint64_t marks[TEAM_SLOTS]; /* owner * SLOT_STATES + state, or 0 if the slot is free */
 	struct slot slots[TEAM_SLOTS];
 };
@@ -58,8 +62,8 @@ struct team {
 /* member.c */
 
 /*
- * Joins or creates a team.  The caller holds the opening lock of idem.run.  Returns 0 or an errno.  After an
- * error, the process works without a team.
+ * Joins or creates a team of processes that share commits.  Call it between idem_lmdb_run_open() and
+ * idem_lmdb_run_opened().  Returns 0 or an errno.  After an error, the process works without a team.
  */
 int idem_lmdb_team_join(struct lmdb_env *env) IDEM_MUST_CHECK;
 /* Detaches the team's memory.  Call it after idem_lmdb_run_close(), when no operation is posted. */
@@ -69,11 +73,11 @@ bool idem_lmdb_team_has_left(const struct lmdb_env *env, uint64_t member);
 
 /* team.c: any thread, while env->lock is held */
 
-/* Posts the queued operations.  False: it stopped at one that cannot be posted now. */
+/* Moves the queued operations into the team's slots.  Returns false if some must stay queued. */
 bool idem_lmdb_team_post_queue(struct lmdb_env *env);
 /*
- * Wakes this process's writer thread from idem_lmdb_team_wait().  Call it only while an operation is posted,
- * or env->handles_post is set.
+ * Wakes this process's writer thread from idem_lmdb_team_wait().  Call it only while this process has an
+ * operation in a team slot, or env->handles_post is set.
  */
 void idem_lmdb_team_wake(struct lmdb_env *env);
 /* Takes a posted operation back.  Returns false if it is not posted, or the leader has taken it. */
@@ -83,13 +87,16 @@ bool idem_lmdb_team_withdraw(struct lmdb_env *env, const struct op *op);
 
 /* Like idem_lmdb_team_post_queue(), but takes the lock.  If slots run out, frees those of dead members. */
 bool idem_lmdb_team_post(struct lmdb_env *env);
-/* Marks our posted operations that no leader has taken as SLOT_RETURNED. */
+/* Sets SLOT_RETURNED on each of this process's slots that is still in SLOT_POSTED. */
 void idem_lmdb_team_recall(struct lmdb_env *env);
-/* Sleeps until there is news, or it is time to check whether the leader lives. */
+/* Sleeps until this member is woken, or it is time to check whether the team's leader is alive. */
 void idem_lmdb_team_wait(struct lmdb_env *env);
-/* Moves our answered operations to ops and counts them.  Queues the returned ones again. */
+/*
+ * Moves this process's answered operations to ops, and returns their number.  An operation that came back
+ * unwritten is queued again, or goes to ops too if it was cancelled.
+ */
 size_t idem_lmdb_team_collect(struct lmdb_env *env, struct op **ops);
-/* False: another process leads. */
+/* Tries to become the team's leader.  Returns false if another process leads. */
 bool idem_lmdb_team_lead(struct lmdb_env *env);
 
 /* team.c: the leader */

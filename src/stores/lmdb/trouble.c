@@ -1,4 +1,7 @@
-/* Keeps the latest report of an environment, which each handle passes to its report() callback. */
+/*
+ * Keeps the latest trouble report of an LMDB environment.  Each store that uses the environment passes this
+ * report to its report() callback.
+ */
 #include <stdio.h>
 
 #include "layout.h"

@@ -2,9 +2,10 @@
 #include "unfinished.h"
 
 /*
- * An entry of the list, as a key of the main table.  The leading zero puts the newest entries next to the
- * meta and coverage records, which each commit writes anyway.  The zero also keeps LMDB's tools from reading
- * the key as a table's name.
+ * An entry in the list of unfinished cells.  It is stored as a key of LMDB's main table.  The leading zero
+ * sorts all entries before the table's other keys.  So the newest entries lie next to struct meta and struct
+ * coverage, which each commit writes anyway.  The zero also keeps LMDB's tools from reading the key as a
+ * table's name.
  */
 struct entry {
 	uint8_t zero;
@@ -63,17 +64,18 @@ idem_lmdb_unfinished_next(const struct lmdb_env *env, MDB_txn *txn, const struct
 	mdb_cursor_close(at);
 	if (rc != 0)
 		return rc;
-	if (key.mv_size != sizeof entry) /* the names of the tables follow the entries */
+	if (key.mv_size != sizeof entry) /* past the last entry: the tables' names come next */
 		return MDB_NOTFOUND;
 	memcpy(&entry, key.mv_data, sizeof entry);
-	if (!place_is_before(*after, entry.place)) /* a scan would never end */
+	if (!place_is_before(*after, entry.place)) /* keys out of order would make a scan endless */
 		return MDB_CORRUPTED;
 	*ret_place = entry.place;
 	return 0;
 }
 
 /*
- * The list needs its own sweep, because an older Idem may have removed a cell and left its entry in the list.
+ * Sweeps the list of unfinished cells.  Sweeping the cells is not enough, because an older version of Idem
+ * may have removed a cell and left its entry in the list.
  */
 int
 idem_lmdb_unfinished_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsigned max)

@@ -1,5 +1,5 @@
 /*
- * Keeps the pages that a scan has read out of the process's resident memory.
+ * Prevents a scan from growing the process's resident memory.
  *
  * A scan reads through a window: a small range of LMDB's memory map.  When the window moves on, the pages of
  * the old range are unmapped.  They stay in the page cache, so other threads can use them at any time.
@@ -11,7 +11,7 @@
 
 #include "layout.h"
 
-/* A page fault also maps neighbouring pages, within one page table. */
+/* A window spans one page table, because a page fault also maps neighbouring pages within that table. */
 #define WINDOW_BYTES ((uintptr_t)2 << 20)
 
 /* LMDB's first page has this number after its header. */
@@ -36,7 +36,10 @@ idem_lmdb_window_open(const struct lmdb_env *env, MDB_txn *txn, struct window *r
 		rc = mdb_env_info(env->mdb, &info);
 	if (rc != 0)
 		return rc;
-	/* The pages of a file from a machine with larger pages may be unaligned. */
+	/*
+	 * Use no window if the file's page size is larger than this machine's page size, because the file's
+	 * pages may then be unaligned in memory.
+	 */
 	if (env->page_bytes > sysconf(_SC_PAGESIZE)) {
 		*ret_window = (struct window){0};
 		return 0;
@@ -60,7 +63,7 @@ idem_lmdb_window_release(const struct window *window)
 	uintptr_t from = MAX(window->start, map),
 		  to = MIN(window->start + WINDOW_BYTES, map + window->map_bytes);
 
-	/* It fails for locked memory, which is meant to stay. */
+	/* Ignore errors: madvise() fails for locked memory, which should stay resident. */
 	if (from < to)
 		(void)madvise(window->map + (from - map), to - from, MADV_DONTNEED);
 }

@@ -1,4 +1,7 @@
-/* Expands a composite value into a row.  "SELECT * FROM function()" would cost the server much more. */
+/*
+ * Expands a function's composite result into a row.  Letting the server do that, with "SELECT * FROM
+ * function()", would cost it much more.
+ */
 #include <arpa/inet.h>
 #include <string.h>
 

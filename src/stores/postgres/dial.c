@@ -66,7 +66,10 @@ port_or_default(const struct others *others, const char *port)
 	return port[0] != '\0' ? port : others->default_port;
 }
 
-/* An empty address means a Unix socket, and an empty host its default directory. */
+/*
+ * Tells whether this is the address that has timed out.  An empty address means a Unix socket, and an empty
+ * host means the socket's default directory.
+ */
 static bool
 is_silent(const struct others *others, const char *host, const char *address, const char *port)
 {
@@ -109,8 +112,8 @@ add_host(struct others *others, const char *host, const char *address, const cha
 
 	if (name[0] == '\0' || name[0] == '/' || name[0] == '@') {
 		/*
-		 * Add the socket twice.  A list of one empty element would be an empty setting, which libpq
-		 * ignores.
+		 * Add a Unix socket twice.  Its host or address may be empty, and libpq would ignore a list
+		 * that has only one empty element.
 		 */
 		add_address(others, host, "", port);
 		add_address(others, host, "", port);
@@ -125,7 +128,10 @@ add_host(struct others *others, const char *host, const char *address, const cha
 	freeaddrinfo(found);
 }
 
-/* False: there is no other address, or no memory.  In both cases the caller still frees the lists. */
+/*
+ * Fills others->lists with all addresses but the one that has timed out.  Returns false if there are no
+ * others, that address is not found, or allocation fails.  The caller always frees the lists.
+ */
 static bool
 list_others(struct others *others)
 {
@@ -140,7 +146,7 @@ list_others(struct others *others)
 		rest[i] = idem_postgres_find_setting(settings, idem_postgres_parts[i])->val;
 	while (rest[PART_HOST] != NULL || rest[PART_ADDRESS] != NULL) {
 		for (size_t i = 0; i < PARTS; i++)
-			if (rest[i] != NULL) /* a single port is that of all hosts */
+			if (rest[i] != NULL) /* otherwise keep the last value: one port can serve all hosts */
 				elements[i] = strsep(&rest[i], ",");
 		add_host(others, elements[PART_HOST], elements[PART_ADDRESS],
 		         port_or_default(others, elements[PART_PORT]));
@@ -265,7 +271,7 @@ idem_postgres_dial(const struct login *login, const char *session_attrs, char *w
 	}
 	if (PQstatus(conn) != CONNECTION_OK)
 		idem_postgres_explain_connection(conn, why, cap);
-	/* libpq has already written "connection to server ... failed:". */
+	/* Append to libpq's text, which already says "connection to server ... failed:". */
 	if (is_late)
 		(void)snprintf(why + strlen(why), cap - strlen(why),
 		               " timeout expired: if the server is slow to wake, raise connect_timeout");

@@ -116,5 +116,9 @@ idem_postgres_index_send_last(struct postgres_store *store)
 	drained = link->current;
 	send_message(link);
 	(void)drain(link, &waits);
-	link->current = drained; /* closing the link calls the earlier statement's callback */
+	/*
+	 * Restore the statement that was sent before the index update, so that closing the link calls that
+	 * statement's callback.
+	 */
+	link->current = drained;
 }

@@ -35,7 +35,10 @@ take_result(const PGresult *result, struct facts *facts)
 	}
 }
 
-/* False: there is no answer in time. */
+/*
+ * Runs the statements, and reads their results into facts.  Returns false if the connection fails, or the
+ * server does not answer in time.
+ */
 static bool
 ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts)
 {
@@ -67,13 +70,13 @@ ask(PGconn *conn, const char *statements, uint64_t until_ms, struct facts *facts
 #define ASK_STARTED "SELECT EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()) AS started"
 
 /*
- * Configures the session and reads the facts.  Returns false if the server does not answer.  It uses one
- * round trip, because a worker's first request waits for it.
+ * Configures the session and fills in *facts.  Uses one query for both, because a worker's first request is
+ * waiting.  Returns false if the server does not answer.
  *
- * It overrides the settings that would abort our statements or force us to repeat them.  Behind a pooler it
- * does not, because other clients share the session.  The new settings are committed first, so that they
- * survive an error in ASK_LINEAGE or ASK_STARTED.  An error skips the rest of the query, so ASK_STARTED may
- * need a round trip of its own.
+ * The query overrides the settings that would abort our statements or force us to repeat them.  Behind a
+ * connection pooler, the query changes no setting, because other clients share the session.  The new settings
+ * are committed first, so that they survive an error in ASK_LINEAGE or ASK_STARTED.  An error skips the rest
+ * of the query, so ASK_STARTED may need a round trip of its own.
  */
 static bool
 prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
@@ -97,7 +100,10 @@ prepare_session(PGconn *conn, uint64_t until_ms, struct facts *facts)
 
 /* ---- the connection ---- */
 
-/* libpq has found that a server does not fit target_session_attrs=read-write or primary. */
+/*
+ * Tells whether libpq has rejected the server as read-only, because target_session_attrs is "read-write" or
+ * "primary".
+ */
 static bool
 seems_read_only(const PGconn *conn)
 {
@@ -107,7 +113,7 @@ seems_read_only(const PGconn *conn)
 	       strstr(message, "is in hot standby mode") != NULL;
 }
 
-/* libpq does not pass on the SQLSTATE of a failed login, so the message must tell. */
+/* Tells from the error text whether the server has refused the login.  libpq gives no SQLSTATE for that. */
 static bool
 was_refused(const struct login *login, const PGconn *conn)
 {
@@ -119,8 +125,8 @@ was_refused(const struct login *login, const PGconn *conn)
 		if (strstr(message, refusals[i]) != NULL)
 			return true;
 	/*
-	 * With several hosts, this error does not count: pg_hba.conf may block an old primary during a
-	 * failover.
+	 * With several hosts, a pg_hba.conf error is not a refused login: that file may block an old primary
+	 * during a failover.
 	 */
 	if (strstr(message, "pg_hba.conf") != NULL)
 		return login->only_host;
@@ -145,11 +151,12 @@ is_set(PGconn *conn, const char *name, const char *value)
 }
 
 /*
- * Connects with the certificate authorities of the hosting program's language.  If the server's certificate
- * is not trusted, tries again with the system's authorities, because libpq takes only one source at a time.
+ * Connects with the certificate authorities that the runtime, such as Node, trusts.  If the server's
+ * certificate is not trusted, tries again with the system's authorities, because libpq takes only one source
+ * at a time.
  *
- * If the second attempt also fails with a certificate error, the first error is reported.  That also happens
- * with libpq 15, which treats "system" as a file name.
+ * If the second connection also fails with a certificate error, the first error is reported.  libpq 15 fails
+ * in that way, because it treats "system" as a file name.
  */
 static PGconn *
 dial(const struct login *login, const char *session_attrs, char *why, size_t cap)
@@ -192,7 +199,8 @@ idem_postgres_login(const struct login *login, struct reached *ret)
 	}
 	*ret = (struct reached){.unheard = true};
 	until_ms = idem_postgres_read_clock_ms() + login->timeout_ms;
-	if (until_ms < login->patient_until_ms) /* a pooler accepts the login before its server is awake */
+	/* extend the deadline, because a connection pooler accepts the login before its server is awake */
+	if (until_ms < login->patient_until_ms)
 		until_ms = login->patient_until_ms;
 	if (PQstatus(conn) != CONNECTION_OK) {
 		memcpy(ret->why, why, sizeof why);

@@ -1,22 +1,23 @@
 /*
  * Gives work to the connections of a store.
  *
- * One connection does all the work while it keeps up, because an extra statement costs the server as much as
- * a dozen extra requests in one statement.  More connections are opened when calls wait too long, and closed
- * when they are idle.
+ * One connection does all the work while it keeps up, because large batches are cheaper: for the server, one
+ * more statement costs as much as a dozen more requests in a batch.  More connections are opened when calls
+ * wait too long, and closed when they are idle.
  *
- * A retired store (../server/retire.h) closes its last connection too, and opens one whenever it has work.
- * Otherwise the old workers of several reloads would use up the role's connection limit.  But the password
- * may have changed before the reload.  So the store keeps its last connection until a recheck (recheck.c) has
- * shown that it can still log in.
+ * While its process shuts down, a store is "retired" (../server/retire.h).  It then closes even its last
+ * connection, and opens one whenever it has work.  Otherwise the old workers of several reloads would use up
+ * the database role's connection limit.  But a new login would fail if the password has changed before the
+ * reload.  So the store keeps its last connection until a test connection (recheck.c) has shown that it can
+ * still log in.
  *
  * A resting store (idem_store_rest()) also keeps its connection in case the password has changed.  It sends
  * nothing, and does not reconnect if the server closes the connection.  Its next call waits for a ping and a
- * recheck.
+ * test connection.
  */
 #include "internal.h"
 
-/* How long a call waits for a busy connection before it takes another. */
+/* How long a call waits for a busy connection before it may use another connection. */
 #define OVERFLOW_MS 5
 /* A retired store looks for idle connections this often. */
 #define RETIRED_IDLE_MS 20
@@ -45,7 +46,10 @@ can_expect_connection(const struct postgres_store *store)
 
 /* ---- opening and closing ---- */
 
-/* Opens an extra connection, unless one is being opened: many attempts at once would delay the first. */
+/*
+ * Opens an extra connection, unless another is still being opened.  Opening many at once would delay the
+ * first one.
+ */
 static void
 open_one_more(struct postgres_store *store)
 {
@@ -64,7 +68,10 @@ open_one_more(struct postgres_store *store)
 	idem_connection_open(&batch->link.base);
 }
 
-/* Ends a rest, and opens a connection if a retired or resting store has none. */
+/*
+ * After idem_store_rest() or idem_store_retire(), opens a connection if the store has none.  Also ends the
+ * effect of idem_store_rest().
+ */
 static void
 reopen(struct postgres_store *store)
 {
@@ -108,8 +115,8 @@ is_idle(const struct batch *batch)
 	if (!idem_postgres_link_is_free(&batch->link))
 		return false;
 	/*
-	 * A retired store stays connected while any call is unfinished, because the next try of a call would
-	 * not reopen the connection.
+	 * After idem_store_retire(), stay connected while any call is unfinished.  Only a new call reopens a
+	 * closed connection, so an unfinished call could not be tried again.
 	 */
 	return core->retired ? TAILQ_EMPTY(&core->calls)
 	                     : read_clock_ms(batch->store) - batch->used_ms >= IDLE_MS;
@@ -148,8 +155,8 @@ handle_up(struct connection *connection)
 }
 
 /*
- * Decides whether a failed connection tries again.  Only the store's last connection keeps trying.  An extra
- * connection tries once, which also cancels its interrupted statement.
+ * Decides whether a failed connection reconnects.  Only the store's last connection keeps trying.  An extra
+ * connection tries just once, which also cancels its interrupted statement on the server.
  */
 static void
 handle_down(struct connection *connection)
@@ -164,7 +171,11 @@ handle_down(struct connection *connection)
 	} else if (connection->user == &pool_user) {
 		if (others_work)
 			connection->user = &extra_user;
-		else /* allow extra connections again: they may have failed because of this outage */
+		/*
+		 * Otherwise all connections are down.  This outage may be why the extra connections failed,
+		 * so allow extra connections again.
+		 */
+		else
 			store->no_extra_until_ms = 0;
 	} else if (connection->tried) {
 		if (others_work)
@@ -203,8 +214,9 @@ idem_postgres_start(struct call *call)
 }
 
 /*
- * Returns true if the first waiting call is to be sent now.  The first connection that is up (for_first)
- * takes it at once.  Any other takes it only after OVERFLOW_MS, and a timer is set for that time.
+ * Returns true if the oldest queued call should be sent now.  If for_first is true, the call would use the
+ * first working connection, and is sent at once.  Before it uses any other connection, the call must wait
+ * OVERFLOW_MS.  This function sets the timer for that wait.
  */
 static bool
 is_due(struct postgres_store *store, bool for_first)
@@ -335,7 +347,10 @@ idem_postgres_retire(struct server_store *core)
 		idem_server_store_arm(core, &core->recheck.timer, RETIRED_IDLE_MS);
 }
 
-/* While another host of the URI is down, the store must keep looking for a newer primary. */
+/*
+ * A store cannot rest while another host of the URI is down, because it must keep checking whether that host
+ * has become the primary.
+ */
 static bool
 can_rest(const struct postgres_store *store)
 {

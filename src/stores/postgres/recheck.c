@@ -8,7 +8,10 @@
 
 #include "internal.h"
 
-/* At the role's limit, a retired store keeps its connection, and checks again within this time. */
+/*
+ * After idem_store_retire(), a store tests whether it can still log in.  If the database role is at its
+ * connection limit, the store keeps its connection, and repeats the test within this time.
+ */
 #define RETIRED_RETRY_MS 1000
 
 static bool
@@ -21,8 +24,8 @@ are_different_servers(const struct lineage *one, const struct lineage *other)
 }
 
 /*
- * Handles the reply to idem_postgres_recheck_if_suspect(), and reconnects the link.  Reports a second primary
- * if the link's server takes writes, and is not the server that the recheck has reached.
+ * Handles the reply to idem_postgres_recheck_if_suspect(), and reconnects the link.  Reports two primaries if
+ * the link's server takes writes although new connections reach another server.
  */
 static void
 handle_start_time(struct link *link, enum ending ending, const PGresult *result)
@@ -58,9 +61,10 @@ idem_postgres_recheck_if_suspect(struct link *link)
 }
 
 /*
- * Reconnects a link if the recheck's new connection has reached a different server.
+ * Reconnects a link if a new test connection has reached a different server, and reports that change.
  *
- * In two cases, the link first asks its server for its start time, and whether it takes writes:
+ * In two cases, the change may be harmless.  So before the report, the link asks its server for the start
+ * time and whether it takes writes:
  *  - After a promotion, the failover is a problem only if the old primary still takes writes.
  *  - Behind a pooler, the link may already reach the new server without having reconnected.
  */
@@ -73,14 +77,14 @@ move_if_on_other_server(struct link *link, const struct reached *reached, const 
 	    !are_different_servers(&link->lineage, &reached->lineage))
 		return;
 	/*
-	 * A host did not answer the recheck.  It may be this link's host, for example at its connection
-	 * limit, so keep the link.
+	 * Keep the link if one of the hosts did not answer the test connection.  That host may be this link's
+	 * own server, and may only have reached its connection limit.
 	 */
 	if (reached->unheard && !was_promoted && strcmp(server, link->base.server) != 0)
 		return;
 	if (!was_promoted && !link->pooled) {
 		idem_server_store_report_other_server(link->base.core, server, false);
-	} else if (link->notified == NULL) { /* the link that runs LISTEN reconnects without asking */
+	} else if (link->notified == NULL) { /* the LISTEN link skips the query, and just reconnects */
 		link->is_suspect = true;
 		idem_postgres_recheck_if_suspect(link);
 		return;
@@ -89,8 +93,8 @@ move_if_on_other_server(struct link *link, const struct reached *reached, const 
 }
 
 /*
- * Ends the recheck.  If the store is waking from idem_store_rest(), lets the waiting calls proceed.  If no
- * link is free yet, give_work() in pool.c does that later.
+ * Ends the check that new connections reach the same server.  After idem_store_rest(), calls wait for this
+ * check, so they may now proceed.  If no link is free yet, give_work() in pool.c lets them proceed later.
  */
 static void
 finish(struct postgres_store *store, const char *why)
@@ -141,8 +145,8 @@ handle_connect(void *data, struct reached *reached)
 }
 
 /*
- * Opens the recheck's new connection.  Skips the recheck if no connection is up, because the greeting of the
- * next connection checks the server anyway.
+ * Opens a new connection, to check that it reaches the same server as the open ones.  Skips this if no
+ * connection is up, because the next connection checks its server anyway.
  */
 void
 idem_postgres_recheck(struct server_store *core)

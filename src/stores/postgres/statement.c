@@ -133,7 +133,8 @@ read_results(struct link *link)
 	while (link->current != NULL && PQisBusy(link->conn) == 0) {
 		result = PQgetResult(link->conn);
 		if (result != NULL) {
-			PQclear(link->result); /* an error that follows rows is that of the commit */
+			/* keep only the last result, because a commit error can follow the rows */
+			PQclear(link->result);
 			link->result = result;
 			continue;
 		}

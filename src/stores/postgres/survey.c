@@ -1,7 +1,7 @@
 /*
- * Asks the server what can change under a running store: whether it has lost data, whether responses can be
- * recorded, and which optional functions the schema has.  Each new connection asks before its first call, and
- * then one of them asks every few seconds.
+ * Asks the server about things that can change while a store is open: whether it has lost data, whether
+ * responses can be recorded, and which optional functions the schema has.  Each new connection asks before
+ * its first call.  After that, the store asks every few seconds.
  */
 #include <stdio.h>
 #include <string.h>
@@ -63,8 +63,8 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
                                  const struct idem_cell *cell, uint64_t retain_ms)
 {
 	/*
-	 * Stop checking the witness two timeouts before it expires.  The record may be one timeout old
-	 * already, and the health check may take another.
+	 * The health check stops looking for this record 2 * timeout_ms before the record expires.  The
+	 * record may already be timeout_ms old, and the health check may take another timeout_ms.
 	 */
 	uint64_t margin_ms = 2 * shared->core.options.timeout_ms;
 
@@ -76,8 +76,9 @@ idem_postgres_survey_note_record(struct postgres_shared *shared, const struct id
 }
 
 /*
- * Returns true if a witness record is missing from the server, and keeps the newest one that was found.  A
- * row with another tag counts as missing, because it belongs to another key or execution.
+ * Returns true if one of the remembered records ("witnesses") is missing from the server.  Saves the newest
+ * one that was found as WITNESS_FOUND.  A row with another tag counts as missing, because it belongs to
+ * another key or execution.
  */
 static bool
 check_witnesses(struct link *link, const PGresult *result)
@@ -104,8 +105,8 @@ check_witnesses(struct link *link, const PGresult *result)
 }
 
 /*
- * Reports lost data if a witness is missing, and the server or the table has changed.  If neither has
- * changed, the witness was deleted on purpose, as by "idem forget".
+ * Reports lost data if a remembered record is missing, and the server's start time or the table's file has
+ * changed.  Otherwise a missing record was deleted on purpose, as by "idem forget".
  */
 static void
 check_data(struct link *link, const PGresult *result, int64_t started_us)
@@ -160,7 +161,7 @@ find_last_usable(const PGresult *result)
 	return FUNCTION_CLAIM_ONE;
 }
 
-/* Acts on the server's answer.  Returns false if that has ended the link's connection. */
+/* Acts on the server's answer.  Returns false if this function has ended the link's connection. */
 static bool
 apply_answer(struct link *link, const PGresult *result)
 {
@@ -216,8 +217,8 @@ handle_survey(struct link *link, enum ending ending, const PGresult *result)
 /* ---- the question ---- */
 
 /*
- * Makes the key just before this one, because list() starts after the key that it is given.  Returns its
- * length, which is 0 before the all-zero key: the empty key sorts first.
+ * Writes the predecessor of "key" to "before", because list() starts after the key that it is given.  Returns
+ * the predecessor's length.  That is 0 for the all-zero key, whose predecessor is the empty key.
  */
 static size_t
 make_previous_key(const uint8_t *key, uint8_t before[HALF_ID])

@@ -28,7 +28,10 @@ static const struct uri_option postgres_options[] = {
 	[POSTGRES_PASSWORD_FILE] = {URI_OPTION("password_file")},
 	[POSTGRES_SCHEMA] = {URI_OPTION("schema"), .is_common_word = true},
 
-	/* The usual options of libpq are listed only to be recognized inside another option's value. */
+	/*
+         * libpq's usual options are listed only to detect one that is, by mistake, inside another option's
+         * value.
+         */
 	[POSTGRES_OWN_OPTIONS] = {URI_OPTION("user"), .is_common_word = true},
 	{URI_OPTION("password"), .is_common_word = true},
 	{URI_OPTION("host"), .is_common_word = true},

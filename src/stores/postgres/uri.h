@@ -17,9 +17,10 @@
 #define CONNECT_TIMEOUT_MS 2000
 
 /*
- * Asks which schema to use if the URI has schema=public.  In Prisma's URLs, that option is meant for the
- * application's own tables.  So Idem uses the schema "idem", unless its table already exists in "public", as
- * schema=public required up to Idem 0.6.  Every role may read the catalog.
+ * The SQL query that selects the schema if the URI has schema=public.  In Prisma's URLs, that option is meant
+ * for the application's own tables, so Idem uses the schema "idem".  But up to Idem 0.6, the option selected
+ * "public", so Idem keeps using "public" if its table "cells" exists there.  The query reads only the
+ * catalog, so it needs no privileges.
  */
 #define ASK_SCHEMA                                                                                           \
 	"SELECT CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_namespace n "                                    \
@@ -48,7 +49,7 @@ struct postgres_uri {
 int idem_postgres_uri_parse(struct postgres_uri *uri, const char *text, char *why,
                             size_t cap) IDEM_MUST_CHECK;
 void idem_postgres_uri_free(struct postgres_uri *uri);
-/* Returns the time for the login at one address. */
+/* Returns the timeout for the login at one address. */
 uint64_t idem_postgres_uri_get_address_ms(const struct postgres_uri *uri);
 
 #endif

@@ -3,7 +3,7 @@
  * A rider is a second cell that is written along with a claim (engine/rider.h).
  *
  * For each of its n swaps, a script does exactly what the script in script.c would do, or it declines the
- * swap and leaves its cell alone.  No command after the first write can fail a script, because all use
+ * swap and leaves its cell alone.  A script cannot fail after its first write, because all later commands use
  * pcall().
  *
  *   claims   KEYS  n cells, then their n riders if the batch has riders
@@ -13,9 +13,9 @@
  *            ARGV  n values; the beginnings of the n expected cells; the serial; the retention
  *
  * The serial is a number that identifies the command.  If every cell and rider was written, the reply is just
- * the serial.  Otherwise it is a list of the serial and four values for each other swap.  The first is the
- * swap's position, counted from 1.  The rest are what follows the serial in the reply of script.c, padded
- * with zeros.  A claim that is listed as applied was written without its rider.
+ * the serial.  Otherwise it is a list: the serial, then four values per swap that did not fully succeed.
+ * These are the swap's position, counted from 1, and its outcome, text and ttl as script.c returns them, or 0
+ * if absent.  A claim in this list with the outcome STEP_APPLIED was written, but its rider was not.
  *
  * A call without arguments only loads the script, and returns the run_id of the server.
  */
@@ -36,11 +36,12 @@
 	"  end\n"
 
 /*
- * A batch of one claim reads its cell first.  A replay then needs neither TIME nor SET.  That saving offsets
- * the cost of sending the claim's rider in vain.
+ * If a batch has only one claim, the script reads the cell first, so that a replay needs neither TIME nor
+ * SET.  This saving offsets the cost of sending the claim's second cell (its rider), which a replay does not
+ * use.
  *
  * Lua holds all responses of a reply in memory at once.  So after a megabyte of long responses, the script
- * declines further claims that find a long response.
+ * skips further claims that find a long response.  Idem then sends each skipped claim separately.
  */
 static const char claims[] =
 	"local KEYS, ARGV, call, sub = KEYS, ARGV, redis.pcall, string.sub\n"
@@ -74,8 +75,9 @@ static const char claims[] =
 	"return reply or serial\n";
 
 /*
- * As in script.c, a record may exceed maxmemory.  The end of a claim is published only if a waiting duplicate
- * has marked the claim.
+ * As in script.c, a record is written even if the server is above maxmemory.  When a record replaces a claim,
+ * the script sends PUBLISH only if a duplicate is waiting.  A waiting duplicate marks the claim by making its
+ * lease an odd number.
  */
 static const char records[] =
 	"#!lua flags=allow-oom\n"

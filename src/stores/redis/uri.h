@@ -21,7 +21,8 @@ enum batch_option { BATCH_AUTO, BATCH_ON, BATCH_OFF };
 
 struct login {
 	const char *user, *password, *password_file; /* NULL: none */
-	const char *file_option;                     /* the name of that option, for messages */
+	/* the name of the URI option for password_file, for messages */
+	const char *file_option;
 };
 
 /* A parsed URI.  Its strings point into one block of memory, the member "text". */
@@ -31,7 +32,7 @@ struct redis_uri {
 	struct address addresses[ADDRESSES_MAX];
 	size_t count;
 	struct login login, sentinel_login;
-	const char *master; /* what the Sentinels call it */
+	const char *master; /* the master's name, as the Sentinels know it */
 	unsigned database;
 	const char *prefix;
 	unsigned wait_replicas;
@@ -42,7 +43,7 @@ struct redis_uri {
 	enum batch_option batch;
 	const char *ca, *cert, *key, *server_name;
 	enum verify verify;
-	char *text; /* the block */
+	char *text; /* the memory that holds the strings above */
 	size_t text_len;
 };
 
@@ -50,7 +51,7 @@ struct redis_uri {
 int idem_redis_uri_parse(struct redis_uri *uri, const char *text, char *why, size_t cap) IDEM_MUST_CHECK;
 void idem_redis_uri_free(struct redis_uri *uri);
 
-/* "host:port", as messages have it. */
+/* Writes the address for a message, as "host:port" or "unix:path". */
 void idem_redis_address_text(const struct address *address, char *buf, size_t cap);
 /* Is the host an IPv4 or IPv6 address? */
 bool idem_redis_is_ip(const char *host);
@@ -58,7 +59,7 @@ bool idem_redis_address_same(const struct address *a, const struct address *b);
 /* Parses "HOST[:PORT]" or "[IPV6]:PORT".  Returns false if the text is not such an address. */
 bool idem_redis_address_parse(struct address *address, const char *text, size_t len, unsigned default_port);
 
-/* As servers write it: "HOST:PORT", where HOST may be IPv6 and has no brackets. */
+/* Parses an address as servers write it: "HOST:PORT", where HOST may be IPv6 without brackets. */
 bool idem_redis_address_parse_last(struct address *address, const char *text);
 
 #endif

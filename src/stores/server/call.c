@@ -1,4 +1,4 @@
-/* Takes a call from its start to its one answer. */
+/* Starts, queues, times out and answers calls.  A call is a compare-and-swap, or one page of a scan. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -170,7 +170,8 @@ expire_calls(struct idem_timer *timer)
 		if (call->waiting)
 			idem_server_store_finish(call, IDEM_E_UNAVAILABLE);
 		else
-			idem_server_store_answer(call, IDEM_E_INDOUBT); /* it may still take effect */
+			/* the sent write may still take effect */
+			idem_server_store_answer(call, IDEM_E_INDOUBT);
 	}
 	now_ms = idem_server_store_read_clock_ms(core);
 	if (call != NULL)
@@ -286,7 +287,10 @@ idem_server_store_calls_init(struct server_store *core)
 	core->deadline.fire = expire_calls;
 }
 
-/* Cancels the oldest call first, because a page cancels the calls that it has started. */
+/*
+ * Cancels the oldest call first.  A scan's page is older than the reads that it has started, and cancelling
+ * the page cancels those too.
+ */
 void
 idem_server_store_calls_close(struct server_store *core)
 {

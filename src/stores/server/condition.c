@@ -15,7 +15,10 @@ idem_server_store_report_data_lost(struct server_store *core, const char *server
 	idem_report(&core->reporter, TROUBLE_DATA_LOST,
 	            "%s: the store has lost data, and requests with earlier keys can be executed again: %s",
 	            server, evidence);
-	core->index.missed = true; /* search the store: a lost record may have left its old lock behind */
+	/*
+	 * Request a search for keys in doubt: if a record was lost, its cell may hold the earlier lock again.
+	 */
+	core->index.missed = true;
 	idem_server_store_signal_condition(core, IDEM_CONDITION_DATA_LOST, 1);
 }
 

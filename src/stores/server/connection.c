@@ -93,8 +93,8 @@ report_down(struct connection *connection, const char *why)
 }
 
 /*
- * Ends the connection or the attempt, and connects again after pause_ms.  A pause above 0 counts as an
- * outage.
+ * Ends the connection or the attempt to connect, and connects again after pause_ms.  A pause above 0 counts
+ * as an outage.
  */
 static void
 end_and_retry(struct connection *connection, uint64_t pause_ms, const char *why)
@@ -174,7 +174,7 @@ handle_timer(struct idem_timer *timer)
 
 	idem_server_store_notice_thaw(connection->core);
 	if (timer->armed)
-		return; /* the process was frozen, and the thaw has restarted the timer */
+		return; /* the process was suspended, and idem_connection_thaw() has restarted the timer */
 	if (connection->state != CONNECTION_WAITING) {
 		connection->ops->time_is_over(connection);
 		return;
@@ -213,9 +213,10 @@ idem_connection_close(struct connection *connection)
 }
 
 /*
- * If the server was down before the process was frozen, this reconnects, but begins no opening (opening.c).
- * Otherwise a request would wait for the whole opening after every freeze.  The pause after a refused login
- * is not cut short.
+ * If the server was already down before the process was suspended, this function reconnects, but does not
+ * make calls wait for the connection (see opening.c).  Otherwise every suspension during an outage would
+ * delay a request for as long as calls may wait for a first connection.  Does nothing during the pause after
+ * a refused login.
  */
 void
 idem_connection_thaw(struct connection *connection)
@@ -234,6 +235,7 @@ idem_connection_thaw(struct connection *connection)
 	}
 	was_idle = !connection->ops->is_busy(connection);
 	connection->ops->ping(connection);
-	if (was_idle) /* a ping needs less time than a call, and a request may be waiting */
+	/* allow the ping only half of a call's timeout, because a request may be waiting for it */
+	if (was_idle)
 		idem_connection_arm(connection, (connection->core->options.timeout_ms + 1) / 2);
 }

@@ -5,7 +5,7 @@
 
 #include "store.h"
 
-/* A connection that has to move is checked this often, until its calls have ended. */
+/* A connection that must reconnect is checked this often, until its calls have ended. */
 #define DRAIN_MS 5
 
 static bool
@@ -27,14 +27,17 @@ has_moved(const struct connection *connection, const struct addrinfo *found)
 	socklen_t len = sizeof peer;
 
 	if (getpeername(connection->watch.fd, (struct sockaddr *)&peer, &len) != 0)
-		return false; /* it is broken, which the protocol will notice */
+		return false; /* the connection is broken, which the Redis or PostgreSQL code will notice */
 	for (; found != NULL; found = found->ai_next)
 		if (is_same_host(found->ai_addr, &peer))
 			return false;
 	return true;
 }
 
-/* Marks the connection as leaving if its address has moved.  A failed lookup is no reason to leave. */
+/*
+ * Marks the connection for reconnecting if the host name no longer resolves to its peer's address.  A failed
+ * lookup changes nothing.
+ */
 static void
 handle_addresses(void *data, struct addrinfo *found, const char *error)
 {
@@ -49,7 +52,10 @@ handle_addresses(void *data, struct addrinfo *found, const char *error)
 	                      connection->leaving ? 0 : RESOLVE_MS);
 }
 
-/* Renews a leaving connection once it is idle.  For any other connection, it starts the next lookup. */
+/*
+ * If connection->leaving is set, reconnects once the connection is idle.  Otherwise resolves the host name
+ * again.
+ */
 static void
 resolve_or_renew(struct idem_timer *timer)
 {

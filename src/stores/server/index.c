@@ -11,25 +11,29 @@
 
 #define BEAT_MS 4000
 /*
- * An idle process that maintains the index sends a message this often.  The SQL function update_doubts()
- * needs one at least every 50 seconds.
+ * An idle process that maintains the index of doubts sends an update this often, to keep the index from
+ * expiring.  The SQL function update_doubts() needs one at least every 50 seconds.
  */
 #define KEEP_MS 45000
 #define AGAIN_MS 1000
 #define DRAIN_MS 100
-#define PATROL_MS 10000 /* the pause before a patrol's next page, counted from the next heartbeat */
+#define PATROL_MS 10000 /* the delay between an index update and the next page of the slow background scan   \
+	                 */
 #define QUEUE_MAX 65536
 /* A gateway searches a new store for doubts after this many claims, while the search is still cheap. */
 #define BUSY_CLAIMS 100
-/* A process that may exit without closing the store counts as short-lived for up to this many claims. */
+/*
+ * A process that may exit without closing the store removes its heartbeat whenever it holds no lock.  It
+ * stops doing so once it has made more claims than this.
+ */
 #define FEW_CLAIMS 8
 /* A search gives up when one page has failed this many times, or when it has restarted this many times. */
 #define FAILURES_MAX 5
 /*
  * A program's workers may often exit without closing the store, and each such exit can cause a search for
- * doubts.  So after KEEPER_BURST searches in a row, a store with the role INDEX_KEEPER pauses between
- * searches.  It pauses KEEPER_PAGE_MS for each page of the last search.  At most KEEPER_PAGES_MAX pages
- * count, which makes five minutes.
+ * doubts.  To limit that load, a store with the role INDEX_KEEPER pauses between searches once it has run
+ * KEEPER_BURST in a row.  The pause is KEEPER_PAGE_MS for each page of the last search, but at most five
+ * minutes (KEEPER_PAGES_MAX pages).
  */
 #define KEEPER_BURST 4
 #define KEEPER_PAGE_MS 10000
@@ -57,9 +61,10 @@ get_owner(const struct idem_tag *tag)
 }
 
 /*
- * Notes that a lock was taken, renewed or ended.  Answers can be lost, so a plain count of locks could reach
- * zero too early.  So this sums the random owner ids in the locks' tags instead.  After a lost answer the sum
- * stays nonzero, and the heartbeat continues until the leases end.
+ * Notes that a lock was taken, renewed or ended, so that the process's heartbeat runs while it may hold a
+ * lock.  A plain count of locks could reach zero too early, because answers can be lost.  Instead, each
+ * lock's random owner id is added to index->owners, and subtracted when the lock ends.  After a lost answer
+ * the sum stays nonzero, so the heartbeat continues until the leases end.
  */
 static void
 track_locks(struct server_store *core, const struct idem_io *io)
@@ -95,7 +100,10 @@ needs_heartbeat(const struct server_store *core)
 	        (index->owners != 0 && now_ms < index->leases_until_ms));
 }
 
-/* Resumes the heartbeat when a claim starts, because the process may die as soon as it has the lock. */
+/*
+ * Resumes the process's heartbeat in the index of doubts as soon as a claim starts.  If the process dies
+ * while it holds the lock, the heartbeat expires, which causes a search that finds the lock.
+ */
 void
 idem_index_note_start(struct server_store *core, const struct idem_io *io)
 {
@@ -154,8 +162,8 @@ idem_index_add(struct server_store *core, const struct idem_id *id)
 }
 
 /*
- * Queues a doubt that a call has found.  The index probably has it already, so the id waits for the next
- * heartbeat, and a client's retries cause no extra writes.
+ * Queues the id of a doubt that a call has found.  The index probably has this id already, so it is sent only
+ * with the next update, such as a heartbeat.  Thus a client's retries cause no extra writes.
  */
 static void
 add_met_doubt(struct server_store *core, const struct idem_id *id)
@@ -173,8 +181,9 @@ add_met_doubt(struct server_store *core, const struct idem_id *id)
 }
 
 /*
- * Sets has_news if the swap may have replaced a doubt.  A swap may do so if it follows a read of the doubt,
- * ends a second or later attempt, or is part of a purge.
+ * Sets has_news if the write may have replaced a cell that was in doubt.  There are three such cases: the
+ * write replaces the doubt that was read last, it ends a key's second or later attempt, or it is part of a
+ * purge.
  */
 static void
 track_news(struct server_store *core, const struct idem_io *io)
@@ -212,8 +221,9 @@ idem_index_note_swap(struct server_store *core, const struct idem_io *io, int st
 	}
 	if (status != IDEM_OK) {
 		/*
-		 * After a failed write, the lock may remain although this process lives, so add its id to the
-		 * index.  Skip reads, which have no tag.
+		 * A failed write may leave a lock behind although this process is still alive.  So add the
+		 * cell's id to the index of doubts.  Skip reads, which have no tag, and claims that certainly
+		 * wrote nothing.
 		 */
 		if (!idem_tag_is_zero(&io->write.tag) &&
 		    (status == IDEM_E_INDOUBT || !idem_rule_is_claim(io)))
@@ -225,8 +235,8 @@ idem_index_note_swap(struct server_store *core, const struct idem_io *io, int st
 		bool is_claim = idem_rule_is_claim(io); /* false for a renewal */
 
 		/*
-		 * If no claim is counted yet, count a renewal too: the answer to its claim may have been
-		 * lost.
+		 * If no claim is counted yet, count a renewal too: it shows that a claim has succeeded,
+		 * although that claim's answer may have been lost.
 		 */
 		if (is_claim || index->claims == 0)
 			index->claims++;
@@ -265,9 +275,11 @@ finish_page(struct idem_scan *scan)
 	index->restarts += scan->status == IDEM_OK && memcmp(scan->cursor, start, sizeof start) == 0;
 	if (scan->end) {
 		/*
-		 * "repeat" plans another search, in case an old Idem still writes without updating the index.
-		 * A store of one page needs no repeat, because the patrol (index.h) soon reads that page.
-		 * INDEX_KEEPER needs none either, because all versions of the packages update the index.
+		 * The step "repeat" plans another search for doubts, in case an old version of Idem still
+		 * writes without updating the index.  No second search is needed if all cells fit into one
+		 * page, which the slow background scan soon reads.  Nor is one needed with the role
+		 * INDEX_KEEPER, which the packages use, because all versions of the packages update the
+		 * index.
 		 */
 		index->last_step = index->pages > 1 && index->role != INDEX_KEEPER ? "repeat" : "finish";
 		sync_soon(core);
@@ -279,7 +291,7 @@ finish_page(struct idem_scan *scan)
 		index->missed = true;
 		sync_soon(core);
 	} else {
-		/* Requests get the connection between two pages. */
+		/* Pause before the next page, so that requests can use the connection. */
 		idem_server_store_arm(core, &index->next_page, index->failures > 0 ? AGAIN_MS : 1);
 	}
 }
@@ -289,7 +301,10 @@ start_page(struct idem_timer *timer)
 {
 	struct server_store *core = CONTAINER_OF(timer, struct server_store, index.next_page);
 
-	/* A full queue would lose ids, and so cause another search. */
+	/*
+	 * Wait until more of the queued ids have been sent to the index.  If the queue overflowed, ids would
+	 * be lost, and the search for doubts would have to be repeated.
+	 */
 	if (core->index.count > QUEUE_MAX / 4) {
 		idem_server_store_arm(core, timer, DRAIN_MS);
 		return;
@@ -312,7 +327,7 @@ charge_search(struct server_store *core)
 		index->next_search_ms = index->paid_ms - (KEEPER_BURST - 1) * cost_ms;
 }
 
-/* Drops the current search or patrol, and begins the given search unless that is 0. */
+/* Cancels the current scan for doubts.  If "search" is not 0, begins the search with that number. */
 static void
 change_search(struct server_store *core, uint64_t search)
 {
@@ -433,9 +448,13 @@ idem_index_fail_sync(struct server_store *core, const char *why)
 	if (why != NULL)
 		idem_report(&core->reporter, TROUBLE_INDEX, "cannot update the index of doubts: %s", why);
 	core->index.syncing = false;
-	/* send has_news again, in case the failed message had it */
+	/*
+	 * The failed message may have had has_news set.  So set the flag for the next message, if the
+	 * protocol supports it.
+	 */
 	core->index.has_news = core->protocol->counts_news;
-	core->index.urgent = true; /* so that new ids do not shorten the pause */
+	/* makes sync_soon() do nothing, so that new ids do not shorten the pause below */
+	core->index.urgent = true;
 	idem_server_store_arm(core, &core->index.timer, AGAIN_MS);
 }
 
@@ -444,7 +463,10 @@ idem_index_note_state(struct server_store *core, int64_t state)
 {
 	if (state < INDEX_ABSENT || state > INDEX_DENIED)
 		return IDEM_E_CORRUPT;
-	/* The new state may call for a search.  Send a message soon, even if this process is idle. */
+	/*
+	 * The new state may require a search for doubts.  So send the server an index update soon, even if
+	 * this process is idle.
+	 */
 	if (idem_index_is_maintained(&core->index) && (state != core->index.state || core->index.missed))
 		sync_soon(core);
 	core->index.state = (enum index_state)state;

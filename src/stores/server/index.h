@@ -9,10 +9,10 @@
  *  - While a process claims keys or may hold a lock, it renews a heartbeat, which lasts 15 seconds.  If a
  *    heartbeat expires, or the index is new, one gateway runs a "search": it reads all cells at full speed,
  *    and adds those that are locked or in doubt.
- *  - Idem before 0.4 adds no ids and has no heartbeat.  So each gateway also runs a "patrol": it reads one
- *    page of cells every 12 seconds, or every 45 when idle.  With traffic, a patrol takes 14 hours per
- *    million keys in Redis, or 100 minutes per GB in PostgreSQL.  Gateways with traffic also repeat a large
- *    store's first search at growing intervals, because an upgrade may be under way.
+ *  - Versions before 0.4 add no ids and have no heartbeat.  So each gateway also runs a "patrol": it reads
+ *    one page of cells every 12 seconds, or every 45 when idle.  At the faster rate, a full pass takes 14
+ *    hours per million keys in Redis, or 100 minutes per GB in PostgreSQL.  In a large store, gateways with
+ *    traffic also search again at growing intervals, because old versions may still run during an upgrade.
  *
  * An idle process removes its heartbeat, and then sends nothing unless it maintains the index.
  *
@@ -44,27 +44,30 @@ enum index_state {
 };
 
 /*
- * An update of the index, which the server applies atomically.  The server answers with the state of the
- * index, and with the search that the sender may run, if any.
+ * An update of the index of doubts, which the server applies atomically.  The server answers with the state
+ * of the index, and may allow the sender to search all cells for doubts.
  */
 struct index_message {
 	char sender[17];
-	bool beats;    /* renews the sender's heartbeat; false removes it */
-	bool missed;   /* ids were lost, so a search is needed */
+	bool beats;    /* true renews the sending process's heartbeat; false removes it */
+	bool missed;   /* the index may lack ids, so all cells must be searched for doubts */
 	bool has_news; /* the sender has changed or resolved a key in doubt */
 	/*
-	 * What the sender asks for:
+	 * What the sender asks the server to do.  A search is a scan of all cells for doubts.
 	 * "none"      nothing
-	 * "keep"      only keeps the index from expiring
-	 * "offer"     creates the index, and grants a search if one is needed and none is running
-	 * "continue"  grants the search for 15 seconds more
-	 * "finish"    ends the search, and removes the heartbeats that had expired when it began
-	 * "repeat"    is like "finish", but also plans another search
-	 * "release"   gives up the search, so that another can begin at once
-	 * "fail"      lets the index be used as it is, and grants no search for a minute
+	 * "keep"      only keep the index from expiring
+	 * "offer"     create the index, and grant a search if one is needed and none is running
+	 * "continue"  grant the search for 15 seconds more
+	 * "finish"    end the search, and remove the heartbeats that had expired when it began
+	 * "repeat"    like "finish", but also plan another search
+	 * "release"   cancel the search, so that another can begin at once
+	 * "fail"      let the index be used as it is, and grant no search for a minute
 	 */
 	const char *step;
-	uint64_t search; /* the server's time when it granted the sender's search, or 0 */
+	/*
+	 * identifies the sender's search for doubts: the server's time when the search began, or 0 for none
+	 */
+	uint64_t search;
 	const struct idem_id *ids;
 	size_t count;
 };
@@ -78,17 +81,17 @@ struct doubt_index {
 	size_t count, capacity, sent;
 	bool missed, sent_missed, syncing, urgent, closing;
 
-	/* For ../recount.h, if the protocol has counts_news. */
+	/* The next three members serve ../recount.h, and are used only if protocol->counts_news is set. */
 	/*
 	 * The server's counter of changes, as last received.  It rises with each new id, finished search, or
 	 * message with has_news.
 	 */
 	uint64_t news;
 	bool has_news;
-	struct idem_tag met_tag; /* of the last doubt or expired lock that a call has found */
+	struct idem_tag met_tag; /* the tag of the last doubt or expired lock that was read */
 
-	/* The heartbeat. */
-	bool beats;          /* as the last message said */
+	/* This process's heartbeat, whose expiry shows that the process has died. */
+	bool beats;          /* the last message has renewed the heartbeat */
 	uint64_t claimed_ms; /* when the last claim began */
 	/* The sum of the random owner ids of this process's locks: see track_locks() in index.c. */
 	uint64_t owners;
@@ -96,17 +99,20 @@ struct doubt_index {
 	bool may_exit_abruptly;   /* see idem_doubt_index_expect_exit() */
 	bool is_between_jobs;     /* may_exit_abruptly is set, claims are few, and no lock is held */
 
-	/* The state of the running search, or of the patrol if no search runs. */
+	/* The state of the scan for doubts: a full-speed "search" if one runs, or else the slow "patrol". */
 	struct idem_scan scan;
 	struct idem_timer next_page;
 	bool scanning;
 	uint64_t search;
-	uint64_t claims_at_patrol; /* the value of "claims" at the patrol's last page */
-	const char *last_step;     /* of a search that has ended, or NULL */
+	uint64_t claims_at_patrol; /* the value of "claims" at the last page of the slow background scan */
+	const char *last_step;     /* the index_message.step to send for a search that has ended, or NULL */
 	unsigned pages, failures, restarts;
-	/* For INDEX_KEEPER: when it would end all the pauses that its searches have cost. */
+	/*
+	 * For INDEX_KEEPER: limits the rate of searches for doubts.  Each search moves this time forward, in
+	 * proportion to its pages.  See charge_search() in index.c.
+	 */
 	uint64_t paid_ms;
-	uint64_t next_search_ms; /* a keeper offers no search before this time */
+	uint64_t next_search_ms; /* with INDEX_KEEPER, no search is requested before this time */
 };
 
 static inline bool
@@ -125,22 +131,31 @@ struct index_message idem_index_compose(struct server_store *core);
  */
 void idem_index_finish_sync(struct server_store *core, enum index_state state, uint64_t search);
 void idem_index_fail_sync(struct server_store *core, const char *why);
-/* Notes the state that came with a page of doubts.  Returns the page's status. */
+/*
+ * Notes the index's state, which the server has sent with a page of a scan for doubts.  Returns the status
+ * code for that page.
+ */
 int idem_index_note_state(struct server_store *core, int64_t state) IDEM_MUST_CHECK;
 /* Queues an id for the index. */
 void idem_index_add(struct server_store *core, const struct idem_id *id);
-/* Sends nothing more until the next claim or change of the role.  Returns false if there is work left. */
+/*
+ * Stops updating the index until the next claim or change of index.role.  If work is left, does nothing and
+ * returns false.
+ */
 bool idem_index_rest(struct server_store *core) IDEM_MUST_CHECK;
 
-/* Only this folder uses the rest. */
+/* Only this folder uses the following functions. */
 void idem_index_init(struct server_store *core);
-/* Notes that the host has begun a compare-and-swap. */
+/* Notes that the store's user has begun a compare-and-swap. */
 void idem_index_note_start(struct server_store *core, const struct idem_io *io);
 /* Notes how a compare-and-swap has ended.  A cancelled one counts as failed. */
 void idem_index_note_swap(struct server_store *core, const struct idem_io *io, int status);
-/* Leaves the search and the patrol to other processes. */
+/* Leaves all scans for doubts to other processes. */
 void idem_index_retire(struct server_store *core);
-/* Sends a last message.  If that is lost, the heartbeat ends, which costs one search. */
+/*
+ * Sends a last update.  If that is lost, this process's heartbeat expires, which causes one search for
+ * doubts.
+ */
 void idem_index_close(struct server_store *core);
 
 #endif

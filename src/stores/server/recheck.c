@@ -12,9 +12,15 @@
 #include "store.h"
 
 #define RECHECK_MS 60000
-/* Each check comes up to this much earlier, so that workers do not all take a connection at once. */
+/*
+ * Each wait of RECHECK_MS is shortened by a random time below this limit, so that workers do not all connect
+ * at once.
+ */
 #define SPREAD_MS 20000
-/* A server at its connection limit refuses a check now and then.  Only this many in a row are reported. */
+/*
+ * Report a failed check only after this many failures in a row, because a server at its connection limit
+ * refuses new connections now and then.
+ */
 #define FAILURES_REPORTED 3
 
 uint64_t

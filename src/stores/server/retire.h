@@ -1,4 +1,7 @@
-/* Tells a store that its process only finishes its last requests.  Not part of the library's interface. */
+/*
+ * Tells a store that its process is shutting down, and is finishing the last requests.  Not part of the
+ * library's interface.
+ */
 #ifndef IDEM_STORES_SERVER_RETIRE_H
 #define IDEM_STORES_SERVER_RETIRE_H
 
@@ -6,7 +9,8 @@
 
 /*
  * The store keeps working, but leaves maintenance to other processes, and connects to PostgreSQL only while
- * it has something to send.  This calls no callback.  It does nothing to a local store, or a second time.
+ * it has something to send.  This function calls no callback.  It does nothing if the store is local or
+ * already retired.
  */
 void idem_store_retire(struct idem_store *store);
 

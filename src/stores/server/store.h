@@ -49,7 +49,7 @@
 #define RESOLVE_MS 5000
 /* A connection that only listens pings this often, to notice a server that is gone. */
 #define PING_MS 5000
-/* A store does less in the background once its host has not used it for this long. */
+/* A store does less in the background once it has been unused for this long. */
 #define QUIET_MS 10000
 /* The size of "host:port", including the NUL. */
 #define SERVER_NAME_MAX 272
@@ -62,7 +62,10 @@
 #define PROGRAM_OPENING_MS 10000
 #define GATEWAY_OPENING_MS 2000
 
-/* Reports are rate-limited by these kinds (../report.h).  A protocol numbers its own from TROUBLE_OWN on. */
+/*
+ * The kinds of trouble.  Reports are rate-limited separately for each kind (../report.h).  Kinds that are
+ * specific to Redis or PostgreSQL start at TROUBLE_OWN.
+ */
 enum {
 	TROUBLE_SERVER,
 	TROUBLE_HINTS,
@@ -95,18 +98,20 @@ struct server_store {
 	struct idem_store base;
 	const struct protocol *protocol;
 	struct server_store_options options; /* its uri is valid only during open() */
-	struct call_list calls;              /* the calls that have a caller, oldest first */
-	struct call_list waiting;            /* the queue of calls that wait for a connection */
+	/* the calls that are neither answered nor cancelled, oldest first */
+	struct call_list calls;
+	struct call_list waiting; /* the queue of calls that wait for a connection */
 	struct idem_timer turn, deadline;
-	uint64_t used_ms; /* when the host last began a compare-and-swap, or a page of all keys */
+	uint64_t used_ms; /* when the store's user last began a compare-and-swap, or a page of a full scan */
 	struct watchers *watched[WATCHERS_BUCKETS]; /* a hash table, by the cell's id */
 	size_t watched_count;
 	struct idem_watch *next_hinted; /* lets a watch be removed while watches are being called */
 	struct {
 		struct idem_timer timer;
 		uint64_t began_ms;
-		unsigned failures;  /* in a row */
-		bool found_another; /* the latest check has reported another server */
+		unsigned failures; /* in a row */
+		/* the latest check has reported that new connections reach a different server */
+		bool found_another;
 	} recheck;
 	struct {
 		uint64_t limit_ms; /* the protocol sets it to the URI's connect_timeout, if there is one */
@@ -127,26 +132,30 @@ struct server_store {
 
 /* Describes one kind of store, such as Redis.  The shared code in this folder calls these functions. */
 struct protocol {
-	struct idem_store_ops ops;                              /* SERVER_STORE_OPS(name) */
-	const char *title;                                      /* for messages: "Redis" */
-	size_t store_size, call_size, page_size, watchers_size; /* the server store allocates these, zeroed */
+	struct idem_store_ops ops; /* SERVER_STORE_OPS(name) */
+	const char *title;         /* for messages: "Redis" */
+	/* the sizes of the protocol's structs, which the shared code allocates and zeroes */
+	size_t store_size, call_size, page_size, watchers_size;
 	size_t payload_max;
 	/*
 	 * If true, call.c ends each call after timeout_ms.  If false, the connections' timers must do that.
 	 */
 	bool has_deadlines;
-	const char *index_cure; /* the advice for INDEX_DENIED */
-	bool counts_news;       /* sync_index() sends has_news, and sets index.news: see ../recount.h */
+	const char *index_cure; /* tells the operator how to fix the state INDEX_DENIED */
+	bool counts_news;       /* true if the server counts changes to the keys in doubt: see ../recount.h */
 
 	/* Parses the URI and opens connections.  Returns the same as idem_server_store_open(). */
 	int (*open)(struct server_store *core, char *why, size_t cap);
 	/* Closes all connections, which finishes the calls that were sent.  Also runs after open() fails. */
 	void (*close)(struct server_store *core);
-	/* Optional.  Is called when retired has been set, and must only start timers. */
+	/* Optional.  Is called after core->retired has been set, and must only start timers. */
 	void (*retire)(struct server_store *core);
 	/* Optional.  Implements idem_store_rest(). */
 	bool (*rest)(struct server_store *core);
-	/* Is called after a freeze.  It passes each connection for calls to idem_connection_thaw(). */
+	/*
+	 * Is called when the process resumes after a suspension.  It must call idem_connection_thaw() on each
+	 * connection that carries calls.
+	 */
 	void (*thaw)(struct server_store *core);
 	/*
 	 * These send or queue a new compare-and-swap, or a page of a scan, and must not answer it.  They
@@ -161,13 +170,13 @@ struct protocol {
 	/* Sends the waiting calls, or fails them if no connection can be expected. */
 	void (*take_turn)(struct server_store *core);
 	/*
-	 * Begins a recheck.  Unless the store is closed first, it must end in
-	 * idem_server_store_finish_recheck().
+	 * Begins a check that a new connection reaches the same server.  The check must end with
+	 * idem_server_store_finish_recheck(), unless the store is closed first.
 	 */
 	void (*recheck)(struct server_store *core);
 	/*
-	 * Sends what idem_index_compose() returns, now or when a connection is free.  While index.closing is
-	 * set, the loop will not run again.
+	 * Sends what idem_index_compose() returns, now or when a connection is free.  If index.closing is
+	 * set, it must send at once, because the loop will not run again.
 	 */
 	void (*sync_index)(struct server_store *core);
 	/* Is called after a watch was added.  is_first is true if it is the first watch of its cell. */
@@ -204,7 +213,7 @@ idem_server_store_read_clock_ms(const struct server_store *core)
 	return core->options.loop->ops->now_ms(core->options.loop);
 }
 
-/* Starts a timer in the background, so that it does not delay the shutdown of the hosting program. */
+/* Starts a timer that does not delay the shutdown of the hosting program. */
 static inline void
 idem_server_store_arm(const struct server_store *core, struct idem_timer *timer, uint64_t after_ms)
 {
@@ -220,7 +229,10 @@ idem_server_store_disarm(const struct server_store *core, struct idem_timer *tim
 
 /* ---- opening: see ../on_server.h ---- */
 
-/* Returns when the latest opening has ended, or when it will end at the latest. */
+/*
+ * Returns when the latest "opening" has ended: the time in which calls wait for a working connection.  If it
+ * has not ended yet, returns its deadline.
+ */
 static inline uint64_t
 idem_server_store_get_opening_end_ms(const struct server_store *core)
 {
@@ -244,13 +256,16 @@ idem_server_store_is_opening(const struct server_store *core)
  */
 void idem_server_store_begin_opening(struct server_store *core);
 void idem_server_store_end_opening(struct server_store *core);
-/* Moves the deadlines of the calls that have waited for the opening.  Only this folder uses it. */
+/*
+ * Postpones the calls' deadlines, so that the wait for a first connection does not count against their
+ * timeout.  Only this folder uses it.
+ */
 void idem_server_store_postpone_calls(struct server_store *core);
 
 /* ---- a frozen process: only this folder uses these ---- */
 
 void idem_server_store_watch_clocks(struct server_store *core);
-/* Calls the protocol's thaw() if the process was frozen.  It answers no call. */
+/* Calls the protocol's thaw() if the process was suspended.  Never calls a caller's done(). */
 void idem_server_store_notice_thaw(struct server_store *core);
 
 /* ---- conditions ---- */
@@ -259,8 +274,8 @@ void idem_server_store_notice_thaw(struct server_store *core);
 void idem_server_store_signal_condition(const struct server_store *core, enum idem_condition condition,
                                         uint64_t value);
 /*
- * These signal the condition, and also report a message.  The message ends with the text "evidence", which
- * says what was seen and what to do.  Call them once per event.
+ * These signal IDEM_CONDITION_DATA_LOST or IDEM_CONDITION_SERVER_CHANGED, and also report a message.  The
+ * argument "evidence" ends the message, and says what was seen and what to do.  Call them once per event.
  */
 void idem_server_store_report_data_lost(struct server_store *core, const char *server, const char *evidence);
 void idem_server_store_report_server_changed(struct server_store *core, const char *server,
@@ -270,7 +285,10 @@ void idem_server_store_report_server_changed(struct server_store *core, const ch
 
 /* Ends a recheck, and schedules the next one.  why is NULL, or the reason why this one has failed. */
 void idem_server_store_finish_recheck(struct server_store *core, const char *why);
-/* Reports, once per recheck, that the open connections reach one server and the new one reaches another. */
+/*
+ * Reports that a new connection reaches a different server than the open connections.  Each check reports
+ * this at most once.
+ */
 void idem_server_store_report_other_server(struct server_store *core, const char *server, bool was_promoted);
 /*
  * Returns a number that differs between processes, even in containers that start together.  It is not fit for
@@ -290,20 +308,25 @@ uint64_t idem_server_store_get_random(void);
  */
 struct call {
 	struct server_store *core;
-	struct idem_io *io;     /* the caller of a compare-and-swap */
-	struct idem_scan *scan; /* the caller of a page; both are NULL once it is answered or cancelled */
+	struct idem_io *io; /* the caller's request, if this is a compare-and-swap */
+	/* the caller's scan, for a page; io and scan become NULL when the call is answered or cancelled */
+	struct idem_scan *scan;
 	TAILQ_ENTRY(call) by_age, in_queue;
-	struct idem_timer pause; /* while it is armed, the call waits outside the queue */
-	bool waiting;            /* it is in the queue, or pausing */
-	bool for_scan;           /* it reads for a page, so it gets the payload whatever the fingerprint */
-	unsigned again;          /* the protocol may count its retries here */
-	void *payload;           /* the copy of io->seen.payload, until the answer hands it over */
-	uint64_t until_ms;       /* the deadline */
+	struct idem_timer pause; /* while this timer is armed, the call waits outside the queue */
+	bool waiting;            /* the call is in the queue, or pausing */
+	/* the call reads a cell for a scan, so it gets the payload even if the fingerprint differs */
+	bool for_scan;
+	unsigned again;    /* the protocol may count its retries here */
+	void *payload;     /* the copy of io->seen.payload, until the answer hands it over */
+	uint64_t until_ms; /* the deadline */
 };
 
 /* Starts a compare-and-swap for the protocol's own use.  Returns IDEM_PENDING, or an error. */
 int idem_server_store_start(struct server_store *core, struct idem_io *io, bool for_scan) IDEM_MUST_CHECK;
-/* These put a call at the end of the queue, or at its front.  The call must still have a caller. */
+/*
+ * These put a call at the end of the queue, or at its front.  The call must not have been answered or
+ * cancelled.
+ */
 void idem_server_store_queue(struct call *call);
 void idem_server_store_queue_first(struct call *call);
 /* Queues a call after a pause.  The call belongs to the server store during the pause, too. */
@@ -322,7 +345,7 @@ void idem_server_store_schedule_turn(struct server_store *core);
 int idem_server_store_keep_payload(struct call *call, const void *data, size_t len) IDEM_MUST_CHECK;
 /* Calls the caller's done(), unless the call was answered or cancelled before.  Does not free the call. */
 void idem_server_store_answer(struct call *call, int status);
-/* Answers the call as above, and frees it. */
+/* Calls idem_server_store_answer(), and frees the call. */
 void idem_server_store_finish(struct call *call, int status);
 /* The first sets up the lists of calls, and the second cancels all calls.  Only store.c uses them. */
 void idem_server_store_calls_init(struct server_store *core);
@@ -332,9 +355,10 @@ void idem_server_store_calls_close(struct server_store *core);
 
 enum connection_state {
 	CONNECTION_CLOSED,
-	CONNECTION_WAITING, /* for the next attempt */
+	CONNECTION_WAITING, /* for the next attempt to connect */
 	CONNECTION_DIALING,
-	CONNECTION_GREETING, /* the only state that the protocol sets itself */
+	/* connected, but not checked yet; the only state that the Redis or PostgreSQL code sets itself */
+	CONNECTION_GREETING,
 	CONNECTION_UP,
 };
 
@@ -348,13 +372,18 @@ struct connection {
 	struct idem_timer timer;
 	struct idem_fd watch; /* the protocol sets fd */
 	unsigned readiness;
-	uint64_t dialed_ms;  /* when the latest attempt began */
-	uint64_t up_ms;      /* when it came up */
-	unsigned life;       /* changes when it fails or is closed, so compare it after a callback */
-	bool broke;          /* it was up, and has not come back yet */
-	bool tried;          /* it is in an outage, so calls do not wait for it */
-	bool leaving;        /* it is about to be renewed, so the protocol must send no new call on it */
-	uint64_t refused_ms; /* the pause after its last refused login, or 0 if it was up since */
+	uint64_t dialed_ms; /* when the latest attempt to connect began */
+	uint64_t up_ms;     /* when the connection came up */
+	/* changes when the connection fails or is closed; compare it before and after a callback */
+	unsigned life;
+	bool broke; /* the connection was up, and has not come back yet */
+	/*
+	 * the connection is in an outage (it has failed, or is slow to connect), so calls do not wait for it
+	 */
+	bool tried;
+	bool leaving; /* the connection is about to be replaced, so no new call may be sent on it */
+	/* the pause after the last refused login; reset to 0 when the connection comes up */
+	uint64_t refused_ms;
 	struct {
 		struct idem_timer timer;
 		struct resolution *resolution; /* the lookup in progress, or NULL */
@@ -363,24 +392,25 @@ struct connection {
 	char server[SERVER_NAME_MAX]; /* the protocol sets it, for messages; may be empty */
 };
 
-/* The protocol makes and uses a connection through these functions. */
+/* The Redis or PostgreSQL code implements these functions, and the shared code calls them. */
 struct connection_ops {
 	/*
-	 * Begins an attempt, which must end in idem_connection_mark_up() or idem_connection_fail().  It
-	 * must set the timer.
+	 * Starts connecting, and must set the connection's timer.  The attempt must end in
+	 * idem_connection_mark_up() or idem_connection_fail().
 	 */
 	void (*dial)(struct connection *connection);
 	/* Is called when the socket is ready for what idem_connection_set_events() has asked. */
 	void (*ready)(struct connection *connection, unsigned readiness);
 	/* Is called when the connection's timer expires. */
 	void (*time_is_over)(struct connection *connection);
-	/* Releases the socket after a failure or a close, and ends everything that was sent as lost. */
+	/* Releases the socket after a failure or a close, and fails everything that still awaits a reply. */
 	void (*drop)(struct connection *connection);
-	/* Returns true if drop() would lose a call.  A leaving connection waits until it is false. */
+	/* Returns true if drop() would lose a call.  A planned reconnect waits until this returns false. */
 	bool (*is_busy)(const struct connection *connection);
 	/*
-	 * Sends a ping on a connection that is up, and calls no callback.  The ping's reply ends the store's
-	 * opening.  Until then, the protocol must send no call.
+	 * Sends a ping on a connection that is up, and runs no callback.  Until the reply comes, no
+	 * compare-and-swap or scan may be sent.  After the reply, the Redis or PostgreSQL code must call
+	 * idem_server_store_end_opening().
 	 */
 	void (*ping)(struct connection *connection);
 };
@@ -400,51 +430,66 @@ struct connection_user {
 void idem_connection_init(struct connection *connection, struct server_store *core,
                           const struct connection_ops *ops, const struct connection_user *user,
                           void *user_data);
-/* Dials from the loop, and again after every failure. */
+/* Connects in a later turn of the event loop, and again after every failure. */
 void idem_connection_open(struct connection *connection);
-/* Closes it, and calls drop() but not down().  Does nothing if it is closed already, or all zero. */
+/*
+ * Closes the connection, and calls drop() but not down().  Does nothing if the connection is closed already,
+ * or its struct is zeroed.
+ */
 void idem_connection_close(struct connection *connection);
-/* Marks it as usable once the server has passed the greeting, and calls up(). */
+/* Marks the connection as usable once the server has passed the first checks, and calls up(). */
 void idem_connection_mark_up(struct connection *connection);
-/* Ends the connection or the attempt, if there is one.  Calls drop(), then down(). */
+/* Ends the connection or the attempt to connect, if there is one.  Calls drop(), then down(). */
 void idem_connection_fail(struct connection *connection, const char *why);
-/* Fails it as above after a refused login, and waits longer each time before the next attempt. */
+/* Is like idem_connection_fail(), but for a refused login: the pause before reconnecting grows each time. */
 void idem_connection_back_off(struct connection *connection, const char *why);
-/* Ends an attempt, and dials again after the pause, without an outage.  Calls drop(), but not down(). */
+/*
+ * Ends an attempt to connect, and tries again after the pause.  Reports no outage.  Calls drop(), but not
+ * down().
+ */
 void idem_connection_postpone(struct connection *connection, uint64_t pause_ms);
 /* Replaces a connection that is up, at once and without an outage.  Calls drop(), then down(). */
 void idem_connection_renew(struct connection *connection);
-/* Checks a connection after a freeze, or begins its attempt again.  It answers no call. */
+/*
+ * After the process was suspended, pings the connection, or starts connecting again.  Never calls a caller's
+ * done().
+ */
 void idem_connection_thaw(struct connection *connection);
 /*
- * Resolves host every RESOLVE_MS while the connection stays up.  When the peer of watch.fd is no longer among
- * its addresses, sets leaving, and renews the connection as soon as it is not busy.  host may be an address,
- * but not a path.
+ * Resolves host every RESOLVE_MS while the connection stays up.  When host no longer resolves to the peer of
+ * watch.fd, sets connection->leaving, and reconnects as soon as the connection is not busy.  host may be an
+ * address, but not a path.
  */
 void idem_connection_follow(struct connection *connection, const char *host);
-/* Sets leaving, and renews the connection as soon as it is not busy.  Does nothing unless it is up. */
+/*
+ * Sets connection->leaving, and reconnects as soon as the connection is not busy.  Does nothing unless it is
+ * up.
+ */
 void idem_connection_move(struct connection *connection);
 /*
- * Returns true if the connection has been up since before the recheck began, and is not leaving.  A later
- * connection may have reached a newer server than the recheck did.
+ * Returns true if the connection came up before the latest recheck() began, and is not about to be replaced.
+ * A connection that came up later may have reached a newer server than that check did.
  */
 bool idem_connection_predates_recheck(const struct connection *connection);
-/* Stops following the host's name, and cancels a move.  Only this folder uses it. */
+/* Undoes idem_connection_follow() and idem_connection_move().  Only this folder uses it. */
 void idem_connection_unfollow(struct connection *connection);
-/* Counts a slow attempt as an outage from now on, and calls down().  The attempt continues. */
+/* Counts a slow attempt to connect as an outage from now on, and calls down().  The attempt continues. */
 void idem_connection_mark_overdue(struct connection *connection, const char *why);
-/* Returns how much longer an attempt may take because the store is opening.  It is 0 in an outage. */
+/*
+ * Returns how much longer calls will wait for the store's first connection.  An attempt to connect may use
+ * all of this time.  Returns 0 during an outage.
+ */
 uint64_t idem_connection_get_patience_ms(const struct connection *connection);
 /*
- * Returns the time limit for one step of an attempt to connect: usual_ms, or
- * idem_connection_get_patience_ms() if that is longer.
+ * Returns the time limit for one step of connecting: usual_ms, or more while calls still wait for the store's
+ * first connection.
  */
 uint64_t idem_connection_get_step_ms(const struct connection *connection, uint64_t usual_ms);
-/* Sets the timer for time_is_over().  Call it only between dial() and drop(). */
+/* Starts the timer that calls time_is_over().  Use this function only between dial() and drop(). */
 void idem_connection_arm(struct connection *connection, uint64_t after_ms);
 /*
  * Sets the events for which ready() is called.  Returns false if the loop cannot watch the socket, which
- * never happens for 0.
+ * never happens if readiness is 0.
  */
 bool idem_connection_set_events(struct connection *connection, unsigned readiness);
 
@@ -460,8 +505,8 @@ struct watchers {
 /* Returns the watchers of a cell, or NULL if it has no watch. */
 struct watchers *idem_server_store_find_watchers(const struct server_store *core, const struct idem_id *id);
 /*
- * Calls changed() of each watch, except those that are added meanwhile.  The callbacks may remove watches, so
- * these or any other watchers may have been freed afterwards.
+ * Calls changed() of each watch, except those that are added meanwhile.  The callbacks may remove watches,
+ * which may free any struct watchers, including this one.
  */
 void idem_server_store_wake_watchers(struct server_store *core, const struct watchers *watchers);
 /* Frees all watchers.  Only store.c uses it. */

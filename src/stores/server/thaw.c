@@ -10,10 +10,16 @@
 #include "store.h"
 
 #define TICK_MS 1000
-/* A busy process can have such a gap too, which costs it only a ping. */
+/*
+ * If a clock jumps by at least this much, the process is assumed to have been suspended.  A busy process can
+ * see such a jump too, but that mistake only costs a ping.
+ */
 #define FROZEN_MS 2000
 
-/* Notes both clocks, and returns true if one has made a leap since the last time. */
+/*
+ * Saves the monotonic time and the wall time.  Returns true if either has advanced by FROZEN_MS or more since
+ * the last call.
+ */
 static bool
 note_clocks(struct server_store *core)
 {

@@ -8,8 +8,9 @@
 #include <stdbool.h>
 
 struct host_trust {
-	const char *file;    /* with PEM certificates, for the life of the process; NULL: the host has none */
-	bool has_libpq_file; /* the user has ~/.postgresql/root.crt, which stays libpq's default */
+	const char *file; /* with PEM certificates, for the life of the process; NULL: the host has none */
+	/* the user has ~/.postgresql/root.crt, which libpq then uses by default instead of "file" */
+	bool has_libpq_file;
 };
 
 /*

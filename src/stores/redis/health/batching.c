@@ -16,8 +16,9 @@
 #include "health.h"
 
 /*
- * The first check begins after this many swaps, because it would not pay for a short-lived connection.  Each
- * further one waits twice as long, so that a server which keeps failing is rarely asked.
+ * After this many compare-and-swaps, a connection runs its first check of whether batches are safe.
+ * Short-lived connections thus avoid the check's cost.  With batch=on, the first check runs at once.  The
+ * number doubles after each check, so that a check that keeps failing is rarely repeated.
  */
 #define FIRST_CHECK_SWAPS 32
 #define DOUBLINGS_MAX 15
@@ -27,9 +28,9 @@
 /*
  * A script with several writes becomes a transaction in the append-only file.  Older servers replay that
  * transaction with the permissions of the user "default", and drop the writes that this user may not make
- * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  The permissions at the
- * server's next start decide, and no client can know them.  So only Redis 8.6 or newer passes.  Valkey never
- * does, because its redis_version is always 7.2.
+ * (github.com/redis/redis/issues/14541, github.com/valkey-io/valkey/issues/3983).  No client can know which
+ * permissions that user will have at the server's next start.  So this returns true only for Redis 8.6 or
+ * newer.  Valkey's redis_version is always 7.2.
  */
 bool
 idem_redis_loads_all_transactions(const char *info)
@@ -102,8 +103,8 @@ struct question {
 static void handle_reply(struct command *command, const redisReply *reply);
 
 /*
- * Sends a script with two made-up keys.  A server that forbids keys of different slots then rejects the
- * check, instead of a later batch.
+ * Sends a test script with two made-up keys, because a batch also has several keys.  If the server forbids
+ * keys from different hash slots in one command, this test fails instead of a real batch.
  */
 static bool
 ask(struct link *link, const char *script, unsigned sample)
@@ -138,8 +139,8 @@ send_samples(struct link *link)
 }
 
 /*
- * Loads the batch scripts.  Sends them with the first sample's keys, because those keys are known to reach
- * the right server.
+ * Loads the batch scripts.  Sends them with the made-up keys of the first test script, which are known to
+ * reach the right server.
  */
 static bool
 load_scripts(struct link *link)
@@ -218,8 +219,9 @@ is_check_due(const struct link *link)
 }
 
 /*
- * Sends the commands that check for batching only just before a swap.  So an idle store sends none of them.
- * And none can time out while the hosting program stops its event loop between two calls.
+ * Only this function sends the commands that check whether batches are safe, and it runs only for a
+ * compare-and-swap.  So an idle store sends no such commands.  And they cannot time out while the hosting
+ * program has stopped its event loop between two uses of the store.
  */
 bool
 idem_redis_batching_admit(struct link *link)

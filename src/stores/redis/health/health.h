@@ -19,11 +19,11 @@
 struct capacity {
 	bool surveyed; /* the member "eviction" is valid */
 	enum idem_eviction eviction;
-	bool known;             /* used and limit are set */
-	uint64_t used, limit;   /* in bytes; limit 0: it has none */
-	bool has_evicted_count; /* evicted is set */
+	bool known;             /* the members "used" and "limit" are valid */
+	uint64_t used, limit;   /* in bytes; a limit of 0 means no limit */
+	bool has_evicted_count; /* the member "evicted" is valid */
 	uint64_t evicted;
-	bool is_volatile; /* it has no append-only file */
+	bool is_volatile; /* the server has no append-only file */
 };
 
 /* What INFO last said of a server's identity.  A text that it did not show is empty. */
@@ -31,10 +31,11 @@ struct identity {
 	char run_id[INFO_VALUE_MAX];
 	char replid[INFO_VALUE_MAX], replid2[INFO_VALUE_MAX];
 	uint64_t seen_ms;
-	bool is_unreplicated; /* it keeps no backlog for replicas */
+	bool is_unreplicated; /* the server keeps no backlog for replicas */
 	/* this server process was never seen with as many replicas as wait_replicas demands */
 	bool lacks_replicas;
-	bool has_keys, emptied; /* its database has keys; it became empty since the previous INFO */
+	/* has_keys: the database is not empty; emptied: it became empty since the previous INFO */
+	bool has_keys, emptied;
 };
 
 #define WITNESSES 4
@@ -45,21 +46,21 @@ struct witness {
 	struct node *node;
 	struct idem_id id;
 	struct idem_tag tag;
-	uint64_t until_ms; /* it must exist until then; afterwards the entry is free */
+	uint64_t until_ms; /* the record must exist until this time; afterwards this struct may be reused */
 	const char *doubt; /* NULL, or the event that may have lost this record, such as "after a flush" */
-	bool gone;         /* it is missing, and the cause is not known yet */
+	bool gone;         /* the record is missing, and the cause is not known yet */
 	bool asked, asked_in_doubt;
 };
 
-/* What the checks know of one node. */
+/* What the health checks know of one node. */
 struct health {
 	struct node *node;
 	struct capacity capacity;
 	struct identity identity;
 	struct witness witnesses[WITNESSES];
 	struct command info, stats;
-	unsigned pending;      /* how many of these two await a reply */
-	unsigned without_info; /* surveys until INFO is tried again */
+	unsigned pending;      /* how many of "info" and "stats" await a reply */
+	unsigned without_info; /* the number of health checks until INFO is tried again */
 	bool has_flushes;
 	uint64_t flushes;
 };
@@ -67,8 +68,8 @@ struct health {
 /* ---- greeting, probe ---- */
 
 /*
- * These send their commands: IDEM_OK, or IDEM_E_NOMEM.  The replies set link->clock_ms, and bring the link up
- * or fail it.
+ * These send the commands that check a new connection, and return IDEM_OK or IDEM_E_NOMEM.  The replies set
+ * link->clock_ms, and mark the link as up or fail it.
  */
 int idem_redis_greet(struct link *link) IDEM_MUST_CHECK;
 int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
@@ -76,22 +77,28 @@ int idem_redis_probe(struct link *link) IDEM_MUST_CHECK;
 /* ---- batching ---- */
 
 /*
- * The number of samples per check.  A check overlooks a shard with half of the keys once in 2^64 times, and a
- * shard with a tenth of the keys once in 850 times.
+ * The number of test scripts that are sent to detect a sharding proxy.  If another shard has half of the
+ * keys, the chance of missing it is 1 in 2^64.  If it has a tenth, the chance is 1 in 850.
  */
 #define SHARD_SAMPLES 64
 
 /* Makes up a cell's name from a number. */
 void idem_redis_sample_name(const char *prefix, uint64_t number, char name[NAME_MAX_LEN + 1]);
-/* Tells whether the server is known to load its append-only file without checking permissions. */
+/*
+ * Tells whether the server is known to load all transactions from its append-only file, whatever the
+ * permissions of the user "default".
+ */
 bool idem_redis_loads_all_transactions(const char *info);
-/* Returns why the URI or the server's INFO rules batches out, or NULL if that depends on the samples. */
+/* Returns why the URI or the server's INFO rules batches out, or NULL if neither does. */
 const char *idem_redis_batching_find_obstacle(const struct redis_uri *uri, const char *info);
-/* Starts over for a new connection, with the INFO of its greeting. */
+/* Resets link->batching for a new connection.  info is the connection's first reply to INFO. */
 void idem_redis_batching_reset(struct link *link, const char *info);
-/* Tells whether a swap that suits a batch may join one.  It also sends what a check needs next. */
+/*
+ * Tells whether a suitable compare-and-swap may be batched on this link now.  Also starts or continues the
+ * check of whether batches are safe, if that is due.
+ */
 bool idem_redis_batching_admit(struct link *link);
-/* Stops batches on all links of the node.  Each link resumes them when it has passed another check. */
+/* Stops batches on all links of the node, until each link has checked again that batches are safe. */
 void idem_redis_batching_suspend(struct node *node);
 
 /* ---- survey, identity ---- */
@@ -99,34 +106,43 @@ void idem_redis_batching_suspend(struct node *node);
 struct survey {
 	struct topology *topology;
 	struct idem_timer timer;
-	bool rests; /* it sends no INFO, so what it knows of the servers is out of date */
+	bool rests; /* the store is idle and skips INFO, so its knowledge of the servers is out of date */
 	unsigned idle_turns;
 };
 
-/* Starts the periodic surveys. */
+/* Starts the periodic health checks. */
 void idem_redis_survey_open(struct survey *survey, struct topology *topology);
-/* Surveys at once if the store was idle, and is in use again. */
+/* Runs a health check at once if the store was idle, and is in use again. */
 void idem_redis_survey_resume(struct survey *survey);
 /* Allocates node->health.  False: out of memory. */
 bool idem_redis_survey_add_node(struct node *node);
-/* Forgets what no longer holds after the node was closed. */
+/*
+ * Forgets how often a closed node's database was flushed.  In a cluster, also forgets the node's identity and
+ * capacity.
+ */
 void idem_redis_survey_reset_node(struct node *node);
 /*
- * Call it when a node's link comes up.  Checks the possibly lost witnesses of all nodes.  Also reads this
- * node's count of flushes if that is unknown.
+ * Call this when a node's link comes up.  On all nodes, looks up the remembered records (witnesses) that may
+ * have been lost.  Also asks how often this node's database was flushed, if that is unknown.
  */
 void idem_redis_survey_handle_node_up(struct node *node, struct link *link);
 /* These read the answer to an INFO that was sent at asked_ms.  info is empty if it was refused. */
 void idem_redis_survey_read(struct node *node, const char *info, uint64_t asked_ms);
 void idem_redis_identity_read(struct node *node, const char *info, uint64_t asked_ms);
-/* Tells whether info shows a server that has taken over the node's data, as a promoted replica has. */
+/*
+ * Tells whether the server that sent this INFO has taken over the node's data, for example as a promoted
+ * replica.
+ */
 bool idem_redis_is_successor(struct node *node, const char *info);
 
 /* ---- witness ---- */
 
-/* Makes the cell of a successful call a witness, if it is suitable and an entry is free. */
+/*
+ * Remembers a successful call's record as a witness, which is looked up later to detect lost data.  Does
+ * nothing if the cell is unsuitable, or no entry is free or can be replaced.
+ */
 void idem_redis_witness_add(struct node *node, const struct call *call);
-/* Drops the witness with this tag, because a swap has replaced its cell. */
+/* Stops checking for the record with this tag, because a swap has replaced it. */
 void idem_redis_witness_remove(struct node *node, const struct idem_tag *tag);
 bool idem_redis_has_witness(const struct node *node);
 /*
@@ -134,16 +150,20 @@ bool idem_redis_has_witness(const struct node *node);
  * that names the event, such as "after a flush".
  */
 void idem_redis_witnesses_doubt(struct node *node, const char *when);
-/* Keeps only the last valid witness and those that may have been lost, and drops the others. */
+/*
+ * Forgets the remembered records (witnesses), except the last unexpired one and those that may have been
+ * lost.
+ */
 void idem_redis_witnesses_keep_last(struct node *node);
-/* Tells whether a witness is missing for an unknown cause. */
+/* Tells whether a remembered record (a witness) is missing for an unknown cause. */
 bool idem_redis_misses_witness(const struct node *node);
-/* Checks all witnesses, or only those in doubt. */
+/* Looks up the remembered records (witnesses): all, or only those that may have been lost. */
 void idem_redis_witnesses_check(struct node *node, bool all);
 /*
- * Ends a health check, and drops the missing witnesses.  If sees_flushes is set, a flush would have been
- * noticed, so they count as deleted on purpose.  Otherwise, reports lost data if all witnesses except the
- * latest are missing at once.
+ * Ends a health check, and forgets the remembered records (witnesses) that are missing.  If sees_flushes is
+ * true, the missing records count as deleted on purpose, because a flush of the database would have been
+ * reported already.  If it is false, reports lost data when all the older witnesses (all but the latest) are
+ * missing together.
  */
 void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 
@@ -151,8 +171,8 @@ void idem_redis_witnesses_conclude(struct node *node, bool sees_flushes);
 
 void idem_redis_capacity_read(struct node *node, const char *info);
 /*
- * Tells whether the last survey found capacity for new keys, for evicting=refuse.  capacity->known must be
- * set.
+ * For the option evicting=refuse: tells whether the last health check found room for new keys.
+ * capacity->known must be set.
  */
 bool idem_redis_has_capacity(const struct capacity *capacity);
 /* Returns the capacity of the fullest connected server, or NULL if none is known. */
@@ -165,9 +185,9 @@ struct recheck {
 	struct command slots, set, del;
 	size_t address;    /* in a cluster: the index of the URI's address to connect to */
 	struct node *node; /* the node that has the link's address, or NULL */
-	size_t at;         /* the node's link that is being compared */
-	bool is_successor; /* as the greeting found */
-	bool is_reversed;  /* the new connection writes the key, and the open one deletes it */
+	size_t at;         /* the index in node->links of the link being compared with the new connection */
+	bool is_successor; /* the new connection's server has taken over the node's data */
+	bool is_reversed;  /* the new connection writes the test key, and the old connection deletes it */
 	/*
 	 * A SET or DEL is pending.  If it was sent on an old connection, its reply may come after the recheck
 	 * has ended.
@@ -178,7 +198,10 @@ struct recheck {
 
 /* Begins a recheck.  This implements recheck() of struct protocol. */
 void idem_redis_recheck_start(struct recheck *recheck, struct topology *topology);
-/* Finds the node to compare with, when the new connection has answered INFO. */
+/*
+ * Call it when the recheck's new connection has the reply to INFO.  Finds the node whose open connections
+ * will be compared with the new one.
+ */
 void idem_redis_recheck_read_info(struct link *link, const char *info);
 
 #endif

@@ -5,7 +5,7 @@
 
 /*
  * Tells whether one server may have been a replica of the other.  A promoted replica keeps its master's
- * replication id as its second one.  Without ids, this cannot be ruled out.
+ * replication id as replid2.  Returns true if either server shows no id.
  */
 static bool
 may_be_related(const struct identity *a, const struct identity *b)
@@ -15,10 +15,11 @@ may_be_related(const struct identity *a, const struct identity *b)
 }
 
 /*
- * Tells whether the server may be a promoted replica although the replication ids differ.  The old master may
- * have taken a new id in two ways:
- *  - It took one when its first replica connected.  That replica then took over before the next health check.
- *  - It took one at a restart, while a replica took over.  The replica does not know that id.
+ * Tells whether the server may be a promoted replica although the replication ids differ.  They differ if the
+ * old master changed its id, in one of two ways:
+ *  - The id changed when its first replica connected.  That replica then took over before the next health
+ *    check.
+ *  - The id changed at a restart, while a replica that knew only the old id took over.
  */
 static bool
 may_be_successor(struct node *node, const struct identity *now)
@@ -52,7 +53,8 @@ handle_new_run_id(struct node *node, const struct identity *now, const char *inf
 	bool related = may_be_related(before, now) || may_be_successor(node, now);
 	char evidence[WHY_MAX];
 
-	node->health->capacity.has_evicted_count = false; /* each process has its own count */
+	/* a new server process has its own count of evicted keys */
+	node->health->capacity.has_evicted_count = false;
 	if (!related && ran_side_by_side(node, info)) {
 		(void)snprintf(
 			evidence, sizeof evidence,

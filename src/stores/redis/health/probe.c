@@ -47,7 +47,7 @@ handle_claim_reply(struct command *command, const redisReply *reply)
 		idem_redis_login_fail(link, reply->str);
 	else if (is_error(reply, "ERR") || is_error(reply, "NOPERM"))
 		report_unchecked(link, reply);
-	/* INFO may lack the time. */
+	/* If INFO did not show the server's time, take it from this reply. */
 	if (!link->clock_known && reply->type == REDIS_REPLY_ARRAY && reply->elements == 3 &&
 	    reply->element[2]->type == REDIS_REPLY_INTEGER) {
 		link->clock_known = true;
@@ -56,8 +56,8 @@ handle_claim_reply(struct command *command, const redisReply *reply)
 }
 
 /*
- * Fails the connection if only the script for records is rejected.  Errors other than ERR, such as
- * NOREPLICAS, are about the server's state and not about the script.
+ * Fails the connection if the server accepts the claim script, but rejects the record script.  Errors other
+ * than ERR, such as NOREPLICAS, are about the server's state and not about the script.
  */
 static void
 handle_record_reply(struct command *command, const redisReply *reply)
@@ -124,10 +124,10 @@ send_script(struct link *link, size_t number, void (*replied)(struct command *, 
 		{"EVAL", 4}, idem_redis_make_word(script), {has_key ? "1" : "0", 1}, key};
 	size_t count = has_key ? 4 : 3;
 
-	words[count++] = key; /* ARGV[1], the serial in ../script.c */
+	words[count++] = key; /* ARGV[1] of ../script.c: a serial number, for which any text will do */
 	words[count++] = idem_redis_make_word("");
 	words[count++] = idem_redis_make_word("");
-	words[count++] = idem_redis_make_word("1"); /* its deadline */
+	words[count++] = idem_redis_make_word("1"); /* ARGV[4]: a deadline in the past */
 	link->probe[number].replied = replied;
 	return idem_redis_send(link, &link->probe[number], count, words);
 }

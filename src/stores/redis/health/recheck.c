@@ -2,10 +2,11 @@
  * Checks that a new connection reaches the same server as each open one (../../server/recheck.c).
  *
  * The same run_id proves that both reach one server.  A different run_id proves nothing, because a sharding
- * proxy may show the run_id of any of its servers, and a managed server may show none.  Without that proof,
- * the open connection writes a key, and the new one deletes it.  If the key is not there, the servers have
- * different data.  Both commands are writes, so no proxy sends them to a lagging replica.  If the open
- * connection cannot write and a run_id is missing, the two connections swap roles.
+ * proxy may show the run_id of any of its servers, and a managed server may show none.  Unless the run_ids
+ * match, the open connection writes a test key, and the new one deletes it.  If the key is not there, the
+ * servers have different data.  Both commands are writes, so no proxy sends them to a lagging replica.  If
+ * the open connection cannot write and a run_id is missing, the new connection writes the key, and the open
+ * one deletes it.
  *
  * A promoted replica is reported only if its old master still takes writes.
  *
@@ -17,7 +18,7 @@
 
 #include "health.h"
 
-/* The key expires after this time if it is not deleted. */
+/* The test key expires after this time if it is not deleted. */
 #define KEY_LIFE_MS "60000"
 
 static void compare_next(struct recheck *recheck);
@@ -29,7 +30,10 @@ finish(struct recheck *recheck)
 	idem_server_store_finish_recheck(recheck->link.base.core, NULL);
 }
 
-/* Returns the open connection that is being compared, or NULL if it has ended or is newer than the check. */
+/*
+ * Returns the open connection that is being compared with the new one, or NULL if it has ended or was opened
+ * after the recheck began.
+ */
 static struct link *
 get_compared_link(struct recheck *recheck)
 {
@@ -59,7 +63,7 @@ conclude(struct recheck *recheck, enum finding finding)
 	compare_next(recheck);
 }
 
-/* Sends the SET or the DEL. */
+/* Sends SET for the test key if command is &recheck->set, and otherwise DEL. */
 static void
 send_command(struct recheck *recheck, struct command *command, struct link *link)
 {
@@ -76,8 +80,8 @@ send_command(struct recheck *recheck, struct command *command, struct link *link
 }
 
 /*
- * Notes that the reply has come.  Returns false if there is nothing to read, because the check or the open
- * connection has ended.
+ * Notes that the reply to the test key's SET or DEL has come.  Returns false if the caller must ignore the
+ * reply, because the new or the old connection has ended.
  */
 static bool
 accept_reply(struct recheck *recheck, const redisReply *reply, bool on_new_link)
@@ -100,15 +104,17 @@ handle_del_reply(struct command *command, const redisReply *reply)
 	if (reply->type != REDIS_REPLY_ERROR)
 		conclude(recheck, reply->type == REDIS_REPLY_INTEGER && reply->integer == 0 ? FOUND_ANOTHER
 		                                                                            : FOUND_NOTHING);
-	else if (recheck->is_reversed) /* only the new connection can write */
+	/* a failover: the old connection has refused both SET and DEL, but the new connection can write */
+	else if (recheck->is_reversed)
 		conclude(recheck, FOUND_FAILOVER);
 	else
 		idem_connection_fail(&recheck->link.base, reply->str);
 }
 
 /*
- * Sends the DEL, or handles a refused SET.  A full server refuses the SET, but not the DEL.  A replica
- * refuses both.
+ * If one connection has set the test key, the other connection now deletes it.  If the old connection has
+ * refused the SET, the two may swap roles.  The DEL then shows why the SET was refused: a full server accepts
+ * a DEL, but a replica does not.
  */
 static void
 handle_set_reply(struct command *command, const redisReply *reply)
@@ -199,8 +205,8 @@ handle_up(struct connection *connection)
 static const struct connection_user recheck_user = {.trouble = TROUBLE_RECHECK, .up = handle_up};
 
 /*
- * Returns a connection that is up, or NULL.  With NULL, no recheck is needed, because the greeting of the
- * next connection checks the server.
+ * Returns a connection that is up, or NULL.  If none is up, no recheck is needed, because the next connection
+ * checks its server anyway.
  */
 static const struct link *
 find_any_link(struct topology *topology)
@@ -228,7 +234,8 @@ idem_redis_recheck_start(struct recheck *recheck, struct topology *topology)
 	if (core->recheck.failures > 0)
 		recheck->address = (recheck->address + 1) % uri->count;
 	idem_redis_link_init(&recheck->link, topology->shared, LINK_FOR_RECHECK, &recheck_user, topology);
-	recheck->link.skips_info = used->run_id[0] == '\0'; /* providers raise an alarm for denied commands */
+	/* Skip INFO if it seems to be denied: hosting providers raise an alarm for denied commands. */
+	recheck->link.skips_info = used->run_id[0] == '\0';
 	idem_redis_link_open(&recheck->link,
 	                     uri->plan == PLAN_CLUSTER ? &uri->addresses[recheck->address] : &used->address);
 }

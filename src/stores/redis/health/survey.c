@@ -5,12 +5,15 @@
 
 #define SURVEY_MS 5000
 /*
- * Some providers charge for each command.  So an idle gateway's first worker runs only one of every
- * IDLE_TURNS health checks, and its other workers only one of every RESTING_TURNS.
+ * Some providers charge for each command.  So an idle gateway skips most health checks.  Its first worker
+ * runs only one out of every IDLE_TURNS checks, and each other worker one out of every RESTING_TURNS.
  */
 #define IDLE_TURNS 3
 #define RESTING_TURNS 12
-/* After INFO was denied, this many surveys omit it: providers raise an alarm for denied commands. */
+/*
+ * After INFO was denied, this many health checks omit it, because hosting providers raise an alarm for denied
+ * commands.
+ */
 #define SURVEYS_WITHOUT_INFO 60
 
 void
@@ -38,8 +41,8 @@ get_text(const redisReply *reply)
 }
 
 /*
- * Tells whether the reply says something about the server's settings.  A temporary error, such as BUSY or
- * LOADING, does not.
+ * Tells whether the reply is INFO's text or a lasting refusal, and not a temporary error such as BUSY or
+ * LOADING.
  */
 static bool
 is_answer(const redisReply *reply)
@@ -109,7 +112,10 @@ send_queries(struct health *health, struct link *link, bool with_info)
 	health->pending += idem_redis_send(link, &health->stats, 2, words) == IDEM_OK;
 }
 
-/* The witnesses are checked first, so that INFO shows the cause if one of them is gone. */
+/*
+ * Looks up the remembered records (witnesses) first, and then sends INFO.  If a record is missing, the reply
+ * to INFO is thus recent enough to show the cause.
+ */
 static void
 survey_node(struct node *node)
 {
@@ -119,7 +125,7 @@ survey_node(struct node *node)
 
 	if (health->without_info > 0) {
 		health->without_info--;
-		idem_redis_witnesses_conclude(node, false); /* ends the previous survey */
+		idem_redis_witnesses_conclude(node, false); /* ends the previous health check */
 	}
 	idem_redis_witnesses_check(node, link != NULL);
 	if (link != NULL && health->pending == 0 && health->without_info == 0)
@@ -127,9 +133,9 @@ survey_node(struct node *node)
 }
 
 /*
- * Checks only that the server still has this worker's last response.  That one command also shows that the
- * connection works.  This can wrongly report a loss if the response is deleted on purpose and a connection
- * breaks in the same minute.
+ * Checks only that the server still has this worker's last response.  That lookup also shows that the
+ * connection works.  This short check can wrongly report lost data, if the response is deleted on purpose and
+ * a connection breaks in the same minute.
  */
 static void
 survey_briefly(struct node *node)
@@ -138,7 +144,10 @@ survey_briefly(struct node *node)
 	idem_redis_witnesses_check(node, true);
 }
 
-/* Only a gateway's workers count as idle.  Any other process may be the only one that watches the server. */
+/*
+ * Only a gateway's workers can count as idle, which lets them skip health checks.  Other processes never skip
+ * them, because such a process may be the only one that checks the server.
+ */
 static bool
 is_idle(const struct server_store *core)
 {
@@ -157,7 +166,7 @@ survey_all(struct idem_timer *timer)
 	survey->rests = survey->idle_turns > 0 && core->index.role != INDEX_MAINTAINER;
 	is_due = survey->idle_turns % (survey->rests ? RESTING_TURNS : IDLE_TURNS) == 0;
 	if (survey->idle_turns == 1)
-		idem_redis_hints_close(&survey->topology->hints); /* it would keep pinging */
+		idem_redis_hints_close(&survey->topology->hints); /* an open link would keep pinging */
 	for (struct node *node = survey->topology->nodes; node != NULL; node = node->next) {
 		if (is_due && survey->rests && idem_redis_has_witness(node))
 			survey_briefly(node);

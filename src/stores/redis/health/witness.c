@@ -1,13 +1,13 @@
 /*
- * Notices lost data.  It remembers a few recorded responses of each server, the witnesses, and asks whether
- * they are still there.  This needs no extra key and no extra permission.
+ * Notices lost data.  The store remembers a few recorded responses of each server, the "witnesses", and asks
+ * whether they are still there.  This needs no extra key and no extra permission.
  *
  * An operator may delete a record on purpose.  So a missing witness proves a loss only if, since it was last
  * seen, a connection has ended, the server has changed, or a database was flushed.  Such a witness is "in
  * doubt".
  *
- * All witnesses but the last stay until they expire, and reveal a server that was emptied.  The last witness
- * is the latest response, and reveals a server that has lost recent writes.
+ * One witness is the latest response, which reveals a loss of recent writes.  The others are kept until they
+ * expire, and reveal a server that was emptied.
  */
 #include <stdio.h>
 
@@ -15,7 +15,10 @@
 #include "health.h"
 
 #define LATEST (WITNESSES - 1)
-/* A witness is dropped this long before it expires, because the clocks of two servers differ. */
+/*
+ * A remembered record (a witness) is forgotten this long before it expires, to allow for clocks that differ
+ * between servers.
+ */
 #define MARGIN_MS 2000
 
 static bool
@@ -65,7 +68,10 @@ is_replaceable(const struct node *node, size_t i)
 	       (!is_valid(node, witness) || (i == LATEST && witness->doubt == NULL && !witness->gone));
 }
 
-/* A record that a request may replace, such as a refusal, is no witness. */
+/*
+ * Skips a record that a later request may replace, such as a refusal, because its absence would not show lost
+ * data.
+ */
 void
 idem_redis_witness_add(struct node *node, const struct call *call)
 {
@@ -141,8 +147,8 @@ idem_redis_witnesses_conclude(struct node *node, bool sees_flushes)
 }
 
 /*
- * Compares the stored tag with the witness's.  Another tag means a second execution.  An error, such as
- * MOVED, is left to the next survey.
+ * Compares the tag on the server with the remembered one.  A different tag means that the key was executed
+ * again, so the record is gone.  An error, such as MOVED, is left to the next health check.
  */
 static void
 handle_tag_reply(struct command *command, const redisReply *reply)
@@ -165,8 +171,8 @@ handle_tag_reply(struct command *command, const redisReply *reply)
 }
 
 /*
- * Requests the witness's tag.  In a cluster, the key may have moved to another node.  Once it was seen there,
- * its entry is freed for a new witness.
+ * Requests the tag of a remembered record (a witness).  If the key has moved to another node of a cluster,
+ * forgets the witness instead.  But a witness that may have been lost is still looked up on the new node.
  */
 static void
 check_witness(struct topology *topology, struct witness *witness)

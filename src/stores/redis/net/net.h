@@ -94,9 +94,10 @@ enum batching_state { BATCHING_NEVER, BATCHING_UNCHECKED, BATCHING_SAMPLING, BAT
 struct batching {
 	enum batching_state state;
 	bool was_on;
-	unsigned checks;  /* the number of checks that have begun */
+	unsigned checks;  /* how often the link has begun to check whether batches are safe */
 	unsigned pending; /* replies to the latest check that are still to come */
-	uint64_t swaps;   /* the number of swaps that suited a batch since the latest check began */
+	/* the number of batchable compare-and-swaps since the member "checks" was last incremented */
+	uint64_t swaps;
 	char shas[BATCH_KINDS][SHA_LEN + 1];
 };
 
@@ -112,7 +113,8 @@ struct link {
 	struct stream stream;
 	redisReader *reader;
 #if HIREDIS_MAJOR == 0
-	redisReplyObjectFunctions functions; /* hiredis' own, with a limit for arrays */
+	/* a copy of hiredis's functions, changed to limit the length of arrays */
+	redisReplyObjectFunctions functions;
 	void *(*create_array)(const redisReadTask *task, int count);
 #endif
 	struct resolution *resolution; /* the running lookup of the host name, or NULL */
@@ -122,21 +124,23 @@ struct link {
 	struct command *first, **last;
 	size_t pending;
 	/* Only ops/ uses these three. */
-	struct swap *unwaited; /* sent, but not yet followed by a WAIT */
+	/* a list of the sent compare-and-swaps for which no WAIT command has been sent yet */
+	struct swap *unwaited;
 	struct swap *leaders[LEADERS];
 	struct draft *drafts; /* the open batches, in the order in which they will be sent */
 	uint64_t received_ms;
 	struct command ping;
-	bool awaits_pong; /* pinged after a freeze of the process; takes no swap until the reply */
-	bool listens;     /* all input goes to pushed() */
+	/* a PING checks the link after the process was suspended; no swap is sent until the reply */
+	bool awaits_pong;
+	bool listens; /* the link has subscribed, so all that the server sends goes to pushed() */
 	bool clock_known;
 	int64_t clock_ms;             /* the server's clock minus the loop's */
 	struct idem_offload *reading; /* the running read of the password file, or NULL */
 	unsigned refusals;            /* refused logins in a row */
-	/* The rest, except for auth, belongs to health/. */
-	bool is_replica, takes_claims; /* as the greeting and the probe found */
-	bool skips_info;               /* it greets with PING instead */
-	char run_id[INFO_VALUE_MAX];   /* the run_id in its greeting, or empty */
+	/* The code in health/ manages the remaining members, except "auth". */
+	bool is_replica, takes_claims; /* what the connection's first checks have found about the server */
+	bool skips_info;               /* the connection's first check sends PING instead of INFO */
+	char run_id[INFO_VALUE_MAX];   /* the server's run_id from the connection's first INFO, or empty */
 	struct command auth, select, info, probe[3];
 	struct batching batching;
 };
@@ -153,9 +157,9 @@ struct redis_shared {
 
 void idem_redis_link_init(struct link *link, struct redis_shared *shared, enum link_kind kind,
                           const struct connection_user *user, void *user_data);
-/* Brings the link up after a successful greeting. */
+/* Marks the link as usable, after its server has passed the first checks. */
 void idem_redis_link_mark_up(struct link *link);
-/* Sets the address of the next attempt. */
+/* Sets the address for the next attempt to connect. */
 void idem_redis_link_set_address(struct link *link, const struct address *address);
 void idem_redis_link_open(struct link *link, const struct address *address);
 
@@ -167,7 +171,10 @@ idem_redis_make_word(const char *text)
 	return (struct idem_bytes){text, strlen(text)};
 }
 
-/* Returns the limit for a step that usually has usual_ms.  It is longer while the store is opening. */
+/*
+ * Returns the time limit for a step of connecting, or for a command.  It is usual_ms, but can be longer on a
+ * link that is not up yet, while calls wait for the store's first connection.
+ */
 uint64_t idem_redis_get_step_ms(const struct link *link, uint64_t usual_ms);
 /* Prepares a connected stream for commands.  False: out of memory. */
 bool idem_redis_wire_open(struct link *link);

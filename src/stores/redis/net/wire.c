@@ -15,7 +15,7 @@
 #include "net.h"
 
 #define READ_BYTES ((size_t)64 << 10)
-/* A larger output buffer is freed when it is empty. */
+/* An output buffer that is larger than this is freed when it is empty. */
 #define OUT_KEPT_BYTES ((size_t)256 << 10)
 
 /* ---- opening and closing ---- */
@@ -89,8 +89,8 @@ idem_redis_wire_close(struct link *link)
 /* ---- commands out ---- */
 
 /*
- * If the URI has several Sentinels, a link to a Sentinel gets only usual_ms, because the next Sentinel may
- * answer.
+ * If the URI has several Sentinels, a link to a Sentinel gets no extra time beyond usual_ms, because the next
+ * Sentinel can be asked instead.
  */
 uint64_t
 idem_redis_get_step_ms(const struct link *link, uint64_t usual_ms)
@@ -152,7 +152,7 @@ put_number(char *p, char kind, size_t number)
 	return put(p + strlen(p), "\r\n", 2);
 }
 
-/* The most bytes that put_number() writes, plus the end of a word. */
+/* The most bytes that put_number() writes, plus the CRLF after an argument. */
 #define FRAME_MAX (1 + DECIMAL_MAX + 2 + 2)
 
 /*
@@ -242,7 +242,7 @@ write_out(struct link *link)
 		if (n == STREAM_SHUT) {
 			(void)idem_connection_set_events(
 				&link->base,
-				IDEM_READABLE); /* or the loop would report it as writable forever */
+				IDEM_READABLE); /* otherwise the loop reports "writable" forever */
 			return true;
 		}
 		if (n < 0) {
@@ -257,7 +257,8 @@ write_out(struct link *link)
 		link->out = NULL;
 		link->out_cap = 0;
 	}
-	(void)idem_connection_set_events(&link->base, IDEM_READABLE); /* a failure only costs another event */
+	/* if this fails, the loop only reports one more writable event */
+	(void)idem_connection_set_events(&link->base, IDEM_READABLE);
 	return true;
 }
 
@@ -273,7 +274,8 @@ deliver_reply(struct link *link, const redisReply *reply)
 	if (link->listens) {
 		link->pushed(link, reply);
 	} else if (link->first != NULL && link->first->asking) {
-		link->first->asking = false; /* if ASKING has failed, so will the command */
+		/* ignore the reply to ASKING: if ASKING has failed, the command after it fails too */
+		link->first->asking = false;
 	} else {
 		command = take_command(link);
 		if (command == NULL) {
@@ -332,7 +334,7 @@ read_in(struct link *link)
 		}
 		if (!read_replies(link))
 			return;
-		/* TLS may hold more than the socket shows. */
+		/* A short read means that no input is left, except with TLS, which may have buffered more. */
 		if ((size_t)n < sizeof buf && link->stream.tls == NULL)
 			break;
 	}

@@ -1,10 +1,11 @@
 /*
- * Collects the ordinary claims of one event loop turn into one script call, with their riders
- * (engine/rider.h), and the ordinary records into another.
+ * Batches the compare-and-swaps that start in one turn of the event loop, unless they need special options.
+ * One script call carries the claims and their extra cells ("riders", see engine/rider.h).  Another carries
+ * the records.
  *
- * A batch takes more swaps only until its link next writes to the socket, so no swap waits longer than it
- * would alone.  A swap's cell is copied at once, as without a batch, because the caller may cancel.  The
- * scripts are in ../batch_script.c.
+ * A batch is sent no later than its link's next write to the socket, so no swap waits longer than it would
+ * alone.  A swap's cell is copied at once, as without a batch, because the caller may cancel.  The scripts
+ * are in ../batch_script.c.
  */
 #include <stdlib.h>
 
@@ -18,8 +19,9 @@
 #define PAYLOAD_MAX 4096
 #define TEXT_BYTES ((size_t)32 << 10)
 /*
- * The most bytes that one swap adds to a draft's text, with a final NUL.  The worst case is a claim with a
- * rider, because a rider is longer than the expected tag that comes with a record.
+ * The most bytes that one swap adds to draft->text, including a final NUL.  The worst case is a claim with an
+ * extra cell (a rider).  Instead of a rider, a record has the expected tag of the cell to replace, which is
+ * shorter.
  */
 #define SWAP_TEXT_MAX (HEAD_LEN + PAYLOAD_MAX + NAME_MAX_LEN + HEAD_LEN + IDEM_RIDER_PAYLOAD_MAX + 1)
 
@@ -27,25 +29,30 @@
 struct shape {
 	enum batch_kind kind;
 	uint64_t retain_ms;
-	uint64_t rider_retain_ms; /* 0: they have no riders */
+	uint64_t rider_retain_ms; /* 0: the swaps write no extra cells (engine/rider.h) */
 };
 
-/* An open batch, with the words of its command. */
+/* A batch that is not sent yet, with the arguments of its command. */
 struct draft {
 	struct draft *next;
 	struct batch *batch;
 	struct shape shape;
 	uint64_t until_ms; /* the earliest deadline */
 	struct idem_bytes names[BATCH_SWAPS], cells[BATCH_SWAPS];
-	struct idem_bytes rider_names[BATCH_SWAPS], rider_cells[BATCH_SWAPS]; /* of claims */
-	struct idem_bytes expected[BATCH_SWAPS];                              /* of records */
+	/* only for claims: their extra cells (engine/rider.h) */
+	struct idem_bytes rider_names[BATCH_SWAPS], rider_cells[BATCH_SWAPS];
+	/* only for records: how each cell to replace must begin */
+	struct idem_bytes expected[BATCH_SWAPS];
 	size_t text_len;
 	char text[TEXT_BYTES];
 };
 
 /* ---- sending ---- */
 
-/* The words of a command: its name and digest, up to four for each swap, and up to five numbers. */
+/*
+ * The parts of a Redis command: EVALSHA, the script's hash, up to four arguments for each swap, and up to
+ * five numbers.
+ */
 struct words {
 	struct idem_bytes all[2 + 4 * BATCH_SWAPS + 5];
 	size_t count;
@@ -129,7 +136,7 @@ idem_redis_batches_close_before(const struct swap *swap, struct link *link)
 
 /* ---- gathering ---- */
 
-/* Returns false if neither script can do this swap. */
+/* Returns false if the swap suits neither the claims script nor the records script. */
 static bool
 find_shape(const struct idem_io *io, const struct idem_rider *rider, struct shape *ret)
 {
@@ -144,7 +151,10 @@ find_shape(const struct idem_io *io, const struct idem_rider *rider, struct shap
 	return true;
 }
 
-/* Records are sent before claims, so that a duplicate in the same turn finds the response. */
+/*
+ * Starts a new batch.  Batches of records are sent before batches of claims, so that a simultaneous duplicate
+ * already finds the recorded response.
+ */
 static struct draft *
 open_draft(struct link *link, const struct shape *shape, uint64_t serial)
 {
@@ -184,7 +194,7 @@ is_full(const struct draft *draft)
 	return draft->batch->count == BATCH_SWAPS || draft->text_len + SWAP_TEXT_MAX > TEXT_BYTES;
 }
 
-/* Returns a draft of that shape with room for a swap, or NULL if memory is short. */
+/* Returns an unsent batch that matches *shape and has room for a swap, or NULL if memory is short. */
 static struct draft *
 get_draft(struct link *link, const struct shape *shape, uint64_t serial)
 {
@@ -201,7 +211,7 @@ get_draft(struct link *link, const struct shape *shape, uint64_t serial)
 	return open_draft(link, shape, serial);
 }
 
-/* Makes a word of the len bytes that were just written at the end of the text. */
+/* Keeps the len bytes that were just written at the end of draft->text, and returns them. */
 static struct idem_bytes
 keep_text(struct draft *draft, size_t len)
 {

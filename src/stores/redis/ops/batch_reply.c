@@ -4,10 +4,13 @@
 #include "../../../engine/rider.h"
 #include "ops.h"
 
-/* The values of one exception in the reply. */
+/* The values that the reply lists for each swap that did not fully succeed. */
 enum { POSITION, OUTCOME, TEXT, TTL, EXCEPTION_LEN };
 
-/* Queues the swap and its followers.  A second try is never part of a batch. */
+/*
+ * Queues the swap again, along with the duplicates that were to share its reply.  Each is then sent alone,
+ * because only a first try is batched.
+ */
 static void
 retry_alone(struct swap *swap)
 {
@@ -40,7 +43,10 @@ is_serial_of(const struct batch *batch, const redisReply *reply)
 	return reply->type == REDIS_REPLY_STRING && strcmp(reply->str, serial) == 0;
 }
 
-/* A swap that is not listed counts as applied, so the whole list is checked before any swap is answered. */
+/*
+ * Validates the whole reply before any swap is answered, because a swap that the reply does not list counts
+ * as applied.
+ */
 static bool
 is_reply_to(const struct batch *batch, const redisReply *reply)
 {
@@ -94,8 +100,9 @@ answer_all(const struct batch *batch, const redisReply *reply)
 }
 
 /*
- * After an error, each swap is sent alone, and meets the error itself if it concerns that swap.  This is also
- * safe if the error is a proxy's, and the script has run: the swap then finds its own write.
+ * After an error, each swap is sent again alone, so that only the swaps that cause the error fail.  This is
+ * safe even if the error came from a proxy after the script has run: each swap then finds the cell that it
+ * has written.
  */
 void
 idem_redis_batch_handle_reply(struct command *command, const redisReply *reply)

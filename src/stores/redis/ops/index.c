@@ -90,7 +90,7 @@ static const char remove_script[] =
 	"#!lua flags=allow-oom\n" PRELUDE "if get('changes') ~= tonumber(ARGV[1]) then return end\n"
 	"for id in string.gmatch(ARGV[2], '%x+') do redis.call('ZREM', key, id) end\n";
 
-/* One run of a script.  It keeps its words, because a cluster may redirect it. */
+/* One run of a script.  The command's arguments are kept, because a cluster may redirect the command. */
 struct index_call {
 	struct command command;
 	struct redis_store *store;
@@ -120,7 +120,10 @@ send_call(struct index_call *call, struct node *ask)
 	       idem_redis_send(call->sent_on, &call->command, call->count, call->words) == IDEM_OK;
 }
 
-/* After a failover, the index may lack the ids of cells that have survived. */
+/*
+ * Requests a search for doubts if the master has changed: after a failover, the index may lack the ids of
+ * cells that still exist.
+ */
 static void
 note_master(struct redis_store *store, const struct address *master)
 {
@@ -168,7 +171,7 @@ make_call(struct redis_store *store, uint64_t number, const struct idem_id *ids,
 	return call;
 }
 
-/* Sends the call, or frees it and returns false.  The arguments end with NULL. */
+/* Sends the call.  On failure, frees the call and returns false.  The arguments end with NULL. */
 static bool
 run_script(struct index_call *call, const char *script, const char *const *arguments)
 {

@@ -31,7 +31,7 @@ struct redis_store {
 	struct recheck recheck;
 	struct address index_master;        /* the server that last had the index of doubts */
 	uint64_t serial;                    /* of the latest swap */
-	struct burst bursts[UINT8_MAX + 1]; /* by the last byte of the id */
+	struct burst bursts[UINT8_MAX + 1]; /* counts of pending claims, indexed by the id's last byte */
 	struct idem_timer deferral;         /* limits the wait of deferred claims */
 };
 
@@ -39,7 +39,7 @@ struct redis_store {
 
 enum swap_end {
 	SWAP_UNSENT,   /* not sent yet, or still without a reply */
-	SWAP_ANSWERED, /* the caller needs nothing more */
+	SWAP_ANSWERED, /* the caller has its answer, or has cancelled */
 	SWAP_HELD,     /* the answer waits until the replicas have the cell */
 	SWAP_AGAIN,    /* it must be sent again */
 };
@@ -50,11 +50,12 @@ struct swap {
 	struct command command;
 	struct redis_store *store;
 	struct swap *next_unwaited;
-	struct swap **leads;        /* its entry in the link's leaders, or NULL */
-	struct swap *next_follower; /* links a leader's followers into a list */
-	struct burst *burst;        /* the entry that counts this leader, or NULL */
+	struct swap **leads;        /* this swap's entry in link->leaders, or NULL */
+	struct swap *next_follower; /* links the duplicates that share one swap's reply */
+	struct burst *burst;        /* the counter of pending claims that includes this swap, or NULL */
 	/*
-	 * In a leader: a copy of the payload of its lock.  It is freed when the last follower has its reply.
+	 * If duplicates share this swap's reply: a copy of the payload that it writes.  The copy is freed
+	 * when the last duplicate has the reply.
 	 */
 	void *label;
 	struct idem_bytes leaders_label;
@@ -63,11 +64,12 @@ struct swap {
 	struct node *ask; /* the target of an ASK, for the next try only */
 	enum swap_end end;
 	bool was_subscribed; /* the cell's channel was subscribed when this swap was sent */
-	bool waits;          /* the cell was watched when it was sent */
-	bool attached;       /* to a WAIT, or to the link's unwaited swaps */
-	bool follows;        /* it was not sent, and gets its leader's reply */
-	bool was_deferred;   /* idem_redis_share_defer() has deferred it once */
-	bool by_text;        /* send the script's text, because the server has answered NOSCRIPT */
+	bool waits;          /* the cell was being watched for changes when this swap was sent */
+	bool attached;       /* a WAIT command covers this swap, or the swap is in link->unwaited */
+	/* this swap was not sent, and shares the reply of another claim for the same request */
+	bool follows;
+	bool was_deferred; /* idem_redis_share_defer() has already delayed this swap */
+	bool by_text;      /* send the script's text, because the server has answered NOSCRIPT */
 	uint64_t serial;
 	char name[NAME_MAX_LEN + 1];
 	size_t name_len;
@@ -76,40 +78,49 @@ struct swap {
 /* These implement start() and take_turn() of the protocol. */
 int idem_redis_swap_start(struct call *call) IDEM_MUST_CHECK;
 void idem_redis_swap_send_queued(struct server_store *core);
-/* Cancels each ASK that leads to the node, which is about to be closed. */
+/* Makes all swaps forget their ASK redirects to this node, which is about to be closed. */
 void idem_redis_swap_drop_redirects(const struct node *node);
-/* Lets duplicates follow a swap that is in the link's buffer. */
+/* Lets duplicates share the reply of this swap while it is still in the link's buffer. */
 void idem_redis_share_lead(struct swap *swap, struct link *link);
-/* Attaches the swap to an equal one, if possible.  True: it gets that one's reply, and must not be sent. */
+/*
+ * Attaches the swap to an unsent claim for the same request, if possible.  If this returns true, the swap
+ * gets that claim's reply, and must not be sent.
+ */
 bool idem_redis_share_follow(struct swap *swap, struct link *link);
 /*
- * Defers a claim if too many claims of its cell await their reply.  If it returns true, the caller must queue
- * the swap, and take_turn() sends it later.
+ * Returns true if the swap must wait, because too many claims of the same cell await their reply.  The caller
+ * must then queue the swap, and take_turn() sends it later.
  */
 bool idem_redis_share_defer(struct swap *swap);
-/* Accepts no more followers for the swaps in the link's buffer, which is about to be written. */
+/* Stops further duplicates from joining the swaps in the link's buffer, which is about to be written. */
 void idem_redis_share_close(struct link *link);
-/* Removes the swap from the leaders, because its reply has come or is lost. */
+/*
+ * Call this when the swap's reply has come or is lost.  No more duplicates can then share that reply, and the
+ * swap no longer counts as a pending claim.
+ */
 void idem_redis_share_end(struct swap *swap);
 void idem_redis_swap_handle_reply(struct command *command, const redisReply *reply);
-/* Answers the caller now.  A swap that is attached to a WAIT is freed after that one's reply. */
+/* Answers the caller now.  A swap that is attached to a WAIT is freed after the WAIT's reply. */
 void idem_redis_swap_finish(struct swap *swap, int status);
 /*
  * Call it when the swap's reply has come.  Sets swap->end, and acts on that value.  If the swap is attached
  * to a WAIT, the action follows the WAIT's reply.
  */
 void idem_redis_swap_settle(struct swap *swap, enum swap_end end);
-/* Sends one WAIT for the link's unwaited swaps.  False: out of memory. */
+/* Sends one WAIT for the swaps in link->unwaited.  False: out of memory. */
 bool idem_redis_replicas_await(struct link *link);
-/* Ends the unwaited swaps of a link that is down, as not replicated. */
+/* Ends the swaps in link->unwaited when the link is down.  They count as not replicated. */
 void idem_redis_replicas_abandon(struct link *link);
 
 /* ---- batch ---- */
 
-/* More swaps would save little, and the server's other clients wait while a script runs. */
+/*
+ * The most swaps in one batch.  More would save little, and the server's other clients wait while a script
+ * runs.
+ */
 #define BATCH_SWAPS 32
 
-/* Swaps that share one command, and its serial.  It lives until the reply has come or is lost. */
+/* Swaps that share one command and one serial number.  A batch lives until its reply has come or is lost. */
 struct batch {
 	struct command command;
 	struct link *link;
@@ -120,15 +131,18 @@ struct batch {
 };
 
 /*
- * Adds a swap to an open batch.  The swap must need no argument of ../script.c after ARGV[5].  Returns false
- * if it must be sent alone.
+ * Adds a swap to an unsent batch, or returns false if the swap must be sent alone.  Pass only a swap for
+ * which uses_defaults() in swap.c is true.
  */
 bool idem_redis_batch_add(struct swap *swap, struct link *link);
-/* Sends the link's open batches, or dissolves them if it cannot.  It answers no caller. */
+/*
+ * Sends the link's open batches.  If that fails, queues their swaps to be sent alone.  Never calls a caller's
+ * done().
+ */
 void idem_redis_batches_close(struct link *link);
 /*
- * Sends the link's open batches if one of them contains the swap's cell.  Otherwise a release could reach the
- * server before the cancelled claim that it releases.
+ * Sends the link's unsent batches if one of them contains the swap's cell.  Otherwise the release of a
+ * cancelled claim could reach the server before the claim itself.
  */
 void idem_redis_batches_close_before(const struct swap *swap, struct link *link);
 /* Frees the batch, and queues its swaps to be sent alone. */
@@ -137,9 +151,14 @@ void idem_redis_batch_handle_reply(struct command *command, const redisReply *re
 
 /* ---- mark ---- */
 
-/* Marks a recorded response as replicated.  It skips other cells, and ignores the server's reply. */
+/*
+ * Marks a recorded response as replicated.  Does nothing for a cell in another state, and ignores the
+ * server's reply.
+ */
 void idem_redis_mark(struct link *link, struct idem_bytes name, const struct idem_cell *cell);
-/* Removes the mark from a cell that was read, and tells whether it was there. */
+/*
+ * Removes the mark of idem_redis_mark() from a cell that was read.  Returns true if the cell had that mark.
+ */
 bool idem_redis_take_mark(struct idem_cell *cell);
 
 /* ---- index ---- */
@@ -153,29 +172,32 @@ void idem_redis_index_sync(struct server_store *core);
  */
 bool idem_redis_index_read(struct redis_store *store, const struct idem_id *after,
                            void (*then)(void *data, const redisReply *reply), void *data);
-/* Reads the state and the number at the start of a reply.  Returns false if it has none. */
+/*
+ * Reads the first two values of an index script's reply: the index's state, and a number that depends on the
+ * script.  Returns false if the reply is invalid.
+ */
 bool idem_redis_index_parse(const redisReply *reply, enum index_state *ret_state, uint64_t *ret_number);
 /*
- * Removes ids from the index, unless it has changed since they were read.  If this fails, the next reader
- * removes them.
+ * Removes ids from the index of doubts, but only if the index's change counter still equals the argument
+ * "changes".  If the removal fails, the index's next reader removes the ids.
  */
 void idem_redis_index_remove(struct redis_store *store, uint64_t changes, const struct idem_id *ids,
                              size_t count);
 
 /* ---- scan ---- */
 
-/* The read of one cell for a page. */
+/* The read of one cell for a page of a scan. */
 struct lookup {
 	struct idem_io io;
 	struct page *page;
 	bool pending;
-	bool is_stale;             /* the index need not list it */
+	bool is_stale;             /* the index of doubts need not list this cell */
 	struct command range, ttl; /* GETRANGE, PTTL */
 	char cell[HEAD_LEN + IDEM_SCAN_PAYLOAD];
 	size_t len;
 };
 
-/* One page of a scan.  It lives until its last reply has come or is lost. */
+/* One page of a scan.  It lives until the replies to all its commands have come or are lost. */
 struct page {
 	struct call base;
 	struct command command; /* SCAN, or the script that identifies the server process */

@@ -1,9 +1,9 @@
 /*
  * Ends a compare-and-swap, which may have to wait for replicas.
  *
- * With wait_replicas, one WAIT follows all swaps that were sent in one turn.  An answer that the caller
- * relies on is held until that WAIT returns.  This applies to writes, and also to cells that were only found:
- * such a cell may be a write whose answer was lost.
+ * With wait_replicas, one WAIT follows all swaps that were sent in one turn of the event loop.  If the caller
+ * will act on a result, it gets that result only after the WAIT.  This applies to writes, and also to cells
+ * that were only read: such a cell may come from a write whose answer was lost.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@ conclude(struct swap *swap, bool replicated)
 	const struct idem_io *io = swap->base.io;
 
 	if (io == NULL) {
-		free(swap); /* answered or cancelled */
+		free(swap); /* the caller has its answer already, or has cancelled */
 	} else if (swap->end == SWAP_AGAIN) {
 		idem_server_store_queue(&swap->base);
 		idem_server_store_schedule_turn(swap->base.core);
@@ -126,7 +126,7 @@ idem_redis_replicas_await(struct link *link)
 	words[2].len = (size_t)snprintf(ms, sizeof ms, "%" PRIu64, patient ? uri->wait_ms : 1);
 	await = calloc(1, sizeof *await);
 	if (await == NULL)
-		return false; /* fails the link, so that its swaps do not wait forever */
+		return false; /* the caller then fails the link, so that its swaps do not wait forever */
 	await->node = node;
 	await->patient = patient;
 	await->command.replied = handle_wait_reply;

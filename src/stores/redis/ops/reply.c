@@ -37,8 +37,9 @@ report_cell(struct swap *swap, const char *what)
 }
 
 /*
- * Handles an error reply.  It means that the cell was not swapped, because no command after the swap can fail
- * the script.  A waiter's mark may have been set, which is harmless.
+ * Handles an error reply.  An error means that the cell was not replaced, because the script cannot fail
+ * after it has replaced the cell.  The script may still have marked the claim to show that a duplicate is
+ * waiting, which is harmless.
  */
 static void
 handle_error(struct swap *swap, struct link *link, const char *error)
@@ -90,11 +91,11 @@ read_cell(struct swap *swap, const redisReply *reply)
 }
 
 /*
- * Tells whether the result must reach the replicas, because the caller relies on it.  Such results are:
- *  - a write;
- *  - a record, a doubt or the caller's own lock that was found;
- *  - for a removal, a cell that is gone already, or was replaced by another claim.
- * A removal without a tag is only a read.
+ * Tells whether the replicas must have the result before the caller acts on it.  That is so if the swap:
+ *  - has written the cell;
+ *  - has found a record, a doubt or the caller's own lock;
+ *  - tried to remove a cell, but found it gone or replaced by another claim.
+ * A swap that writes IDEM_ABSENT without a tag is a read, not a removal.
  */
 static bool
 must_be_replicated(const struct idem_io *io)
@@ -130,7 +131,10 @@ handle_applied(struct swap *swap, const redisReply *reply)
 	idem_redis_swap_settle(swap, SWAP_HELD);
 }
 
-/* Fills in io->seen with the leader's lock.  Only its tag and its payload differ from this swap's. */
+/*
+ * This swap shares the reply of another claim.  Fills in io->seen with that claim's lock, which differs from
+ * io->write only in its tag and payload.
+ */
 static int
 take_leaders_lock(struct swap *swap)
 {

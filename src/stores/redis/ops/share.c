@@ -17,13 +17,16 @@
 #include "ops.h"
 
 #define BURST_LEADERS 4
-/* A deferral lasts at most the timeout divided by this, so that a slow server can still answer in time. */
+/*
+ * A claim is deferred for at most timeout_ms / DEFERRAL_DIVISOR, so that a slow server can still answer in
+ * time.
+ */
 #define DEFERRAL_DIVISOR 10
 
 /*
- * Tells whether the swap may share a reply with an equal claim.  Only a claim's first try may do so, because
- * a later try may be redirected, or be near its deadline.  With wait_replicas, nothing is shared, because the
- * script then treats an existing cell differently for each owner.
+ * Tells whether the swap may share a reply with another claim for the same request.  Only a claim's first try
+ * may do so, because a later try may be redirected, or be near its deadline.  With wait_replicas, nothing is
+ * shared, because the script then checks whether an existing lock is the sender's own.
  */
 static bool
 may_share(const struct swap *swap)
@@ -40,7 +43,10 @@ find_leader_entry(const struct swap *swap, struct link *link)
 	return &link->leaders[swap->base.io->id.b[IDEM_ID_LEN - 1] % LEADERS];
 }
 
-/* Returns the burst of the swap's cell, or NULL while another cell has its place. */
+/*
+ * Returns the counter of pending claims for the swap's cell, or NULL while another cell uses that entry of
+ * store->bursts.
+ */
 static struct burst *
 find_burst(const struct swap *swap)
 {
@@ -65,8 +71,8 @@ idem_redis_share_lead(struct swap *swap, struct link *link)
 }
 
 /*
- * Ignores the tags, which always differ.  Also ignores the payloads, because they hold a request's id or are
- * encrypted.
+ * Compares two claims, except for their tags and payloads.  Tags always differ.  Payloads can differ even
+ * between duplicates, because they hold a request's id or are encrypted.
  */
 static bool
 is_equal_claim(const struct idem_io *one, const struct idem_io *other)
@@ -78,7 +84,10 @@ is_equal_claim(const struct idem_io *one, const struct idem_io *other)
 	       a->attempt == b->attempt && a->lease_ms == b->lease_ms && a->retain_ms == b->retain_ms;
 }
 
-/* Copies the payload of the leader's lock, because its caller can leave first.  False: out of memory. */
+/*
+ * Copies the payload of a claim that duplicates share, because the claim's caller may cancel before they are
+ * answered.  False: out of memory.
+ */
 static bool
 keep_label(struct swap *leader)
 {

@@ -5,10 +5,10 @@
 #include "../../rules.h"
 #include "ops.h"
 
-/* A swap gives up after this many tries: the cluster does not know where the key is. */
+/* A swap gives up after this many tries, as when a cluster keeps redirecting it. */
 #define AGAIN_MAX 16
 
-/* Tells whether the answer must wait for replicas.  A scan's reads never do. */
+/* Tells whether the swap's result must wait for replicas.  A scan's reads never wait. */
 static bool
 awaits_replicas(const struct swap *swap)
 {
@@ -16,13 +16,13 @@ awaits_replicas(const struct swap *swap)
 }
 
 /*
- * Tells whether the swap adds a new key, which a full server may refuse.  Restoring a cell that the store has
- * lost does not count.  idem_step() sets want_payload for a claim and a completion, but not for a renewal,
- * so:
+ * Tells whether the write adds a new key, which a full server may refuse.  Writing back a cell that the store
+ * has lost does not count.  want_payload distinguishes the cases, because idem_step() sets it for a claim and
+ * a completion, but not for a renewal:
  *
  *                with want_payload         without want_payload
- *   a lock       a claim (new)             a renewal (restores)
- *   other cells  a completion (restores)   a copy from another store (new)
+ *   a lock       a claim (new)             a renewal (not new)
+ *   other cells  a completion (not new)    a copy from another store (new)
  */
 static bool
 is_new_key(const struct idem_io *io)
@@ -38,7 +38,7 @@ struct words {
 	char owner[2 * IDEM_TAG_OWNER_LEN + 1];
 	char *cell; /* a cell that does not fit into head, or NULL */
 	struct idem_bytes all[14];
-	size_t count;    /* of all[] that are used */
+	size_t count;    /* the number of used elements in all[] */
 	char head[1024]; /* with room for a short payload; last, because it is not zeroed */
 };
 
@@ -86,7 +86,10 @@ describe_capacity(const struct capacity *capacity)
 	return idem_redis_has_capacity(capacity) ? "1" : "0";
 }
 
-/* Tells whether the script's defaults equal all that write_options() would write. */
+/*
+ * Tells whether the defaults in ../script.c suit this swap, so that it needs no write_options() (except with
+ * SCRIPT_CAREFUL).
+ */
 static bool
 uses_defaults(const struct swap *swap)
 {
@@ -218,7 +221,10 @@ dispatch(struct swap *swap)
 	return may_wait ? queue_untried(swap) : IDEM_E_UNAVAILABLE;
 }
 
-/* Each swap is tried only once, because it may go back into the queue. */
+/*
+ * Tries each queued swap only once.  A swap may go back into the queue, so a loop until the queue is empty
+ * might never end.
+ */
 void
 idem_redis_swap_send_queued(struct server_store *core)
 {

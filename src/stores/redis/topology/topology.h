@@ -26,11 +26,12 @@ struct node {
 	struct redis_shared *shared;
 	struct node *next;
 	struct link links[CONNECTIONS_MAX];
-	struct health *health;  /* only the layers above know its contents */
-	bool known;             /* it is open, and has an address */
-	bool wanted;            /* in the cluster's newest map */
-	bool lacks_replicas;    /* for ops/replicas.c: the last full-length WAIT found too few replicas */
-	unsigned patient_waits; /* the number of full-length WAITs that are running */
+	struct health *health; /* only the layers above know its contents */
+	bool known;            /* the node is in use, and has an address */
+	bool wanted;           /* the cluster's newest slot map lists this node */
+	/* for ops/replicas.c: the last WAIT whose timeout was the full wait_ms found too few replicas */
+	bool lacks_replicas;
+	unsigned patient_waits; /* the number of running WAITs whose timeout is the full wait_ms */
 };
 
 /* How the layers above learn what happens to a node. */
@@ -69,7 +70,7 @@ struct link *idem_redis_node_pick_link(struct node *node, bool *ret_may_wait);
 
 struct subscription {
 	struct watchers watchers;
-	uint64_t number; /* of its SUBSCRIBE; 0: not sent on this connection */
+	uint64_t number; /* the sequence number of the SUBSCRIBE; 0: not sent on this connection */
 	bool owed;       /* its watchers must be woken when the subscription becomes active */
 };
 
@@ -78,7 +79,7 @@ struct hints {
 	struct link link;
 	uint64_t subscribed;   /* SUBSCRIBEs sent on this connection */
 	uint64_t acknowledged; /* SUBSCRIBEs that have taken effect */
-	bool refused;          /* the server has rejected one */
+	bool refused;          /* the server has rejected a SUBSCRIBE */
 };
 
 void idem_redis_hints_init(struct hints *hints, struct topology *topology);
@@ -91,7 +92,10 @@ bool idem_redis_hints_is_subscribed(struct hints *hints, const struct idem_id *i
  * Pass as was_subscribed what idem_redis_hints_is_subscribed() returned before the command was sent.
  */
 void idem_redis_hints_promise(struct hints *hints, const struct idem_id *id, bool was_subscribed);
-/* Connects to a suitable server if any cell is watched.  Called whenever that server may have changed. */
+/*
+ * Connects hints->link to a server if any cell is watched.  Called whenever the choice of server may have
+ * changed.
+ */
 void idem_redis_hints_connect(struct hints *hints);
 /* Stops listening until the next idem_redis_hints_connect(). */
 void idem_redis_hints_close(struct hints *hints);
@@ -101,14 +105,17 @@ struct sentinel {
 	struct topology *topology;
 	struct link link;
 	struct command command;
-	size_t at;    /* the index of the current Sentinel in the URI */
-	size_t asked; /* attempts since the last answer */
+	size_t at;    /* the current Sentinel, as an index into uri.addresses */
+	size_t asked; /* attempts to ask a Sentinel since the last answer */
 };
 
 void idem_redis_sentinel_open(struct topology *topology);
 /* Asks the next Sentinel, because the master may have changed. */
 void idem_redis_sentinel_refresh(struct topology *topology);
-/* Asks the same address again, over a new connection. */
+/*
+ * If the link to the current Sentinel is listening, asks that Sentinel for the master again, over a new
+ * connection.
+ */
 void idem_redis_sentinel_reconnect(struct topology *topology);
 
 /* ---- cluster ---- */
@@ -141,8 +148,8 @@ struct node *idem_redis_cluster_route_key(struct topology *topology, const char 
 /* Requests the map soon, because it may have changed. */
 void idem_redis_cluster_refresh(struct topology *topology);
 /*
- * Takes a reply to CLUSTER SLOTS from an address in the URI.  It replaces the map if it describes another
- * cluster.
+ * Handles a reply to CLUSTER SLOTS from an address in the URI.  If the reply describes a different cluster,
+ * replaces the slot map with the one in the reply.
  */
 void idem_redis_cluster_offer_map(struct topology *topology, const redisReply *reply,
                                   const struct link *seed);
