@@ -1,4 +1,7 @@
-/* Carries commands to the driver's thread, and its replies back to the request's. */
+/*
+ * Carries commands from a request's thread to the thread of the driver (../host/driver.h), and carries the
+ * replies back.
+ */
 #include "bridge.h"
 
 #include <errno.h>
@@ -49,7 +52,10 @@ idem_bridge_call(struct idem_bridge *bridge)
 {
 	int cancelable;
 
-	/* A cancelled thread would leave the driver with a request that is gone. */
+	/*
+	 * Disable thread cancellation.  If this thread were cancelled, the thread that handles the command
+	 * would use a request that no longer exists.
+	 */
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancelable);
 	idem_bridge_post(bridge);
 	while (sem_wait(&bridge->replied) != 0 && errno == EINTR)
@@ -98,7 +104,10 @@ idem_bridge_log_warnings(struct idem_bridge *bridge)
 	bridge->warnings_len = 0;
 }
 
-/* A body that is not gzip or deflate, or is too long, keeps its coding. */
+/*
+ * Decompresses the body, and calls respond().  A body that is not gzip or deflate, or is too long, is passed
+ * on unchanged.
+ */
 static void
 respond_decoded(struct idem_bridge *bridge, struct idem_reply reply, idem_bridge_respond *respond)
 {
@@ -114,7 +123,10 @@ respond_decoded(struct idem_bridge *bridge, struct idem_reply reply, idem_bridge
 	free(text);
 }
 
-/* A service in C has neither timeouts nor streams, so it gets no LATE or CLOSE. */
+/*
+ * This function need not handle IDEM_REPLY_LATE or IDEM_REPLY_CLOSE, because a service in C has neither
+ * timeouts nor streams.
+ */
 void
 idem_bridge_take_reply(struct idem_bridge *bridge, const struct idem_reply *reply,
                        idem_bridge_respond *respond)

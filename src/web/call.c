@@ -1,4 +1,7 @@
-/* Takes a request of idem/web.h through the driver.  The server's thread waits for each reply. */
+/*
+ * Guards a request of idem/web.h by using the driver (../host/driver.h).  The server's thread waits for each
+ * of the driver's replies.
+ */
 #include "web.h"
 
 #include <stdlib.h>
@@ -54,8 +57,9 @@ static const struct idem_web_answer *
 give_answer(struct idem_web_call *call)
 {
 	/*
-	 * IDEM_REPLY_FAIL after the handler has run is not reported as a lack of memory.  It can simply mean
-	 * that there is no response to send and no doubt to report, as on a repeatable route.
+	 * If call->answer is NULL, memory has usually run out.  The exception is IDEM_REPLY_FAIL after the
+	 * handler has run.  That reply can mean that there is no response to send and no doubt to report, as
+	 * on a route with the setting "repeatable".
 	 */
 	const bool has_failed = call->stage == CALL_RUNNING && call->bridge.step == IDEM_REPLY_FAIL;
 
@@ -144,8 +148,8 @@ idem_web_call_new(struct idem_web *web, const char *method, const char *target,
 	call->is_refused = !idem_bridge_read_key(&call->bridge);
 	if (call->bridge.lacks_key) {
 		/*
-		 * Idem never sees this request's response.  Count it as a success, because the request has
-		 * passed the login.
+		 * The warning about missing keys needs a status, but Idem never sees this request's response.
+		 * Assume 200, because the request has passed the program's login check.
 		 */
 		idem_bridge_note_keyless(&call->bridge, 200);
 		idem_web_call_free(call);
@@ -178,7 +182,7 @@ is_whole(const struct idem_bridge *bridge, struct idem_bytes body)
 	       (body.len > 0 && find_field(fields, "Content-Encoding").len > 0);
 }
 
-/* False: the request is refused. */
+/* Returns false if the request is refused: its body is too long or incomplete, or its key was rejected. */
 static bool
 admit(struct idem_web_call *call, struct idem_bytes body)
 {
@@ -218,7 +222,7 @@ prepare(struct idem_web_call *call, const char *user, struct idem_bytes body)
 	return idem_bridge_end_body(&call->bridge, body);
 }
 
-/* To the driver, a body without data is one that is not kept. */
+/* Replaces an empty body with "", because data == NULL would mean that the body was not kept. */
 static struct idem_bytes
 or_empty(struct idem_bytes body)
 {

@@ -1,9 +1,9 @@
-/* Copies a request's head from the server, and an answer for the server. */
+/* Copies a request's head, or an answer, into one allocated block. */
 #include "web.h"
 
 #include <stdlib.h>
 
-/* Returns the room for the fields and their texts. */
+/* Returns the bytes needed to copy the fields, with their names and values. */
 static size_t
 measure_fields(struct idem_fields fields)
 {
@@ -51,7 +51,7 @@ idem_web_copy_head(const char *method, const char *target, struct idem_fields fi
 	return copies;
 }
 
-/* The server frames the body, and only Idem says that a response is a replay. */
+/* Drops invalid fields, the framing fields that the server sets, and the fields that only Idem may set. */
 static bool
 is_sent(struct idem_field field)
 {

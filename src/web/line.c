@@ -49,7 +49,10 @@ idem_service_refuse_line(struct idem_option_fault *fault, const char *name, cons
 	return false;
 }
 
-/* Cuts the next word off *rest, and removes its quotes.  NULL: it has a fault. */
+/*
+ * Cuts the next word off *rest, and removes its quotes.  If the word is malformed, sets *fault and returns
+ * NULL.
+ */
 static char *
 take_word(char **rest, struct idem_option_fault *fault)
 {
@@ -67,7 +70,7 @@ take_word(char **rest, struct idem_option_fault *fault)
 	return text;
 }
 
-/* Rewrites what precedes the path as the driver's list: in upper case, with single spaces. */
+/* Rewrites the methods before the path as a list in upper case, separated by single spaces. */
 static bool
 take_methods(struct route *route, char **rest, struct idem_option_fault *fault)
 {
@@ -147,7 +150,11 @@ take_setting(struct route *route, char *word, struct idem_option_fault *fault)
 	}
 	if (!idem_settings_set_on_route(&route->given, idem_bytes_of(name), idem_bytes_of(value),
 	                                fault->why)) {
-		idem_service_replace_all(fault->why, '_', '-'); /* it may list the names of all settings */
+		/*
+		 * the message may list the names of settings, and a route spells those with "-" instead of
+		 * "_"
+		 */
+		idem_service_replace_all(fault->why, '_', '-');
 		return false;
 	}
 	for (size_t i = 0; i < IDEM_WARN_COUNT; i++)

@@ -10,7 +10,7 @@
 enum protection {
 	GUARDS_NONE,
 	GUARDS_WITH_KEY,
-	GUARDS_EVENTS, /* an event's sender always sends an id, although the contract does not require it */
+	GUARDS_EVENTS, /* a key is optional, but a webhook's sender always sends an event id */
 	GUARDS_ALL,
 };
 
@@ -113,7 +113,10 @@ idem_service_match(const struct idem_service *service, const struct idem_service
 		search.without_route.protection = GUARDS_ALL;
 	chosen = find_route(&search, idem_bytes_of(path));
 
-	/* A parameter may hold "%2F", which decoding has turned into a separator. */
+	/*
+	 * Also match the path as it was sent: a path parameter may hold "%2F", which decoding has turned into
+	 * "/".
+	 */
 	if (idem_ascii_contains(sent, "%2f"))
 		chosen = idem_route_choose_safer(chosen, find_route(&search, sent));
 	if (strpbrk(path, ".%") != NULL) {

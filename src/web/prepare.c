@@ -1,4 +1,7 @@
-/* Prepares a request for the driver on the server's thread, or else refuses it or lets it pass. */
+/*
+ * Prepares a request for the driver (../host/driver.h) on the server's thread.  It may instead refuse the
+ * request, or let it pass unguarded.
+ */
 #include "bridge.h"
 
 #include <stdio.h>
@@ -23,7 +26,7 @@ idem_bridge_set_route(struct idem_bridge *bridge, struct route *route, const cha
 bool
 idem_bridge_read_key(struct idem_bridge *bridge)
 {
-	/* A contract's key can be in the body. */
+	/* With a contract, read the key later, because it can be in the body. */
 	if (bridge->exchange.route->terms != NULL) {
 		idem_exchange_find_outer(&bridge->exchange);
 		return true;
@@ -40,7 +43,7 @@ idem_bridge_find_scope(struct idem_bridge *bridge)
 	struct idem_head *head = &bridge->exchange.head;
 
 	if (bridge->shares_keys)
-		head->scope.bytes = idem_bytes_of("shared"); /* as in a gateway on the same store */
+		head->scope.bytes = idem_bytes_of("shared"); /* as a gateway does, so both can share keys */
 	else
 		head->scope.bytes = find_field(head->fields, "Authorization");
 	return !bridge->shares_keys && !bridge->exchange.route->rules.is_for_events;
@@ -66,7 +69,7 @@ idem_bridge_end_body(struct idem_bridge *bridge, struct idem_bytes body)
 
 	if (exchange->route->terms == NULL)
 		return idem_exchange_end_body(exchange);
-	/* A body that cannot be unpacked counts as it was sent. */
+	/* A body that cannot be unpacked is used unchanged. */
 	if (find_field(exchange->head.fields, "Content-Encoding").len > 0 &&
 	    idem_gunzip(sent.body, IDEM_ROUTE_JSON_MAX, &unpacked, &sent.unpacked.len) == IDEM_E_NOMEM)
 		return false;
@@ -132,7 +135,7 @@ idem_bridge_note_keyless(struct idem_bridge *bridge, unsigned status)
 		idem_exchange_note_keyless(&bridge->exchange, status);
 }
 
-/* An outer Idem is told the outcome that the handler has stated. */
+/* If the client is another Idem, the reply passes on the outcome that the handler has stated. */
 void
 idem_bridge_release(struct idem_bridge *bridge, unsigned status, struct idem_fields fields,
                     idem_bridge_respond *respond)

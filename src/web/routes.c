@@ -1,4 +1,4 @@
-/* A service's list of routes, which takes only those that can work. */
+/* Keeps a service's list of routes, and rejects invalid or duplicate routes. */
 #include "service.h"
 
 #include <stdio.h>

@@ -8,8 +8,8 @@
 #define REPORT_EVERY_MS 60000
 
 /*
- * If no level of defaults is selected, the adapter never writes to stderr, because the program may have
- * reused that descriptor.
+ * Without a report() callback, writes to stderr.  The libmicrohttpd adapter writes there only if the setting
+ * "defaults" selects a level, because the program may have reused stderr's file descriptor.
  */
 void
 idem_service_report(const struct idem_service *service, const char *sentence)
@@ -39,14 +39,17 @@ idem_service_check_store(const struct idem_service *service, char *why, size_t c
 	return false;
 }
 
-/* An event has no user, so the program's scope and its trust do not apply. */
+/*
+ * Tells whether the route ignores the program's scope and trust settings.  That is so with caller=shared, and
+ * for webhook events, which have no user.
+ */
 static bool
 has_own_callers(const struct route *route)
 {
 	return route->shares_keys || (route->base.terms != NULL && route->base.terms->event_space.len > 0);
 }
 
-/* A route's line and its contract override the service's settings. */
+/* A route's own settings and its contract override the service's settings. */
 static struct idem_settings
 merge_settings(const struct idem_service *service, const struct route *route)
 {

@@ -1,6 +1,6 @@
 /*
  * A service in C: its store, its settings, its routes and its log.  idem/web.h and the libmicrohttpd adapter
- * each have one service.  bridge.h has the code for requests that the two share.
+ * each have one service.  Their shared code for handling requests is in bridge.h.
  */
 #ifndef IDEM_WEB_SERVICE_H
 #define IDEM_WEB_SERVICE_H
@@ -9,24 +9,27 @@
 #include "../host/terms.h"
 #include "../http/fields.h"
 
-/* A line of idem_web_route() or idem_mhd_route(). */
+/* A route, as given to idem_web_route() or idem_mhd_route(). */
 struct route {
 	struct route *next;
 	struct idem_route base;
-	struct idem_settings given; /* by the line and its contract */
+	struct idem_settings given; /* the settings from the route's text and its contract */
 	const char *pattern;
 	bool is_off;
 	bool shares_keys; /* caller=shared */
-	char text[];      /* the line's words, to which the members point */
+	char text[];      /* a copy of the route's text, into which other members point */
 };
 
-/* Its host zeroes it, and sets all but the list of routes. */
+/* The owner of this struct zeroes it, and sets all members but the list of routes. */
 struct idem_service {
 	struct idem *idem;
-	struct idem_settings given; /* by the program, for all routes */
+	struct idem_settings given; /* the settings that the program has given for all routes */
 	struct idem_route route;    /* configured from "given" alone; "routes" inherit from it */
 
-	/* Optional.  It changes which statuses a route keeps, unless the route is for webhooks. */
+	/*
+	 * Optional.  Changes which outcome each status means on a route.  Is not called for a webhook's
+	 * route.
+	 */
 	void (*take_outcomes)(struct idem_service *service, struct idem_route *route);
 
 	void (*report)(void *data, const char *sentence); /* NULL: stderr */
@@ -62,10 +65,12 @@ struct idem_service_query {
 	bool is_guarded_without_route;
 };
 
-/* The list has a space between its methods. */
+/* Tells whether the method is in a list of methods that are separated by spaces. */
 bool idem_service_has_method(struct idem_bytes list, struct idem_bytes method);
 
-/* A server may leave the scheme and the host in a target such as http://shop.example/charges. */
+/*
+ * Skips any scheme and host, which the HTTP server may leave in a target such as http://shop.example/charges.
+ */
 const char *idem_service_skip_host(const char *url);
 
 /* *ret_route is NULL if no route applies.  False: out of memory. */
@@ -77,7 +82,10 @@ IDEM_PRIVATE_API bool idem_service_match(const struct idem_service *service,
 
 void idem_service_replace_all(char *text, char from, char to);
 
-/* Reads a route's text into its other members.  A fault that is about no setting has an empty name. */
+/*
+ * Parses route->text into the route's other members.  fault->name is empty if the error is not about a
+ * setting.
+ */
 bool idem_service_read_line(struct route *route, struct idem_option_fault *fault) IDEM_MUST_CHECK;
 
 /* Sets the fault, and returns false. */

@@ -31,8 +31,13 @@ init_service(struct idem_service *service, struct idem *idem)
 	given->ttl_ms = idem->policy.ttl_ms;
 	given->lease_ms = idem->policy.lease_ms;
 	given->retries_doubts = idem->policy.retry_in_doubt;
-	given->sources = idem_bytes_of("callback"); /* the same as in an adapter with settings.scope */
-	given->trust = IDEM_TRUSTS_UNVERIFIED;      /* unless idem_web_begin() is given a user */
+	/*
+	 * the program identifies the caller, like a program that sets settings.scope in the libmicrohttpd
+	 * adapter
+	 */
+	given->sources = idem_bytes_of("callback");
+	/* callers are unverified, unless idem_web_begin() is given a user */
+	given->trust = IDEM_TRUSTS_UNVERIFIED;
 	given->has_labels = true;
 	given->has_old_statuses = false;
 }

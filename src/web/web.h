@@ -11,7 +11,7 @@
 
 struct idem_web {
 	struct idem_service service;
-	struct setting_text *texts; /* to which its settings point */
+	struct setting_text *texts; /* the strings into which service.given points */
 
 	/* When each trouble was last reported. */
 	atomic_ulong no_routes_ms, partial_body_ms, invalid_field_ms, wrong_order_ms, no_memory_ms;
@@ -22,24 +22,28 @@ struct idem_web {
 
 /* These return one block from malloc(3), in which each text has a NUL after it.  NULL: out of memory. */
 
-/* Sets the line and the fields of the head, which then point into the block. */
+/* Sets head->line and head->fields, which point into the returned memory. */
 void *idem_web_copy_head(const char *method, const char *target, struct idem_fields fields,
                          struct idem_head *head);
 
 /*
- * Copies a reply into an answer.  "own" is the handler's response, which is used if the reply is a RELEASE.
+ * Builds the response to send from a reply.  "own" is the handler's response, which is used if reply->type is
+ * IDEM_REPLY_RELEASE.
  */
 struct idem_web_answer *idem_web_copy_answer(const struct idem_reply *reply,
                                              const struct idem_recording *own);
 
 /* ---- unrouted.c ---- */
 
-/* Logs route-missing if a request without a route has a key.  It may overwrite the decoded path. */
+/*
+ * Logs the warning "route-missing" if a request without a route has a key.  This function may overwrite
+ * "path", which is the decoded path.
+ */
 void idem_web_note_unrouted(struct idem_web *web, const char *method, char *path, struct idem_fields fields);
 
 /* ---- call.c ---- */
 
-/* The routes' callback. */
+/* Receives the replies of the driver (../host/driver.h), as the reply() callback of every route. */
 void idem_web_take_reply(struct idem_exchange *exchange, const struct idem_reply *reply);
 
 #endif
