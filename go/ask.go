@@ -15,7 +15,8 @@ type Attempt struct {
 	Number int    // The first execution has the number 1.
 }
 
-// askAboutRequest answers the driver's question, and returns its next reply.
+// askAboutRequest calls the callback given to Ask to learn whether an attempt in doubt was executed. It
+// sends the answer to the engine, and returns the engine's next reply.
 func (g *guard) askAboutRequest(
 	r *http.Request, body []byte, exchange *driver.Exchange, question *driver.Reply,
 ) *driver.Reply {
@@ -56,7 +57,8 @@ func (r *route) describeFound(found Response) *driver.Response {
 	}
 }
 
-// askAboutJob answers the driver's question, and returns its next reply.
+// askAboutJob calls the callback given to AskJob to learn whether an attempt in doubt was executed. It
+// sends the answer to the engine, and returns the engine's next reply.
 func (r *route) askAboutJob(
 	ctx context.Context, job Job, exchange *driver.Exchange, question *driver.Reply,
 ) *driver.Reply {

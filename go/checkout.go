@@ -15,8 +15,8 @@ import (
 	"strings"
 )
 
-// An outdated engine causes only a warning, because a program must still start after a "git pull" in
-// the clone that it was built from.
+// Only warn if the generated engine is older than its sources. A compiled program must still start
+// after a "git pull" has changed those sources.
 func init() {
 	if err := checkEngine(); err != nil {
 		slog.Warn(err.Error())

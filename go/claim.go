@@ -13,9 +13,9 @@ import (
 
 // A claim lets the transaction of a handler or a job write the key's record.
 //
-// With a memory: store, the driver applies the same rules as with PostgreSQL, so that tests get the
-// same responses as production. A transaction cannot write to that store, so the claim remembers the
-// committed response instead.
+// A transaction cannot write to the in-memory store, so the claim remembers the committed response
+// instead. Idem can then decide outcomes as it does with PostgreSQL, and tests get the same responses
+// as production.
 type claim struct {
 	secret string // is empty for work that runs unguarded
 	rules  string // says which responses roll the work back, as in the header Idempotency-Rollback
@@ -46,8 +46,8 @@ func isInTransaction(ctx context.Context) bool {
 	return false
 }
 
-// readTransaction sets hasTransaction and isOrdinary. It fails if the route has the option Transaction,
-// but the store does not support that option.
+// readTransaction sets r.hasTransaction and r.isOrdinary from the route's settings. It returns an error
+// if the route has the option Transaction, but the store does not support transactions.
 func (r *route) readTransaction() error {
 	r.hasTransaction = r.IsOn("transaction")
 	r.isOrdinary = r.hasTransaction && r.Values["store"] == "memory"
@@ -75,8 +75,8 @@ func (r *record) hasChanged(body []byte) bool {
 		digestBody(decompress(body, int64(r.size)+1)) != r.digest
 }
 
-// takeClaim reads the claim from the verdict. If the transaction must write a record, it also adds the
-// claim to the request's header, as the gateway does.
+// takeClaim reads the claim from the engine's reply "verdict". If the transaction must write a record,
+// takeClaim also adds the claim to the request's header, as the gateway does.
 func (w *work) takeClaim(verdict *driver.Reply, header http.Header) {
 	if w.readVerdict(w.route, verdict); w.schema == "" {
 		return
@@ -87,9 +87,9 @@ func (w *work) takeClaim(verdict *driver.Reply, header http.Header) {
 	}
 }
 
-// judgeTransaction sets the outcome of a response that was committed with a memory: store, and warns if
-// the handler's work can run twice. status is the one that the handler has written. After a panic, it
-// can differ from response.Status.
+// judgeTransaction warns if a handler with the option Transaction can do its work twice. With the
+// in-memory store, no record proves a commit, so it also marks a committed response as "executed".
+// status is the handler's own status, which can differ from response.Status after a panic.
 func (w *work) judgeTransaction(status int, response *driver.Response) {
 	switch committed := w.record.Load(); {
 	case !w.route.hasTransaction:
@@ -102,8 +102,8 @@ func (w *work) judgeTransaction(status int, response *driver.Response) {
 			"and repeats whatever the handler has committed by itself. "+
 			"Use GuardTx instead of the option.", nil)
 	case w.route.isOrdinary && (status < http.StatusMultipleChoices || status == http.StatusSeeOther):
-		// Warn only for a memory: store. With PostgreSQL, the driver itself notices the missing
-		// record.
+		// Warn only for the in-memory store. With PostgreSQL, the engine itself notices that
+		// the record is missing.
 		w.route.logger.Warn("not-finished", "A handler with the option Transaction has succeeded "+
 			"without ExactlyOnce or Finish, so its work can run twice. "+
 			"Use GuardTx instead of the option.", nil)

@@ -20,7 +20,8 @@ type client struct {
 	http.ResponseWriter
 	got     received
 	hasLeft bool
-	isBusy  atomic.Bool // a write is under way; neither this field nor cutOff needs the lock
+	// isBusy is true during a write. Reading it and calling cutOff are safe without recorder.mu.
+	isBusy atomic.Bool
 }
 
 type received int
@@ -31,7 +32,7 @@ const (
 	anAnswer
 )
 
-// sendHead sends the handler's status and header, with the fields that the driver has added. It returns
+// sendHead sends the handler's status and header, with the fields that the engine has added. It returns
 // the total number of Set-Cookie lines.
 func (c *client) sendHead(status int, head http.Header, added []wire.Field) (cookies int) {
 	header := c.Header()
@@ -102,7 +103,7 @@ func listTrailers(trailers http.Header) []wire.Field {
 	return listResponseFields(plain)
 }
 
-// addFields leaves out the fields that only Idem may send.
+// addFields copies fields into the response's header, except those that only Idem may send.
 func (c *client) addFields(fields http.Header) {
 	header := c.Header()
 	for name, values := range fields {

@@ -35,8 +35,8 @@ func encodeParsedForm(r *http.Request, unread []byte, limit int64) ([]byte, erro
 		// unread.
 		return nil, nil
 	case r.ParseMultipartForm(0) != nil:
-		// ParseMultipartForm does not parse again here. It fails if middleware has used
-		// MultipartReader, which keeps no parts.
+		// The form is already parsed, so this call of ParseMultipartForm is only a check. It
+		// fails if middleware has used MultipartReader, which keeps no parts.
 		return nil, errConsumed
 	case measureForm(r.MultipartForm) > limit:
 		return nil, errTooLarge
@@ -78,8 +78,8 @@ func measureForm(form *multipart.Form) (size int64) {
 func encodeParts(form *multipart.Form, boundary string) ([]byte, error) {
 	var body bytes.Buffer
 	parts := multipart.NewWriter(&body)
-	// multipart.Writer refuses some boundaries that the reader accepts. Use a hash for those,
-	// because the writer's default boundary is random.
+	// multipart.Writer refuses some boundaries that multipart.Reader accepts. Replace such a
+	// boundary with its hash. The default, a random boundary, would give a retry a different body.
 	if parts.SetBoundary(boundary) != nil {
 		hashed := fmt.Sprintf("%x", sha256.Sum256([]byte(boundary)))
 		if err := parts.SetBoundary(hashed); err != nil {

@@ -28,7 +28,7 @@ func refuseAdapter(next http.Handler) {
 }
 
 // isEchosAdapter reports whether next was made by echo.WrapMiddleware. Echo writes an error response
-// only after such a handler has returned.
+// only after such a handler has returned, which is too late for Idem to record it.
 func isEchosAdapter(next http.Handler) bool {
 	adapter, ok := next.(http.HandlerFunc)
 	if !ok || adapter == nil {
@@ -58,8 +58,8 @@ func isInFibersAdapter() bool {
 	return isInAdapter.(bool)
 }
 
-// knownCallers caches the result of leadsToFibersAdapter for each call stack, because the documented
-// recipes make a new guard for each request.
+// knownCallers caches the result of leadsToFibersAdapter for each call stack, because Idem's recipes
+// for web frameworks can call Guard for each request.
 var knownCallers sync.Map
 
 func leadsToFibersAdapter(callers []uintptr) bool {
@@ -113,9 +113,9 @@ func findWrapped(wrapper reflect.Value) reflect.Value {
 	return reflect.Value{}
 }
 
-// readWroteHeader returns the private field wroteHeader of net/http's writer. It returns false if that
-// writer uses a map other than header. In that case, outer middleware is buffering the response, and
-// may have sent its own timeout response.
+// readWroteHeader returns the private field wroteHeader of net/http's writer. If that writer's header
+// map is not the one passed in, outer middleware is buffering the response. The result is then false,
+// because that middleware may have set wroteHeader by answering a timeout.
 func readWroteHeader(state reflect.Value, header http.Header) bool {
 	if ofHTTP2 := reflect.Indirect(state.FieldByName("rws")); ofHTTP2.Kind() == reflect.Struct {
 		state = ofHTTP2
@@ -163,10 +163,10 @@ var errAnswered = errors.New("the response was begun before the guard ran, " +
 	"so a retry runs the handler again: put the guard before the code that writes the response")
 
 // noteBypass warns that a handler has bypassed the guard by using Gin's own writer. It also makes
-// checkGin stop all further requests.
+// checkGin panic for all later requests from Gin.
 //
-// Behind idemgin.Wrap it only warns, because no retry runs the handler. A route with a transaction is
-// stopped even there: its client got a success although the work was rolled back.
+// Behind idemgin.Wrap, it only warns, because no retry runs the handler. But a route with a transaction
+// still panics, because its client got a success for work that was rolled back.
 func (r *route) noteBypass(ctx context.Context) {
 	if adapter.IsAttached(ctx) && !r.hasTransaction {
 		r.logger.Warn("sent-past", "A handler has answered through Gin's own writer instead of the guard's, "+
@@ -177,8 +177,9 @@ func (r *route) noteBypass(ctx context.Context) {
 	r.logger.Warn("sent-past", bypassFix, nil)
 }
 
-// checkGin fails if Gin's response has already begun. After noteBypass has set isBypassed, it panics,
-// because only a panic keeps Gin from calling its next handler.
+// checkGin returns an error if Gin's response has already begun. It panics if an earlier handler has
+// bypassed the guard through Gin's own writer (see noteBypass). Only a panic keeps Gin from calling its
+// next handler.
 func (r *route) checkGin(w http.ResponseWriter) error {
 	gins, isGins := w.(ginWriter)
 	switch {

@@ -172,9 +172,10 @@ func (g *guard) watchCallers(request *driver.Request) {
 	}
 }
 
-// awaitVerdict waits for the driver's decision. A request may run even if its client has left, but not
-// after its deadline: the handler would fail at once, and all retries would get that failure. In that
-// case, awaitVerdict releases the key and returns nil.
+// awaitVerdict waits until the engine has decided whether the request runs. If the request may run but
+// its deadline has passed, awaitVerdict releases the key and returns nil. Otherwise the handler would
+// fail at once, and all retries would get that failure. A request may still run after its client has
+// left.
 func (g *guard) awaitVerdict(
 	r *http.Request, body []byte, exchange *driver.Exchange,
 ) (verdict *driver.Reply) {
@@ -212,7 +213,10 @@ func (g *guard) execute(
 		earlier: listResponseFields(w.Header()),
 	}
 	running.id.read(verdict)
-	if g.IsForForms { // A second click must get all cookies of the first.
+	// The record can omit the headers of outer middleware (running.earlier). Make it keep their
+	// cookies, because the second request of a double click must get all cookies that the first
+	// got.
+	if g.IsForForms {
 		running.earlier = slices.DeleteFunc(running.earlier, func(field wire.Field) bool {
 			return field.Name == "Set-Cookie"
 		})
@@ -285,7 +289,7 @@ func (g *guard) reportKeyless(r *http.Request, status int) {
 }
 
 // addVisitorCookie adds the cookie by which the contract "double-submit" distinguishes browsers. The
-// driver decides whether the response needs it.
+// engine decides whether the response needs the cookie.
 func (g *guard) addVisitorCookie(header http.Header, r *http.Request, status int) {
 	cookies := strings.Join(r.Header["Cookie"], ";")
 	lacksVisitor := cookies != "" && !strings.Contains(cookies, "idem_visitor=")
@@ -351,8 +355,9 @@ func copyWithoutClaim(header http.Header) http.Header {
 	return copied
 }
 
-// prepareUnguarded returns the request for an unguarded handler, which is r itself if nothing needs to
-// change. It drops claim headers from the client, but keeps those that an outer guard has set.
+// prepareUnguarded returns the request to give to an unguarded handler, or r itself if nothing needs to
+// change. It removes any handlerHeaders that the client has sent, and keeps those that an outer guard
+// has set.
 func (g *guard) prepareUnguarded(r *http.Request, body []byte) *http.Request {
 	hasClaim := slices.ContainsFunc(handlerHeaders, func(name string) bool {
 		return r.Header[name] != nil

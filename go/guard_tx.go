@@ -118,8 +118,8 @@ func (x *transactor) transact(response *pendingResponse, r *http.Request) error 
 	return err
 }
 
-// commits reports whether to commit the transaction. After a rollback, the guard still decides the
-// response's outcome in the usual way.
+// commits reports whether to commit the transaction. Even after a rollback, the guard derives the key's
+// outcome from the response.
 func (x *transactor) commits(t *transaction, from host, r *http.Request, held *heldResponse) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

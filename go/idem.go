@@ -121,9 +121,9 @@ func (s *store) derive(layers []*layer) (*Idem, error) {
 	return &Idem{store: s, layers: layers, requests: requests, jobs: jobs, txJobs: txJobs}, nil
 }
 
-// Ready returns nil once the store has answered. Otherwise its error is that of ctx, or an [*Error]
-// with the reason. Call it in a step of your deployment, to find a wrong URI. A server should not
-// exit on its error, or it cannot restart while the store is down.
+// Ready returns nil once the store has answered. Otherwise it returns the error of ctx, or an [*Error]
+// with the reason. Call it while you deploy, to detect a wrong URI. Do not exit a server when Ready
+// fails, or it cannot restart while the store is down.
 func (i *Idem) Ready(ctx context.Context) error {
 	probe := func(channel *driver.Channel) *driver.Exchange {
 		return channel.Get(i.requests.Route, "keys/"+strings.Repeat("0", 64))

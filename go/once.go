@@ -58,14 +58,15 @@ func Once[T any](
 			return result, driver.Result{}, err
 		}
 		result, ending, err := encodeResult(result)
-		if err != nil { // The work is done, so it still counts as done.
+		// The result cannot be stored. Only warn, because the work itself has succeeded.
+		if err != nil {
 			run.route.logger.warnByRow("RESULT_NOT_KEPT", "", err)
 		}
 		return result, ending, nil
 	})
 }
 
-// A jobWork returns its result in two forms: as a T for the caller, and encoded for the driver.
+// A jobWork returns its result in two forms: as a T for the caller, and encoded for the engine.
 type jobWork[T any] func(context.Context, *jobRun) (T, driver.Result, error)
 
 func runJob[T any](
@@ -103,15 +104,15 @@ func runJob[T any](
 	return readResult[T](reply)
 }
 
-// A jobRun is one call of Once that has got the driver's verdict.
+// A jobRun holds the state of one call of Once, after the engine has decided whether the job runs.
 type jobRun struct {
 	route    *route
 	exchange *driver.Exchange
 	verdict  *driver.Reply
 }
 
-// claimJob asks the driver for its verdict on the job. Unless it returns an error, the caller must call
-// i.store.leave.
+// claimJob asks the engine whether the job may run. Unless claimJob returns an error, the caller must
+// call i.store.leave.
 func (i *Idem) claimJob(ctx context.Context, r *route, job Job, t *trail) (_ *jobRun, err error) {
 	if job.Queue == "" {
 		return nil, &Error{Code: "scope-missing", Detail: `A job needs a Queue, such as "ship".`}
@@ -167,8 +168,8 @@ func encodeInput(input any) ([]byte, error) {
 	return data, err
 }
 
-// execute runs the work, and returns the driver's last reply and the work's error. A panic is reported
-// to the driver, and then propagates.
+// execute runs the work, and returns the engine's final reply for the job and the work's error. A panic
+// is reported to the engine, and then propagates.
 func (run *jobRun) execute(
 	ctx context.Context, do func(context.Context) (driver.Result, error),
 ) (last *driver.Reply, err error) {
@@ -225,7 +226,8 @@ func readResult[T any](reply *driver.Reply) (T, error) {
 		return zero, readError(reply)
 	}
 	if data, isBytes := any(&result).(*[]byte); isBytes {
-		*data = slices.Clone(reply.Body) // Replies can share their body.
+		// Copy the body, because another reply may use the same slice.
+		*data = slices.Clone(reply.Body)
 	} else if len(reply.Body) > 0 {
 		if err := json.Unmarshal(reply.Body, &result); err != nil {
 			detail := fmt.Sprintf("The job is done, but its record cannot be decoded as %v: %v. "+
@@ -290,8 +292,8 @@ func findType(err error) reflect.Type {
 	return kind
 }
 
-// listTypeNames returns names such as "net.OpError", the outermost first. A message is never
-// stored, because it can hold secrets.
+// listTypeNames returns the type names of err and of the errors that it wraps, such as "net.OpError",
+// the outermost first. Idem never stores an error's message, because it can hold secrets.
 func listTypeNames(err error) (names []string) {
 	if err == nil {
 		return nil

@@ -12,13 +12,14 @@ import (
 
 // OnceTx is like [Once], and runs work in a transaction of db. The writes and the result commit
 // together, so after an error or a crash, the next call either gets that result or runs work again.
-// No key needs an operator. Effects outside the transaction, such as a mail, can happen twice.
+// An operator never has to resolve the key. Effects outside the transaction, such as a mail, can happen
+// twice.
 //
 // With a pgxpool, work takes a pgx.Tx like that of [Tx]. With database/sql or GORM, it takes a
 // *sql.DB like that of [DB].
 //
-// The store must be the PostgreSQL database of db. In tests it can be memory:, and a *sql.DB can
-// then be SQLite.
+// The store must be the PostgreSQL database of db. Tests can use the store "memory:" instead, and a
+// *sql.DB can then be SQLite.
 func OnceTx[T, Handle any](
 	ctx context.Context, i *Idem, db Database, job Job,
 	work func(context.Context, Handle) (T, error),
@@ -37,8 +38,8 @@ func OnceTx[T, Handle any](
 		return zero, fmt.Errorf("idem: with this database, "+
 			"the work of OnceTx must take a %v, not a %v", given, taken)
 	}
-	// An outer transaction can only be from ExactlyOnce here, because other kinds were refused
-	// above.
+	// Only ExactlyOnce can have begun an outer transaction here. One from GuardTx or OnceTx has
+	// already caused an error above.
 	source.isNested = isInTransaction(ctx)
 	return runJob(ctx, i, i.txJobs, job, func(ctx context.Context, run *jobRun) (T, driver.Result, error) {
 		if source.isNested {

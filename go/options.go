@@ -27,9 +27,10 @@ func User(id func(*http.Request) string, more ...func(*http.Request) string) Opt
 	return makeCaller(id, more, true).asCurrent
 }
 
-// Scope is like [User], for a name that no login has checked, such as an API key in a header. If a
-// caller later sends another name, that name has its own keys. If the name identifies a guest's cart,
-// and the route has the contract "double-submit", add Set("trust", "unverified").
+// Scope is like [User], for a name that no login has checked, such as an API key in a header. Each name
+// has its own keys, even if one caller sends several names. If the name identifies a guest's cart, and
+// the route has the contract "double-submit", add Set("trust", "unverified"). Otherwise two clicks
+// without cookies can both run.
 func Scope(name func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(name, more, false).asCurrent
 }
@@ -139,11 +140,11 @@ func Transaction() Option {
 // Idem that With returns.
 func Repeatable() Option { return Set("repeatable", "on") }
 
-// Ask gives a function that Idem calls when the retry of a request finds its key in doubt. It gets
-// that retry, and looks in your data whether the earlier attempt did its work:
+// Ask sets a function that Idem calls when the retry of a request finds its key in doubt. The function
+// gets that retry, and checks in your data whether the earlier attempt did its work:
 //
-//   - If so, return the 2xx response that all retries should get. For another status, add the
-//     header Idempotency-Status.
+//   - If so, return the 2xx response that all retries should get. To give them another status, put it
+//     in that response's header Idempotency-Status.
 //   - If the attempt had no effect and can have none later, return [ErrNotExecuted]. The retry
 //     then runs.
 //   - If you cannot tell, return nil or another error. The key stays in doubt, and the next retry
@@ -172,10 +173,11 @@ func AskJob(ask func(context.Context, Job, Attempt) (any, error)) Option {
 	}
 }
 
-// Outcome gives a function that judges each whole response of a handler or of [Ask]. It returns
-// "executed" to replay the response, "not-executed" to let the retry run, "refused", "unknown", or
-// "" to let the status decide. docs/reference/outcomes.md explains these words. Any other word,
-// or a panic, leaves the key in doubt. The Body is nil if it exceeds [MaxResponse].
+// Outcome sets a function that decides the outcome of each complete response from a handler or from
+// [Ask]. The function returns "executed" to replay the response, "not-executed" to let the retry run,
+// "refused", "unknown", or "" to let the status decide. docs/reference/outcomes.md explains these
+// words. Any other word, or a panic, leaves the key in doubt. The response's Body is nil if it exceeds
+// [MaxResponse].
 func Outcome(choose func(Response) string) Option {
 	return func(l *layer) error {
 		if choose == nil {
@@ -186,9 +188,9 @@ func Outcome(choose func(Response) string) Option {
 	}
 }
 
-// Answers gives a function that can change the status, the header and the body of Idem's own
-// errors, such as "key-reused". The function of [Open] runs before that of [Idem.With]. After a
-// panic, the usual answer is sent.
+// Answers sets a function that can change the status, the header and the body of Idem's own errors,
+// such as "key-reused". A function given to [Open] runs before one given to [Idem.With]. If the
+// function panics, Idem sends its usual answer.
 func Answers(change func(problem *Error, answer *Response)) Option {
 	return func(l *layer) error {
 		if change == nil || l.answers != nil {
@@ -216,8 +218,8 @@ func Wait(d time.Duration) Option { return setTime("wait", d) }
 //
 // Over HTTP/2, the client gets the 504 in time, but the HTTP/2 stream stays open until the handler
 // returns. The 504 is written from another goroutine, so a handler that can time out must use only the
-// writer that the guard gives it. For example, gin-contrib/sessions uses an outer writer to save a
-// session.
+// writer that the guard gives it. gin-contrib/sessions breaks this rule, because it saves a session
+// through an outer writer.
 //
 // A job takes this option only from [Idem.With], not from [Open]. The job's context is canceled when
 // the time is up. The default for jobs is a day.
@@ -244,8 +246,8 @@ func MaxBody(bytes int64) Option { return Set("max_body", strconv.FormatInt(byte
 // the first caller, and retries are refused with response-not-kept. The default is 1 MB.
 func MaxResponse(bytes int64) Option { return Set("max_response", strconv.FormatInt(bytes, 10)) }
 
-// Logger takes Idem's warnings, instead of [slog.Default]. Each has the attribute "code", which
-// docs/reference/warnings.md explains.
+// Logger sends Idem's warnings to the given logger instead of [slog.Default]. Each warning has the
+// attribute "code", which docs/reference/warnings.md explains.
 func Logger(logger *slog.Logger) Option {
 	return func(l *layer) error {
 		l.logger = logger
@@ -253,10 +255,10 @@ func Logger(logger *slog.Logger) Option {
 	}
 }
 
-// OnResult gives a function that Idem calls once for each job, and for each request with a guarded
-// method, even without a key. The hook runs in the caller's goroutine and context, just before the
-// guard or [Once] returns, so keep it quick. A panic in it is logged, and changes no response. Only
-// [Open] takes this option, and takes it several times.
+// OnResult adds a hook that Idem calls once for each job, and for each request with a guarded method,
+// even without a key. The hook runs in the caller's goroutine and context, just before the guard or
+// [Once] returns, so keep it quick. A panic in it is logged, and changes no response. Only [Open]
+// accepts this option, which you may give several times.
 func OnResult(hook func(context.Context, Result)) Option {
 	return func(l *layer) error {
 		if hook == nil {
@@ -267,8 +269,8 @@ func OnResult(hook func(context.Context, Result)) Option {
 	}
 }
 
-// Set refuses these names, although the driver knows them, because they stand for functions. Each name
-// maps to the option to use instead, or to "" if Go has none.
+// functionSettings lists settings that the engine knows, but Set refuses, because they stand for
+// functions. Each name maps to the option to use instead, or to "" if Go has none.
 var functionSettings = map[string]string{
 	"scope": "User or Scope", "computed_key": "Key", "key": "Key", "transaction": "Transaction",
 	"answers":      "Answers",
@@ -278,8 +280,8 @@ var functionSettings = map[string]string{
 	"fingerprint":  "", "first_result": "", "label": "", "not_executed": "", "sources": "",
 }
 
-// Set gives a setting that has no function of its own, by its name and value.
-// docs/packages/options.md lists them. For example:
+// Set changes a setting by its name, for settings that have no option function of their own.
+// docs/packages/options.md lists these settings. For example:
 //
 //	idem.Set("fingerprint-body", "json")   // A retry may order and space its JSON differently.
 //	idem.Set("ignore", "/sent_at")         // A retry may change this member of its body.
@@ -298,8 +300,8 @@ func Set(name, value string) Option {
 	}
 }
 
-// A layer has the options of one call of Open or With. If several layers set an option, the driver
-// decides which one applies.
+// A layer holds the options that were given to one call of Open or With. If several layers set the same
+// option, the engine decides which value applies.
 type layer struct {
 	hooks                []func(context.Context, Result)
 	settings             []wire.Field

@@ -18,7 +18,8 @@ import (
 const (
 	unknownLength = -1
 
-	// A handler's writes restart its timeout, at most this many times in each Timeout period.
+	// The engine restarts a handler's timeout when it is told of a write. It is told at most this
+	// many times per Timeout period.
 	progressPerTimeout = 100
 
 	// A stream is sent in pieces of this size, so that a slow client's progress shows within one
@@ -54,8 +55,9 @@ type recorder struct {
 	client       client
 	status       int         // is 0 until the head is complete
 	head         http.Header // a copy of header from when status was set
-	length, size int64       // announced and written
-	// is nil once the body exceeds MaxResponse, unless a transaction has committed that body
+	length, size int64       // the Content-Length, and the bytes written so far
+	// body holds the bytes written so far. It becomes nil if the body is too large to keep: see
+	// keepsBody.
 	body []byte
 	// the last byte of a stream with a Content-Length, held back until the store has the response
 	finalByte    []byte
@@ -87,8 +89,8 @@ func (rec *recorder) WriteHeader(status int) {
 	}
 }
 
-// Write succeeds even if the client has left. It fails once the driver has stopped waiting for the
-// handler, so that an endless stream ends.
+// Write succeeds even if the client has left. It fails once the engine has given up on the handler, as
+// after a long timeout, so that an endless stream ends.
 func (rec *recorder) Write(data []byte) (int, error) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -122,8 +124,8 @@ func (rec *recorder) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// keepsBody reports whether to keep the body in memory. A body that a transaction has committed may
-// exceed MaxResponse, because it is later compared with the record.
+// keepsBody reports whether the body is small enough to keep in memory. The limit is MaxResponse, plus
+// the size of any body that a transaction has committed, because the two are compared later.
 func (rec *recorder) keepsBody() bool {
 	excess := rec.size - rec.route.MaxResponse
 	if excess <= 0 {
@@ -181,7 +183,8 @@ func notifyOfEnd(ctx context.Context) <-chan bool {
 	return closed
 }
 
-// completeHead ignores all but its first call. It returns an error after the handler has returned.
+// completeHead freezes the response's status and header. Only the first call has an effect. It returns
+// an error if the handler has already returned.
 func (rec *recorder) completeHead(status int) error {
 	if rec.isOver {
 		rec.route.logger.Warn("not-sent", "A response was written after the guarded handler had "+
@@ -268,7 +271,8 @@ func (rec *recorder) flush() {
 	}
 }
 
-// linger limits the time for which the stream goes on without its client.
+// linger tells the engine that the stream has no client any more. The stream may then go on only for
+// the time in the setting "linger".
 func (rec *recorder) linger() { rec.exchange.Command(wire.CommandLinger) }
 
 // ---- the run ----
@@ -299,7 +303,8 @@ func (rec *recorder) run(handler http.Handler, r *http.Request) {
 	rec.settle()
 }
 
-// interrupt is called on the engine's goroutine while the handler runs.
+// interrupt handles a reply that arrives while the handler still runs, such as a timeout. It cancels
+// the handler, answers the client, or both. It runs on the engine's goroutine.
 func (rec *recorder) interrupt(reply *driver.Reply, isHTTP1 bool) {
 	if reply.Kind != wire.ReplyLate {
 		rec.cancel(errGivenUp)
@@ -308,7 +313,8 @@ func (rec *recorder) interrupt(reply *driver.Reply, isHTTP1 bool) {
 		return
 	}
 	rec.dismissals.Go(func() {
-		// A write is blocked: the client has stopped reading, which stalls the handler.
+		// If a write is under way, assume that the client has stopped reading. Make the write
+		// fail, because it blocks the handler.
 		if rec.client.isBusy.Load() {
 			rec.client.cutOff()
 		}
@@ -401,9 +407,9 @@ func (rec *recorder) hasChangedBody() bool {
 		rec.status < http.StatusInternalServerError && committed.hasChanged(rec.body)
 }
 
-// matchesRecord reports whether the reply "last" is a replay of the handler's own response, as its
-// transaction has recorded it. That record lacks the trailers, and any headers that inner middleware
-// added after the commit.
+// matchesRecord reports whether the engine's final reply is just a replay of what the handler's
+// transaction has recorded. If so, the handler's own response is sent instead, because the record lacks
+// trailers and headers added after the commit.
 func (rec *recorder) matchesRecord(last *driver.Reply) bool {
 	if last.Kind != wire.ReplyReplace || last.Code != "" || last.Status != rec.status {
 		return false
@@ -411,8 +417,8 @@ func (rec *recorder) matchesRecord(last *driver.Reply) bool {
 	if !rec.isStream {
 		return bytes.Equal(last.Body, rec.body)
 	}
-	// A large body is already being sent, perhaps compressed. So compare both bodies with the
-	// committed digest.
+	// The response is already being streamed, and may be compressed, so its bytes can differ from
+	// the record's. Compare both last.Body and rec.body with the committed digest instead.
 	committed := rec.findRecord()
 	return committed != nil && !committed.hasChanged(last.Body) && !committed.hasChanged(rec.body)
 }
@@ -431,9 +437,10 @@ func (rec *recorder) reportBypass(hasHead bool) bool {
 	if rec.status > http.StatusOK || rec.size > 0 || rec.client.got != nothing {
 		return false
 	}
-	// Report no bypass after a deadline, or after a hang-up if the handler has set a status. Outer
-	// middleware may answer either event itself, and after a deadline it may still be using its
-	// writer. Check the clock too, because the middleware's timer can fire before the context's.
+	// Do not blame the handler if outer middleware has answered a timeout or a hang-up. Return
+	// false after the deadline, when that middleware may still be using the writer. Check the clock
+	// too, because the middleware's timer can fire before the context's. Also return false after a
+	// hang-up, if the handler has set a status.
 	ended := rec.clientCtx.Err()
 	deadline, hasDeadline := rec.clientCtx.Deadline()
 	isLate := ended == context.DeadlineExceeded || (hasDeadline && time.Until(deadline) <= 0)
@@ -455,7 +462,8 @@ func (rec *recorder) reportBypass(hasHead bool) bool {
 	return false
 }
 
-// release sends what the client still lacks.
+// release sends the handler's response, including its trailers. For a stream, only the held-back last
+// byte and the trailers remain to be sent.
 func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 	defer rec.client.addFields(trailers)
 	if rec.client.got == aStream {
@@ -471,7 +479,9 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 		cookies := rec.client.sendHead(rec.status, rec.head, last.Fields)
 		rec.client.send(rec.body)
 		if len(rec.body) == 0 {
-			sendBody(rec.client.ResponseWriter, nil) // as in a replay
+			// Give Gin's writer an empty body, as a replay does. Until a write, Gin lets
+			// the status change.
+			sendBody(rec.client.ResponseWriter, nil)
 		}
 		if rec.route.IsForForms && len(rec.client.Header()["Set-Cookie"]) > cookies {
 			rec.warnOfUnseenCookie()

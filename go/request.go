@@ -19,7 +19,8 @@ import (
 const (
 	unpackedMax = 1 << 20 // as IDEM_ROUTE_JSON_MAX
 
-	// A body gets more memory than this only as its bytes arrive, whatever length it announces.
+	// At most this many bytes are allocated for a body in advance, whatever its Content-Length. The
+	// buffer then grows as bytes arrive.
 	firstBodySize = 64 << 10
 )
 
@@ -30,8 +31,8 @@ var (
 		"or make the middleware restore r.Body. If it changes the body, it must also set r.ContentLength")
 )
 
-// readBody returns the body that the handler gets, which is never nil, and the one that the driver
-// compares. They differ for a form that earlier middleware has parsed.
+// readBody returns the body for the handler, which is never nil, and the body for the request's
+// fingerprint. They differ for a form that earlier middleware has parsed.
 func readBody(r *http.Request, limit int64) (unread, compared []byte, err error) {
 	unread, err = readUpTo(r, limit)
 	wasClosed := errors.Is(err, http.ErrBodyReadAfterClose)
@@ -77,8 +78,9 @@ func wasConsumed(r *http.Request, size int) bool {
 	if size == 0 {
 		return r.ContentLength > 0 || len(r.PostForm) > 0 || r.MultipartForm != nil
 	}
-	// Decompressing middleware may leave r.ContentLength unchanged, so a short body proves nothing
-	// there. Such middleware keeps the header Content-Encoding or removes Content-Length.
+	// A body that is shorter than r.ContentLength has been partly read, unless middleware has
+	// decompressed it. Decompression shows as a Content-Encoding header, or as a missing
+	// Content-Length header.
 	return int64(size) < r.ContentLength &&
 		r.Header[contentEncoding] == nil && r.Header["Content-Length"] != nil
 }
@@ -137,7 +139,8 @@ func sortFields(fields []wire.Field) {
 	})
 }
 
-// describe calls the functions of the options.
+// describe builds the engine's description of a request. It calls the application's functions for the
+// scope and the key.
 func (g *guard) describe(r *http.Request, body []byte) *driver.Request {
 	request := &driver.Request{Line: describeLine(r), Fields: listRequestFields(r), Body: body}
 	request.Scope, request.IsVerified = g.caller.find(r, body)

@@ -27,7 +27,7 @@ func RequestID(ctx context.Context) string {
 	return running.id.text
 }
 
-// A requestID is supplied by the driver, or else is generated at random on first use.
+// A requestID is supplied by the engine, or else is generated at random on first use.
 type requestID struct {
 	once sync.Once
 	text string

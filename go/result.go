@@ -38,9 +38,9 @@ var (
 // panic.
 type trail struct {
 	exchange *driver.Exchange
-	standIn  *driver.Reply // is reported instead of the last reply if there is no exchange
+	standIn  *driver.Reply // supplies the result if the request or job never reached the engine
 
-	// is set if this guard is the inner of two on a route; only the outer guard reports the result
+	// isLeftToOuter is true if an outer guard already handles the request, and reports its result.
 	isLeftToOuter bool
 	// is set by guard.pass to the handler's work, which may have been started by an outer guard
 	passed *work

@@ -11,11 +11,12 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The first two layers are the recommended defaults and the options of Open.
+// In Idem.layers, the options of With calls begin at this index. The first two entries are the
+// recommended defaults and the options of Open.
 const firstLayerOfWith = 2
 
-// A job's default timeout is long, because its context can set a deadline. The contract is off, because
-// a contract given to Open is meant for requests.
+// jobDefaults has a long timeout, because the caller can set a shorter deadline in the job's context.
+// It turns the contract off, because a contract given to Open is meant for requests.
 var jobDefaults = []wire.Field{{Name: "timeout", Value: "1d"}, {Name: "contract", Value: "off"}}
 
 // These options concern only requests, so a job leaves them out.
@@ -40,7 +41,8 @@ type route struct {
 	// Only for jobs.
 	askJob func(context.Context, Job, Attempt) (any, error)
 
-	// What the guards have seen.
+	// hasSeenCaller is true once User or Scope has found a caller for any request. isBypassed is
+	// set by noteBypass, and makes checkGin panic.
 	hasSeenCaller, isBypassed atomic.Bool
 }
 
@@ -53,8 +55,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 		}
 		settings = append(settings, own)
 	}
-	// The driver warns if an option in the last layer has no effect. Add an empty layer to avoid
-	// that warning, because an option of Open may take effect only after a later With.
+	// The engine warns of options without effect, but only in the last list of settings. Append an
+	// empty list to exempt the options of Open, which may take effect only after a later With.
 	if len(layers) == firstLayerOfWith {
 		settings = append(settings, nil)
 	}
@@ -62,8 +64,8 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 	if err != nil {
 		return nil, err
 	}
-	// For an option that is not in effect, Layers gives 0. Layer 0 has no functions, so the field
-	// stays nil.
+	// Take each function from the layer that supplies its option. For an option that is not in
+	// effect, r.Layers gives 0. The function is then nil, because layers[0] has no functions.
 	r.caller = layers[r.Layers["scope"]].caller
 	r.formerCaller = layers[r.Layers["former_scope"]].formerCaller
 	r.key = layers[r.Layers["computed_key"]].key
@@ -76,8 +78,9 @@ func (s *store) makeRequestRoute(layers []*layer) (*route, error) {
 	return r, nil
 }
 
-// makeJobRoute merges the options of all With calls into one layer for the job. The job does not
-// inherit those options of Open that could make it run twice.
+// makeJobRoute builds the route for jobs from the options of all With calls. Of the options given to
+// Open, it keeps only those that cannot make a job run twice (see inherited_by_jobs in
+// src/host/channel/layers.c).
 func (s *store) makeJobRoute(layers []*layer, hasTransaction bool) (*route, error) {
 	own := slices.Clone(jobDefaults)
 	var ask func(context.Context, Job, Attempt) (any, error)
@@ -126,8 +129,8 @@ func (s *store) makeRoute(use uint32, layers []*layer, settings [][]wire.Field) 
 	return r, r.readTransaction()
 }
 
-// refuse returns the named message from the driver, such as "store_fault", as an error. It returns nil
-// if the message is empty.
+// refuse returns the message in r.Values[name] as an error, or nil if there is none. The engine reports
+// problems with the options there, under names such as "store_fault".
 func (r *route) refuse(name string) error {
 	if fault := r.Values[name]; fault != "" {
 		return errors.New(fault)

@@ -9,7 +9,8 @@ import (
 var (
 	commentsAndTexts = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?\*/|\be'(?:[^'\\]|\\.)*'|'[^']*'|\$[a-z_]*\$.*\$[a-z_]*\$`)
 
-	// After a semicolon, END can also close the body of a trigger.
+	// endingSQL matches SQL that ends the transaction. END counts only at the start of the text,
+	// because after a semicolon it can also close the body of a trigger.
 	endingSQL = regexp.MustCompile(`(?:^\s*end|(?:^|;)\s*(?:commit|abort|rollback))(?:\s+(?:work|transaction))?\s*(?:;|$|and\b)`)
 
 	readingSQL = regexp.MustCompile(`^\s*(?:select|show|set|lock)\b[^;]*;?\s*$`)

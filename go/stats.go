@@ -23,7 +23,7 @@ type Stats struct {
 	LateExecutions   int64 `json:"lateExecutions"` // Handlers that have exceeded [Timeout].
 	RequestsInFlight int64 `json:"requestsInFlight"`
 	Waiters          int64 `json:"waiters"`    // Duplicates that wait for a first response.
-	LeasesLost       int64 `json:"leasesLost"` // Executions that have lost their key's lock.
+	LeasesLost       int64 `json:"leasesLost"` // Executions that have lost their key's claim.
 
 	Store  StoreStats `json:"store"`
 	Doubts *Doubts    `json:"doubts,omitempty"` // Nil before the first count.
@@ -100,7 +100,7 @@ func (i *Idem) Metrics(ctx context.Context) []Sample {
 	return samples
 }
 
-// query sends the driver a message that has no payload, and decodes the JSON reply into answer.
+// query sends the engine a message that has no payload, and decodes the JSON reply into answer.
 func (i *Idem) query(ctx context.Context, message uint32, answer any) error {
 	send := func(channel *driver.Channel) *driver.Exchange {
 		return channel.Query(i.requests.Route, message)

@@ -49,11 +49,11 @@ func (s *store) open(base *route) error {
 
 func (s *store) isMemory() bool { return s.base.Values["store"] == "memory" }
 
-// enter registers work that Close must wait for, and returns the channel. Call leave afterwards, unless
-// the channel is nil.
+// enter registers work that Close must wait for, and returns the driver.Channel to the engine. Call
+// leave afterwards, unless the result is nil.
 //
-// Once Close was called, enter returns nil. The exception is a call from a handler or job that Close
-// still waits for, because that work would otherwise fail halfway.
+// Once Close was called, enter returns nil. But it still succeeds for a handler or job that Close is
+// waiting for, which would otherwise fail halfway.
 func (s *store) enter(ctx context.Context) *driver.Channel {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,8 +78,8 @@ func (s *store) leave() {
 	}
 }
 
-// awaitReply sends one message, and returns the reply and the channel that it came from. If ctx ends
-// first, the error says that addressee has not answered.
+// awaitReply sends one message to the engine, and returns the reply and the driver.Channel that it came
+// from. addressee, such as "the store", is used in the error message if ctx ends first.
 func (s *store) awaitReply(
 	ctx context.Context, addressee string, send func(*driver.Channel) *driver.Exchange,
 ) (*driver.Reply, *driver.Channel, error) {

@@ -43,7 +43,9 @@ type session interface {
 // A transaction holds the writes of a handler or a job, and commits them together with the record.
 type transaction struct {
 	session
-	isPostgres bool // With a memory: store, a *sql.DB can be of any kind.
+	// isPostgres is true if the database is known to be PostgreSQL. With the in-memory store, a
+	// *sql.DB may be another database.
+	isPostgres bool
 
 	leave                        func() // frees the slot in the pool that admit() has granted
 	isTaken, isOver, isCommitted atomic.Bool
@@ -51,7 +53,7 @@ type transaction struct {
 	db                           *sql.DB    // is nil with pgx
 
 	mu           sync.Mutex
-	base         savepoint    // has the writes outside the open savepoints
+	base         savepoint    // counts the writes that belong to no open savepoint
 	isUsed       bool         // The work has sent a statement.
 	savepoints   []*savepoint // the open ones, the outermost first
 	hasCommitted bool         // The work has called Commit, and so expects its writes to be kept.
@@ -89,7 +91,8 @@ func (t *transaction) end(ctx context.Context) {
 		t.rollBack(ctx)
 	}
 	if t.db != nil {
-		// The connections of t.db only relay statements, and hold no resources.
+		// Ignore the error, because the connections of t.db only relay statements, and hold no
+		// resources.
 		_ = t.db.Close()
 	}
 }
@@ -107,9 +110,9 @@ func findHandle[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	return handle, ok
 }
 
-// findUncommitted returns the transaction's handle, for code that otherwise falls back to its pool. ok
-// is false after a commit. After a rollback, the handle is still returned, so that the code fails
-// instead of making a write that the retry would repeat.
+// findUncommitted returns the transaction's handle. ok is false if there is no transaction or it has
+// committed, and the application can then use its own pool. After a rollback, ok is still true, so that
+// the application's writes fail. Through the pool they would succeed, and the retry would repeat them.
 func findUncommitted[Handle any](ctx context.Context) (handle Handle, ok bool) {
 	if t := findTransaction(ctx); t == nil || t.isCommitted.Load() {
 		return handle, false
@@ -197,9 +200,11 @@ func (t *transaction) finish(
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.isOver.Store(true)
-	// database/sql is about to roll back a savepoint whose context has ended.
+	// If the savepoint's context has ended, database/sql is about to roll it back. Do that now, so
+	// that it does not count as left open.
 	if point := t.innermost(); point.ctx != nil && point.ctx.Err() != nil {
-		_ = t.closeSavepoint(ctx, point, false) // A failure sets the fault.
+		// A failure sets t.fault, which is checked below.
+		_ = t.closeSavepoint(ctx, point, false)
 	}
 	switch {
 	case t.fault != nil:
@@ -252,8 +257,9 @@ type savepoint struct {
 	name string
 	ctx  context.Context // With database/sql, the savepoint is rolled back when ctx ends.
 
-	// Both count statements that may have written. writesBeside counts those sent outside the
-	// work's own transaction while it was open. With a real pool, they would survive its rollback.
+	// writes and writesBeside count statements that may have written. writesBeside is for those
+	// that the work sent while this savepoint was open, but not through it. The work expects them
+	// to use another connection and survive the savepoint's rollback, as they would without Idem.
 	writes, writesBeside int
 }
 
@@ -309,8 +315,8 @@ func (t *transaction) closeSavepoint(
 	return errors.Join(err, t.exec(context.WithoutCancel(ctx), release))
 }
 
-// undo works even after ctx has ended. Programs ignore the error of a rollback, so a failure
-// forbids the commit.
+// undo rolls back to the named savepoint, even after ctx has ended. Applications tend to ignore a
+// rollback's error, so a failure also sets t.fault, which prevents the commit.
 func (t *transaction) undo(ctx context.Context, name string) error {
 	err := t.exec(context.WithoutCancel(ctx), "ROLLBACK TO SAVEPOINT "+name)
 	if err != nil && t.fault == nil {

@@ -79,7 +79,8 @@ func (h *pgxHandle) check(ctx context.Context) {
 	}
 }
 
-// note is called before sending a statement whose result is read later, as with Query.
+// note checks a statement before it is sent, and counts it if it may write. It is for statements whose
+// result is read later, as with Query. Calling retract undoes the count.
 func (h *pgxHandle) note(ctx context.Context, statement string) (retract func()) {
 	h.owner.mu.Lock()
 	defer h.owner.mu.Unlock()
@@ -161,8 +162,9 @@ func (h *pgxHandle) close(ctx context.Context, commits bool) error {
 		h.isClosed, t.hasCommitted, t.base = true, true, savepoint{}
 		return nil
 	}
-	// If this rollback undoes writes, do not let the work report success. The writes may come from
-	// other code, or the handler may defer Rollback without calling Commit.
+	// If this rollback undoes writes, do not let the work report success, because the loss may be a
+	// mistake. Another function may have written through Tx, or the handler may have deferred
+	// Rollback and forgotten Commit.
 	if t.base.writes+t.base.writesBeside > 0 && !t.hasNoWrites(ctx) {
 		t.isUndone = true
 	}

@@ -26,9 +26,9 @@ func (g *guard) refuseSecondGuard(w http.ResponseWriter, r *http.Request) {
 	g.refuseMistake(w, r, err)
 }
 
-// comesStraightFromGuard reports whether only routers lie between the first guard and this call on the
-// stack. Gin does not count as a router, because its earlier handlers may have run and already left the
-// stack.
+// comesStraightFromGuard reports whether no application code has run between an outer guard and this
+// call. It checks that the call stack has only routers between the two. Gin is not accepted, because
+// its earlier handlers may have run and already left the stack.
 func comesStraightFromGuard() bool {
 	own := reflect.TypeFor[guard]().PkgPath() + "."
 	harmless := []string{own, "net/http.", "github.com/go-chi/chi/v5.", "github.com/gorilla/mux."}

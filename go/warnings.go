@@ -106,7 +106,8 @@ type logger struct {
 	silenced    map[string]bool
 }
 
-// writeNow runs the program's handler on the caller's goroutine, so the engine must not call it.
+// writeNow calls the application's slog handler directly. That handler may block, so do not call
+// writeNow on the engine's goroutine.
 func (l *logger) writeNow(ctx context.Context, level slog.Level, message string, attributes ...any) {
 	safelog.Write(ctx, cmp.Or(l.destination, slog.Default()), level, "idem: "+message, attributes...)
 }
@@ -135,7 +136,7 @@ func (l *logger) Warn(code, message string, err error) {
 	}
 }
 
-// warnByRow takes the name of a row in warnings.def.
+// warnByRow logs a warning from src/warnings/warnings.def. row is the warning's name in that file.
 func (l *logger) warnByRow(row, subject string, err error) {
 	code, message := driver.WordWarning(row, subject)
 	l.Warn(code, message, err)

@@ -29,7 +29,8 @@ func (w *headWatcher) Write(data []byte) (int, error) {
 	return w.ResponseWriter.Write(data)
 }
 
-// Many handlers look for the following methods without calling Unwrap.
+// The methods below expose the wrapped writer. Unwrap alone is not enough, because many handlers look
+// for Flush or Hijack directly on their writer.
 
 func (w *headWatcher) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
