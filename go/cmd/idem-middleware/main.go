@@ -45,7 +45,7 @@ func parse(words []string) (uri string, options driver.SchemaOptions, err error)
 	flags.BoolVar(&options.SingleStatement, "single-statement", false, "")
 	flags.BoolVar(&options.Upgrade, "upgrade", false, "")
 
-	// Parse stops at each word that is no option.
+	// flags.Parse stops at a positional argument, so save that argument and parse the rest.
 	var others []string
 	for err = flags.Parse(words); err == nil && flags.NArg() > 0; {
 		others = append(others, flags.Arg(0))
@@ -81,7 +81,7 @@ func main() {
 		return
 	}
 	if err != nil {
-		// A URI in the wrong place may have a password.
+		// Hide any URI in the error message, because it may contain a password.
 		message := regexp.MustCompile(`://\S+`).ReplaceAllString(err.Error(), "://...")
 		fmt.Fprintf(os.Stderr, "idem: %s\n\n%s", message, help)
 		os.Exit(exitUsage)
