@@ -71,7 +71,9 @@ func Context(r *http.Request) *gin.Context {
 // For a success without a body, call c.Status(200). If a handler sets no status and a deadline from
 // outer middleware has passed, the key is in doubt, or GuardTx rolls the work back.
 func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) gin.HandlerFunc {
-	engine := new(gin.Engine) // Gin makes a writer only as part of an engine's context.
+	// Gin creates its writers only as part of a gin.Context, which needs a gin.Engine. This one has
+	// no other use.
+	engine := new(gin.Engine)
 	guarded := guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		current := adapter.Find[call](r)
 		c := current.c
@@ -90,7 +92,9 @@ func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) g
 		current := &call{c: c, writer: c.Writer, request: c.Request, status: c.Writer.Status()}
 		defer func() {
 			c.Writer, c.Request = current.writer, current.request
-			if !current.hasRun { // Gin would go on with the next handler, unguarded.
+			// If the handlers have not run to their end, as in a replay, abort. Otherwise
+			// Gin would call the next handler unguarded.
+			if !current.hasRun {
 				c.Abort()
 			}
 		}()
@@ -98,9 +102,9 @@ func Wrap(guard func(http.Handler) http.Handler, renderErrors gin.HandlerFunc) g
 	}
 }
 
-// respond runs the remaining handlers, and completes their response. Like Gin, it does so through its
-// original writer, because inner middleware may replace c.Writer with a writer that no longer sends
-// anything.
+// respond runs the remaining handlers, and completes their response. Like Gin, it finishes on the
+// writer that the handlers began with. Inner middleware may replace c.Writer with one that sends
+// nothing after that middleware has returned.
 func (current *call) respond(renderErrors gin.HandlerFunc) {
 	c := current.c
 	ctx, earlierErrors := c.Request.Context(), len(c.Errors)
@@ -125,8 +129,9 @@ func (current *call) respond(renderErrors gin.HandlerFunc) {
 		return // The response has bypassed the guard. The guard logs a warning.
 	case isOK && len(c.Errors) > earlierErrors:
 		c.Status(http.StatusInternalServerError)
-		// Send 500, unless the handler has called AbortWithStatus(200) on an inner writer that
-		// buffers the response, such as that of gin-contrib/timeout. That writer keeps the 200.
+		// Send 500, unless the handler has called AbortWithStatus(200). After that call, a
+		// buffering writer such as gin-contrib/timeout's ignores the c.Status above, and still
+		// reports 200.
 		if !c.IsAborted() || c.Writer.Status() != http.StatusOK {
 			own.WriteHeader(http.StatusInternalServerError)
 		}

@@ -10,8 +10,9 @@ import (
 // never get this header.
 const unansweredHeader = "Idem-Unanswered"
 
-// A client wraps the real writer. For a response or replay with unansweredHeader, it sets the status
-// but writes nothing. Gin adds its default 404 or 405 body only if nothing was written.
+// A client wraps the writer that sends to the HTTP client. If Gin has found no route and no handler has
+// answered, the response or replay has unansweredHeader. This wrapper then sets only the status,
+// because Gin adds its default 404 or 405 body only if nothing was written.
 type client struct {
 	gin.ResponseWriter
 	isUnanswered bool
@@ -54,8 +55,8 @@ func (w *watched) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // answered keeps outer middleware from rendering the errors a second time.
 type answered struct {
 	gin.ResponseWriter
-	// If set, WriteHeader does nothing. Otherwise a buffering outer writer would replace the status
-	// that was already written.
+	// keepsStatus makes WriteHeader do nothing. Behind a buffering outer writer, a second
+	// WriteHeader would replace the status that was already written.
 	keepsStatus bool
 }
 
