@@ -89,7 +89,8 @@ func checkMethod(name string) {
 	}
 	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(parts[1]))
 	service, isService := found.(protoreflect.ServiceDescriptor)
-	if err != nil || !isService { // A service can also be written by hand.
+	// Only warn about an unknown service, because it may be written by hand instead of generated.
+	if err != nil || !isService {
 		slog.Warn("idem: this method's service is not in any generated protobuf code. "+
 			"Check the name's spelling, because a wrong name guards nothing.", "method", name)
 		return
@@ -123,7 +124,8 @@ type withoutDeadline struct{ context.Context }
 
 func (withoutDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// makeRequest encodes the message anew, because a client orders the entries of a map at random.
+// makeRequest turns the call into an HTTP request. It re-encodes the message deterministically, so that
+// a retry has the same bytes. Clients encode map entries in random order.
 func (current *call) makeRequest(method string) (*http.Request, error) {
 	message, err := asMessage(current.in)
 	if err != nil {
@@ -140,8 +142,8 @@ func (current *call) makeRequest(method string) (*http.Request, error) {
 	}
 	incoming, _ := metadata.FromIncomingContext(ctx)
 	for name, values := range incoming {
-		// Leave out the transport's headers. A call is stored without a content type or a host,
-		// so a retry with either would not match.
+		// Leave out the transport's headers. Idem stores a call without a content type or a
+		// host, so a retry that included either would count as a different request.
 		isOfTransport := strings.HasPrefix(name, ":") || strings.HasPrefix(name, "content-") ||
 			name == "x-forwarded-host"
 		if !isOfTransport && !strings.HasSuffix(name, "-bin") {
@@ -152,7 +154,8 @@ func (current *call) makeRequest(method string) (*http.Request, error) {
 }
 
 func (current *call) serve(guarded http.Handler, r *http.Request) (out any, err error) {
-	// The guard can abort a large response with a panic, from which only net/http recovers.
+	// The guard can abort a large response with a panic. Recover from it here, because gRPC, unlike
+	// net/http, does not recover from panics.
 	defer func() {
 		if current.own == nil {
 			return

@@ -1,6 +1,6 @@
 package idemgrpc
 
-// This file translates between the end of a call and the HTTP response that Idem stores.
+// This file translates between a gRPC call's result and the HTTP response that Idem stores.
 
 import (
 	"cmp"
@@ -19,7 +19,8 @@ import (
 // otherwise a google.rpc.Status. Stored records depend on this format.
 const protobufType = "application/protobuf"
 
-// Idem judges an error by its HTTP status. All other codes count as 409, which is replayed.
+// httpStatuses maps gRPC error codes to HTTP statuses, from which Idem derives the outcome. Any other
+// code becomes 409, a status that Idem replays.
 var httpStatuses = map[codes.Code]int{
 	codes.Unauthenticated:   http.StatusUnauthorized,
 	codes.ResourceExhausted: http.StatusTooManyRequests,
@@ -150,7 +151,8 @@ func (r *response) explain() error {
 	case r.status < http.StatusMultipleChoices:
 		code, text = codes.AlreadyExists, "response-not-kept: The call has succeeded, "+
 			"but its record is not a gRPC reply."
-	// A 504 means that the handler timed out. It has ended by now, so a retry can get its reply.
+	// The handler has timed out, but has returned by now, because the guard waits for it. So ask
+	// for a retry, which can get the handler's reply.
 	case r.status == http.StatusGatewayTimeout:
 		code = codes.Unavailable
 	case isKnown:
