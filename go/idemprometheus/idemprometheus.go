@@ -60,7 +60,8 @@ type metrics struct {
 	stores              stores
 }
 
-// register returns the registry's metrics, and adds them if it has none.
+// register adds Idem's metrics to the registry, and returns them. If the registry already has Idem's
+// metrics, register returns those.
 func register(registry prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -73,7 +74,7 @@ func register(registry prometheus.Registerer) (*metrics, error) {
 			Name: "idempotency_keyless_requests_total", Help: "Writes that lack a key.",
 		}),
 	}
-	// An alert misses the first event of a series that does not start at 0.
+	// Create these series now with the value 0. Otherwise an alert would miss their first event.
 	for _, result := range []string{"in_doubt", "store_error", "bypass"} {
 		m.requests.WithLabelValues(result)
 	}
@@ -138,7 +139,8 @@ func (s *stores) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// readSamples returns at least idempotency_store_up.
+// readSamples returns the store's samples. The list is never empty, because it always includes
+// idempotency_store_up.
 func readSamples(i *idem.Idem) []idem.Sample {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
