@@ -29,9 +29,9 @@ func Find[Call any](r *http.Request) *Call {
 	return call
 }
 
-// Reader turns read into a function for an option such as User. name is the framework's package. If a
-// request has not passed that package's Wrap, the function returns "" and warns once. That is not an
-// error, because the route may serve guests.
+// Reader wraps read() for use in an option such as User. name is the adapter package, such as
+// "idemgin". If a request has not gone through that package's Wrap middleware, the new function returns
+// "" and warns once. This is not an error, because the route may serve guests, who have no user.
 func Reader[Call any](name string, read func(*Call, *http.Request) string) func(*http.Request) string {
 	var hasWarned atomic.Bool // With sync.Once, other requests would wait for a log that blocks.
 	return func(r *http.Request) string {

@@ -9,7 +9,8 @@ type AdminRequest struct {
 	Body                         []byte
 }
 
-// Administer returns wire.ReplyReplace with a status and JSON, unless the engine has failed.
+// Administer sends a request to the admin API, and waits for the reply. The reply is a
+// wire.ReplyReplace with a status and JSON, or a failure if the engine has stopped.
 func (c *Channel) Administer(route *Route, request *AdminRequest) *Reply {
 	var head wire.Writer
 	for _, text := range []string{request.Method, request.Path, request.Query, request.IfMatch} {

@@ -16,12 +16,12 @@ const (
 	stopping
 )
 
-// stopGrace is how long the driver keeps trying to write records during Close, if the store is down.
+// stopGrace is how long the engine keeps trying to write records during Close, if the store is down.
 const stopGrace = 30 * time.Second
 
 // A Logger takes warnings, on the engine's goroutine. It must not block.
 type Logger interface {
-	// Log writes a warning from the driver, which has already filtered out repeats within a minute.
+	// Log writes a warning from the engine. Repeats within a minute have already been filtered out.
 	// id is a key's id, or empty.
 	Log(code, message, id string)
 
@@ -29,7 +29,8 @@ type Logger interface {
 	Warn(code, message string, err error)
 }
 
-// A Channel is an open store. It hands each reply of the driver to its exchange.
+// A Channel is the connection to the engine of one open store. It passes each of the engine's replies
+// to the Exchange that the reply belongs to.
 type Channel struct {
 	instance *engine.Instance
 	logger   Logger
@@ -49,8 +50,8 @@ type Channel struct {
 	lastReport string
 }
 
-// Open starts to open a store, and to count the keys that are in doubt. route has the options of
-// idem.Open. Exchanges may begin before the store is open.
+// Open begins opening a store in the background, and tells the engine to start counting the keys in
+// doubt. route holds the options of idem.Open. Requests and jobs may begin before the store is open.
 func Open(uri string, route *Route, logger Logger, counters *Counters) *Channel {
 	c := &Channel{
 		logger:    logger,
@@ -71,7 +72,8 @@ func (c *Channel) AwaitOpening() error {
 	return c.failure
 }
 
-// HasEnded reports whether the channel answers every exchange with a failure.
+// HasEnded reports whether the engine has stopped or crashed. Every later request or job on this
+// Channel then fails.
 func (c *Channel) HasEnded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,8 +87,8 @@ func (c *Channel) LastReport() string {
 	return c.lastReport
 }
 
-// Close fails all exchanges, and waits until the store has taken the last records. Once ctx has
-// ended, it waits only for the writes that are under way.
+// Close fails all pending requests and jobs, and waits until the last records are written to the store,
+// or stopGrace has passed. Once ctx has ended, it waits only for the writes that are under way.
 func (c *Channel) Close(ctx context.Context) {
 	c.instance.Send(wire.InStop, stopping, wire.Writer{}.Count(int(stopGrace.Milliseconds())))
 	select {
@@ -97,7 +99,7 @@ func (c *Channel) Close(ctx context.Context) {
 	}
 }
 
-// ReportKeyless tells the driver that a request has run unguarded because it had no key. The driver
+// ReportKeyless tells the engine that a request has run unguarded because it had no key. The engine
 // uses this for warnings.
 func (c *Channel) ReportKeyless(route *Route, status int, line string, fields []wire.Field) {
 	request := wire.Writer{}.Count(status).Text(line).Fields(fields)

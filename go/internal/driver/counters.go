@@ -13,7 +13,7 @@ var Results = [...]string{
 	"store_error", "bypass",
 }
 
-// Counters count events of requests and jobs. They keep their values when a crashed channel is
+// Counters count events of requests and jobs. They keep their values when the engine crashes and is
 // replaced.
 type Counters struct {
 	InFlight                                   atomic.Int64

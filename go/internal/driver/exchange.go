@@ -13,7 +13,7 @@ const pieceSize = 256 << 10
 // buffers holds the memory in which messages are encoded.
 var buffers = sync.Pool{New: func() any { return new(wire.Writer) }}
 
-// An Exchange is the conversation with the driver about one request or job.
+// An Exchange is the conversation with Idem's engine about one request or job.
 type Exchange struct {
 	channel   *Channel
 	route     *Route
@@ -32,7 +32,7 @@ type Exchange struct {
 	onInterrupt  func(*Reply)
 }
 
-// newExchange is for a message that is neither a request nor a job.
+// newExchange creates an Exchange for an admin request, or for a query of stats or metrics.
 func (c *Channel) newExchange(route *Route, logger Logger) *Exchange {
 	x := &Exchange{channel: c, route: route, logger: logger, Replies: make(chan *Reply, 1)}
 	c.add(x)
@@ -88,9 +88,10 @@ func recycle(buffer *wire.Writer, used wire.Writer) {
 // Command sends one of the commands that have no values, such as wire.CommandLeave.
 func (x *Exchange) Command(command uint32) { x.channel.instance.Send(command, x.number) }
 
-// Watch registers onInterrupt, which is called for wire.ReplyLate, for wire.ReplyClose, and for a last
-// reply that comes while the work still runs. onInterrupt must neither block nor call the Channel.
-// Register it only after wire.ReplyExecute.
+// Watch registers onInterrupt, which is called if a reply arrives while the work still runs. That reply
+// reports a timeout (wire.ReplyLate), closes a stream whose client has left (wire.ReplyClose), or ends
+// the Exchange. onInterrupt must not block, or call a method of Channel. Register it only after
+// wire.ReplyExecute.
 func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	x.channel.mu.Lock()
 	defer x.channel.mu.Unlock()
@@ -100,8 +101,8 @@ func (x *Exchange) Watch(onInterrupt func(*Reply)) {
 	}
 }
 
-// Respond sends the driver the response of a handler or of the option Ask, and returns the next reply.
-// It first unregisters the callback given to Watch.
+// Respond sends a response to the engine, and returns the engine's next reply. The response comes from
+// a handler, or from the function given to Ask. Respond first unregisters the callback given to Watch.
 func (x *Exchange) Respond(response *Response) *Reply {
 	return x.settle(wire.CommandRespond, len(response.Body), response.appendTo)
 }
@@ -128,8 +129,8 @@ func (x *Exchange) Retry() *Reply {
 	return <-x.Replies
 }
 
-// Withdraw ends an exchange whose work was not begun, and releases its key. It returns the last
-// reply.
+// Withdraw cancels a request or job whose work has not begun, and releases its key. It returns the
+// engine's final reply.
 func (x *Exchange) Withdraw() *Reply {
 	x.Command(wire.CommandWithdraw)
 	for {
@@ -146,7 +147,7 @@ func (x *Exchange) Latest() *Reply {
 	return x.latest
 }
 
-// deliver is called with the channel's lock.
+// deliver passes one of the engine's replies to x. The caller must hold x.channel.mu.
 func (x *Exchange) deliver(reply *Reply) {
 	if x.isCounted {
 		x.channel.counters.count(reply, x.latest)

@@ -9,7 +9,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// WordWarning returns the code and the message of a row of warnings.def.
+// WordWarning returns the code and the message of a warning. row is the warning's name in
+// src/warnings/warnings.def.
 func WordWarning(row, subject string) (code, message string) {
 	result, err := engine.Compute(wire.FunctionWarning, wire.Writer{}.Text(row).Text(subject))
 	if err != nil {
@@ -34,8 +35,8 @@ func wordReport(sentence []byte) string {
 	return message
 }
 
-// MakeVisitorCookie returns a line for each Set-Cookie to add to an unguarded response, or "" if it
-// gets none.
+// MakeVisitorCookie returns the Set-Cookie values to add to an unguarded response, separated by
+// newlines. It returns "" if the response needs no cookie.
 func MakeVisitorCookie(
 	status int, hasTLS bool, target string, request, response []wire.Field,
 ) (string, error) {

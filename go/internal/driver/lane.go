@@ -8,21 +8,21 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A burst of responses waits in lanes, outside the engine, for two reasons. The engine copies each
-// response several times, and its memory never shrinks. Also, the store's timeout keeps running while a
-// write waits behind others.
+// In a burst, responses wait outside the engine, in queues called lanes. This saves memory, because the
+// engine copies each response several times, and its memory never shrinks. It also avoids timeouts,
+// because the store's timeout keeps running while a write waits behind others.
 
 const (
-	// A lane admits at most this many bytes of bodies to the engine at once. A larger body is
-	// admitted alone.
+	// Each queue of responses (a lane) lets at most this many bytes of bodies into the engine at
+	// once. A larger body is let in alone.
 	laneSize = 2 << 20
 
-	// Larger bodies have their own lane, so that they delay no small ones.
+	// Bodies above this size wait in a separate queue, so that they do not delay small ones.
 	smallBodyMax = 64 << 10
 
-	// The engine keeps a record that the store has failed to write. The record's room in the lane
-	// stays taken for this long, so that a short outage does not let all waiting responses into the
-	// engine.
+	// A record that the store fails to write stays in the engine's memory. So its size counts
+	// toward laneSize for this extra time. Otherwise a short outage would let all waiting responses
+	// into the engine.
 	failurePause = time.Second
 
 	// If no response in the lane has been recorded for this long, a waiting response is admitted
@@ -30,12 +30,14 @@ const (
 	outagePatience = 10 * time.Second
 )
 
-// A lane admits responses to the engine in the order of their arrival.
+// A lane is a first-in, first-out queue of responses. It limits how many bytes of bodies are in the
+// engine at once.
 type lane struct {
-	mu         sync.Mutex
-	taken      int // bytes
-	queue      []*waiter
-	recordedAt time.Time // is kept only while the queue has waiters
+	mu    sync.Mutex
+	taken int // bytes
+	queue []*waiter
+	// when a response was last recorded; updated only while the queue has waiters
+	recordedAt time.Time
 }
 
 type waiter struct {
@@ -46,7 +48,8 @@ type waiter struct {
 
 func (l *lane) hasRoom(size int) bool { return l.taken == 0 || l.taken+size <= laneSize }
 
-// enter returns nil if the response is admitted at once.
+// enter returns nil if the response may go to the engine at once. Otherwise it queues the response, and
+// returns its waiter.
 func (l *lane) enter(size int) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,8 +92,9 @@ func (l *lane) admitInOutage(w *waiter) {
 	}
 }
 
-// enterLane waits for room in a lane. The driver regards the work as still running, and keeps renewing
-// the lease. enterLane reports progress meanwhile, so that the work does not time out.
+// enterLane waits in a queue (a lane) until the engine has room for a response of this size. Meanwhile
+// the engine regards the work as still running, and keeps renewing the lease. enterLane reports
+// progress while it waits, so that the work does not time out.
 func (x *Exchange) enterLane(size int) *lane {
 	l := &x.channel.smallBodies
 	if size > smallBodyMax {
@@ -113,7 +117,8 @@ func (x *Exchange) enterLane(size int) *lane {
 	}
 }
 
-// leaveLane frees the response's room in the lane. Call it after the last reply.
+// leaveLane frees the room that enterLane has reserved for a response. Call it after the engine has
+// replied to that response.
 func (x *Exchange) leaveLane(l *lane, size int) {
 	if x.isUnrecorded {
 		time.AfterFunc(failurePause, func() { l.leave(size, false) })

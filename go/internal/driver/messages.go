@@ -6,14 +6,15 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// A Reply is a message from the driver. A Kind of wire.ReplyPass or above ends the exchange.
+// A Reply is a message from the engine. A Kind of wire.ReplyPass or above marks the final reply for a
+// request or job.
 type Reply struct {
 	Kind            uint32
 	Attempt, Status int
-	// For wire.ReplyWarn, the warning was given before. For wire.ReplyReplace, the body is the same
-	// as in the previous reply of that kind.
+	// For wire.ReplyWarn, IsRepeat marks a repeated warning. For wire.ReplyReplace, it says to
+	// reuse the body of the previous wire.ReplyReplace.
 	IsRepeat         bool
-	Answer           uint32 // What the caller of a job gets.
+	Answer           uint32 // The kind of result that a job's caller gets, such as wire.AnswerJson.
 	Result           uint32 // An index of Results.
 	ID, Code, Reason string
 	Fields, Trailers []wire.Field
@@ -35,7 +36,8 @@ func readReply(kind uint32, message wire.Reader) *Reply {
 // IsLast reports whether the reply ends its exchange.
 func (r *Reply) IsLast() bool { return r.Kind >= wire.ReplyPass }
 
-// A Name is a scope or a key in one or more parts. A nil Name says that the program gives none.
+// A Name is a scope or a key, in one or more parts. It is nil if the application has not supplied that
+// scope or key.
 type Name []string
 
 func (n Name) appendTo(w wire.Writer) wire.Writer {
@@ -51,7 +53,7 @@ func (n Name) appendTo(w wire.Writer) wire.Writer {
 	return w
 }
 
-// A Request is the first message of an exchange. For a job, only Key, Scope and Body are set.
+// A Request describes a new request or job to the engine. For a job, only Key, Scope and Body are set.
 type Request struct {
 	Line                    string // the method, a space and the target
 	Key                     Name
@@ -74,7 +76,8 @@ func encodeTrust(isVerified bool) uint32 {
 func (r *Request) appendHead(w wire.Writer) wire.Writer {
 	lengthAt := len(w)
 	w = r.Key.appendTo(w.Number(0).Text(r.Line))
-	w = w.Number(wire.NameNone).Bytes(nil).Text("") // no operation, label or user
+	// The protocol's fields "operation", "label" and "user" are not used in Go.
+	w = w.Number(wire.NameNone).Bytes(nil).Text("")
 	w = r.Scope.appendTo(w).Number(encodeTrust(r.IsVerified))
 	w = r.FormerScope.appendTo(w).Number(encodeTrust(r.WasVerified))
 	w = w.Text(r.Peer).Fields(r.Fields)
@@ -103,7 +106,7 @@ func (r *Response) appendTo(w wire.Writer) wire.Writer {
 // A Result is what the work of a job has ended with.
 type Result struct {
 	HasFailed, IsHarmless, IsBytes bool
-	Value                          []byte   // nil if it cannot be kept
+	Value                          []byte   // nil if the result cannot be encoded
 	ErrorNames                     []string // the error's type names, the most useful first
 }
 

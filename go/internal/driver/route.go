@@ -1,7 +1,8 @@
-// Package driver talks to the driver in Idem's engine, which has every rule on keys, records and
-// second executions.
+// Package driver is the Go interface to Idem's engine. The engine implements all rules about keys,
+// records and repeated executions.
 //
-// src/host/channel.h describes the messages, and src/host/driver.h draws the stages of an exchange.
+// src/host/channel.h describes the messages, and src/host/driver.h shows the stages of a request or
+// job.
 package driver
 
 import (
@@ -17,36 +18,43 @@ import (
 
 // A Method says what happens to a request that has this HTTP method and no key.
 type Method struct {
-	NeedsExchange bool // Otherwise it passes at once.
+	// The engine must see the request. If false, the request runs unguarded at once.
+	NeedsExchange bool
 	IsOptional    bool // A key is not expected, so a missing key is not reported.
 }
 
-// A Route is the result of Check: the settings that the driver has merged from layers of options.
+// A Route is the result of Check: the settings that the engine has merged from several lists of
+// options.
 type Route struct {
 	encoded wire.Writer
 
 	// all settings, and the "further values" listed at IDEM_FUNCTION_CHECK in src/host/channel.h
 	Values  map[string]string
 	Methods map[string]Method // those that are guarded
-	// for each option in effect, the index of the innermost layer that it comes from
-	Layers       map[string]int
-	AnswerLayers []int           // the layers whose option "answers" applies, the outermost first
+	// Layers maps each option in effect to the index of the last list given to Check that supplies
+	// it.
+	Layers map[string]int
+	// AnswerLayers has the indexes of the lists given to Check whose "answers" option applies, in
+	// order.
+	AnswerLayers []int
 	Silenced     map[string]bool // codes of warnings
-	IdleOptions  []string        // a warning for each option of the last layer that has no effect
+	// IdleOptions has a warning for each option without effect in the last list given to Check.
+	IdleOptions []string
 
 	HasContract, IsForForms, AlwaysStreams bool
 	MaxBody, MaxResponse                   int64
 	Timeout                                time.Duration
 
-	// Prepared replies for cases in which the driver cannot reply: the store is not open, the
-	// engine was lost before or after wire.ReplyExecute, or the body exceeds MaxBody.
+	// Ready-made replies for use without the engine. In order: the store is not open, the engine
+	// has stopped before wire.ReplyExecute, it has stopped after that reply, and the body exceeds
+	// MaxBody.
 	Unopened, LostBefore, LostAfter, TooLarge *Reply
 }
 
 var routeCount atomic.Uint32
 
-// Check validates layers of options, the outermost first, and merges them into a Route. Its error says
-// what is wrong with an option.
+// Check validates lists of options (layers), and merges them into a Route. The most general list, such
+// as the defaults, comes first. The error says what is wrong with an option.
 func Check(use uint32, uri string, layers [][]wire.Field) (*Route, error) {
 	arguments := wire.Writer{}.Number(use).Text(uri).Count(len(layers))
 	for _, layer := range layers {

@@ -15,8 +15,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// errnos lists the errors that wasm/fault.c knows by name. Windows has different error numbers, but the
-// first two entries match on Windows too.
+// errnos maps Go's errors to the errno names that wasm/fault.c knows. The first two entries use package
+// fs, so they also match on Windows, which has different error numbers.
 var errnos = []struct {
 	err  error
 	name string
@@ -53,7 +53,8 @@ func nameErrno(err error) string {
 	return ""
 }
 
-// explain returns an error's words without the path or address, which the engine adds itself.
+// explain returns a system error's message without the file path or network address, which the engine
+// adds itself.
 func explain(err error) string {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
@@ -62,7 +63,7 @@ func explain(err error) string {
 	return err.Error()
 }
 
-// describeFault encodes err as a code and a text, which wasm/engine.h calls a fault.
+// describeFault encodes err as a code and a message. wasm/engine.h calls this pair a fault.
 func describeFault(err error) wire.Writer {
 	code, words := classify(err)
 	return wire.Writer{}.Text(code).Text(words)

@@ -19,7 +19,7 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The layout of struct gcm_secrets.
+// The end offsets of the fields of struct gcm_secrets in wasm/engine.h.
 const (
 	keyEnd   = 32
 	nonceEnd = 44
@@ -39,8 +39,8 @@ type imports struct {
 
 func newImports() *imports { return &imports{hashes: map[int32]hash.Hash{}} }
 
-// view returns a slice of the engine's memory. Do not keep it, because the memory moves when it grows.
-// A wrong address panics, which ends the step like a WebAssembly trap.
+// view returns a slice of the engine's memory. Do not keep the slice, because the memory moves when it
+// grows. A wrong address panics, which aborts the call into the engine like a WebAssembly trap.
 func (i *imports) view(address, size int32) []byte { return (*i.memory)[address:][:size:size] }
 
 // Xdigest computes a digest, or writes random bytes.
@@ -70,7 +70,7 @@ func (i *imports) Xdigest(kind, context, data, size, out int32) int32 {
 	return 1
 }
 
-// Xread_file reads a file of keys or a password.
+// Xread_file reads a file that holds a password or encryption keys.
 func (i *imports) Xread_file(path, pathSize, buffer, capacity, modeAddress int32) int32 {
 	size, mode, err := readFile(string(i.view(path, pathSize)), i.view(buffer, capacity))
 	if err != nil {

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// Send waits while the inbox holds this many bytes. That keeps each step short, because the
-	// engine's clocks stand still during a step.
+	// Send waits while the inbox holds this many bytes. That keeps each call into the engine short,
+	// which matters because the engine's clocks do not advance during a call.
 	inboxLimit = 1 << 20
 
-	// If a step begins more than stallTime late, the process has stalled. The step then waits for
-	// catchUpTime, so that the socket readers can deliver the replies that arrived meanwhile.
-	// Otherwise the engine would count those replies as overdue.
+	// If a call into the engine is overdue by more than stallTime, the process has stalled. The
+	// call is then delayed by catchUpTime, so that the socket readers can deliver the replies that
+	// arrived meanwhile. Otherwise the engine would count those replies as timed out.
 	stallTime   = 50 * time.Millisecond
 	catchUpTime = 5 * time.Millisecond
 
@@ -36,23 +36,25 @@ const (
 
 // A Listener is called on the engine's goroutine, and must not block.
 type Listener interface {
-	// Receive gets a reply from the driver, or OutDone, OutFailed or OutReport. rest is the
-	// message's payload, and is valid only during the call.
+	// Receive gets a reply about a request or job, a task's result (OutDone or OutFailed), or a
+	// report of a problem with the store (OutReport). rest is the message's payload, and is valid
+	// only during the call.
 	Receive(kind, number uint32, rest []byte)
 
 	// End is the last call. The error is nil after Stop.
 	End(err error)
 }
 
-// An Instance is an engine for one store. One goroutine takes its steps, and each step takes all
-// messages that have gathered.
+// An Instance runs the engine for one store. A single goroutine calls the engine, and each call (a
+// step) passes all messages that are waiting.
 type Instance struct {
 	listener Listener
 	wake     chan struct{}
 	done     chan struct{}
 
-	ctx   context.Context // is canceled after the last step, which closes all connections
-	tasks sync.WaitGroup  // the goroutines of those connections
+	// ctx is canceled when the engine has stopped, which closes all connections.
+	ctx   context.Context
+	tasks sync.WaitGroup // the goroutines that serve the connections to the store
 
 	mu         sync.Mutex
 	hasRoom    sync.Cond
@@ -80,8 +82,9 @@ func New(listener Listener) *Instance {
 	return in
 }
 
-// Start starts the engine's goroutine, and sends it InOpen or InInit with the number 0. The message
-// holds a description of this process, followed by the given arguments.
+// Start starts the engine's goroutine, and sends the engine its first message, of the kind InOpen or
+// InInit. The message's number is 0. Its payload is a description of this process, followed by the
+// given arguments.
 func (in *Instance) Start(kind uint32, arguments []byte) {
 	in.tell(kind, 0, describeProcess(), arguments)
 	var cancel context.CancelFunc
@@ -97,7 +100,7 @@ func (in *Instance) Start(kind uint32, arguments []byte) {
 	}()
 }
 
-// Stop ends the instance after its current step, and drops its connections.
+// Stop ends the engine once it has processed its current batch of messages, and drops its connections.
 func (in *Instance) Stop() {
 	in.mu.Lock()
 	in.isStopping, in.inbox = true, nil
@@ -151,7 +154,8 @@ func (in *Instance) poke() {
 	}
 }
 
-// takeInbox exchanges the inbox for the previous batch, whose memory it reuses.
+// takeInbox returns the waiting messages. It reuses the memory of the previous batch for the new, empty
+// inbox.
 func (in *Instance) takeInbox(previous []byte) (batch []byte, isStopping bool) {
 	if cap(previous) > inboxLimit {
 		previous = nil
@@ -195,7 +199,8 @@ func (in *Instance) run() error {
 		for len(output) > 0 {
 			in.dispatch(output.Number(), output.Number(), output.Bytes())
 		}
-		// An early step is harmless, and cheaper than moving the timer after each step.
+		// Leave the timer alone if it will fire earlier than needed. Calling the engine early
+		// is harmless, and cheaper than resetting the timer after each call.
 		if due = now.Add(wait); due.Before(alarm) || !now.Before(alarm) {
 			alarm = due
 			timer.Reset(time.Until(due))

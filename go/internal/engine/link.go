@@ -15,11 +15,11 @@ var dialer = net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 	Count:    3,
 }}
 
-// A link is a connection whose Write never blocks, so the engine's goroutine can write to it, also
-// through TLS.
+// A link is a connection whose Write never blocks, so the engine's goroutine can write to it, directly
+// or through TLS.
 //
-// What the system does not take at once is written by a goroutine. Write hides the system's
-// failures, because reading reports them after the replies that came before.
+// If the socket does not accept all bytes at once, another goroutine writes the rest. Write does not
+// report a broken connection. Read reports it, after returning the replies that had already arrived.
 type link struct {
 	net.Conn
 	raw   syscall.RawConn
@@ -32,8 +32,8 @@ type link struct {
 	onDrained func()
 }
 
-// dial must be called by a goroutine that the WaitGroup tasks counts. That goroutine must also close
-// the link.
+// dial opens a link. The calling goroutine must be registered in the WaitGroup "tasks", and must also
+// close the link.
 func dial(ctx context.Context, tasks *sync.WaitGroup, network, address string) (*link, error) {
 	conn, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
@@ -73,7 +73,9 @@ func (l *link) Close() error {
 func (l *link) Write(data []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClosed { // After a failed login, pgconn still writes from a goroutine of its own.
+	// Refuse writes after Close. After a failed login, pgconn still writes from a background
+	// goroutine.
+	if l.isClosed {
 		return 0, net.ErrClosed
 	}
 	rest := data

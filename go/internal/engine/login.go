@@ -35,8 +35,8 @@ var (
 		"TLSv1.3": tls.VersionTLS13,
 	}
 
-	// Environment variables that pgconn does not read, so configureLogin reads them. They matter if
-	// the URI names a libpq service, because the engine then leaves the environment to pgconn.
+	// configureLogin reads these environment variables, because pgconn does not. The engine usually
+	// reads them, but not if the URI or PGSERVICE names a libpq service.
 	unreadVariables = map[string]string{
 		"gssencmode":               "PGGSSENCMODE",
 		"hostaddr":                 "PGHOSTADDR",
@@ -48,7 +48,8 @@ var (
 // configureLogin turns libpq's options into pgconn's. Its errors never have a password.
 func configureLogin(options []wire.Field) (*pgconn.Config, error) {
 	var text strings.Builder
-	// The engine limits the time, whatever a variable or a service says.
+	// Turn off pgconn's connect timeout, even if the environment or a libpq service file sets one.
+	// The engine enforces its own timeout.
 	text.WriteString("connect_timeout=0")
 	for _, option := range options {
 		fmt.Fprintf(&text, " %s='%s'", option.Name, quoter.Replace(option.Value))
@@ -135,8 +136,8 @@ func applyOption(config *pgconn.Config, name string) error {
 		}
 	case "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval",
 		"tcp_user_timeout", "sslcompression":
-		// Each link has keepalives, the engine limits each statement's time, and Go never
-		// compresses.
+		// Ignore these options. Each connection already has keepalives, the engine limits each
+		// statement's time, and Go's TLS never compresses.
 	default:
 		return fmt.Errorf("the option %s is not supported by pgx", name)
 	}
@@ -168,7 +169,8 @@ func describeLoginFault(err error) wire.Writer {
 	var code, words string
 	var reasons []string
 	for _, try := range joined.Unwrap() {
-		// A refusal of TLS is no fault if another try may follow.
+		// Drop the previous connection attempt's error if the server only refused TLS. That
+		// refusal is harmless, because pgconn has then tried again.
 		if strings.HasSuffix(words, "server refused TLS connection") {
 			reasons = reasons[:len(reasons)-1]
 		}

@@ -12,7 +12,7 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// The sizes of struct input_head and struct output_head.
+// The sizes of struct input_head and struct output_head in wasm/engine.h.
 const (
 	inputHeadSize  = 16
 	outputHeadSize = 8
@@ -20,7 +20,8 @@ const (
 
 var errNoMemory = errors.New("the engine is out of memory")
 
-// A module is the translated engine with its own memory. One goroutine at a time may use it.
+// A module is one copy of the engine, translated from WebAssembly to Go, with its own memory. One
+// goroutine at a time may use it.
 type module struct {
 	code    *translated.Module
 	imports *imports
@@ -71,7 +72,7 @@ var calculator struct {
 	module *module
 }
 
-// Compute calls one of the driver's functions that need no store.
+// Compute calls one of the engine's functions that need no store.
 func Compute(function uint32, arguments []byte) (wire.Reader, error) {
 	calculator.Lock()
 	defer calculator.Unlock()

@@ -10,7 +10,8 @@ import (
 	"syscall"
 )
 
-// giveToDirectoryOwner lets a service use a file that root has created.
+// giveToDirectoryOwner gives a new file to its directory's owner, if this process runs as root. A
+// service that runs as that owner can then use the file.
 func giveToDirectoryOwner(file *os.File) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -26,8 +26,9 @@ type session struct {
 	in     *Instance
 	number uint32
 	end    context.CancelFunc
-	conn   atomic.Pointer[pgconn.PgConn] // is set before InLogin
-	buffer []byte                        // Only the engine's goroutine uses the buffer.
+	// conn is set before the engine is told that the login has succeeded.
+	conn   atomic.Pointer[pgconn.PgConn]
+	buffer []byte // Only the engine's goroutine uses the buffer.
 }
 
 func (in *Instance) serveSession(kind, number uint32, rest wire.Reader) {
@@ -65,8 +66,8 @@ func (in *Instance) beginSession(number uint32, reachTime time.Duration, options
 			return
 		}
 		plain := conn.Conn()
-		// Close the underlying connection instead. Closing a tls.Conn would write to it,
-		// perhaps after the instance has ended.
+		// With TLS, close only the underlying connection. Closing a tls.Conn would write to it,
+		// perhaps after the engine has stopped.
 		if secure, ok := plain.(*tls.Conn); ok {
 			plain = secure.NetConn()
 		}
@@ -76,7 +77,8 @@ func (in *Instance) beginSession(number uint32, reachTime time.Duration, options
 	})
 }
 
-// logIn tells the engine its result, and returns nil after a failure.
+// logIn connects to PostgreSQL, and tells the engine whether the login has succeeded. It returns nil
+// after a failure.
 func (s *session) logIn(
 	ctx context.Context, reachTime time.Duration, options []wire.Field,
 ) *pgconn.PgConn {
@@ -98,7 +100,8 @@ func (s *session) logIn(
 		}
 		return conn, nil
 	}
-	// pgconn does not tell whether it has used a password, so the engine goes by the SQLSTATE.
+	// Send false for the flag used_password, because pgconn does not report whether it has used a
+	// password. After a failed login, the engine infers that flag from the SQLSTATE.
 	role := wire.Writer{}.Text(config.User).Flag(false)
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
@@ -125,7 +128,7 @@ func (s *session) send(messages ...pgproto3.FrontendMessage) {
 			return
 		}
 	}
-	_, _ = conn.Conn().Write(data) // Reading reports a failure.
+	_, _ = conn.Conn().Write(data) // If the connection is broken, session.read reports that.
 	if cap(data) <= readSize {
 		s.buffer = data
 	}

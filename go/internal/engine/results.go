@@ -8,7 +8,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// results collects what PostgreSQL answers to one query, in the form of InAnswer.
+// results collects PostgreSQL's answers to one query, and encodes them as a wire.InAnswer message for
+// the engine.
 type results struct {
 	encoded wire.Writer
 
@@ -69,7 +70,7 @@ func appendReport(w wire.Writer, report *pgproto3.ErrorResponse) wire.Writer {
 	return w.Text(severity).Text(report.Code).Text(report.Message).Text(formatReport(report))
 }
 
-// formatReport has libpq's layout.
+// formatReport formats a server's error or notice as libpq does.
 func formatReport(report *pgproto3.ErrorResponse) string {
 	text := report.Severity + ":  " + report.Message + "\n"
 	if report.Detail != "" {

@@ -39,7 +39,9 @@ func (in *Instance) serveSocket(kind, number uint32, rest wire.Reader) {
 	case kind == wire.OutTrust:
 		in.loadTrust(number, rest)
 	case kind == wire.OutLookup:
-		// Ignore the flag only_configured: Go puts addresses that have no route last.
+		// Ignore the flag only_configured (AI_ADDRCONFIG), which asks to leave out address
+		// families that this machine cannot use. Go already sorts addresses without a route
+		// last.
 		_, name := rest.Flag(), rest.Text()
 		in.tasks.Go(func() { in.tell(wire.InFound, number, lookUp(in.ctx, name)) })
 	case s == nil:
@@ -145,7 +147,7 @@ func (s *socket) begin(config *tls.Config) {
 func (s *socket) send(data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, _ = s.writer.Write(data) // Reading reports a failure.
+	_, _ = s.writer.Write(data) // If the connection is broken, socket.read reports that.
 	s.link.watchBacklog(s.tellFull, s.tellDrained)
 }
 

@@ -37,11 +37,12 @@ func FindSQLite() (string, error) {
 // A database runs the statements of a SQLite store. The engine awaits each answer, so only one
 // goroutine uses it at a time.
 type database struct {
-	path       string
-	identity   fs.FileInfo
-	pool       *sql.DB
-	conn       *sql.Conn
-	statements map[string]*sql.Stmt // The engine has fewer than a hundred different ones.
+	path     string
+	identity fs.FileInfo
+	pool     *sql.DB
+	conn     *sql.Conn
+	// This cache needs no limit, because the engine has fewer than a hundred different statements.
+	statements map[string]*sql.Stmt
 }
 
 func (in *Instance) serveDatabase(kind uint32, rest []byte) {

@@ -41,7 +41,8 @@ func configureHandshake(trust *tls.Config, sentName string, names []string) *tls
 	config := trust.Clone()
 	config.ServerName = sentName
 	if !trust.InsecureSkipVerify {
-		// Use verify instead, because Go's own check accepts only ServerName.
+		// Replace Go's certificate check with verify(). Go's check accepts only ServerName, but
+		// any name in "names" must be accepted.
 		config.InsecureSkipVerify = true
 		config.VerifyConnection = func(state tls.ConnectionState) error {
 			return verify(state.PeerCertificates, trust.RootCAs, names)

@@ -14,7 +14,8 @@ import (
 func Write(ctx context.Context, to *slog.Logger, level slog.Level, message string, args ...any) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			// The reason's text can have a secret, such as the URL of a chat's webhook.
+			// Print only the type of the panic's value. Its text can hold a secret, such as
+			// the URL of a chat's webhook.
 			note := fmt.Sprintf("%s (the log's handler has panicked with a %T)", message, reason)
 			slog.New(slog.NewTextHandler(os.Stderr, nil)).Log(ctx, level, note, args...)
 			// If even this write fails, there is nowhere left to report it.

@@ -10,7 +10,7 @@ func resize(memory []byte, size int) []byte {
 	if size <= cap(memory) { // The memory never shrinks, so these bytes are still zero.
 		return memory[:size]
 	}
-	// The sum can overflow on 32 bits.
+	// If the sum overflows a 32-bit int, the outer max falls back to size.
 	grown := make([]byte, size, max(size, size+max(size/4, minimumSpare)))
 	copy(grown, memory)
 	return grown

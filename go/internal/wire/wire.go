@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// none is the length of bytes that are absent.
+// none is the special length that encodes a nil byte slice.
 const none = 0xffff_ffff
 
 // A Field is a line of a header, or an option.
@@ -53,7 +53,8 @@ func (w Writer) Bytes(data []byte) Writer {
 	return append(w.Count(len(data)), data...)
 }
 
-// Fields adds their count, all their lengths, and then all their bytes.
+// Fields adds a list of fields: first the number of fields, then the lengths of all names and values,
+// and then their bytes.
 func (w Writer) Fields(fields []Field) Writer {
 	w = w.Count(len(fields))
 	for _, field := range fields {
@@ -79,7 +80,7 @@ func (r *Reader) take(n uint32) []byte {
 	return taken
 }
 
-// Number takes 32 bits.
+// Number reads a 32-bit number.
 func (r *Reader) Number() uint32 {
 	if taken := r.take(4); len(taken) == 4 {
 		return binary.LittleEndian.Uint32(taken)
@@ -87,10 +88,11 @@ func (r *Reader) Number() uint32 {
 	return 0
 }
 
-// Flag takes a number, and reports whether it is not 0.
+// Flag reads a number, and reports whether it is not 0.
 func (r *Reader) Flag() bool { return r.Number() != 0 }
 
-// Bytes takes bytes, which share the message's memory. They are nil if the message has none.
+// Bytes reads a byte slice, which shares the message's memory. It returns nil if the slice was encoded
+// as absent.
 func (r *Reader) Bytes() []byte {
 	if length := r.Number(); length != none {
 		return r.take(length)
@@ -98,10 +100,10 @@ func (r *Reader) Bytes() []byte {
 	return nil
 }
 
-// Text takes bytes, and copies them.
+// Text reads a string, and returns a copy.
 func (r *Reader) Text() string { return string(r.Bytes()) }
 
-// Texts takes texts up to the end.
+// Texts reads strings until the message ends.
 func (r *Reader) Texts() []string {
 	var texts []string
 	for len(*r) > 0 {
@@ -110,7 +112,7 @@ func (r *Reader) Texts() []string {
 	return texts
 }
 
-// Fields takes fields, and copies them.
+// Fields reads a list of fields, and returns a copy.
 func (r *Reader) Fields() []Field {
 	lengths := Reader(r.take(8 * r.Number()))
 	fields := make([]Field, len(lengths)/8)
