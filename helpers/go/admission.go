@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// A longer wait for a connection is logged.
+	// A wait for a connection is logged if it takes longer than this.
 	connectionPatience = 5 * time.Second
 	longWait           = "A transaction has waited five seconds for a connection of your pool. " +
 		"Work that uses the pool from within its transaction can block until its context ends: " +

@@ -85,8 +85,8 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return errors.New("a streamed response cannot be recorded: do not call Flush")
 	}
 	held.setDefaults()
-	// If the context has ended, as after a failed upload, the work is already rolled back. An error
-	// response can then be sent as it is, because a request without a claim needs no record.
+	// Send an error response as it is if the request has no claim and its context has ended, as
+	// after a failed upload. No record is needed, and the work is already rolled back.
 	isCanceled := from.claim == "" && r.Context().Err() != nil
 	if held.status >= 400 && isCanceled {
 		return nil
@@ -114,8 +114,8 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		_, err = o.Finish(tx, r, held.status, held.header, held.body)
 	}
 	if err == nil {
-		// If from.isOrdinary, Finish has run no statement. Only the commit then reveals a
-		// failed or ended transaction, so pass its error to the switch below.
+		// With from.isOrdinary, Finish has run no SQL, so only Commit can reveal a failed or
+		// ended transaction. Let the switch below handle that error.
 		if err = tx.Commit(); err == nil || !from.isOrdinary {
 			return err
 		}
@@ -128,7 +128,8 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 		return err
 	case held.status >= 400: // The work has rolled back, and answered with an error.
 		return o.recordAlone(db, r, held)
-	// The work has ended the transaction, perhaps with a commit, so record its redirect.
+	// The work has ended the transaction itself, and redirects to the login page. It may have
+	// committed, so record the redirect. A retry then does not repeat the work.
 	case leadsToLogin:
 		return o.recordAlone(db, r, held)
 	default:
@@ -149,11 +150,13 @@ func isAborted(err error) bool {
 	case errors.As(err, &ofOldPq):
 		return ofOldPq.Get('C') == inFailedTransaction
 	}
-	// For a commit, pgx and lib/pq have only these texts.
+	// If a commit fails because of an earlier statement, pgx and lib/pq give no SQLSTATE. So check
+	// the error's message.
 	return strings.Contains(err.Error(), "resulted in rollback") || strings.Contains(err.Error(), "in a failed transaction")
 }
 
-// A transaction gets its id when it first changes or locks a row.
+// findWrites asks whether the transaction has written. A transaction gets its id only when it first
+// changes or locks a row.
 const findWrites = "SELECT pg_current_xact_id_if_assigned() IS NOT NULL"
 
 // mayHaveWritten distinguishes two redirects to the login page: a sign-up has written rows, and a
@@ -165,18 +168,20 @@ func (o Options) mayHaveWritten(tx *sql.Tx, r *http.Request, from host) (hasID b
 		return !o.Guard, nil
 	case isAborted(err):
 		return false, nil
-	case err != nil && from.isOrdinary: // The database is not PostgreSQL.
+	// With from.isOrdinary, the query may fail because the database is not PostgreSQL. Assume that
+	// the work has written.
+	case err != nil && from.isOrdinary:
 		return true, nil
 	}
 	return hasID, err
 }
 
-// rollBack prepares a response whose work is to be rolled back. It adds the header Idempotency-Outcome,
-// unless the work may have committed by itself. The caller does the rollback.
+// rollBack prepares the response for a rollback, which the caller performs. It adds the header
+// Idempotency-Outcome to say that the work had no effect, unless the work may have committed tx itself.
 func (o Options) rollBack(tx *sql.Tx, r *http.Request, held *heldResponse, outcome string) error {
 	err := o.confirm(tx, r)
-	// Ignore this error. An aborted transaction cannot commit, so a forged claim makes no
-	// difference.
+	// confirm fails in an aborted transaction. Ignore that error, because such a transaction rolls
+	// back anyway, even if the claim is forged.
 	if isAborted(err) {
 		err = nil
 	}
@@ -206,7 +211,8 @@ func (o Options) warnIfEnded(tx *sql.Tx, r *http.Request) {
 	}
 }
 
-// recordFailure keeps retries from running work that has ended its own transaction, and may have committed it.
+// recordFailure handles work that has ended its own transaction. If the work may have committed,
+// recordFailure records a 500, so that retries do not run it again.
 func (o Options) recordFailure(db *sql.DB, r *http.Request) error {
 	const ended = "the transaction has ended early: the handler must not commit, and must answer with an error after a rollback"
 	if o.Guard { // Options.Guard has prevented any commit.
@@ -271,7 +277,8 @@ func (h *heldResponse) Write(data []byte) (int, error) {
 
 func (h *heldResponse) send(w http.ResponseWriter) {
 	h.sendHead(w)
-	_, _ = w.Write(h.body) // If the answer is lost, the gateway sends the record.
+	// Ignore the error. If this response is lost, the gateway sends the recorded one instead.
+	_, _ = w.Write(h.body)
 }
 
 func (h *heldResponse) sendHead(w http.ResponseWriter) {

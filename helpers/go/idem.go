@@ -35,7 +35,8 @@ type host struct {
 	schema       string
 	maxBody      int64 // the most bytes of an upload to hold in memory
 
-	// The host expects no record, as on a memory: store. The database may then be of any kind.
+	// isOrdinary is true if Idem expects no record, as with the in-memory store. The database then
+	// need not be PostgreSQL.
 	isOrdinary bool
 
 	// noteRecord, if set, is called with the response that the transaction commits.
@@ -45,7 +46,8 @@ type host struct {
 	// "".
 	chooseOutcome func(held *heldResponse) string
 
-	// isEarlier, if set, reports whether the record can omit a header line.
+	// isEarlier, if set, reports whether the record can omit a header line, because outer
+	// middleware will set it again for a replay.
 	isEarlier func(header http.Header, name, value string) bool
 }
 
@@ -55,7 +57,8 @@ func describeGateway(r *http.Request) host {
 
 var schemaName = regexp.MustCompile(`^\w+$`)
 
-// In version 2 of the schema, finish() has no result and refuses an empty claim.
+// statement records a response. In version 2 of Idem's schema, the SQL function finish() returns
+// nothing, and fails for an empty claim. So the WHERE clause skips the call if the claim is empty.
 const statement = `SELECT "%s".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $1::text <> ''`
 
 // Finish writes the response for r into Idem's store, within tx. Then commit tx, and only then send the
@@ -93,8 +96,8 @@ func (o Options) Finish(tx *sql.Tx, r *http.Request, status int, header http.Hea
 	return from.claim != "", nil
 }
 
-// confirm fails if the database finds that the request's claim is forged. Such a claim must not cause a
-// rollback through its Idempotency-Rollback header.
+// confirm fails if the database finds that the request's claim is forged. This keeps a client from
+// causing a rollback with a forged Idempotency-Rollback header.
 func (o Options) confirm(tx *sql.Tx, r *http.Request) error {
 	from, err := o.findHost(r)
 	if err == nil && !from.isOrdinary {

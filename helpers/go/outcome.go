@@ -16,7 +16,7 @@ const outcomeHeader = "Idempotency-Outcome"
 
 var locationParts = regexp.MustCompile(`^(?:(?i:https?:)?//([^/:?#]*)[^/?#]*|/)([^?#]*)\??([^#]*)`)
 
-// An answer is a response that is being judged.
+// An answer is a response that is being checked against the route's rollback rules.
 type answer struct {
 	*heldResponse
 	request  *http.Request

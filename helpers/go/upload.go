@@ -16,13 +16,13 @@ const defaultMaxBody = 16 << 20 // as in the middleware
 // bytes and the same error. Bytes that exceed maxBody or arrive late are left for the handler to read.
 // Call end after the transaction, and before answering.
 func (h host) awaitUpload(r *http.Request) (_ *http.Request, body io.ReadCloser, end func()) {
-	// Idem has read the whole body of a request before it makes a claim.
+	// A request with a claim needs no waiting, because Idem has already read its whole body.
 	if h.claim != "" || r.Body == nil || r.Body == http.NoBody || r.Context().Err() != nil {
 		return r, r.Body, func() {}
 	}
 	u := &upload{ReadCloser: r.Body, cancel: func() {}}
-	// Read for at most half of the time limit. The handler needs time too, if only to extend a
-	// deadline.
+	// Read ahead for at most half of the request's time limit. The handler needs some of that time
+	// too, at least to extend its deadline.
 	u.readAhead(h.maxBody, findTimeLimit(r)/2)
 	if u.err == nil || u.err == io.EOF || r.Context().Err() == nil {
 		return r, u, func() {}
@@ -51,7 +51,8 @@ func findTimeLimit(r *http.Request) time.Duration {
 	}
 	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok {
 		timeouts := []time.Duration{server.ReadTimeout}
-		// Skip WriteTimeout in HTTP/1, where it ends no stalled upload, and a late handler can still extend it.
+		// Count WriteTimeout only from HTTP/2 on. In HTTP/1, it does not stop a stalled upload,
+		// and a handler that starts late can still extend the write deadline.
 		if r.ProtoMajor > 1 {
 			timeouts = append(timeouts, server.WriteTimeout)
 		}
@@ -76,7 +77,7 @@ func (c uncanceled) Value(key any) any { return c.values.Value(key) }
 type upload struct {
 	io.ReadCloser
 	start  bytes.Buffer
-	err    error  // the error that ended the reading of start
+	err    error  // the error that stopped readAhead
 	cancel func() // is called when the handler gets err
 }
 
