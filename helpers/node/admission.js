@@ -15,14 +15,14 @@ const { clearInterval, clearTimeout, setInterval, setTimeout } = require("node:t
 
 // All copies of this package find a pool's Admission under this symbol. Raise the ".1" if run() changes.
 const ADMISSION = Symbol.for("idem-transaction.admission.1");
-const USUAL_SIZE = 10; // that of pg, on which Kysely and Prisma build
+const USUAL_SIZE = 10; // pg's default pool size; Kysely and Prisma build on pg
 const STALL_MS = 250;
 const PAUSE_MAX_MS = 60_000;
 const IDLE_MS = 1000;
 const CHECK_MS = 2500;
 // A wait of this length for a connection is logged.
 const LONG_WAIT_MS = 5000;
-// The longest extension of a wait in the queue: see #queue(). If the pool's waitMaxMs is longer, it is used instead.
+// #queue() can extend a transaction's wait beyond the pool's waitMaxMs by this time, or by waitMaxMs if that is longer.
 const EXTRA_WAIT_MS = 30_000;
 // A pool counts as deadlocked if it serves no query for this long, and at least as many queries are waiting as
 // transactions are working.
@@ -34,11 +34,11 @@ const GIVEN_UP = `idem: the transaction was given up, because its pool had no fr
 const QUEUE_AGAIN = new Error("idem: the transaction has taken the last connection of its pool");
 
 /**
- * @typedef {object} Ticket One attempt at a transaction.
- * @property {number} since When its caller began to wait.
+ * @typedef {object} Ticket One try at running a transaction.
+ * @property {number} since When the transaction's caller began to wait.
  * @property {() => boolean} isTooLate Tells whether the transaction can no longer commit.
- * @property {(value?: unknown) => void} resume Ends its current wait.
- * @property {(error: Error) => void} reject Ends its current wait, or its work.
+ * @property {(value?: unknown) => void} resume Lets the waiting transaction continue.
+ * @property {(error: Error) => void} reject Fails the waiting or working transaction.
  */
 
 class Admission {
@@ -57,11 +57,17 @@ class Admission {
   #limitMax;
   /** The amount by which #limit is raised next. */
   #step = 1;
-  /** @type {{ since: number, leastHeld: number } | undefined} The running probe. */
+  /** @type {{ since: number, leastHeld: number } | undefined} The running test query on the pool. */
   #probe;
-  /** The last stall of the probe: the #limit that it led to, and how long to wait before raising #limit again. */
+  /**
+   * Describes the last test query on the pool that hung: the resulting #limit, the pause before #limit may rise, and
+   * the time.
+   */
   #lastStall = { limit: 0, pauseMs: 0, at: 0 };
-  /** How long the last transaction waited for its connection. Up to CHECK_MS of it is added to the probe's timeout. */
+  /**
+   * How long the last transaction waited for its connection. This extends the timeout of the pool's test query, by at
+   * most CHECK_MS.
+   */
   #connectMs = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #stallTimer;
@@ -112,8 +118,8 @@ class Admission {
   }
 
   /**
-   * Waits in the queue, for at most the pool's own wait limit. The wait is extended once if the ticket is probably
-   * still queued only because one connection is kept free.
+   * Waits in the queue, and gives up after the pool's waitMaxMs. The wait is extended once if its likely cause is the
+   * connection that this class keeps free for other queries.
    * @param {Ticket} ticket
    */
   async #queue(ticket) {
@@ -130,8 +136,9 @@ class Admission {
   }
 
   /**
-   * Estimates how many queued tickets would have started if no connection were kept free. The estimate is 1 plus the
-   * average number of transactions that a connection has finished during the wait.
+   * Estimates how many queued transactions would have started if no connection were kept free. During the wait, that
+   * connection would have finished the average number of transactions, and begun one more. A pool of size 1 keeps no
+   * connection free.
    * @param {number} endedBefore
    */
   #countHeldBack(endedBefore) {
@@ -142,7 +149,7 @@ class Admission {
   /** @type {<T>(ticket: Ticket, askedAt: number, work: () => Promise<T>) => Promise<T>} */
   async #admit(ticket, askedAt, work) {
     try {
-      // The ticket's caller has given up, or #limit has fallen since the ticket left the queue.
+      // Do not start the work if the caller has given up, or if #limit has fallen since the transaction left the queue.
       if (!this.#connecting.delete(ticket) || this.#held >= this.#limit) throw QUEUE_AGAIN;
       this.#connectMs = performance.now() - askedAt;
       await this.#wait(this.#connected, ticket);
@@ -151,7 +158,8 @@ class Admission {
         work().then(resolve, reject);
       });
     } finally {
-      // Remove the ticket before the commit, because an after-commit hook may begin another transaction.
+      // Stop counting this transaction before its commit. An after-commit hook may begin another transaction, which
+      // must not wait for this one.
       this.#remove(ticket);
     }
   }
@@ -159,7 +167,8 @@ class Admission {
   /** @type {(stage: Set<Ticket>, ticket: Ticket) => Promise<unknown>} */
   #wait(stage, ticket) {
     if (!this.#checkTimer) {
-      // After an idle period, probe again from the start: the application may have taken a connection permanently.
+      // After an idle period, test again how many transactions the pool can serve at once. The application may have
+      // taken a connection permanently.
       if (performance.now() - this.#idleSince > IDLE_MS) this.#proven = 1;
       this.#checkTimer = setInterval(() => this.#check(), CHECK_MS).unref();
     }
@@ -186,7 +195,8 @@ class Admission {
   }
 
   /**
-   * Moves tickets to their next stage as far as the limits allow. Sends a probe if connected tickets must still wait.
+   * Lets waiting transactions connect or start their work, as far as the limits allow. If connected transactions must
+   * still wait, sends a test query to see whether the pool has a free connection.
    */
   #advance() {
     const isPaused = performance.now() - this.#lastStall.at < this.#lastStall.pauseMs;
@@ -209,7 +219,7 @@ class Admission {
   async #sendProbe() {
     if (this.#probe) return;
     const probe = (this.#probe = { since: performance.now(), leastHeld: this.#held });
-    // Even a failed probe shows that queries on the pool do not hang.
+    // Ignore errors: even a failed test query shows that queries on the pool do not hang.
     await Promise.allSettled([this.#pool.probe()]);
     this.#probe = undefined;
     this.#proven = Math.max(this.#proven, probe.leastHeld);
@@ -219,8 +229,9 @@ class Admission {
   }
 
   /**
-   * Lowers #limit after a stalled probe, and sends the newest connected ticket back to the queue. The probe may just
-   * have been slow, so #limit may rise again after a short pause. Repeated stalls lengthen that pause.
+   * Lowers #limit after a test query on the pool has hung. Frees a connection by requeuing the newest connected
+   * transaction whose work has not begun. The test query may just have been slow, so #limit may rise again after a
+   * short pause. Repeated hangs lengthen that pause.
    */
   #freeConnection() {
     const limit = this.#held - 1;
@@ -239,7 +250,8 @@ class Admission {
    */
   #breakDeadlock(now) {
     const stuckSince = Math.max(this.#probe?.since ?? now, this.#workEndedAt);
-    // The probe is one of the waiting queries, hence ">" instead of ">=".
+    // Could every working transaction be waiting for a connection? Use ">" instead of ">=", because countWaiting()
+    // includes our own test query.
     const mayAllWait = (this.#pool.countWaiting?.() ?? 0) > this.#working.size;
     if (!mayAllWait || this.#working.size < 2 || now - stuckSince < DEADLOCK_MS) return;
     [...this.#working].at(-1)?.reject(new Error(GIVEN_UP));
@@ -250,7 +262,7 @@ class Admission {
     const now = performance.now();
     const isStuck = this.#probe !== undefined && now - this.#probe.since >= LONG_WAIT_MS;
     const waiting = [...this.#queued, ...this.#connecting];
-    // If only the probe waits for a connection, no query of the application is blocked.
+    // If only our own test query waits for a connection, no query of the application is blocked.
     const blocksQuery = isStuck && this.#pool.countWaiting?.() !== 1;
     if (
       (blocksQuery || waiting.some(({ since }) => now - since >= LONG_WAIT_MS)) &&
@@ -273,7 +285,7 @@ class Admission {
   }
 }
 
-/** @type {(from: Set<Ticket>, to: Set<Ticket>, count: number) => void} Moves the oldest tickets, and resumes them. */
+/** @type {(from: Set<Ticket>, to: Set<Ticket>, count: number) => void} Moves and resumes the oldest waiters. */
 function move(from, to, count) {
   for (const ticket of from) {
     if (count-- <= 0) return;

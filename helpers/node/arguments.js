@@ -45,7 +45,7 @@ function bytesOf(body, encoding) {
   return isUint8Array(body) || isAnyArrayBuffer(body) ? Buffer.from(body) : refuse("body", "a string or a Uint8Array", body);
 }
 
-// Returns the status, the headers and the body for the SQL function.
+// Returns the status, the headers and the body as arguments for Idem's SQL function finish().
 function valuesOf(response) {
   if (!isObject(response)) refuse("response", "an object", response);
   const { status, headers = {}, body = "" } = response;

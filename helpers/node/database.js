@@ -11,13 +11,13 @@ const { gates, scopes } = require("./shared");
 
 const NO_ACTIVE_TRANSACTION = "25P01";
 const IN_FAILED_TRANSACTION = "25P02";
-// A transaction gets its id when it first changes or locks a row.
+// Returns a row if the transaction has written. A transaction gets its id only when it first changes or locks a row.
 const FIND_CHANGES = "SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL";
 const OTHERS = "Drizzle, Kysely, TypeORM or Prisma";
 const isPool = (db) => isObject(db) && "idleCount" in db;
 const ignore = () => {};
-// Runs work() in an async context that marks it as inside a transaction. idem-middleware checks that mark when a job
-// starts. The context of an outer transaction is kept, if there is one.
+// Runs work() in an async context that is marked as inside a transaction, unless the current context already is.
+// idem-middleware uses the mark to detect a job that starts inside a transaction.
 const inScope = (db, work) => (scopes.getStore()?.running ? work() : noticingNested([db], work, false));
 
 // Runs work(tx), and then conclude(tx, the result of work, isLost). Commits if both resolve, and rolls back otherwise.
@@ -46,9 +46,10 @@ async function inPlainTransaction(db, _joins, work, conclude) {
   // Without an error listener, a lost connection would end the process. The next query reports the loss.
   client.on("error", ignore);
   try {
-    // Send BEGIN first, as a query of its own, for three reasons. Queries from hooks and bound methods bypass
-    // guarded(). Pgpool-II reads only the first statement of a query. PgBouncer assigns a server connection only at
-    // this BEGIN.
+    // Send BEGIN now, as a query of its own, instead of letting guarded() add it to a later query. Queries from hooks
+    // and bound methods bypass guarded(), and would autocommit. Pgpool-II would read only the first statement of a
+    // combined query. And PgBouncer assigns a server connection only at the first query, but admission.js assumes that
+    // a transaction has one when its work starts.
     await client.query("BEGIN");
     const commit = await guarded(client, () => false, async (isLost) => conclude(client, await inScope(db, () => work(client)), isLost));
     await client.query(commit);
@@ -71,11 +72,12 @@ async function inManagedTransaction(db, joins, work, conclude) {
   }
   let committed;
   const within = (tx) => (committed = workAndCommit(tx));
-  // apart() has no effect on an older copy of this package. This option stops such a copy from nesting our transaction
-  // in another.
+  // Pass { transaction: null }, so that our transaction does not become a savepoint of another. apart() is not enough,
+  // because an older copy of this package may also wrap db.transaction(), and ignores it.
   const separate = { transaction: null };
   await apart(() => (db.Sequelize ? db.transaction(separate, within) : db.transaction(within, separate)));
-  await committed; // Knex also resolves when the handler rolls back.
+  // Check that the commit has happened, because Knex's transaction() also resolves if the handler rolls back.
+  await committed;
 }
 
 async function inGatedTransaction(db, joins, work, conclude) {
@@ -97,7 +99,7 @@ async function isOpen(tx) {
     await query(tx, "RELEASE idem", []);
     return true;
   } catch (error) {
-    // Prisma has codes of its own, and quotes that of PostgreSQL.
+    // Search the message too. Prisma has its own error codes, and puts PostgreSQL's code into the message.
     if (`${error.sqlState ?? error.code} ${error.message}`.includes(NO_ACTIVE_TRANSACTION)) return false;
     throw error;
   }
@@ -129,7 +131,7 @@ async function query(tx, sql, values) {
   return tx.isTransaction ? tx.raw(sql.replace(/\$\d/g, "?"), values) : tx.query(sql, values);
 }
 
-// After a failed statement, PostgreSQL can only roll back.
+// Runs a test query to find out whether an earlier statement has failed, after which PostgreSQL can only roll back.
 async function hasFailed(tx) {
   try {
     await query(tx, "SELECT 1", []);

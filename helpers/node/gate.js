@@ -9,19 +9,26 @@ const { endingOf } = require("./statements");
 const ENDED =
   "idem: the transaction has ended: the handler must await every query, " +
   "and must answer with an error after a rollback";
-// After a failed query, COMMIT would roll back and report no error. This statement fails instead.
+// This query can be sent before COMMIT to detect an earlier failed query. COMMIT alone would roll back without an
+// error.
 const PROBE = "SELECT 1 AS idem_can_commit";
 
 class Gate {
-  /** No more work is admitted. */
+  /** If true, the work's further statements are refused. */
   closed = false;
-  /** @type {"handler" | "library" | "nobody"} Tells which code would send a COMMIT or ROLLBACK now. */
+  /**
+   * @type {"handler" | "library" | "nobody"} Who is assumed to have sent a COMMIT or ROLLBACK that arrives now. After
+   *   end(), the value is "nobody".
+   */
   #owner = "handler";
   /** @type {Error | undefined} An error that prevents the commit, even if the handler catches it. */
   #failure;
   /** @type {Set<Promise<unknown>>} */
   #running = new Set();
-  /** @type {((sql: string) => Promise<unknown>) | undefined} Set when the work has succeeded. */
+  /**
+   * @type {((sql: string) => Promise<unknown>) | undefined} Sends SQL in the transaction. Undefined until the work has
+   *   succeeded.
+   */
   #query;
   /** @type {Promise<unknown> | undefined} */
   #probed;
@@ -41,8 +48,8 @@ class Gate {
     const ending = endingOf(sql);
     const isByLibrary = ending && this.#owner === "library";
     if (!isByLibrary && this.closed) this.#failure ??= new Error(ENDED);
-    // This ROLLBACK may come from a query that the handler did not await, and not from the library. So make a later
-    // COMMIT fail.
+    // This ROLLBACK seems to come from the database library, but the handler may have sent it without await. The work
+    // is then lost, so make a later COMMIT fail.
     if (isByLibrary && ending === "rollback") this.#failure ??= new Error(ENDED);
     if (ending === "commit") await this.prepareCommit();
     else if (!isByLibrary && this.#failure) throw this.#failure;
@@ -66,7 +73,7 @@ class Gate {
     await Promise.allSettled(this.#running);
   }
 
-  /** Closes the gate, and rejects unless a COMMIT would now commit all of the work. */
+  /** Refuses new statements, and rejects unless a COMMIT would now commit all of the work. */
   async prepareCommit() {
     const query = this.#query;
     if (!query) throw (this.#failure ??= new Error(EARLY));

@@ -18,11 +18,11 @@ const COMMIT = /^\s*(?:COMMIT|END)\b/i;
 const ROLLBACK = /^\s*(?:ROLLBACK|ABORT)(?:\s+(?:WORK|TRANSACTION))?\s*;?\s*$/i;
 const ignore = () => {};
 
-// Runs work(isLost), and returns the SQL that commits. The guard's cursor is declared on the pg client before the first
-// query that takes a snapshot.
-// The work may roll back and continue in a new transaction, unless isReturned() reports that Sequelize or Knex is
-// returning the client to its pool.
-// isLost() reports whether a rollback has undone changes to rows, and the work has written nothing since.
+// Runs work(isLost), and returns the SQL with which the caller commits. isLost() is true if a rollback has undone
+// changes to rows, and the work has written nothing since.
+// Before the first query that takes a snapshot, a cursor is declared that makes the work's own COMMIT fail.
+// The work may roll back and continue in a new transaction. isReturned() tells whether Sequelize or Knex is returning
+// the client to its pool after a rollback. If so, later queries pass unchecked.
 async function guarded(client, isReturned, work) {
   const query = client.query;
   const wasOwnProperty = Object.hasOwn(client, "query");
@@ -38,8 +38,8 @@ async function guarded(client, isReturned, work) {
   const notice = (error) => (refused ||= Boolean(error.message?.includes(EARLY)));
   // Ignores errors, because the work's next query then fails too.
   const enqueue = (sql) => query.call(client, sql).catch(ignore);
-  // Begins a new transaction, so that the work does not autocommit. If BEGIN fails, the client is closed before the
-  // server answers the statement that the guard has queued next.
+  // Begins a new transaction, so that the work does not autocommit. If BEGIN fails, closes the client. The next queued
+  // statement may already be sent, but the client closes before the server answers it, so no later one is sent.
   const beginAgain = () => query.call(client, "BEGIN").catch(() => client.end(ignore));
 
   function detach() {
@@ -55,14 +55,18 @@ async function guarded(client, isReturned, work) {
 
   client.connection?.on("errorMessage", notice);
   const watching = (...args) => {
-    if (!attached) return query.apply(client, args); // A later guarded() may still call this wrapper.
+    // After detach(), just pass the query on. This wrapper can still be called, because a later guarded() may have
+    // saved it as client.query.
+    if (!attached) return query.apply(client, args);
     const sql = args[0]?.text ?? args[0];
     if ((rolledBack || refused) && isReturned()) { // This is the query of another request.
       detach();
       return query.apply(client, args);
     }
     if (ROLLBACK.test(sql)) {
-      refused ||= nested; // After a nested BEGIN, the work means to undo only a part, but ROLLBACK undoes everything.
+      // After a nested BEGIN, the work expects ROLLBACK to undo only a part, but it undoes everything. So refuse all
+      // later queries.
+      refused ||= nested;
       declared = false;
       rolledBack = true;
       return query.apply(client, args);

@@ -13,10 +13,11 @@ const { prisma8 } = require("./prisma8");
  * @property {(db: any) => import("./pools").Pool} poolOf
  * @property {(db: any) => [object, ...string[]]} starters An object, and its methods that begin a transaction.
  * @property {(tx: any, sql: string, values: unknown[]) => Promise<unknown>} query
- *   Bypasses the library's log and errors where possible, because they show the values, and the claim is a secret.
+ *   Runs SQL. Where possible, it keeps the values out of the library's log and error messages, because the claim is a
+ *   secret.
  * @property {(db: any, gate: Gate, work: (tx: any) => Promise<void>) => Promise<void>} transact
- *   Runs work(tx) in a transaction whose statements pass the gate. It must call gate.prepareCommit(), unless its COMMIT
- *   passes the gate too.
+ *   Runs work(tx) in a transaction whose statements go through gate.pass(). It must call gate.prepareCommit(), unless
+ *   its COMMIT goes through gate.pass() too.
  */
 
 const ignore = () => {};
@@ -81,7 +82,7 @@ const kysely = {
       const query = { kind: "RawNode", sqlFragments: [sql], parameters: [] };
       return execute.call(connection, { sql, parameters, query, queryId: { queryId: "idem" } });
     }),
-  // The connection stays reserved until the gate is removed from it.
+  // Hold one connection while its executeQuery is patched, so that no other request's queries go through gate.pass().
   transact: (db, gate, work) =>
     db.connection().execute(async (/** @type {any} */ reserved) => {
       const connection = await reserved.getExecutor().provideConnection(async (/** @type {unknown} */ it) => it);
@@ -89,7 +90,7 @@ const kysely = {
       connection.executeQuery = (/** @type {any[]} */ ...args) =>
         gate.pass(args[0].sql, () => executeQuery.apply(connection, args));
       let isRolledBack = false;
-      // Work can outlive its rollback, and its queries would then commit by themselves.
+      // Refuse queries after a rollback. The work may still be running then, and its queries would autocommit.
       const refusingLateQueries = reserved.withPlugin({
         transformQuery(/** @type {any} */ { node }) {
           if (isRolledBack) throw new Error(ENDED);
@@ -130,7 +131,8 @@ const typeorm = {
     const runner = db.createQueryRunner();
     const query = runner.query.bind(runner);
     let committed = false;
-    // Subscribers may run queries just before the COMMIT, and after it.
+    // Send queries through gate.pass() until the COMMIT, but not after it. TypeORM's event subscribers may run queries
+    // just before and just after the COMMIT.
     runner.query = async (/** @type {string} */ sql, /** @type {unknown[]} */ ...rest) => {
       if (committed) return query(sql, ...rest);
       const result = await gate.pass(sql, () => query(sql, ...rest));
@@ -175,7 +177,8 @@ const prisma = {
   },
 };
 
-// Prisma is first, because its members have the names of the user's models.
+// Test for Prisma first. Its client has a member for each of the user's models, and the other libraries' owns() read
+// members that a model could be named after, such as "session".
 const LIBRARIES = [prisma, prisma8, drizzle, kysely, typeorm];
 
 /** @param {unknown} object */

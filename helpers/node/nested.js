@@ -9,7 +9,7 @@ const LEVELS = ["read uncommitted", "read committed", "repeatable read", "serial
 const ignore = () => {};
 let warned = false;
 
-// Has the handler ended the transaction of its library?
+// Has the handler already committed or rolled back tx?
 const hasEnded = (tx) => gates.get(tx)?.closed ?? Boolean(tx.finished || tx.isCompleted?.());
 
 // Has the handler left work for Sequelize's afterCommit(), such as the mail of a password reset?
@@ -71,7 +71,8 @@ async function savepoint(scope, { isolationLevel, ...options }, work) {
 function join(scope, options, work) {
   const joined = scope.queue.then(() => savepoint(scope, options, work));
   scope.queue = joined.then(ignore, ignore);
-  // Remember a savepoint that has no callback. The caller ends it by hand, and may begin another transaction first.
+  // Without a callback, the caller commits or rolls back the savepoint itself. Remember it, so that hasOpenSavepoint()
+  // can tell whether it is still open when another transaction begins.
   if (!work) {
     scope.manual = {};
     joined.then((child) => (scope.manual = child), () => (scope.manual = undefined));
@@ -84,7 +85,8 @@ const hasOpenSavepoint = (scope) => Boolean(scope.manual) && !hasEnded(scope.man
 function prepare(db) {
   if (prepared.has(db)) return;
   prepared.add(db);
-  // Sequelize runs SAVEPOINT and ROLLBACK TO as queries of the outer transaction, with the options of the inner one.
+  // Count each transaction's queries, except our own SAVEPOINT and ROLLBACK TO. Sequelize runs those two in the outer
+  // transaction, but passes them the inner transaction's options, which include idemSavepoint.
   if (db.Sequelize) db.addHook("beforeQuery", ({ transaction, idemSavepoint }) => transaction && !idemSavepoint && countQuery(transaction));
   const begin = db.transaction;
   function transaction(...args) {
@@ -111,8 +113,9 @@ function prepare(db) {
   Object.defineProperty(db, "transaction", { value: transaction, configurable: true, writable: true });
 }
 
-// Runs work(). If "joins" is set, a db.transaction() in work() normally becomes a savepoint of tx, and the returned
-// promise waits for those savepoints. Otherwise such a call causes a warning.
+// Runs work(). If "joins" is true, each db.transaction() call in work() becomes a savepoint of tx, and is awaited
+// before the result resolves. If "joins" is false, such a call causes a warning. See prepare() for the calls that are
+// exempt.
 function joiningNested(db, tx, work, joins, parent) {
   prepare(db);
   if (!tx.sequelize) {
@@ -121,7 +124,7 @@ function joiningNested(db, tx, work, joins, parent) {
   }
   const scope = { db, tx, joins, parent, queue: Promise.resolve(), running: true };
   const result = scopes.run(scope, work);
-  if (!result?.then) return result; // Knex then waits for the work to call commit().
+  if (!result?.then) return result; // If the work returns no promise, Knex waits for it to call commit().
   return Promise.resolve(result).finally(() => {
     scope.running = false;
     return scope.queue;
@@ -132,8 +135,8 @@ function joiningNested(db, tx, work, joins, parent) {
   });
 }
 
-// Runs work() for a library of libraries.js. If work() calls one of the given methods of db to begin another
-// transaction, the call throws if "refuses" is set, and causes a warning otherwise.
+// Runs work(), and watches for calls of the given methods of db, which begin another transaction. Such a call throws if
+// the parameter "refuses" is true, and otherwise causes a warning.
 async function noticingNested([db, ...methods], work, refuses) {
   for (const method of prepared.has(db) ? [] : methods) {
     const begin = db[method];
@@ -154,8 +157,8 @@ async function noticingNested([db, ...methods], work, refuses) {
   return scopes.run(scope, async () => work()).finally(() => (scope.running = false));
 }
 
-// Calls begin() outside any handler's async context, so that the helper's own transaction never joins another. This is
-// needed because a pool may run a callback in the context of an earlier request.
+// Calls begin() outside any handler's async context, so that this package's own transaction never becomes a savepoint
+// of another. Without this, a pool's callback could run begin() in the context of an earlier request.
 const apart = (begin) => scopes.run(undefined, begin);
 
 module.exports = { apart, awaitsCommit, hasEnded, joiningNested, noticingNested };

@@ -3,14 +3,15 @@
 
 /**
  * @typedef {object} Pool
- * @property {any} owner The same object for all instances that share the pool.
+ * @property {any} owner The same object for all database clients that share the pool.
  * @property {number} [size] Undefined if the library hides it.
  * @property {number} [waitMaxMs] How long the pool lets a caller wait for a connection. 0: without a limit.
  * @property {() => Promise<unknown>} probe Runs a query on a free connection.
- * @property {() => number | undefined} [countWaiting] How many queries wait for a connection, including the probe.
+ * @property {() => number | undefined} [countWaiting] How many queries wait for a connection, including that of
+ *   probe().
  * @property {boolean} [endsWaits] True if the library has a default timeout for getting a connection. admission.js then
- *   does not abort running work that can no longer commit, because a savepoint could still use the connection after a
- *   rollback.
+ *   waits for that timeout instead of aborting stuck work that can no longer commit. An abort is unsafe, because a
+ *   savepoint could still use the connection after the rollback.
  */
 
 const PROBE = "SELECT 1 AS idem_has_connection";
@@ -56,7 +57,8 @@ const ofKysely = (db) => ({
 });
 
 /**
- * The pool's owner is the root client, because an application can extend its client anew for each request.
+ * Identifies the pool by the original Prisma client. An application can call $extends() for each request, and all the
+ * resulting clients share one pool.
  * @type {(db: any) => Pool}
  */
 function ofPrisma(db) {

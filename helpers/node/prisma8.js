@@ -7,13 +7,14 @@
 const { PROBE } = require("./pools");
 const { endingOf } = require("./statements");
 
-// After a failed statement, COMMIT alone would silently roll back, but SELECT 1 fails. Both statements are sent as one
-// query, so that no query of a Prisma model can come between them. AND CHAIN leaves an empty transaction for Prisma to
-// end.
+// SELECT 1 fails if an earlier statement has failed, whereas COMMIT alone would silently roll back. Both statements are
+// sent as one query, so that no other query of the application can come between them. AND CHAIN leaves an empty
+// transaction for Prisma to end.
 const CHECK_AND_COMMIT = "SELECT 1; COMMIT AND CHAIN";
 
 /**
- * The query plans that query() has built. execute() skips the gate for them, because query()'s caller handles the gate.
+ * The query plans that query() has built. They skip gate.pass() in tx.execute(), because the callers of query() already
+ * call gate.pass() where needed.
  * @type {WeakSet<object>}
  */
 const ownPlans = new WeakSet();
@@ -31,7 +32,7 @@ async function query(tx, sql, values) {
 }
 
 /**
- * Makes the raw SQL of tx and of its savepoints pass the gate. Returns tx.
+ * Sends the raw SQL of tx and of its savepoints through gate.pass(), which can refuse it. Returns tx.
  * @type {(tx: any, gate: import("./gate").Gate) => unknown}
  */
 function putBehindGate(tx, gate) {
@@ -40,8 +41,8 @@ function putBehindGate(tx, gate) {
     const send = () => execute.call(tx, plan, ...rest);
     if (plan?.ast?.kind !== "raw-query" || ownPlans.has(plan)) return send();
     const { sql } = tx.toSql(plan);
-    // Close the gate instead of sending a ROLLBACK, after which Prisma's models would write in autocommit mode. Prisma
-    // rolls back later.
+    // Only pretend to send a ROLLBACK, because after a real one Prisma's models would write in autocommit mode.
+    // gate.pass() then refuses all further raw SQL, and Prisma rolls back at the end.
     return gate.pass(sql, endingOf(sql) ? async () => ({ affectedRows: 0 }) : send);
   };
   tx.transaction = (/** @type {(inner: unknown) => unknown} */ work, /** @type {unknown[]} */ ...rest) =>

@@ -8,10 +8,11 @@ const { gates } = require("./shared");
 
 /** @type {(tx: object, claim: string, response: import(".").RecordedResponse, options?: Options) => Promise<boolean>} */
 async function record(tx, claim, response, options) {
-  // In version 2 of the schema, finish() has no result and refuses an empty claim.
+  // In version 2 of Idem's schema, the SQL function finish() returns nothing, and fails for an empty claim. So the
+  // WHERE clause skips the call if the claim is empty.
   const sql = `SELECT "${schemaOf(options)}".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $5::text <> ''`;
   await query(tx, sql, [claim, ...valuesOf(response), claim]);
-  gates.get(tx)?.noteRecord?.(); // The gate may be that of an older copy of this package.
+  gates.get(tx)?.noteRecord?.(); // noteRecord() may be missing if an older copy of this package made the Gate object.
   if (!claim) {
     process.emitWarning(
       "idem: the request has no claim from Idem, so a retry would repeat its work: " +
@@ -22,7 +23,7 @@ async function record(tx, claim, response, options) {
 }
 
 /**
- * Rejects if the claim is forged, because the rules that came with a forged claim must not roll work back.
+ * Rejects if the claim is forged, so that a forged Idempotency-Rollback header cannot roll work back.
  * @type {(tx: object, claim: string, options?: Options) => Promise<void>}
  */
 async function confirm(tx, claim, options) {

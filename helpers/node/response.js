@@ -29,7 +29,7 @@ function hold(res) {
   }
   const refuseStream = () => fail("a streamed response cannot be recorded: use res.send(), res.json() or res.end()");
 
-  // Returns the call's callback.
+  // Saves the chunk from the arguments of res.write() or res.end(), and returns their callback, if any.
   function take(args) {
     const [chunk, encoding] = args.filter((argument) => typeof argument !== "function");
     if (ended) fail("the handler has answered twice");

@@ -2,7 +2,8 @@
 "use strict";
 
 const CHANGED_ROWS = /^(?:INSERT|UPDATE|DELETE|MERGE) .*[1-9]/;
-// Each write locks its table. A savepoint's rollback releases those locks, except on sequences.
+// Returns a row if the transaction has writes that were not rolled back. Each write locks its table, and a rollback to
+// a savepoint releases those locks. Sequences are left out, because they stay locked.
 const FIND_WRITES = `SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'
   AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)`;
 

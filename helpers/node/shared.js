@@ -1,8 +1,9 @@
-// The state that all copies of this package in a process share. idem-middleware has a copy, for its jobs.
+// The state that all copies of this package in a process share. idem-middleware contains one such copy, for its jobs.
 "use strict";
 const { AsyncLocalStorage } = require("node:async_hooks");
 
-// Copies may have different versions: change the number if the meaning of a member changes.
+// The copies of this package in a process may have different versions. Change the number in KEY if a member of the
+// shared state changes its meaning.
 const KEY = Symbol.for("idem-transaction.shared.1");
 
 /**

@@ -1,4 +1,5 @@
-// Finds the statements that end a transaction. Inside one, PostgreSQL lets no function or procedure do that.
+// Finds the SQL statements that end a transaction. Function and procedure calls need no check, because PostgreSQL does
+// not let them end a transaction block.
 "use strict";
 
 const TOKEN = new RegExp(

@@ -7,13 +7,15 @@ const BUFFERED_MAX = 16 * 1024 * 1024;
 const CHUNK_COST = 128;
 
 /**
- * Bun ends a request without a body only when something reads it.
+ * Lets awaitUpload() skip a request without a body. In Bun, such a request does not end until it is read, so the wait
+ * would hang.
  * @param {import("node:http").IncomingMessage} req
  */
 const hasBody = ({ headers }) => Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
 
 /**
- * Lets the body gather in the request's stream, which stays unread.
+ * Waits until the body has arrived, or BUFFERED_MAX is reached. The body stays in the request's stream, for the handler
+ * to read. Waits only in HTTP/1, and only if no other code has begun to read the body.
  * @param {import("node:http").IncomingMessage} req
  */
 async function awaitUpload(req) {
@@ -28,7 +30,7 @@ async function awaitUpload(req) {
       return push.call(req, chunk, encoding) || room > 0;
     };
     req.once("close", resolve);
-    req.socket.resume(); // Node pauses it when the request's buffer is full.
+    req.socket.resume(); // Node may have paused the socket because the request's buffer was full.
   });
   req.push = push;
   if (req.destroyed) throw new Error("idem: the connection was closed before the request's end");
