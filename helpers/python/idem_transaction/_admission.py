@@ -44,10 +44,11 @@ class _Place:
 
 @asynccontextmanager
 async def admitted(session: Any, request: Request, declares_body: bool) -> AsyncIterator[None]:
-    """Holds a slot of the pool's semaphore, except while FastAPI reads a body that the route declares.
+    """Waits until the pool has room for this request, and holds that slot until the block ends.
 
-    FastAPI reads that body before it runs any dependency. Reading it here with request.form() would skip the route's
-    limits for forms.
+    The slot is released while FastAPI reads a declared body, unless a transaction has begun. That read comes before any
+    dependency runs. This function cannot read the body first, because request.form() would skip the route's limits for
+    forms. Only a QueuePool with a limit has slots.
     """
     pool = session.get_bind().engine.pool
     if not isinstance(pool, QueuePool) or pool._max_overflow < 0:

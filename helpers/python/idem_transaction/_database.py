@@ -1,4 +1,4 @@
-"""Calls finish() through a DB-API connection, or a Session or Connection of SQLAlchemy."""
+"""Calls Idem's SQL function finish() through a DB-API connection, or a Session or Connection of SQLAlchemy."""
 import contextlib
 import inspect
 import json
@@ -36,7 +36,8 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")
     fields = encode_headers(headers)
     refuse_autocommit(db)
-    # In version 2 of the schema, finish() has no result and refuses an empty claim.
+    # In version 2 of Idem's schema, the SQL function finish() returns nothing, and fails for an empty claim. So the
+    # WHERE clause skips the call if the claim is empty.
     query(db, f'''SELECT "{schema}".finish(CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))
         WHERE length(CAST(:claim AS text)) > 0''', {
         "claim": claim,
@@ -51,11 +52,11 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
 
 
 def warn(message: str) -> None:
-    """A filter or a handler of logging that raises must not roll the request back."""
+    """Logs a warning. Catches exceptions from log filters and handlers, so that they cause no rollback."""
     try:
         log.warning(message)
     except Exception as failure:
-        with contextlib.suppress(Exception):  # No other place is left for the line.
+        with contextlib.suppress(Exception):  # If printing fails too, there is nowhere left to report it.
             print(f"{message} (logging has raised {type(failure).__name__})", file=sys.__stderr__)
 
 
@@ -87,8 +88,8 @@ def conclude(db: Any, claim: str | None, status: int, headers: Headers, body: by
              undone: bool) -> None:
     """Either commits the work together with the response, or rolls the work back.
 
-    unseen: the view has ended its transaction, and the helper noticed too late. Records a 500, and raises UsageError.
-    undone: roll the work back although the status is below 500.
+    `unseen` means that the view has ended its transaction itself, and may have committed. This function then records a
+    500 and raises UsageError. `undone` asks for a rollback although the status is below 500.
     """
     if unseen:
         db.rollback()

@@ -22,10 +22,11 @@ DECLARE_IF_GONE = f"""DO $$ BEGIN
     IF NOT EXISTS (SELECT FROM pg_cursors WHERE name = 'idem_guard') THEN EXECUTE $guard${DECLARE}$guard$; END IF; END $$"""
 CLOSE = "CLOSE idem_guard"
 FIND_GUARD = "SELECT 1 FROM pg_cursors WHERE name = 'idem_guard'"
-# Each write locks its table. A savepoint's rollback releases those locks, except on sequences.
+# Returns a row if the transaction has writes that were not rolled back. Each write locks its table, and a rollback to a
+# savepoint releases those locks. Sequences are left out, because they stay locked.
 FIND_WRITES = """SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'
     AND mode NOT IN ('AccessShareLock', 'RowShareLock') AND relation NOT IN (SELECT seqrelid FROM pg_sequence)"""
-# A transaction gets its id when it first changes or locks a row.
+# Returns a row if the transaction has written. A transaction gets its id only when it first changes or locks a row.
 FIND_CHANGES = "SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
 PSYCOPG2_BEGUN = 2  # STATUS_BEGIN
 
@@ -42,13 +43,13 @@ _begun: ContextVar[tuple["weakref.ref[AlchemyGuard]", ...]] = ContextVar("idem_g
 
 
 def list_attached() -> list["AlchemyGuard"]:
-    """Returns the guards whose transactions surround the running code."""
+    """Returns each AlchemyGuard that was created in the current context and is not yet detached."""
     return [guard for reference in _begun.get() if (guard := reference()) and guard.is_attached]
 
 
 @functools.cache
 def follow_new_sessions() -> None:
-    """Lets guards find the new session that a scoped_session creates after remove().
+    """Adds a listener so that an AlchemyGuard also guards the new session after scoped_session.remove().
 
     The listener is never removed, because all threads share it.
     """
@@ -72,7 +73,10 @@ def may_have_written(statement: object, cursor: Any) -> bool:
 
 
 class Guard:
-    """The guard of one connection. It is declared before the first statement that takes a snapshot."""
+    """Watches one database connection, and keeps the view from committing on it.
+
+    Before the first statement that takes a snapshot, it declares a cursor that makes COMMIT fail.
+    """
 
     def __init__(self, execute: Callable[[str], object], driver_connection: Callable[[], Any]) -> None:
         self.execute, self.driver_connection = execute, driver_connection
@@ -84,7 +88,8 @@ class Guard:
         text = statement if isinstance(statement, str) else ""
         if text in (DECLARE, DECLARE_IF_GONE):
             return
-        # Drivers would go on in autocommit mode after a COMMIT or ROLLBACK in SQL.
+        # Refuse statements after a COMMIT or ROLLBACK in raw SQL, because the database driver would run them in
+        # autocommit mode.
         if self.declared and transaction_status(self.driver_connection()) == IDLE:
             raise UsageError("the view has ended the transaction of exactly_once(), and its work is rolled back: "
                              "do not send COMMIT or ROLLBACK in SQL")
@@ -102,7 +107,9 @@ class Guard:
             # PostgreSQL has autocommitted the writes after the ROLLBACK. So the work is not lost, and the response must
             # be recorded.
             self.declared = self.wrote = self.lost = False
-            cursor.connection.rollback()  # psycopg2 would go on in autocommit mode.
+            # Tell psycopg2 that the transaction has ended. After a ROLLBACK in raw SQL, it would otherwise go on in
+            # autocommit mode.
+            cursor.connection.rollback()
 
     def rolled_back(self) -> None:
         self.lost |= self.wrote
@@ -137,9 +144,9 @@ class AlchemyGuard:
             self._watch_session(session)
 
     def watch_begun(self) -> None:
-        """Watches a transaction that began before the guard, such as a login's.
+        """Watches a transaction that began before this object was created, such as a login's.
 
-        If the session has no transaction yet, no connection is checked out.
+        If the session has no transaction yet, this method takes no connection from the pool.
         """
         if self.session is None:
             self.watch(self.db)
@@ -176,13 +183,15 @@ class AlchemyGuard:
         return bool(self.unguarded_writers) or any(connection.exec_driver_sql(FIND_CHANGES).first() for connection in running)
 
     def close(self, succeeded: bool) -> bool:
-        """Removes the guard, so that the caller can commit.
+        """Stops blocking commits, so that the caller can commit.
 
         Raises UsageError if `succeeded` is true but a rollback has lost the work. Returns True if the view has ended a
-        transaction, and the guard noticed too late.
+        transaction without SQLAlchemy noticing, and so may have committed.
         """
         if self._has_ended_unseen():
-            self.detach()  # The view has ended the transaction unnoticed, and a later transaction may have committed.
+            # The view has ended the transaction without SQLAlchemy noticing, and may have committed since. Detach, so
+            # that the caller can commit a 500 as the record.
+            self.detach()
             return True
         if not succeeded and self.has_failed(self.guards):  # The view has caught an error, such as a unique violation.
             self.db.rollback()
@@ -301,7 +310,11 @@ class PsycopgGuard:
         return transaction_status(self.connection) != FAILED and self._execute(FIND_CHANGES)
 
     def close(self, succeeded: bool) -> bool:
-        """Allows the commit. Refuses a success for lost work. Returns whether a transaction has ended unseen."""
+        """Stops blocking commits, so that the caller can commit.
+
+        Raises UsageError if `succeeded` is true but a rollback has lost the work. A result of True means that the view
+        has ended a transaction without this guard noticing, and so may have committed.
+        """
         self._notice_end()
         if not succeeded and transaction_status(self.connection) == FAILED:
             self.connection.rollback()
@@ -327,7 +340,8 @@ class PsycopgGuard:
     def _notice_end(self) -> None:
         if self.guard.declared and transaction_status(self.connection) == IDLE:
             self.refused = EARLY in (self.connection.info.error_message or "")
-            self.guard.rolled_back()  # A rollback is allowed: the view may continue in a new transaction.
+            # The transaction was rolled back. A view may do that, and continue in a new transaction.
+            self.guard.rolled_back()
         if self.refused:
             raise UsageError(EARLY)
 
@@ -346,7 +360,10 @@ class PsycopgGuard:
 
     @contextmanager
     def _savepoint(self, transaction: Callable[..., Any], *args: Any, **kwargs: Any) -> Iterator[Any]:
-        """psycopg's "with db.transaction()" commits, unless a statement has begun the transaction."""
+        """Wraps psycopg's "with db.transaction()" so that it only makes a savepoint.
+
+        That block would commit if no transaction were open, so a statement is run first to begin one.
+        """
         self._notice_end()
         self._execute("SHOW transaction_isolation")
         self.guard.in_savepoint |= not self.guard.declared

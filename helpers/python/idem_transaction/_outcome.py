@@ -18,9 +18,10 @@ ABSENT = object()
 
 
 def rolls_back(request_headers: Any, status: int, headers: Any, body: bytes, has_written: Callable[[], bool]) -> bool:
-    """Tells whether a response is rolled back although its status is below 500.
+    """Tells whether the work must be rolled back although the response's status is below 500.
 
-    The handler's own header counts first, and then the route's rules. If a rule decides, its outcome is added to headers.
+    The response's Idempotency-Outcome header is checked first, and then the route's rules. If a rule decides, its
+    outcome is added to headers.
     """
     if status >= 500:
         return False

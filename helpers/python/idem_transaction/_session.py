@@ -43,10 +43,11 @@ class SharedSession(Generic[AnySession]):
 
 
 def open_session(request: HTTPConnection, sessions: Callable[[], AnySession]) -> SharedSession[AnySession]:
-    """Returns a context manager for get_db, to use in "with" or "async with".
+    """Returns a context manager for your session dependency, such as get_db(). Use it in "with" or "async with".
 
-    In a route of exactly_once(), it gives the session of that transaction, which must not be committed. Elsewhere it gives a new one
-    from sessions(), and commits nothing. Raises TypeError if sessions() has another engine than that transaction.
+    In a route of exactly_once(), it gives the route's session, which you must not commit. Elsewhere it gives a new
+    session from sessions(), and commits nothing. Raises TypeError if sessions() and the route's session use different
+    engines.
     """
     require("request", request, HTTPConnection, "a Request")
     require("sessions", sessions, Callable, "a sessionmaker")

@@ -19,7 +19,7 @@ _LOST = ("the view answers with a success, but its work is rolled back: answer w
 
 
 class _Watch(Guard):
-    """A guard in the form of an execute_wrapper."""
+    """An execute_wrapper for Django that keeps a view from committing its work."""
 
     def __call__(self, proceed: View, statement: object, values: Any, many: bool, context: dict[str, Any]) -> Any:
         self.before(statement)
@@ -51,7 +51,7 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                 with db.execute_wrapper(guard):
                     response = view(*args, **kwargs)
                     require("the result of the view", response, HttpResponseBase, "a response")
-                    # REST framework turns exceptions into responses.
+                    # Also check response.exception, because REST framework turns exceptions into responses.
                     if response.status_code >= 500 or getattr(response, "exception", False):
                         transaction.set_rollback(True, using)
                         return response
@@ -71,7 +71,8 @@ def exactly_once(*, using: str = DEFAULT_DB_ALIAS, schema: str = "idem") -> Call
                     guard.close()
                     record()
                     return response
-                # Django marks the transaction for rollback even after an error that the view has caught.
+                # The transaction is marked for rollback, which Django does even after an error that the view has
+                # caught. The work is lost, so the view must not report success.
                 if response.status_code < 400:
                     raise UsageError(_LOST)
             with transaction.atomic(using):

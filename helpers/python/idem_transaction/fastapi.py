@@ -33,7 +33,7 @@ def make_route_class(sessions: Callable[[], Any], make_guard: Callable[[Any], Al
     """Builds the route class of exactly_once(). Only Idem's own packages may call this.
 
     end() ends the transaction. It takes the arguments of _conclude(), except schema. read_ahead() is called if the
-    route declares no body. It waits for the request's body, as a gateway would.
+    route declares no body. Its job is to wait for the request's body before the transaction begins.
     """
     require("sessions", sessions, Callable, "a sessionmaker")
 
@@ -61,7 +61,8 @@ def make_route_class(sessions: Callable[[], Any], make_guard: Callable[[Any], Al
                     finally:
                         guard.detach()
                         shared.users -= 1
-                        # Background tasks can use the session until its dependency ends.
+                        # If a dependency still holds the session, only roll back. Background tasks can use the session
+                        # until that dependency exits and closes it.
                         release = session.rollback if shared.users else session.close
                         with CancelScope(shield=True):
                             await _call(db, lambda _: release())
@@ -97,5 +98,6 @@ async def _call(db: Any, function: Callable[..., None], *args: Any) -> None:
     if hasattr(db, "run_sync"):
         await db.run_sync(function, *args)
     else:
-        # All threads of the shared limiter may be waiting for the connection that this call releases.
+        # Use a new limiter, because all threads of AnyIO's default limiter may be waiting for the connection that this
+        # call releases.
         await to_thread.run_sync(function, db, *args, limiter=CapacityLimiter(1))
