@@ -128,7 +128,7 @@ function judge({ ok, status, headers, redirected }, text, sent, isOnlyAttempt) {
     if (!namesHtml(headers.get("Content-Type")) || namesHtml(sent.get("Accept"))) return "done";
     // Many frameworks label every response as HTML. A body that is JSON cannot be a login page.
     if (readJson(text) instanceof Object) return "done";
-    // Even a replay may be a login page, because the gateway runs in front of the login.
+    // Even a replayed page may be a login page: the gateway runs in front of the login, so it can record that page.
     if (PAGE_MARKUP.test(text)) return "pending";
     return isReplay || status === 201 || status === 204 ? "done" : "needs-replay";
   }
@@ -276,7 +276,8 @@ export function savedRequest(options) {
       return slot.listen(({ request, confirmedAt, isSending, answer, isRestored }) => {
         const expired = Boolean(request && isExpired(request));
         const current = JSON.stringify([request?.key, confirmedAt, isSending, expired]);
-        // A press that changes nothing gives no view, or a page that presses at each view would never stop.
+        // Do not call the listener if nothing has changed. Otherwise a listener that always calls send() or retry()
+        // would loop.
         if (current === shown && !answer && !isRestored) return;
         shown = current;
         const locked = isSending || Boolean(request);
@@ -324,7 +325,8 @@ function checkFormOptions(options) {
 }
 
 /**
- * Returns a form that stays locked. It has no slot, because a server must keep nothing of its users.
+ * Returns a dummy for server-side rendering, which is always locked. It saves nothing, because a server must not keep
+ * its users' data.
  * @returns {import("./client.d.mts").SavedRequest<any, any>}
  */
 function makeServerForm() {
@@ -420,7 +422,7 @@ class Slot {
     this.isSending = false;
     /** @type {Set<(snapshot: Snapshot) => void>} */
     this.listeners = new Set();
-    /** @type {[(snapshot: Snapshot) => void, Snapshot][]} The calls of listeners. It is empty unless one is running. */
+    /** @type {[(snapshot: Snapshot) => void, Snapshot][]} Queued listener calls. Empty unless a listener is running. */
     this.calls = [];
     /** @type {Entry | undefined} The entry, if the storage is blocked or full. It then lasts as long as the page. */
     this.unsaved = undefined;
@@ -448,16 +450,17 @@ class Slot {
   }
 
   /**
-   * Calls back now, at each notify(), and when Back restores the page. Returns a function that ends this.
+   * Calls the listener now, at each notify(), and when the browser restores the page from its back/forward cache.
+   * Returns a function that unsubscribes the listener.
    * @param {(snapshot: Snapshot) => void} listener
    */
   listen(listener) {
-    // The browser may have changed the fields of a restored page, so that page always gets a view.
+    // Always call the listener for a restored page, because the browser may have changed the form's fields.
     const restore = (/** @type {{ persisted: boolean }} */ event) =>
       event.persisted && this.notify({ isRestored: true }, [listener]);
     this.listeners.add(listener);
     page.addEventListener("pageshow", restore);
-    // Within another listener, notify() would wait for its turn.
+    // If another listener is running, call this listener directly, because notify() would only queue the call.
     if (this.calls.length > 0) this.call(listener, this.takeSnapshot());
     else this.notify({}, [listener]);
     return () => {
@@ -467,7 +470,8 @@ class Slot {
   }
 
   /**
-   * Tells the listeners of a change. If a listener makes another change, as with retry(), that one is told afterwards.
+   * Reports a change to the listeners. If a listener makes a second change, as with retry(), the second change is
+   * reported afterwards.
    * @param {Pick<Snapshot, "answer" | "isRestored">} [news]
    */
   notify(news, listeners = [...this.listeners]) {
