@@ -3,8 +3,8 @@
 "use strict";
 
 /**
- * "inner" is the function that a wrapper calls. If that is the wrapper of another copy of this package, that copy
- * removes it by changing "inner".
+ * "inner" is the function that a wrapper calls. If two copies of this package wrap the same method, "inner" holds the
+ * earlier copy's wrapper. The earlier copy can then remove its wrapper by changing "inner".
  * @typedef {{ inner: any }} Link
  */
 

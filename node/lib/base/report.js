@@ -1,6 +1,8 @@
 // Errors, warnings and events.
 "use strict";
-const console = require("node:console"); // Jest replaces the global one, and fails a test for a late line.
+// Do not use the global console. Jest replaces it, and fails a test if something is logged there after the test has
+// ended.
+const console = require("node:console");
 const { channel } = require("node:diagnostics_channel");
 const { REPLY } = require("./wire");
 
@@ -67,8 +69,8 @@ const toError = (thrown) => (typeof thrown === "object" && thrown !== null ? thr
 /**
  * Publishes a warning on the diagnostics channel. Also prints it, unless it was printed within the last minute.
  * @param {import("../..").WarningEvent} event
- * @param {boolean} isRepeat The driver has marked the warning as a repeat. This function also looks for repeats itself,
- *   because a process can have several drivers.
+ * @param {boolean} isRepeat The C engine has marked the warning as a repeat. This function also looks for repeats
+ *   itself, because a process can run several engines.
  */
 function publishWarning(event, isRepeat) {
   const { code, message, id, error } = event;

@@ -28,7 +28,10 @@ function findTableSymbol() {
 const TABLE = findTableSymbol();
 const { getHeader } = OutgoingMessage.prototype;
 
-/** @type {(res: any) => any} Reading the table is far cheaper than Node's methods. Other kinds of responses have none. */
+/**
+ * @type {(res: any) => any} Returns Node's private table of the response's headers, which is far cheaper to read than
+ *   calling Node's methods. Returns undefined for other kinds of responses.
+ */
 const findTable = (res) => (TABLE && res.getHeader === getHeader ? res[TABLE] : undefined);
 
 /** @type {(value?: import("node:http").OutgoingHttpHeader) => import("node:http").OutgoingHttpHeader} */
@@ -127,14 +130,17 @@ const hasBody = (status) => status !== 204 && status !== 304;
  */
 const isWebResponse = (value) => typeof value?.arrayBuffer === "function" && typeof value.status === "number";
 
-/** @type {(response: globalThis.Response) => boolean} fetch() decodes a body, but keeps the headers of its encoded form. */
+/**
+ * Returns whether fetch() has decompressed the body. The headers then still describe the compressed body.
+ * @type {(response: globalThis.Response) => boolean}
+ */
 function isDecoded(response) {
   const coding = response.headers.get("content-encoding");
   return coding !== null && /^(basic|cors)$/.test(response.type) && DECODED_BY_FETCH.includes(coding.toLowerCase());
 }
 
 /**
- * Lists the headers of a Response that still hold when its body is sent anew.
+ * Lists a Response's headers, except those that would be wrong when its body is sent again.
  * @param {globalThis.Response} response
  */
 function listWebHeaders(response) {
@@ -199,8 +205,8 @@ function applyReply(res, { status, reason, fields, body }) {
 }
 
 /**
- * Returns the reply with the headers that the application has set after the commit. Only a record that this request's
- * own transaction has committed is changed.
+ * Adds to the reply the headers that the application has set after its transaction committed. If the reply is not the
+ * record from that transaction, returns it unchanged.
  * @param {import("./wire").Reply} reply
  * @param {Pick<Head, "status" | "headers"> | undefined} head The head of the application's response.
  * @param {Headers} earlier
@@ -257,7 +263,7 @@ function chooseOutcome(settings, { status, headers }, body) {
 }
 
 /**
- * Describes a handler's response for the driver, which decides its outcome.
+ * Describes a handler's response for the C engine, which decides the outcome.
  * @param {import("../options/options").Settings} settings
  * @param {Head} head
  * @param {Headers} earlier
@@ -275,7 +281,7 @@ function describeResponse(settings, head, earlier, { body, size, hasEnded, isFor
   // Unlike for...of, forEach() allocates no iterator.
   headers.forEach((header, lower) => {
     const before = earlier.get(lower);
-    // Skip a header that the handler has not changed, because the driver would drop it anyway. Sending a dozen such
+    // Skip a header that the handler has not changed, because the C engine would drop it anyway. Sending a dozen such
     // headers in "fields" and "earlier" costs 20% more CPU.
     if (before?.[1] === header[1] && lower !== "content-type" && lower !== "content-length") return;
     addLines(recording.fields, header);

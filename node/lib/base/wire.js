@@ -1,4 +1,4 @@
-// The messages to and from the driver. src/host/channel.h describes them.
+// The messages to and from the C engine. src/host/channel.h describes them.
 "use strict";
 
 const COMMAND = {
@@ -56,7 +56,10 @@ const SHORT_TEXT = 32;
 const EMPTY = Buffer.alloc(0);
 
 /** @typedef {string | Uint8Array} Bytes */
-/** @typedef {Bytes | Bytes[]} Name A scope, a key or a step. An empty name means that the value is missing. */
+/**
+ * @typedef {Bytes | Bytes[]} Name A scope, a key, or a job's option "step". An empty name means that the value is
+ *   missing.
+ */
 /** @typedef {string[]} Fields Names and values in turn. */
 
 /**
@@ -67,8 +70,8 @@ const EMPTY = Buffer.alloc(0);
  * @property {import("../..").Outcome | undefined} outcome
  * @property {number} status
  * @property {boolean} isRepeat
- * @property {number} answer One of ANSWER: what the caller of a job gets.
- * @property {number} result In an exchange's last reply, an index into RESULTS of counters.js; otherwise 0.
+ * @property {number} answer For a job, a value of ANSWER that says what once() returns or throws.
+ * @property {number} result In a request's or job's last reply, an index into RESULTS of counters.js; otherwise 0.
  * @property {string} id
  * @property {import("../..").ProblemCode | ""} code
  * @property {string} reason

@@ -1,4 +1,4 @@
-// What Next.js keeps outside of the handler's Request and Response.
+// Handles the features of Next.js that bypass the handler's Request and Response: redirect(), cookies() and after().
 "use strict";
 const { AsyncResource } = require("node:async_hooks");
 const { warn } = require("../base/report");
@@ -19,7 +19,7 @@ const isInNext = () => HAS_PATCHED_FETCH in globalThis;
 const isNavigation = (error) => typeof error?.digest === "string" && NAVIGATION.test(error.digest);
 
 /**
- * Returns the response that Next.js makes of such an error.
+ * Returns the response that Next.js sends for an error of redirect(), notFound() and similar functions.
  * @param {any} error
  */
 function readDigest(error) {
@@ -41,8 +41,8 @@ function findState(file, name) {
 }
 
 /**
- * Delays a request's calls of Next.js's after() while guarded work runs. If the client has left, an immediate after()
- * would make cookies() read-only, and Next.js 15 would never run the task.
+ * Delays a request's calls of Next.js's after() until the guarded work has ended. If the client has left, calling
+ * after() at once would make cookies() read-only. Next.js 15 would also never run the task passed to after().
  */
 class Hold {
   #running = 0;
@@ -63,7 +63,7 @@ class Hold {
       after: (/** @type {unknown} */ task, /** @type {unknown[]} */ ...more) => {
         if (this.#running === 0 || !(typeof task === "function" || task instanceof Promise))
           return after(task, ...more);
-        if (task instanceof Promise) task.catch(() => {}); // Next.js reports it later.
+        if (task instanceof Promise) task.catch(() => {}); // Next.js reports the rejection later.
         this.#calls.push(AsyncResource.bind(() => after(task, ...more)));
       },
     });
@@ -95,7 +95,7 @@ function holdRequest(settings, work, hasLeft = false) {
 }
 
 /**
- * Returns a function that lists what has been set through cookies() since this call, as values of Set-Cookie.
+ * Starts watching Next.js's cookies(). The returned function lists the cookies set since then, as Set-Cookie values.
  * @type {(settings: import("../options/options").Settings, request: Request) => () => string[]}
  */
 function watchCookies(settings, request) {

@@ -5,22 +5,24 @@ const { checkFiles, loadAddon } = require("../addons");
 const { listAuthorities } = require("./authorities");
 
 /**
- * A callback that gets the driver's messages as a Buffer, a store's report as a string, or null if messages were lost.
+ * A callback that gets the C engine's messages as a Buffer, a log message from the store as a string, or null if
+ * messages were lost.
  * It is never called from inside send().
  * @typedef {(message: Buffer | string | null) => void} Receive
  */
 
 /**
  * @typedef {object} Binding
- * @property {string} [whyWasm] Why WebAssembly is used instead of the addon. It is set only if an addon could have run.
+ * @property {string} [whyWasm] Why WebAssembly is used instead of the addon. It is not set if this platform or package
+ *   is known to have no addon.
  * @property {boolean} [lacksLocks] The memory store and LMDB cannot work on this system.
  * @property {(input: Buffer) => Buffer} compute Calls idem_channel_compute().
  * @property {(uri: string, receive: Receive) => Promise<any>} open Resolves to a handle.
- * @property {(handle: any, buffer: Buffer, length: number) => void} send Copies messages for the driver.
+ * @property {(handle: any, buffer: Buffer, length: number) => void} send Sends a copy of the messages to the C engine.
  * @property {(handle: any, keepsAlive: boolean) => void} ref Sets whether the engine keeps Node running; at first it
  *   does not.
- * @property {(handle: any, graceMs: number) => Promise<void>} close Gives up all requests, and waits up to graceMs for
- *   background work.
+ * @property {(handle: any, graceMs: number) => Promise<void>} close Abandons all running requests, and waits up to
+ *   graceMs for background work.
  * @property {(handle: any) => void} stop Closes synchronously, with only a short wait.
  * @property {(uri: string, role: string, print: boolean, upgrade: boolean, singleStatement: boolean) =>
  *   Promise<string>} [init] Creates PostgreSQL's schema, or rejects with a string.

@@ -1,4 +1,5 @@
-// A store and its driver. It sends commands in batches, and hands each reply to its exchange.
+// The channel to the C engine of one store. It sends commands in batches, and passes each reply to the request or job
+// (the "exchange") that it belongs to.
 "use strict";
 const { setImmediate } = require("node:timers");
 const { publishWarning, warn, warnByRow } = require("../base/report");
@@ -7,11 +8,11 @@ const { choose } = require("./binding");
 const { Lane } = require("./lane");
 
 const OUTBOX_BYTES = 64 * 1024;
-// An outbox that has grown up to this size is used again, because each new buffer brings a garbage collection nearer.
+// Reuse the buffer for outgoing commands up to this size, because new buffers make garbage collection more frequent.
 const KEPT_BYTES = 1024 * 1024;
 // A batch of this many commands is sent at once, so that the store works while JavaScript reads more requests.
 const BATCH = 32;
-// Bodies up to this size have a lane of their own, so they never wait behind large ones.
+// Response bodies up to this size have their own queue (a Lane), so they never wait behind large bodies.
 const SMALL_BYTES = 64 * 1024;
 
 /**
@@ -19,8 +20,8 @@ const SMALL_BYTES = 64 * 1024;
  * @property {(reply: import("../base/wire").Reply) => void} receive
  * @property {() => void} withdraw
  * @property {() => void} [giveUp]
- * @property {(wasOpen: boolean) => import("../base/wire").Reply} findStandIn Returns the reply that ends the exchange
- *   if the driver is unavailable.
+ * @property {(wasOpen: boolean) => import("../base/wire").Reply} findStandIn Returns a substitute for the last reply,
+ *   which is used if the C engine is unavailable.
  */
 /** @typedef {{ noteEnd(): void }} Owner Its noteEnd() is called whenever one of its exchanges ends. */
 
@@ -33,7 +34,7 @@ class Channel {
   binding;
   /** The store's latest report of a problem. */
   lastReport = "";
-  /** The number of engines that use it. */
+  /** The number of Engine objects that use this channel. */
   users = 0;
   /** The store has failed to open, or is stopped. */
   hasEnded = false;
@@ -53,9 +54,10 @@ class Channel {
   #whenAbandoned = () => {};
 
   /**
-   * Begins to open the store. Commands wait in the outbox meanwhile, and are refused if that fails.
-   * @param {string | Error} uri Or the reason why no store may be opened.
-   * @param {import("../options/options").Settings} settings The settings for warnings and the census.
+   * Begins to open the store, and queues commands meanwhile. If opening fails, the waiting requests are refused.
+   * @param {string | Error} uri The store's URI, or an error that says why no store may be opened.
+   * @param {import("../options/options").Settings} settings The settings for warnings and for counting the keys in
+   *   doubt.
    */
   constructor(uri, settings) {
     this.settings = settings;
@@ -63,8 +65,8 @@ class Channel {
     this.opened.catch((error) => {
       this.hasEnded = true;
       if (this.#active > 0) warn(this.settings, "store", `Requests and jobs are refused. ${error.message}`);
-      // Refuse the exchanges only after Node has printed the warning, which it does in the next tick. Otherwise an
-      // uncaught refusal would end a script first.
+      // Refuse the waiting requests and jobs only after Node has printed the warning, in the next tick. Otherwise a
+      // refused job's uncaught error would end the process before the warning appears.
       setImmediate(() => this.#answerAll(false));
     });
   }
@@ -99,7 +101,7 @@ class Channel {
   }
 
   /**
-   * Returns the number of a new exchange, which keeps Node running until its last reply.
+   * Registers a request or job, and returns its number. Node keeps running until the last reply to it has arrived.
    * @param {Receiver} exchange
    * @param {Owner} owner
    */
@@ -171,8 +173,8 @@ class Channel {
         lastBody = reply.body;
       }
       this.#dispatch(reply);
-      // Let this exchange's handler start before the next exchange is marked as executing. Otherwise a handler that
-      // exits the process would leave the next exchange's key in doubt.
+      // Let this request's handler start before the next request is marked as started. Otherwise, if this handler exits
+      // the process, the next request's key would be left in doubt although its handler never ran.
       if (reply.type === REPLY.EXECUTE) await undefined;
     }
   };
@@ -199,7 +201,7 @@ class Channel {
   }
 
   /**
-   * Ends all exchanges, because JavaScript and the driver disagree about their state once a message is lost.
+   * Ends all requests and jobs. Once a message is lost, JavaScript and the C engine no longer agree on their progress.
    * @param {unknown} [error]
    */
   #fail(error) {
@@ -218,7 +220,10 @@ class Channel {
     this.#answerAll(true);
   }
 
-  /** @param {Owner} owner Its exchanges end, and the keys of its running handlers are left in doubt. */
+  /**
+   * Abandons the owner's requests and jobs. The keys of handlers that are still running are left in doubt.
+   * @param {Owner} owner
+   */
   giveUp(owner) {
     for (const [number, exchange] of this.#exchanges.entries())
       if (this.#owners[number] === owner) exchange?.giveUp?.();
@@ -250,7 +255,7 @@ class Channel {
     if (this.#handle) this.binding?.stop(this.#takeHandle());
   }
 
-  /** @param {number} graceMs How long the driver may keep retrying failed writes of records. */
+  /** @param {number} graceMs How long the C engine may keep retrying failed writes of records. */
   async close(graceMs) {
     const abandoned = new Promise((resolve) => (this.#whenAbandoned = () => resolve(undefined)));
     if (!this.#handle && !this.hasEnded) await Promise.race([Promise.allSettled([this.opened]), abandoned]);

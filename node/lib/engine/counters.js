@@ -1,4 +1,4 @@
-// Counts what the driver decides, under the names of the gateway's metrics.
+// Counts the C engine's decisions about requests and jobs. The counters are named like the gateway's metrics.
 "use strict";
 const { REPLY } = require("../base/wire");
 

@@ -12,10 +12,14 @@ const { Hook } = require("./hook");
 
 /** @typedef {import("../options/options").Settings} Settings */
 
-/** @type {Map<string, Channel>} The stores of createIdem() by their URIs, so that a hot reload opens none again. */
+/** @type {Map<string, Channel>} The stores that createIdem() has opened, by URI. A hot reload reuses them. */
 const shared = new Map();
 
-/** @type {(uri: string | Error, settings: Settings) => Channel} A store must not keep its first request's context. */
+/**
+ * Opens a channel in the async context in which this file was loaded. Otherwise the store would keep the async context
+ * of its first request.
+ * @type {(uri: string | Error, settings: Settings) => Channel}
+ */
 const openChannel = AsyncResource.bind((uri, settings) => new Channel(uri, settings));
 
 /** Recognizes node --test, Jest and Vitest. */
@@ -30,7 +34,7 @@ function mayHaveReplicas() {
   return Boolean(NODE_ENV === "production" || Reflect.get(cluster, "isWorker"));
 }
 
-/** @type {(faults: Settings["faults"]) => string} Tells why the store may not be opened, if so. */
+/** @type {(faults: Settings["faults"]) => string} Returns why the store must not be opened, or "". */
 const findFault = ({ store, replicas }) => store || (mayHaveReplicas() ? replicas : "");
 
 class Engine {
@@ -39,7 +43,7 @@ class Engine {
   recentWork = new Map();
   /** @type {Set<() => void>} Each gives up a job that has exceeded its timeout. */
   lateJobs = new Set();
-  /** close() has a timeout, so it can wait for late jobs too. */
+  /** True if close() was called with a timeout. In that case close() also waits for the jobs in lateJobs. */
   hasDeadline = false;
   /** @type {Channel | undefined} */
   #channel;
@@ -149,7 +153,7 @@ class Engine {
     await channel.close(graceMs);
   }
 
-  /** @param {number} graceMs How long the driver may keep retrying failed writes of records. */
+  /** @param {number} graceMs How long the C engine may keep retrying failed writes of records. */
   close(graceMs) {
     return (this.#closing ??= this.#close(graceMs).finally(removeUser));
   }

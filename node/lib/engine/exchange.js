@@ -1,4 +1,4 @@
-// The conversation with the driver about one request or job. src/host/driver.h draws its stages.
+// The exchange of messages with the C engine about one request or job. src/host/driver.h shows its stages.
 "use strict";
 const { publishResult, refuse, warn, warnByRow } = require("../base/report");
 const { COMMAND, PIECE, REPLY } = require("../base/wire");
@@ -58,7 +58,7 @@ const NO_RESPONSE = {
   hasEnded: false,
   outcome: "",
 };
-// A longer body goes to the driver chunk by chunk, so that it is never copied as a whole.
+// A body longer than this is sent to the C engine chunk by chunk, so that it is never copied as a whole.
 const WHOLE_MAX = 1024 * 1024;
 
 /** @type {(body: Identity["body"]) => boolean} */
@@ -98,7 +98,7 @@ function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome
 }
 
 /**
- * Tells the driver that a request has passed unguarded because it had no key. The driver uses that for its warnings.
+ * Tells the C engine that a request has passed unguarded because it had no key. The engine uses that for warnings.
  * @param {import("./engine").Engine} engine
  * @param {import("../options/options").Settings} settings
  * @param {number} status
@@ -114,7 +114,10 @@ function noteKeyless(engine, { route, encoded }, status, line, fields) {
 class Exchange {
   /** @type {"claiming" | "withdrawn" | "executing" | "settling"} */
   stage = "claiming";
-  /** @type {((reply: Reply) => void) | undefined} Gets LATE and CLOSE. */
+  /**
+   * @type {((reply: Reply) => void) | undefined} Is called when the handler times out (REPLY.LATE), or when a stream
+   *   without a client must be closed (REPLY.CLOSE).
+   */
   onTimeout;
   /** True if a second guard has refused the request, and no application code ran between the two guards. */
   hasRunNothing = false;
@@ -124,7 +127,7 @@ class Exchange {
   #number;
   #request;
   #isAsking = false;
-  /** The size of the response body that this exchange has sent or queued through a Lane. */
+  /** The size of the response body that was sent to the engine, or is waiting to be sent: see lane.js. */
   #laneBytes = 0;
   /** @type {import("./lane").Waiter | undefined} */
   #waiter;
@@ -134,11 +137,11 @@ class Exchange {
   #wake;
 
   /**
-   * Begins the exchange. Call claim() at once.
+   * Sends the request or job to the C engine. The caller must call claim() immediately afterwards.
    * @param {import("./engine").Engine} engine
    * @param {import("../options/options").Settings} settings
    * @param {Identity} identity
-   * @param {unknown} request What events and the hook get.
+   * @param {unknown} request The object to pass to diagnostics events and to listeners such as onResult.
    */
   constructor(engine, settings, identity, request) {
     refuse(settings.faults.transaction);
@@ -228,7 +231,7 @@ class Exchange {
     else if (this.stage === "executing") this.onTimeout?.(reply);
   }
 
-  /** Whether the driver has let the request pass unguarded. */
+  /** Whether the C engine has let the request pass unguarded. */
   get hasPassed() {
     return this.#last?.type === REPLY.PASS;
   }
@@ -252,9 +255,9 @@ class Exchange {
   }
 
   /**
-   * Resolves to EXECUTE, or to the last reply.
+   * Waits for the C engine's decision. Resolves to REPLY.EXECUTE, or to a final reply such as a replay or a refusal.
    * @param {Ask} ask
-   * @param {() => boolean} [isWanted] Tells whether anybody still waits for the execution.
+   * @param {() => boolean} [isWanted] Returns false if the handler should no longer be called.
    */
   async claim(ask, isWanted) {
     for (;;) {
@@ -269,7 +272,7 @@ class Exchange {
         this.stage = "executing";
         return reply;
       }
-      this.#ask(ask, reply); // The driver limits its time.
+      this.#ask(ask, reply); // Not awaited, because the C engine enforces the timeout of ask().
     }
   }
 
@@ -283,14 +286,14 @@ class Exchange {
     else this.#respond(answer ?? NO_RESPONSE);
   }
 
-  /** Leaves the key as it was, unless the handler has been called. */
+  /** Cancels the request, and leaves its key as it was. Does nothing once the handler has been called. */
   withdraw() {
     if (this.stage !== "claiming") return;
     this.stage = "withdrawn";
     this.#send(COMMAND.WITHDRAW);
   }
 
-  /** Ends the exchange without its handler. */
+  /** Ends the request or job without waiting for its handler's response. */
   giveUp() {
     this.withdraw();
     this.settle(NO_RESPONSE);
@@ -312,7 +315,10 @@ class Exchange {
     this.#send(COMMAND.PROGRESS);
   }
 
-  /** @param {Recording} recording Only the first one counts. */
+  /**
+   * Sends the handler's response or the job's result to the C engine. Only the first call has an effect.
+   * @param {Recording} recording
+   */
   settle(recording) {
     if (this.stage !== "executing") return;
     this.stage = "settling";
@@ -320,7 +326,10 @@ class Exchange {
     if (!this.#last) this.#respondInTurn(recording);
   }
 
-  /** Resolves to the last reply of an execution: after settle(), or when the driver gives up. */
+  /**
+   * Resolves to the C engine's final reply, which comes after settle(), or when the engine stops waiting for the
+   * handler.
+   */
   async end() {
     const reply = await this.#nextReply();
     this.#report(reply, true);

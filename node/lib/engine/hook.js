@@ -53,8 +53,8 @@ class Hook {
   }
 
   /**
-   * Reports a request or job that has ended before it reached the driver, because of an error or because its client has
-   * left.
+   * Reports a request or job that has ended before it reached the C engine, because of an error or because its client
+   * has left.
    * @type {(settings: Settings, request: unknown, error?: unknown) => void}
    */
   reportEarlyEnd(settings, request, error) {

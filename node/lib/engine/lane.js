@@ -12,7 +12,8 @@ const REMIND_MS = 1000;
 // After a failed write, the response's size still counts against ROOM_BYTES for this long, because the engine keeps
 // retrying the write.
 const FAILED_WRITE_MS = 1000;
-// A response stops waiting if nothing was recorded for this long. A shorter hiccup must not let the whole queue in.
+// If the store records nothing for this long, a queued response is sent to the engine anyway. The time is long, so that
+// a brief stall of the store does not send the whole queue to the engine at once.
 const OUTAGE_MS = 10_000;
 
 /**
@@ -29,7 +30,7 @@ class Lane {
   /** @type {Map<Waiter, NodeJS.Timeout>} In the order of their arrival. */
   #waiters = new Map();
 
-  /** @param {number} size A body that exceeds the whole room goes alone. */
+  /** @param {number} size A body larger than ROOM_BYTES fits only when this lane is writing no other body. */
   #hasRoom(size) {
     return this.#usedBytes === 0 || this.#usedBytes + size <= ROOM_BYTES;
   }
@@ -78,9 +79,9 @@ class Lane {
   }
 
   /**
-   * Frees the room of a response whose exchange has ended.
+   * Frees the bytes that were reserved for a response, after the engine's final reply about that response.
    * @param {number} size
-   * @param {boolean} hasFailed The store has not taken it.
+   * @param {boolean} hasFailed True if the write to the store has failed.
    */
   leave(size, hasFailed) {
     if (hasFailed) {

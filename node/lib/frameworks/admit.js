@@ -18,10 +18,10 @@ const { guardRequest } = require("../http/request");
 /**
  * @typedef {object} Admission
  * @property {boolean} runs Whether to call the handler. If not, the other properties describe Idem's answer for the
- *   outer layers.
+ *   middleware or interceptors around the guard.
  * @property {number} [status] Undefined: there is nothing to send any more.
  * @property {Reply["code"]} [code] The code of a refusal.
- * @property {unknown} [value] Stands for the handler's result.
+ * @property {unknown} [value] The answer's body, which is used in place of the handler's result.
  */
 
 const REPLAYED = "Idempotent-Replayed";

@@ -82,14 +82,16 @@ function toNodeStream(body) {
  * @param {import("../http/execution").Execution | undefined} execution
  */
 function sendStream(settings, res, body, execution) {
-  // Node 24 and later throw if the destination is closed, and leave the source open.
+  // Destroy the source stream here if the response is already closed. From Node 24 on, pipeline() would throw for a
+  // closed destination, and leave the source open.
   if (res.destroyed) {
     execution?.giveUp();
     pipeline(body, new Writable({ write() {} }), () => {}).destroy();
     return;
   }
   execution?.capture();
-  // pipeline() has one error for a client that leaves and for a source that is destroyed.
+  // Track whether the client has left. The error from pipeline() does not show that, because a destroyed source stream
+  // causes the same error.
   let hasLeft = false;
   res.once("close", () => (hasLeft = !("readableAborted" in body && body.readableAborted)));
   pipeline(body, res, (error) => {

@@ -13,7 +13,7 @@ const { findFramework, refuseCall } = require("./wiring");
 
 const METHODS = Symbol("idem.methods");
 const IS_GUARD = Symbol("idem.isGuard");
-/** @type {WeakMap<object, import("../http/execution").Execution>} By their HTTP/2 requests. */
+/** @type {WeakMap<object, import("../http/execution").Execution>} Maps each HTTP/2 request to its execution. */
 const executions = new WeakMap();
 
 /** @type {(reply: any) => import("../base/response").Headers} */
@@ -58,7 +58,8 @@ function passOnError(request, _reply, error, done) {
 }
 
 /**
- * After an HTTP/2 cancel, Fastify drops a stream and never ends the response.
+ * Ends the execution if an HTTP/2 client cancels a streamed response, because Fastify then drops the stream and never
+ * ends the response.
  * @type {(request: any, reply: any, payload: any, done: () => void) => void}
  */
 function noteDroppedStream(request, reply, payload, done) {
@@ -76,7 +77,8 @@ function noteDroppedStream(request, reply, payload, done) {
  * @param {(options?: import("../..").Options, outer?: Settings, isShared?: boolean) => Settings} configure
  */
 function makePlugin(engine, configure) {
-  const SETTINGS = Symbol("idem.settings"); // Fastify's child contexts inherit the property with this name.
+  // The settings are stored on the app under this symbol, so Fastify's child contexts inherit them.
+  const SETTINGS = Symbol("idem.settings");
   /** @type {(app: any, options: import("../..").Options, ...more: unknown[]) => Promise<void>} */
   async function plugin(app, options, ...more) {
     if (findFramework([app, options])) return refuseCall(engine.settings, "idem.fastify", [app, options, ...more]);
@@ -128,7 +130,9 @@ function makePlugin(engine, configure) {
             ),
           );
         }
-        if (!(request.raw instanceof IncomingMessage)) tap(request.raw); // Node announces neither HTTP/2 requests nor injected ones.
+        // Start capturing the body here, because Node's diagnostics channel reports neither HTTP/2 requests nor those
+        // from Fastify's inject().
+        if (!(request.raw instanceof IncomingMessage)) tap(request.raw);
         done();
       },
     );

@@ -116,7 +116,7 @@ function foreseeResponse(request, error) {
 
 /** @type {(relay: Relay, settings: Settings, request: Request, framework: Framework) => Promise<Response>} */
 async function execute(relay, settings, request, framework) {
-  // A handler that stopped with its client would leave half of its work done.
+  // Replace the request's abort signal. A handler that aborted when its client left would leave its work half done.
   Object.defineProperty(request, "signal", { configurable: true, value: relay.signal });
   /** @type {{ error: unknown } | undefined} */
   let thrown;
@@ -200,7 +200,8 @@ async function guardFetch(engine, settings, request, framework) {
 /** @type {(engine: Engine, settings: Settings, handler: Function) => (request: any, ...more: any[]) => unknown} */
 function makeFetch(engine, settings, handler) {
   if (typeof handler !== "function") throw new TypeError("idem: fetch() takes a function from a Request to a Response");
-  if (process.env.NEXT_RUNTIME) checkVersion(settings, "next"); // So the build warns, before any request can fail.
+  // Check the version of Next.js now, so that any warning appears during the build, before a request can fail.
+  if (process.env.NEXT_RUNTIME) checkVersion(settings, "next");
   return async function idemGuard(request, ...more) {
     if (findFramework([request, ...more]) !== "fetch") return refuseCall(settings, "idem.fetch()", [request, ...more]);
     noteId(request);

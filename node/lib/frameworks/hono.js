@@ -9,8 +9,9 @@ const { guardFetch } = require("./fetch");
 const { findFramework, refuseCall } = require("./wiring");
 
 /**
- * After a handler's timeout, writes the reply directly to Node's socket. If Idem returned a Response instead, Hono
- * would drop the handler's later response. Returns false if it cannot write, and the client then keeps waiting.
+ * After a handler has timed out, writes Idem's error directly to Node's socket. Returning the error as a Response would
+ * make Hono discard the response that the handler produces later. Returns false if the socket cannot be written to, and
+ * the client then keeps waiting.
  * @type {(c: any, reply: import("../base/wire").Reply, earlier: import("../base/response").Headers) => boolean}
  */
 function dismiss({ env }, reply, earlier) {
@@ -44,7 +45,8 @@ function makeHono(engine, settings) {
         };
       },
     });
-    if (!response || c.env?.outgoing?.headersSent) return; // Hono reports a missing response.
+    // If the handler has produced no response, let Hono report that error.
+    if (!response || c.env?.outgoing?.headersSent) return;
     c.res = undefined; // Otherwise Hono would add the headers of the replaced response.
     c.res = response;
   };

@@ -23,7 +23,10 @@ const INTERCEPTORS = "__interceptors__";
 const OPTIONS = "idem:options";
 const GUARDS = "the store of IdemModule.forRoot()";
 
-/** @type {{ type: Function, name?: string | symbol }[]} The uses of the decorator that no start has checked yet. */
+/**
+ * @type {{ type: Function, name?: string | symbol }[]} The uses of the decorator that must still be checked when an
+ *   application starts.
+ */
 const unchecked = [];
 /** @type {(new (message: string, status: number) => Error) | undefined} */
 let HttpException;
@@ -54,7 +57,7 @@ function isRoute({ prototype }, name) {
 }
 
 /**
- * Also accepts a class without methods, because it can be the base class of controllers.
+ * Returns true if the class has routes. Also accepts a class without methods, which may be a controller's base class.
  * @param {Function} type
  */
 function mayBeController(type) {
@@ -64,7 +67,11 @@ function mayBeController(type) {
   return isBase || names.some((name) => isRoute(type, name));
 }
 
-/** @param {Settings} settings Nest calls interceptors only for routes. */
+/**
+ * Warns of each Idempotent() decorator that is not on a route or a controller, because Nest calls interceptors only for
+ * routes.
+ * @param {Settings} settings
+ */
 function warnOfMisplaced(settings) {
   for (const { type, name } of unchecked.splice(0)) {
     if (name ? isRoute(type, name) : mayBeController(type)) continue;
@@ -128,7 +135,7 @@ async function intercept(engine, settings, context, next) {
   }
   res.statusCode = status;
   if (answersItself(context)) response.send();
-  return [value]; // RxJS takes an array for an Observable.
+  return [value]; // RxJS accepts an array in place of an Observable.
 }
 
 /**

@@ -22,7 +22,7 @@ const arrivals = channel("http.server.request.start");
 /** @typedef {import("../options/options").Settings} Settings */
 /** @typedef {import("../engine/exchange").Identity["body"]} Body */
 
-/** @type {Set<string>} The headers that mark a request which a guard may want. */
+/** @type {Set<string>} The body of an arriving request is captured if the request has one of these headers. */
 const markers = new Set();
 let largestLimit = 0;
 let expectsForms = false;
@@ -38,7 +38,7 @@ class Tap {
   chunks = [];
   size = 0;
   isOver = false;
-  /** @type {(() => void) | undefined} Is set while a guard waits for the rest. */
+  /** @type {(() => void) | undefined} Is set while a guard waits for the rest of the body. */
   wake;
   /** @type {Buffer | undefined} */
   summary;
@@ -86,7 +86,7 @@ class Tap {
 }
 
 /**
- * Starts noting the body, unless some of it has passed already.
+ * Starts capturing the body, unless part of the body has already arrived.
  * @param {Request} req
  */
 function tap(req) {
@@ -119,7 +119,7 @@ function stopTapping() {
 }
 
 /**
- * From now on, notes the bodies that a guard with these settings may want.
+ * From now on, captures the body of each request that a guard with these settings may have to fingerprint.
  * @param {Settings} settings
  */
 function expectBodies({ options, contract, keyHeader, maxBody }) {

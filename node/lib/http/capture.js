@@ -1,4 +1,4 @@
-// Stands between a handler and its response. To the handler, all that it writes looks sent.
+// Intercepts a handler's writes to its response. To the handler, the data appears to have been sent.
 "use strict";
 const { isUint8Array } = require("node:util").types;
 const { checkStatus, getHeaders, setHeaders } = require("../base/response");
@@ -49,7 +49,8 @@ class Capture {
   #sink;
 
   /**
-   * Later middleware may wrap these methods, so they are never put back.
+   * Replaces the response's methods for writing. The originals are never restored, because later middleware may have
+   * wrapped the replacements.
    * @param {any} res
    * @param {Sink} sink
    */

@@ -22,7 +22,7 @@ async function decodeBody(coding, body) {
 }
 
 /**
- * Returns the reply with its body decoded, or else with its Content-Encoding.
+ * Returns the reply with its body decompressed. If that fails, keeps the body and adds a Content-Encoding header.
  * @param {import("../options/options").Settings} settings
  * @param {import("../base/wire").Reply} reply
  * @returns {Promise<import("../base/wire").Reply>}

@@ -38,7 +38,7 @@ class FinalBody {
   }
 
   /**
-   * Warns if the record has another body. An error page after the commit is no such change.
+   * Warns if the body that the application has sent differs from the committed record. Ignores a 5xx error page.
    * @type {(settings: import("../options/options").Settings, head: Head | undefined, reply: Reply) => Promise<void>}
    */
   async compare(settings, head, reply) {
@@ -48,7 +48,7 @@ class FinalBody {
     const coding = String(head.headers.get("content-encoding")?.[1] ?? "identity");
     if (coding !== "identity") {
       const decoded = await decodeBody(coding, start).catch(() => undefined);
-      if (!decoded || decoded.equals(reply.body)) return; // A body that cannot be decoded proves no change.
+      if (!decoded || decoded.equals(reply.body)) return; // Do not warn if the body cannot be decoded.
     }
     warnByRow(settings, "BODY_CHANGED", { id: reply.id });
   }

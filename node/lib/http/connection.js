@@ -37,8 +37,8 @@ class Connection {
   }
 
   /**
-   * Makes an ended socket look open while it has watchers. Otherwise Express's parsers would skip the body, sendFile()
-   * would never answer, and compression would stall.
+   * Makes an ended socket look open while a guarded request still uses it. Otherwise Express's parsers would skip the
+   * body, sendFile() would never answer, and compression would stall.
    */
   #hideEnd() {
     const open = { configurable: true, get: () => this.watchers.length > 0, set() {} };
@@ -79,7 +79,8 @@ function restoreSocket(socket) {
 }
 
 /**
- * Returns the connection from which the watcher must remove itself. With HTTP/2 there is none, and nothing is delayed.
+ * Registers a watcher, which is called when the request's connection closes. Returns the Connection, on which the
+ * caller must later call remove(). For HTTP/2 it returns undefined, and the watcher cannot delay the close.
  * @param {import("node:http").IncomingMessage} req
  * @param {import("node:http").ServerResponse} res
  * @param {Watcher} watcher

@@ -22,19 +22,20 @@ const findStatus = (error) => error.statusCode ?? error.status ?? error.response
 const hasOnly = (object, ...names) => Object.keys(object ?? {}).join() === names.join();
 
 /**
- * Recognizes the errors of login middleware that does not mark them. Their names are not enough, because the clients
- * of other APIs use the same ones.
+ * Recognizes errors from login middleware that lack a flag such as `expose`. Checking error.name is not enough, because
+ * client libraries for other APIs use the same names.
  * @param {any} error
  */
 function isFromLogin(error) {
-  // express-oauth2-jwt-bearer sets only this header. Another API's response would have more headers, or lower-case
-  // names.
+  // Errors from express-oauth2-jwt-bearer have only the header WWW-Authenticate. An error that wraps another API's
+  // response would have more headers, or lower-case header names.
   if (hasOnly(error.headers, "WWW-Authenticate")) return true;
   // express-jwt and express-jwt-permissions
   if (error.name === "UnauthorizedError" && error.code && error.inner) return findStatus(error.inner) === undefined;
   // Passport's error has exactly these enumerable properties. In an ordinary Error, "message" is not enumerable.
   if (error.name === "AuthenticationError") return hasOnly(error, "name", "message", "status");
-  return error.code === "FAST_JWT_MISSING_SIGNATURE"; // The other codes of @fastify/jwt begin with FST_.
+  // isForeign() recognizes the other errors of @fastify/jwt by the prefix FST_, which only this code lacks.
+  return error.code === "FAST_JWT_MISSING_SIGNATURE";
 }
 
 /**
@@ -44,7 +45,8 @@ function isFromLogin(error) {
  */
 function isForeign(error) {
   if (!error || typeof (error.getStatus ?? error.getResponse) === "function") return false;
-  // http-errors and Boom also add their marks to the errors of axios, got, stripe and AWS.
+  // Check for errors of axios, got, stripe and AWS first, because http-errors and Boom can add `expose` or `isBoom` to
+  // those errors too.
   if (error.response?.headers || error.raw?.headers || error.$metadata?.httpStatusCode) return true;
   if (typeof error.expose === "boolean" || error.isOperational || error.isBoom) return false;
   if (error.constructor?.__h3_error__ || (error.name === "HTTPError" && "unhandled" in error))
@@ -85,11 +87,11 @@ const passOn = (error, _req, _res, next) => next(error);
 /** @type {(layer: any) => boolean} Express knows an error handler by its four parameters. */
 const handlesErrors = (layer) => layer.handle?.length === 4;
 
-/** @param {{ stack: any[] }} router Or a route. */
+/** @param {{ stack: any[] }} router An Express router or route. */
 function restoreStack(router) {
   searched.delete(router.stack);
   for (const layer of router.stack) unwrapMethod(layer, "handle");
-  // A running request has an index into the old array, and would skip a layer if that array became shorter.
+  // Make a new array. A running request has an index into the old array, and would skip a layer if that array shrank.
   const kept = router.stack.filter((layer) => !addedLayers.has(layer));
   if (kept.length < router.stack.length) router.stack = kept;
 }
@@ -97,7 +99,7 @@ function restoreStack(router) {
 /** @type {(router: any) => boolean} */
 const needsSearch = (router) => Array.isArray(router?.stack) && searched.get(router.stack) !== router.stack.length;
 
-/** @param {any} router Or a route. */
+/** @param {any} router An Express router or route. */
 function wrapErrorHandlers(router) {
   if (!needsSearch(router)) return;
   const { stack } = router;

@@ -1,4 +1,5 @@
-// One run of an HTTP handler: collects its response, has it recorded, and sends the client what the driver decides.
+// One run of an HTTP handler: collects its response, and passes it to the C engine to be recorded. The engine's reply
+// (see REPLY) decides what the client gets.
 //
 // The handler's output arrives through takeHead(), takeChunk() and takeEnd(). Separately, #sent tracks what the client
 // has received:
@@ -6,9 +7,9 @@
 //   nothing -- an event stream, a large body, or the option stream --> stream
 //   nothing -- REPLACE, FAIL, or a response that has bypassed Idem --> other
 //
-// If the driver replies RELEASE, the rest of the response is sent. Any other final reply aborts a stream, unless the
-// handler's transaction has committed. After the reply LATE (a timeout), or once the client has left, the handler's
-// output is recorded but not sent.
+// If the engine replies RELEASE, the client gets the rest of the handler's response. Any other final reply aborts a
+// stream, unless the handler's transaction has committed. After the reply LATE (a timeout), or once the client has
+// left, the handler's output is recorded but not sent.
 "use strict";
 const { warn } = require("../base/report");
 const {
@@ -40,8 +41,8 @@ class Execution {
   /** The handler has thrown another API's error. */
   hasForeignError = false;
   /**
-   * True if the handler has returned a status below 400. A later error from outer middleware then does not prove that
-   * the request had no effect.
+   * True if the handler has returned a status below 400. If outer middleware later turns that into an error, the error
+   * status does not prove that the request had no effect.
    */
   hasSucceeded = false;
   /** @type {"nothing" | "stream" | "other"} What the client has got so far. */
@@ -65,7 +66,7 @@ class Execution {
    */
   #finalByte;
   #progressAt = 0;
-  /** @type {FinalBody | undefined} Only with a transaction. */
+  /** @type {FinalBody | undefined} Is set only if the route has the option "transaction". */
   #finalBody;
   #exchange;
   #settings;
@@ -89,12 +90,16 @@ class Execution {
     this.#connection = connection;
     /** @param {Reply} reply */
     const onTimeout = (reply) => (reply.type === REPLY.CLOSE ? res.destroy() : this.answer(reply));
-    // Assigned through a variable, so that V8 frees the request sooner: see Tap in body.js.
+    // Assign the function through a variable. V8 would allocate a directly assigned function in the old generation,
+    // where it would keep the request alive longer. See Tap in body.js.
     exchange.onTimeout = onTimeout;
     if (connection?.delayed) this.delaysClose(true);
   }
 
-  /** @returns {Capture} From now on, it takes what is written to the response. */
+  /**
+   * Starts intercepting all writes to the response, unless that has already begun.
+   * @returns {Capture}
+   */
   capture() {
     return (this.#capture ??= new Capture(this.#res, this));
   }
@@ -147,7 +152,7 @@ class Execution {
     const isMixed =
       (res.statusCode >= 400 && res.statusCode !== status) ||
       !Object.is(Number(res.getHeader("content-length") ?? length), length);
-    // A handler that sees the close may fail, or end before it has written everything.
+    // Detect a response that may be incomplete. A handler that sees its connection close may fail, or stop writing.
     const mayBeCut =
       (this.#sawClose || res.destroyed || res.stream?.destroyed) &&
       (status === 500 || (this.#capture && size !== length && (this.#size > 0 || (size === 0 && status === 200))));
@@ -288,7 +293,7 @@ class Execution {
     this.#clientLeft = true;
   }
 
-  /** @param {Reply} reply The last one, or LATE. */
+  /** @param {Reply} reply The C engine's final reply, or its reply LATE if the handler has timed out. */
   answer(reply) {
     if (!this.#capture && this.#res.headersSent) this.#sent = "other";
     if (this.#sent === "other") return;

@@ -1,4 +1,4 @@
-// Calls the options' functions about an HTTP request, and gathers what the driver needs of it.
+// Identifies an HTTP request for the C engine, using the application's callbacks such as scope() and key().
 "use strict";
 const { OutgoingMessage } = require("node:http");
 const { applyWhole, chooseOutcome, getHeaders, listFields } = require("../base/response");
@@ -19,13 +19,18 @@ const { unpack } = require("./coding");
  * @property {string} [target] The URL as the client sent it, in case the request's URL has been rewritten.
  */
 
-/** @type {(value: any) => boolean} Awaiting any other value would cost a promise and a turn of the microtask queue. */
+/**
+ * @type {(value: any) => boolean} Lets callers skip "await" for a plain value, which saves a promise and a microtask.
+ */
 const isThenable = (value) => typeof value?.then === "function";
 
 /** @type {(settings: Settings, req: Request) => boolean} */
 const isOptional = (settings, req) => settings.optionalMethods.includes(req.method ?? "");
 
-/** @type {(settings: Settings, req: Request) => boolean} Tells whether a request without a key needs no verdict. */
+/**
+ * @type {(settings: Settings, req: Request) => boolean} Returns whether a request without a key passes unguarded,
+ *   without asking the C engine.
+ */
 const passesKeyless = (settings, req) => settings.keylessMethods.includes(req.method ?? "");
 
 /** @type {(req: Request, view: View) => string} */
@@ -35,17 +40,18 @@ const formatLine = (req, view) => `${req.method} ${view.target ?? req.originalUr
  * Lists the request's headers, including changes by earlier middleware.
  * @param {Settings} settings
  * @param {Request} req
- * @param {string} [key] The result of findKey(). It replaces the key's header, which an option's function may have
- *   changed since.
+ * @param {string} [key] The result of findKey(). It is used as the value of the key's header, because a callback such
+ *   as scope() may have changed that header after findKey() ran.
  */
 function listRequestFields({ keyHeader }, { headers, rawHeaders }, key) {
   const fields = [];
   for (const name in headers) {
-    // Middleware can keep anything there, but Node's own headers are texts under names in lower case.
+    // Skip other data that middleware has stored in req.headers. Node's own headers are strings with lower-case names.
     const value = name === keyHeader ? key : headers[name];
     if (typeof value !== "string" || name !== name.toLowerCase()) continue;
     fields.push(name, value);
-    // Node joins the lines of a header with commas, but the driver must see that a key came twice.
+    // Node joins repeated headers with commas. If the key's header came more than once, list it twice, so that the C
+    // engine notices.
     if (name !== keyHeader || !value.includes(",")) continue;
     if ((rawHeaders ?? []).filter((text, i) => i % 2 === 0 && text.toLowerCase() === name).length > 1)
       fields.push(name, value);
@@ -68,8 +74,8 @@ function findKey({ options, keyHeader, rules }, req, { args }) {
 }
 
 /**
- * Gathers what the driver needs to identify a request. On a route without a contract, it returns early if the key or
- * the scope is missing, because the driver then refuses the request.
+ * Gathers what the C engine needs to identify a request. On a route without a contract, it returns early if the key or
+ * the scope is missing, because the engine then refuses the request.
  * @param {Settings} settings
  * @param {Request} req
  * @param {View} view
@@ -114,7 +120,7 @@ async function identify(settings, req, view, key, readBody) {
   if (options.fingerprint) {
     const operation = await options.fingerprint(...args);
     if (typeof operation !== "string") throw new TypeError("idem: the option fingerprint must return a string");
-    // Pass bytes, so that words such as "undefined" are not refused, as they are in a key.
+    // Pass bytes, because the engine refuses a string that contains a word such as "undefined".
     identity.operation = Buffer.from(operation);
   }
   let body = /** @type {any} */ (readBody(req, settings));
@@ -150,7 +156,7 @@ async function ask(settings, request, attempt) {
 
 /** @type {(engine: import("../engine/engine").Engine, settings: Settings, req: Request, view: View, status: number) => void} */
 function reportKeyless(engine, settings, req, view, status) {
-  // With a contract, the request's Exchange has already counted the bypass.
+  // Count the request as a bypass. On a route with a contract, it was already counted when the C engine replied.
   if (!settings.contract) engine.counters.requests.bypass++;
   // With the option "label", omit the path, which may hold secrets.
   const line = settings.options.label ? "" : formatLine(req, view);

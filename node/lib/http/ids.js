@@ -3,11 +3,12 @@
 const { randomBytes } = require("node:crypto");
 const { toObject } = require("../base/wire");
 
-// A bundler can give the guard and the handler separate copies of this package.
+// Use a global symbol, because a bundler can give the guard and the handler separate copies of this package.
 const ID = Symbol.for("idem.requestId");
 
 /**
- * Notes that a guard passes the request on. If the verdict has no id, that of an outer guard stays.
+ * Marks the request as having passed a guard, and stores the request id from the engine's reply. If the reply has no
+ * id, keeps any id that an outer guard has stored.
  * @type {(request: any, verdict?: import("../base/wire").Reply) => void}
  */
 function noteId(request, verdict) {
@@ -24,7 +25,7 @@ function shareId(request, other) {
 function getRequestId(request) {
   const id = request?.raw?.[ID] ?? request?.req?.[ID] ?? request?.[ID];
   if (!id) {
-    // With a random id, each retry would repeat the jobs.
+    // Throw instead of returning a random id, because with a random id each retry would repeat the jobs.
     throw new TypeError(
       "idem: requestId() got a request that has not gone through a guard. " +
         "Guard the route, and pass the handler's own request (in Hono and Koa, its context).",

@@ -1,5 +1,5 @@
-// One run of a fetch handler: reads its Response, has it recorded, and makes the Response for the client.
-// execution.js does the same for Node's own responses.
+// Handles one execution of a fetch handler: reads the handler's Response, passes it to the engine to be recorded, and
+// makes the Response for the client. execution.js does the same for Node's own responses.
 "use strict";
 const { OutgoingMessage } = require("node:http");
 const { setImmediate } = require("node:timers/promises");
@@ -60,7 +60,7 @@ class Relay {
   isOriginal = false;
   /** The head of the handler's response. */
   #original = { status: 0, statusText: "", headers: /** @type {[string, string][]} */ ([]) };
-  /** @type {import("../base/response").Head | undefined} That head as it is recorded. */
+  /** @type {import("../base/response").Head | undefined} The status and headers that are recorded. */
   #head;
   /** @type {Buffer[]} The body so far, unless that exceeds maxResponse. */
   #chunks = [];
@@ -75,11 +75,11 @@ class Relay {
   #isStream = false;
   #clientLeft = false;
   #stopper = new AbortController();
-  /** @type {(response: Response) => void} Only the first call counts. */
+  /** @type {(response: Response) => void} Gives the client its Response. Only the first call has an effect. */
   #answer = ignore;
   /** @type {(value?: unknown) => void} */
   #resume = ignore;
-  /** @type {FinalBody | undefined} Only with a transaction. */
+  /** @type {FinalBody | undefined} Is set only if the route has the option "transaction". */
   #finalBody;
   #exchange;
   #settings;
@@ -116,7 +116,8 @@ class Relay {
       if (!dismiss) this.#answer(toResponse(reply, this.#earlier));
       this.leave();
     };
-    // Assigned through a variable, so that V8 frees the request sooner: see Tap in body.js.
+    // Assign the function through a variable. V8 would allocate a directly assigned function in the old generation,
+    // where it would keep the request alive longer. See Tap in body.js.
     this.#exchange.onTimeout = onTimeout;
     result
       .then((produced) => this.#record(produced))
@@ -133,7 +134,7 @@ class Relay {
     });
   }
 
-  /** From now on, the handler's output is only recorded. */
+  /** From now on, the handler's output is recorded, but not sent to the client. */
   leave() {
     this.#clientLeft = true;
     this.#client?.close();
@@ -171,9 +172,9 @@ class Relay {
   }
 
   /**
-   * Returns the size of the body, or undefined if it has broken off.
+   * Reads the body and returns its size, or undefined if the stream fails or is aborted.
    * @param {ReadableStreamDefaultReader} reader
-   * @param {number} length As announced, or NaN.
+   * @param {number} length The Content-Length, or NaN.
    */
   async #read(reader, length) {
     const { maxResponse, streams, timeout } = this.#settings;
@@ -237,12 +238,13 @@ class Relay {
 
   /** @param {Buffer} chunk */
   async #pass(chunk) {
-    if (!this.#client) return setImmediate(); // Yield, or an endless source would block the event loop.
+    // Without a client there is no backpressure. So yield to the event loop, or an endless stream would block the loop.
+    if (!this.#client) return setImmediate();
     this.#client.enqueue(chunk);
     if (Number(this.#client.desiredSize) <= 0) await new Promise((resolve) => (this.#resume = resolve));
   }
 
-  /** @param {Reply} reply The last one. */
+  /** @param {Reply} reply The C engine's final reply. */
   #finish(reply) {
     const client = this.#client;
     this.#client = undefined;

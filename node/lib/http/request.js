@@ -1,4 +1,4 @@
-// Guards one of Node's HTTP requests, in any framework: asks the driver, and then runs the handler or answers.
+// Guards one of Node's HTTP requests, in any framework: asks the C engine, and then runs the handler or answers.
 "use strict";
 const { advise } = require("../base/advice");
 const { IdemError, toError, warn } = require("../base/report");
@@ -72,7 +72,8 @@ function answer(settings, res, reply, framework) {
   try {
     framework.takeOver?.();
     if (res.headersSent) return; // Other middleware has answered, for example at its timeout.
-    if (reply.type === REPLY.PASS) reply = settings.standIns.lostBefore; // The request was withdrawn.
+    // The reply is PASS here only if the request was cancelled. The handler must not run then, so send a refusal.
+    if (reply.type === REPLY.PASS) reply = settings.standIns.lostBefore;
     if (framework.answer) return framework.answer(reply);
     applyReply(res, reply);
     res.end(reply.body);

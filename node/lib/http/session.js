@@ -60,7 +60,7 @@ function addLayer({ request, response }) {
   if (request.method !== "GET" && request.method !== "HEAD") response[LAYER] = new Layer(response);
 }
 
-/** From now on, adds a Layer to each response, except for GET and HEAD. */
+/** From now on, wraps the methods of each response with the class Layer, unless the request is a GET or HEAD. */
 function expectForms() {
   arrivals.subscribe(addLayer);
 }

@@ -1,4 +1,5 @@
-// What the package knows about a request. A WeakMap would slow the garbage collector down.
+// The package's state for each request. It is a property of the request, because a WeakMap would slow down garbage
+// collection.
 "use strict";
 
 const STATE = Symbol("idem.state");
@@ -14,11 +15,11 @@ class State {
   tap;
   /** @type {import("./execution").Execution | undefined} Is told of the handler's errors. */
   execution;
-  /** Whether the response is that of a guarded execution, or Idem's own. */
+  /** True if the request is guarded: its response comes either from a guarded execution or from Idem itself. */
   isRecorded = false;
   /** @type {{ error: unknown } | undefined} What the interceptor for NestJS has thrown. */
   failure;
-  /** @type {any} The values behind the accessors of errors.js. */
+  /** @type {any} The values of req.route and req.next, once errors.js has replaced those properties with accessors. */
   watched;
 }
 

@@ -1,15 +1,16 @@
-// Refuses a request that reaches a second guard, where it would wait for the claim that it took at the first guard.
+// Refuses a request that reaches a second guard. Otherwise that guard would treat the request as a duplicate of itself,
+// and wait.
 //
-// The first guard may release the key only if no application code ran between the two guards. The call stack shows
-// whether any did. Synchronous middleware in between is still on the stack. If the middleware has awaited something,
-// the first guard is no longer on the stack.
+// After that refusal, the key can be released only if no application code ran between the two guards, because such code
+// may have had an effect. The call stack shows whether any ran. Synchronous middleware in between is still on the
+// stack. If the middleware has awaited something, the first guard is no longer on the stack.
 "use strict";
 const { dirname } = require("node:path");
 const { IdemError } = require("../base/report");
 const { getState } = require("./state");
 
-// Matches the source files of routers, which only pass a request on. A bundled router counts as application code, so
-// the key is not released.
+// Matches the source files of routers, which only pass a request on and have no effect. A bundled router does not match
+// and counts as application code, so the key is not released after a second guard's refusal.
 const ROUTER =
   /\/node_modules\/(router\/(lib\/)?\w+|express\d?\/lib\/(application|express|router\/\w+)|koa-compose\/index|@koa\/router\/\w+\/\w+|hono\/dist\/(cjs\/)?(compose|hono-base))\.m?js$/;
 

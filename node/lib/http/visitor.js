@@ -7,7 +7,10 @@ const { getState } = require("./state");
 /** @typedef {import("../base/response").Response} Response */
 
 const arrivals = channel("http.server.request.start");
-/** @type {Set<{ settings: import("../options/options").Settings }>} The open engines that have such a route. */
+/**
+ * @type {Set<{ settings: import("../options/options").Settings }>} The open engines that have a route which needs the
+ *   visitor cookie.
+ */
 const engines = new Set();
 let skipsWrites = false;
 
@@ -22,21 +25,30 @@ function listEntries(headers) {
 /** @type {(entry: Entry) => boolean} */
 const isSetCookie = ([name]) => /^set-cookie$/i.test(name);
 
-/** @type {(res: Response, given: Entry[]) => string[]} The given headers replace those that were set. */
+/**
+ * Lists the response's header names and values. The headers given to writeHead() override those already set on res.
+ * @type {(res: Response, given: Entry[]) => string[]}
+ */
 function listResponseFields(res, given) {
   const names = given.map(([name]) => String(name).toLowerCase());
   const all = [...Object.entries(res.getHeaders()).filter(([name]) => !names.includes(name)), ...given];
   return all.flatMap(([name, value]) => [value].flat().flatMap((line) => [String(name), String(line)]));
 }
 
-/** @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns a line for each Set-Cookie. */
+/**
+ * @type {(req: any, hasTls: boolean, status: number, fields: string[]) => string} Returns the Set-Cookie values to add,
+ *   separated by line feeds, or "".
+ */
 function makeCookie(req, hasTls, status, fields) {
   const [engine] = engines;
   const target = String(req.originalUrl ?? req.url);
   return engine?.settings.rules.makeVisitorCookie(status, hasTls, target, req.rawHeaders, fields) ?? "";
 }
 
-/** @type {(res: Response, headers: any, cookie: string) => unknown} Returns the headers for writeHead(), in their own form. */
+/**
+ * @type {(res: Response, headers: any, cookie: string) => unknown} Adds the cookie. Returns the headers to pass to
+ *   writeHead(), in the same format as "headers".
+ */
 function addCookie(res, headers, cookie) {
   const entries = [...listEntries(headers)];
   const last = entries.findLastIndex(isSetCookie);
@@ -52,7 +64,10 @@ function addCookie(res, headers, cookie) {
   return Array.isArray(headers[0]) ? entries : entries.flat();
 }
 
-/** @type {(req: any, res: Response, given: Entry[]) => boolean} This check spares most responses the call to the engine. */
+/**
+ * @type {(req: any, res: Response, given: Entry[]) => boolean} Returns false if Idem's cookie certainly needs no
+ *   change. That saves most responses a call to the engine.
+ */
 function mayChangeCookie(req, res, given) {
   if (res.headersSent || getState(req).isRecorded || (skipsWrites && req.method !== "GET")) return false;
   return (
@@ -61,11 +76,13 @@ function mayChangeCookie(req, res, given) {
 }
 
 /**
- * Sessions set their cookies in wrappers of writeHead(). This one is made first, so it runs after theirs.
+ * Wraps writeHead() to add Idem's cookie. Session middleware installs its own wrapper later, which therefore runs
+ * first. So Idem's wrapper sees the session's cookies.
  * @param {any} message
  */
 function watchResponse({ request, response }) {
-  const hasTls = Boolean(request.socket?.encrypted); // A request loses its socket when its body is abandoned.
+  // Read this now, because a request loses its socket when its body is abandoned.
+  const hasTls = Boolean(request.socket?.encrypted);
   const own = Object.hasOwn(response, "writeHead") ? response.writeHead : undefined;
   /** @type {(status: number, ...rest: unknown[]) => unknown} */
   response.writeHead = (status, ...rest) => {
@@ -95,8 +112,8 @@ function forgetVisitors(engine) {
 }
 
 /**
- * From now on, only responses to GET can get the cookie. Guards for the Fetch API, as in Hono, need this because they
- * cannot set isRecorded for Node's request.
+ * From now on, adds Idem's visitor cookie only to responses to GET. A guarded response must not get the cookie, and
+ * isRecorded normally prevents that. But guards for the Fetch API, as in Hono, cannot set isRecorded on Node's request.
  */
 function skipWrites() {
   skipsWrites = true;

@@ -11,7 +11,7 @@ const { joinState } = require("./transaction");
 const NO_SCHEMA = "3F000"; // an SQLSTATE
 
 /**
- * Returns false for the store "memory:", which is for tests. With that store, the driver records the result after the
+ * Returns false for the store "memory:", which is for tests. With that store, the C engine records the result after the
  * commit.
  * @param {Settings} settings
  */
@@ -53,7 +53,9 @@ function addTransaction({ transaction: db, codec }, settings, exchange, verdict,
         throw error;
       });
     };
-    addUser(); // Delay the package's cleanup, because the work can outlast the timeout of close().
+    // The work can outlast close(). So delay the cleanup that runs when the last Idem object is closed (see
+    // lifetime.js).
+    addUser();
     joinState();
     const workIn = async (/** @type {unknown} */ tx) => work(run, tx);
     await inTransaction(db, true, workIn, conclude, isTooLate).finally(removeUser);

@@ -37,8 +37,8 @@ const OF_ROUTES_TOO = [
 const OPTIONS = [...OF_ROUTES_TOO, "notExecuted", "firstResult", "step", "retryOn", "retryUnsent", "codec"];
 
 const RECENT_MAX = 4096;
-// After its timeout, a job is given up after at most ten more minutes, which is also the default for routes. The extra
-// time is also limited to LATE_MAX_TIMEOUTS times the job's timeout.
+// Some jobs keep their claim after their timeout: see waitForEnd(). They are given up after at most ten more minutes,
+// as a route's handler is by default. The extra time is also limited to LATE_MAX_TIMEOUTS times the job's timeout.
 const LATE_MAX_MS = 10 * 60 * 1000;
 const LATE_MAX_TIMEOUTS = 100;
 
@@ -244,8 +244,8 @@ async function runJob(engine, job, work) {
   if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
   else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
   if (job.retryUnsent) work = releaseIfUnsent(work);
-  // Do this only for createIdem(). Programs that use Idem.open() may rely on retryOn to release the key after a
-  // redirect.
+  // With createIdem(), do not pass Next.js's redirect errors to the option retryOn. With Idem.open(), do pass them,
+  // because such programs may rely on retryOn to release the key after a redirect.
   if (engine.isLazy) job = hideNavigation(job);
   if (verdict.type === REPLY.PASS)
     return chooseResult(job, settings, await execute(job, settings, verdict, work, () => {}), verdict);
@@ -262,7 +262,7 @@ async function runJob(engine, job, work) {
     const message = "A job has thrown after its timeout, so its caller did not get the error.";
     if (!endedInTime) working.catch((error) => warn(settings, "not-sent", message, { id: verdict.id, error }));
   });
-  // If the driver has failed, the reply does not include the work's error. So rethrow that error here.
+  // REPLY.FAIL from the C engine does not include an error that the work has thrown. So rethrow that error here.
   if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
   return reply.answer === ANSWER.OWN
     ? chooseResult(job, settings, await working, reply)

@@ -1,4 +1,5 @@
-// Converts between the results and errors of jobs and the driver's messages. src/host/job.c makes their records.
+// Converts jobs' results and errors to and from the C engine's messages. src/host/job.c turns the messages into
+// records.
 "use strict";
 const { createHash } = require("node:crypto");
 const { isUint8Array } = require("node:util").types;
@@ -11,7 +12,8 @@ const { isNavigation } = require("../compat/next");
 /** @typedef {import("../..").Codec<any, any>} Codec */
 
 /**
- * JSON.stringify() would write a Map, an Error and their like as {}, and so make different inputs equal.
+ * A replacer that throws for a Map, an Error and similar values. JSON.stringify() would write them as {}, and so make
+ * different inputs equal.
  * @type {(name: string, value: unknown) => unknown}
  */
 function refuseOpaque(_name, value) {
@@ -52,7 +54,11 @@ async function listForm(form) {
   return fields;
 }
 
-/** @type {(settings: Settings, value: unknown) => void} A serializer such as Nest's hides fields by their object's class. */
+/**
+ * Warns if a result holds a class instance. The class is lost in the record, so a serializer such as Nest's can no
+ * longer hide the instance's secret fields.
+ * @type {(settings: Settings, value: unknown) => void}
+ */
 function warnOfClass(settings, value) {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return;
   const name = Object.getPrototypeOf(value)?.constructor?.name;
@@ -99,7 +105,7 @@ function toResponse(result, settings, codec) {
 }
 
 /**
- * The work is done, so a result that cannot be kept must still be recorded as done.
+ * Encodes a job's result. If that fails, warns and returns no body, because the job must still be recorded as done.
  * @type {(result: unknown, settings: Settings, codec?: Codec) => { isBytes: boolean, body: Bytes | undefined }}
  */
 function toRecording(result, settings, codec) {

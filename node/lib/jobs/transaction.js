@@ -6,7 +6,8 @@
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { undoAtLastClose } = require("../base/lifetime");
 
-// The key and the members are those of helpers/node/shared.js.
+// This symbol and these members must match helpers/node/shared.js, because all copies of idem-transaction in a process
+// share the same state.
 const KEY = Symbol.for("idem-transaction.shared.1");
 const members = {
   scopes: new AsyncLocalStorage(),

@@ -18,7 +18,8 @@ const CHANNELS = [
   "http.client.response.finish",
 ];
 const CAUSES_MAX = 8;
-// Another job's request that is still connecting gets about a second to fail too.
+// A job that has failed to connect releases its key only if all requests that the process made during the job have also
+// failed to connect. Wait up to about a second for the requests that are still pending.
 const PAUSE_MS = 5;
 const PAUSES_MAX = 200;
 
@@ -36,7 +37,11 @@ const watches = new Set();
 const requests = new WeakMap();
 let count = 0;
 
-/** @type {(message: any) => void} undici shares its connections, so this can run in another job's context. */
+/**
+ * Finds the job by its request, not by the async context. undici shares connections, so this function can run in
+ * another job's context.
+ * @type {(message: any) => void}
+ */
 function noteError({ request, error }) {
   const known = requests.get(request);
   if (!known || known.isRefused || !isFromConnecting(error)) return;
@@ -68,7 +73,8 @@ function isFromConnecting(error) {
 
 /** @type {(thrown: any, watch: Watch) => boolean} */
 function comesFromRefusal(thrown, { codes }) {
-  // Clients copy the error's code, or keep it as a cause or a detail. got can report its failed write instead.
+  // HTTP libraries copy the connection error's code, or keep that error in "cause" or "detail". The library "got" can
+  // instead report that its write to the socket has failed.
   for (let depth = 0; codes.size > 0 && thrown && depth < CAUSES_MAX; depth++, thrown = thrown.cause ?? thrown.detail)
     if (codes.has(thrown.code) || thrown.code === "ERR_SOCKET_CLOSED_BEFORE_CONNECTION") return true;
   return false;

@@ -1,7 +1,8 @@
 // The option opentelemetry, which takes the application's own copy of @opentelemetry/api.
 "use strict";
 
-// getRPCMetadata() of @opentelemetry/core reads this key. Applications need not depend on that package.
+// The context key that getRPCMetadata() of @opentelemetry/core reads. It is copied here, so that applications need not
+// install that package.
 const REQUEST_KEY = "OpenTelemetry SDK Context Key RPC_METADATA";
 
 /** @type {(api: any) => import("../engine/hook").Listener} Returns a hook that puts each result on its span. */
@@ -14,7 +15,8 @@ function makeAnnotator({ context, createContextKey, trace }) {
   const requestKey = createContextKey(REQUEST_KEY);
   return ({ result, code, id, attempt }) => {
     const active = context.active();
-    // The request's span comes first, because the active span may be a middleware's. A job can outlast its request.
+    // Prefer the request's span, because the active span may be a middleware's. Skip a span that has ended, because a
+    // job can outlast its request.
     const span = [active.getValue(requestKey)?.span, trace.getSpan(active)].find((each) => each?.isRecording());
     span?.setAttributes({
       "idempotency.result": result,

@@ -34,26 +34,31 @@ const SAMPLES = [
   ["idempotency_doubts_exact", "min", "Whether all keys in doubt are counted."],
   ["idempotency_doubt_expiry_seconds", "min", "The time until the first key in doubt expires."],
 ];
-// The engine answers from its memory, but only once the store is open. An AggregatorRegistry gives up after 5 s.
+// The timeout for reading the store's metrics. The engine answers from its memory, but only once the store is open. The
+// timeout is below the 5 s after which prom-client's AggregatorRegistry gives up.
 const READ_MS = 3000;
 const EXPORTER = Symbol.for("idem-middleware.exporter.1");
 
 /**
- * Returns the alias under which a sample is registered. Applications that copied the Prometheus example of earlier
- * releases register the real name during a scrape. That scrape would fail if the name were taken.
+ * Returns the alias under which a sample is registered. The real name must stay unregistered, because applications that
+ * copied the Prometheus example of earlier releases register it during a scrape. If the name were taken, the scrape
+ * would fail.
  * @param {string} name
  */
 const toAlias = (name) => `idem_exports_${name}`;
 
 /**
- * Makes the series that the alerts watch. An alert misses the first event of a series that does not start at 0.
+ * Starts the counters of these results at 0. Otherwise a Prometheus alert would miss their first increase.
  * @this {any}
  */
 function addZeros() {
   for (const result of ["in_doubt", "store_error", "bypass"]) this.inc({ result }, 0);
 }
 
-/** @type {(engine: Engine) => Promise<Sample[]>} A rejection would also fail the application's own metrics. */
+/**
+ * @type {(engine: Engine) => Promise<Sample[]>} Reports the store as down instead of rejecting, because a rejection
+ *   would fail the scrape of the application's own metrics too.
+ */
 async function readSafely(engine) {
   let timer;
   const overdue = new Promise((_resolve, reject) => {
@@ -162,7 +167,7 @@ function checkClient({ Counter, Gauge, register }) {
         "For a registry of your own, give it { ...prometheus, register }",
     );
   }
-  // Earlier versions cannot wait for a metric.
+  // Before prom-client 13, a metric's get() cannot return a promise.
   if (!new Gauge({ name: "probe", help: "probe", registers: [] }).get().then)
     throw new TypeError("idem: the option prometheus needs prom-client 13 or later");
 }

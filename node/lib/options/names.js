@@ -1,10 +1,13 @@
-// Turns JavaScript values into scopes and keys. The driver joins their parts, and refuses a scope or key that was built
-// from a missing value, such as "user:undefined".
+// Turns JavaScript values into scopes and keys. The C engine joins their parts, and refuses a scope or key that was
+// built from a missing value, such as "user:undefined".
 "use strict";
 const { isUint8Array } = require("node:util").types;
 
 /** @typedef {import("./rules").Rules} Rules */
-/** @typedef {{ name: import("../base/wire").Name | undefined, trust: number }} Scope Its trust is 0, or one of TRUST. */
+/**
+ * @typedef {{ name: import("../base/wire").Name | undefined, trust: number }} Scope "trust" is a value of TRUST, or 0
+ *   if the application has not said whether the scope is verified.
+ */
 
 const TRUST = new Map([
   ["verified", 1],
@@ -14,8 +17,8 @@ const TRUST = new Map([
 const NO_SCOPE = { name: undefined, trust: 0 };
 const CREDENTIAL_NAME = /token|secret|session|key|password|jwt|^(sid|jti)$/i;
 const NAME = /^[^\t\n]{1,255}$/;
-// The driver checks every scope and key when an exchange begins. One that matches this pattern is checked earlier, so
-// that the functions of other options are not called in vain.
+// The C engine checks every scope and key when it gets the request. A scope or key that matches this pattern is checked
+// earlier, so that later callbacks such as label() are not called in vain.
 const SUSPECT = /undefined|null|\[object /;
 
 /** @type {(part: import("../base/wire").Bytes) => boolean} */
@@ -32,7 +35,10 @@ function toText(what, value) {
 /** @type {(what: string, value: unknown) => import("../base/wire").Bytes} */
 const toPart = (what, value) => (isUint8Array(value) ? value : toText(what, value));
 
-/** @type {(rules: Rules, what: string, value: unknown) => string} Returns the text of a key or a step, or "" for none. */
+/**
+ * @type {(rules: Rules, what: string, value: unknown) => string} Returns the text of a key or of a job's option "step",
+ *   or "" for none.
+ */
 function toName(rules, what, value) {
   const text = toText(what, value);
   return SUSPECT.test(text) ? rules.joinName(what, text, false).toString() : text;
@@ -58,8 +64,9 @@ function joinNames(values) {
 }
 
 /**
- * Returns the names that login middleware usually stores on a request: the user's ids, then a tab, then other names
- * such as the account's. Each of the two lists has one name per line.
+ * Returns what login middleware has stored about the user, as two lists separated by a tab. The first list has the
+ * user's ids. The second has the user's fields, such as the account, except those that are named like credentials. Each
+ * has one value per line.
  * @param {any} request
  */
 function findUser(request) {

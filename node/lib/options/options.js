@@ -1,4 +1,5 @@
-// Gives layers of options to the driver, which merges and checks them, and adds their defaults. index.d.ts describes each.
+// Passes the options to the C engine, which merges them, checks them and adds defaults. They come in layers, such as
+// the Idem object's options and then a route's. index.d.ts describes each option.
 "use strict";
 const { USE } = require("../base/wire");
 const { ANSWERS } = require("./answers");
@@ -10,15 +11,15 @@ const { digestSource } = require("./sources");
 /** @typedef {{ rules: import("./rules").Rules, layers: Layer[] }} Outer What a route or a job inherits from. */
 
 /**
- * The options in effect for a route, and those of the driver's settings that JavaScript needs.
+ * The options in effect for a route, and the settings that the C engine has derived for JavaScript.
  * @typedef {Outer & Resolved & { options: Options }} Settings
  *
  * @typedef {object} Resolved
- * @property {number} route Requests with the same number share their warnings.
+ * @property {number} route The route's number. The engine tracks warnings separately for each number.
  * @property {Buffer} encoded
- * @property {{ isForForms: boolean, needsVisitorCookie: boolean } | undefined} contract With a contract, the driver
+ * @property {{ isForForms: boolean, needsVisitorCookie: boolean } | undefined} contract With a contract, the engine
  *   finds the key.
- * @property {string[]} idle The warnings about the last layer's options that have no effect.
+ * @property {string[]} idle A warning for each of the route's or job's own options that has no effect.
  * @property {import("./rules").Checked["standIns"]} standIns
  * @property {string} storeKind
  * @property {Record<"store" | "replicas" | "transaction", string>} faults Why the store does not fit, or "".
@@ -48,7 +49,7 @@ const { digestSource } = require("./sources");
 const CALLBACK = { expected: "a function", accepts: (value) => typeof value === "function" };
 /** @type {Type} */
 const FLAG = { expected: "true or false", accepts: (value) => typeof value === "boolean" };
-/** @type {Type} Accepts any value, because the driver checks it and writes the error message. */
+/** @type {Type} Accepts any value, because the C engine checks it and writes the error message. */
 const TEXT = { expected: "", accepts: () => true };
 /** @type {Type} */
 const LIST = {
@@ -121,7 +122,7 @@ const TYPES = {
   // end
 };
 
-/** The driver's name for each option. */
+/** The C engine's name for each option. */
 const NAMES = new Map(Object.keys(TYPES).map((name) => [name, name.replace(/[A-Z]/g, "_$&").toLowerCase()]));
 NAMES.set("key", "key_header");
 const COMPUTED_KEY = "computed_key";
@@ -147,7 +148,7 @@ function spell(type, value) {
 }
 
 /**
- * Checks the types of options, and lists their names and values as the driver spells them.
+ * Checks the types of options, and lists their names and values in the C engine's format.
  * @param {Options} options
  * @param {string[]} allowed
  * @returns {Layer}
@@ -170,7 +171,9 @@ function toLayer(options = {}, allowed = Object.keys(TYPES)) {
   return { options: { ...options }, fields };
 }
 
-/** @type {(options: Options) => Layer} Makes the layer that all routes and jobs of an instance share. */
+/**
+ * @type {(options: Options) => Layer} Checks and converts the options that all routes and jobs of an Idem object share.
+ */
 function toInstanceLayer(options) {
   const layer = toLayer(options);
   if (layer.options.repeatable) {
@@ -240,7 +243,7 @@ function resolve(use, { rules, layers }) {
 }
 
 /**
- * Adds digests of the functions scope, key and fingerprint to the route's encoded settings, because the driver cannot
+ * Adds digests of the functions scope, key and fingerprint to the route's encoded settings, because the C engine cannot
  * inspect JavaScript functions.
  * @param {Settings} settings
  * @param {string} origin The result of digestOrigin(), or "".
@@ -249,7 +252,8 @@ function describeFunctions(settings, origin) {
   const { scope, formerScope = scope, key, fingerprint } = settings.options;
   if (!scope) return;
   const fields = ["sources", [...[scope, key, fingerprint].map(digestSource), origin].join(" ").trimEnd()];
-  // Turn off the check for new credentials, because a constant scope is not a credential, even if it is long.
+  // A constant scope is not a credential, even if it is long. So turn off the check that detects a retry with a renewed
+  // credential.
   if ([scope, formerScope].every((each) => CONSTANT_FUNCTION.test(String(each))))
     fields.push("new_credential", "execute");
   settings.encoded = settings.rules.check(USE.REQUESTS, [

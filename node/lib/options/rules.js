@@ -1,4 +1,4 @@
-// Calls the driver's functions that need no open store. src/host/channel.h describes them.
+// Calls the C engine's functions that need no open store. src/host/channel.h describes them.
 "use strict";
 const { FUNCTION, LANGUAGE, Reader, Writer, toObject } = require("../base/wire");
 
@@ -6,7 +6,7 @@ const { FUNCTION, LANGUAGE, Reader, Writer, toObject } = require("../base/wire")
 
 class Rules {
   #binding;
-  #uri; // The URI can hold a password, so no other object has it.
+  #uri; // Private, because the URI can hold a password.
 
   /**
    * @param {import("../engine/binding").Binding} binding
@@ -25,7 +25,7 @@ class Rules {
   }
 
   /**
-   * Calls a driver function whose result begins with an error message. Throws that message unless it is empty.
+   * Calls a function of the C engine. The first field of the result is an error message, which is thrown if not empty.
    * @type {(name: number, write: (out: Writer) => unknown) => Reader}
    */
   #computeOrThrow(name, write) {
@@ -71,7 +71,8 @@ class Rules {
   }
 
   /**
-   * Returns a scope, key or step as the driver encodes it. Throws if it was built from a missing value.
+   * Returns the C engine's encoding of a scope, a key or a job's option "step". Throws if that name was built from a
+   * missing value, as in "user:undefined".
    * @type {(what: string, name: import("../base/wire").Name, isScope: boolean) => Buffer}
    */
   joinName(what, name, isScope) {

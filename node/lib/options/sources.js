@@ -39,8 +39,9 @@ function* listValues(value, path, depth) {
 }
 
 /**
- * Returns a digest of where a request's scope came from, such as the constant "shop:" followed by user.id. Returns ""
- * if the origin cannot be determined reliably. The digest depends neither on the caller nor on how scope() is written.
+ * Returns a digest of a scope's origin, which says what the scope was built from. For example, the scope "shop:42" may
+ * have the origin "shop:" + user.id. Returns "" if the origin cannot be determined reliably. The digest depends neither
+ * on the caller nor on how scope() is written.
  * @type {(option: unknown, scope: import("../base/wire").Bytes, view: import("../http/identity").View, headers: object)
  *   => string}
  */

@@ -17,7 +17,8 @@ const { WorkerEngine } = require("./worker");
 class LocalEngine extends Instance {
   /** @param {import("../engine/binding").Receive} receive */
   constructor(receive) {
-    // Bind the async context, as the addon does, so that no reply arrives in another request's AsyncLocalStorage.
+    // Bind receive() to the current async context, as the addon does. Otherwise a reply could see the AsyncLocalStorage
+    // of an unrelated request.
     const bound = AsyncResource.bind(receive);
     super(
       (message) => setImmediate(bound, Buffer.isBuffer(message) ? Buffer.from(message) : message),
@@ -35,7 +36,7 @@ class LocalEngine extends Instance {
     this.step();
   }
 
-  /** The store ends with the instance, so nothing is worth waiting for. */
+  /** Stops without waiting for pending writes, because the memory store's data is lost at this point anyway. */
   async close() {
     this.stop();
   }

@@ -16,7 +16,7 @@ const HEAD_BYTES = 12;
 const NEWS_BYTES = 64 * 1024;
 // A step() takes no further commands after this many bytes, because the engine's clocks stand still during a step.
 const COMMAND_BYTES = 1024 * 1024;
-// Of other variables, the engine only needs to know whether they are set.
+// The engine gets the values of these environment variables. For any other variable, it learns only whether it is set.
 const READ_VARIABLES = /^(PG.*|IDEM_CENSUS)$/;
 
 /** @typedef {{ stopExtraMs: number }} Opened */
@@ -88,7 +88,9 @@ class Instance {
     this.#requestStep();
   };
 
-  /** @param {Uint8Array} bytes Whole messages, which must not change until their step. */
+  /**
+   * @param {Uint8Array} bytes Complete messages. They must not be modified until step() has passed them to the engine.
+   */
   send(bytes) {
     this.#commands.push(bytes);
     this.#requestStep();
@@ -126,7 +128,10 @@ class Instance {
 
   // ---- steps ----
 
-  /** The step comes after Node has read its sockets. So after a stall, replies are seen before their timeouts. */
+  /**
+   * Schedules step() to run after Node has read its sockets. So after a stall, the engine sees the store's replies
+   * before it checks for timeouts.
+   */
   #requestStep() {
     if (this.#module) this.#immediate ??= setImmediate(this.step);
   }
@@ -159,7 +164,8 @@ class Instance {
 
   /** @param {number} dueMs */
   #wakeAt(dueMs) {
-    if (dueMs >= this.#timerMs) return; // An early step costs less than a new timer.
+    // If the current timer fires earlier, keep it. One needless call of step() costs less than setting a new timer.
+    if (dueMs >= this.#timerMs) return;
     clearTimeout(this.#timer);
     this.#timerMs = dueMs;
     const wake = () => {

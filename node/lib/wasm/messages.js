@@ -1,4 +1,4 @@
-// The messages to and from the engine, besides the driver's. wasm/engine.h describes them.
+// The WebAssembly engine's own messages, in addition to those of base/wire.js. wasm/engine.h describes them.
 "use strict";
 
 const IN = {

@@ -21,7 +21,9 @@ class Module {
     this.#exports._initialize();
   }
 
-  /** A view becomes empty when the memory grows. */
+  /**
+   * Returns a Buffer over the WebAssembly memory. When the memory grows, the old Buffer becomes empty and is replaced.
+   */
   #getMemory = () =>
     this.#memory.length > 0 ? this.#memory : (this.#memory = Buffer.from(this.#exports.memory.buffer));
 

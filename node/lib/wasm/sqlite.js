@@ -45,7 +45,7 @@ class Database {
   #identity = "";
   /** @type {Connection | undefined} */
   #connection;
-  /** @type {Map<string, Statement>} The engine has fewer than a hundred different statements. */
+  /** @type {Map<string, Statement>} This cache needs no limit, because the engine has fewer than 100 statements. */
   #statements = new Map();
   #tell;
 

@@ -7,7 +7,10 @@ const tls = require("node:tls");
 
 const WRONG_NAME = "certificate hostname mismatch";
 
-/** @type {(option: string, path: string) => Buffer} Node would silently take a file that holds no certificate. */
+/**
+ * @type {(option: string, path: string) => Buffer} Throws if the file is not in PEM format, because Node would silently
+ *   accept a file without a certificate.
+ */
 function readPem(option, path) {
   try {
     const text = readFileSync(path);
@@ -41,7 +44,8 @@ function makeContext(options) {
 }
 
 /**
- * Makes every choice explicit, so NODE_TLS_REJECT_UNAUTHORIZED has no effect.
+ * Returns options for tls.connect(). They configure verification explicitly, so NODE_TLS_REJECT_UNAUTHORIZED has no
+ * effect.
  * @param {object} security
  * @param {tls.SecureContext} security.context
  * @param {boolean} security.verifies Whether the certificate must be from a trusted authority, and pass hasName().

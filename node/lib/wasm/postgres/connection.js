@@ -15,8 +15,8 @@ const NULL = 0xffff_ffff;
 /** @typedef {Record<string, string>} Report */
 /** @typedef {{ names: string[], rows: (Buffer | undefined)[][] }} Table */
 /**
- * @typedef {{ report?: Report, table?: Table }} Result An error has a report, and rows come as a table. Other results
- *   have neither.
+ * @typedef {{ report?: Report, table?: Table }} Result "report" holds the fields of PostgreSQL's error message, and
+ *   "table" holds the returned rows. Other results have neither.
  */
 
 /** @param {Report} report */
@@ -42,11 +42,11 @@ function writeResult(out, { report, table }) {
 class Connection {
   /** @type {any} The Connection of pg, after the login. */
   #wire;
-  /** @type {Result[] | undefined} Is set until the server is ready for the next query. */
+  /** @type {Result[] | undefined} The results of the running query so far. Undefined between queries. */
   #results;
   /** @type {Table | undefined} */
   #table;
-  /** The errors since the last answer, which may say why the connection ends. */
+  /** The server's error messages since the last query ended. They may say why the connection ends. */
   #errors = "";
   #tell;
 
@@ -144,7 +144,10 @@ class Connection {
     }
   }
 
-  /** @param {Result} result An error after ReadyForQuery, as at a shutdown, says nothing about the query. */
+  /**
+   * Adds a result to the running query. An error between queries, as at a server shutdown, is added only to #errors.
+   * @param {Result} result
+   */
   #addResult(result) {
     if (result.report) this.#errors += formatReport(result.report);
     this.#results?.push(result);

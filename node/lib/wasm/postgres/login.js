@@ -11,7 +11,9 @@ const CANCEL_MS = 5000;
 const KEEPALIVE_S = 15;
 
 class Login {
-  /** @type {any} The Client of the latest attempt. It only logs in, so its queue of queries is never used. */
+  /**
+   * @type {any} pg's Client for the latest connection attempt. It only logs in, so its queue of queries is never used.
+   */
   client;
   usedPassword = false;
   #settings;
@@ -22,7 +24,7 @@ class Login {
 
   /**
    * @param {import("./settings").Settings} settings
-   * @param {number} reachMs Unless it is 0, TCP must have connected by then.
+   * @param {number} reachMs The timeout for the TCP connection, or 0 for none.
    * @param {(message: any, body: Buffer) => void} onMessage Gets the messages that follow the login.
    */
   constructor(settings, reachMs, onMessage) {
@@ -100,7 +102,11 @@ class Login {
     return password;
   }
 
-  /** @param {any} message pg cannot require channel binding, and would accept a server that skips its SCRAM proof. */
+  /**
+   * Checks each message of the login. pg itself cannot require channel binding, and would accept a server that skips
+   * its SCRAM proof.
+   * @param {any} message
+   */
   #check({ name, mechanisms }) {
     const progress = this.#progress;
     if (name === "error" || name === "notice") return;

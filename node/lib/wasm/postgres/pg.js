@@ -22,7 +22,8 @@ function loadPg() {
 }
 
 /**
- * Shows each message with its bytes, before pg acts on it. An exception ends the connection, and not the thread.
+ * Passes each server message and its raw bytes to inspect(), before pg handles the message. If inspect() or pg throws,
+ * only the connection ends, and the worker thread keeps running.
  * @param {any} wire A Connection of pg that has not connected yet.
  * @param {(message: any, body: Buffer) => void} inspect
  */
@@ -36,7 +37,7 @@ function tapMessages(wire, inspect) {
   wire.attachListeners = (/** @type {import("node:net").Socket} */ socket) =>
     socket.on("data", (chunk) => {
       try {
-        received.add(Buffer.from(chunk)); // The parser moves bytes within its chunks.
+        received.add(Buffer.from(chunk)); // Copy the chunk, because pg's parser modifies it.
         parser.emit("data", chunk);
       } catch (/** @type {any} */ error) {
         socket.removeAllListeners("data").destroy(error);

@@ -1,4 +1,5 @@
-// Encodes a statement for PostgreSQL. Before pg-protocol 1.10.2, pg sends a malformed Bind if it asks for binary results.
+// Encodes a statement for PostgreSQL. pg is not used for this, because before pg-protocol 1.10.2 it sends a malformed
+// Bind message when it asks for binary results.
 "use strict";
 
 /** @typedef {{ type: number, isBinary: boolean, value: Buffer | undefined }} Parameter A NULL has no value. */
