@@ -1,6 +1,6 @@
 /*
- * The Node-API addon.  It runs the driver on a thread of its own, so that a busy event loop neither lets
- * leases expire nor counts against the store's timeout.  lib/engine/binding.js describes its functions.
+ * The Node-API addon.  It runs Idem's C engine on a thread of its own, so that a busy event loop causes
+ * neither expired leases nor store timeouts.  The file lib/engine/binding.js describes its functions.
  */
 #include "addon.h"
 
@@ -43,7 +43,8 @@ struct parcel {
 	char bytes[];
 };
 
-static char drained; /* its address is sent instead of a parcel */
+/* A sentinel.  Its address is sent to JavaScript's thread to signal that close() can finish. */
+static char drained;
 
 static struct parcel *
 pack(struct engine *engine, const void *bytes, size_t len)
@@ -107,7 +108,7 @@ poll_drain(struct idem_timer *timer)
 
 	if (env->busy > 0 && engine->polls_left-- > 0)
 		env->loop->ops->timer_start(env->loop, timer, DRAIN_POLL_MS);
-	else /* it fails only if JavaScript has ended */
+	else /* this call fails only if JavaScript has ended */
 		(void)napi_call_threadsafe_function(engine->receive, &drained, napi_tsfn_nonblocking);
 }
 

@@ -10,7 +10,10 @@
 
 #include "addon.h"
 
-/* A file stays until the process ends, because a thread that connects may outlive its store. */
+/*
+ * A list of in-memory files that hold the certificates of trusted authorities.  The files are never closed,
+ * because a thread may still be connecting after its store was closed.
+ */
 struct list {
 	struct list *next;
 	char path[sizeof "/proc/self/fd/2147483647"];
