@@ -67,7 +67,10 @@ def _call(store: Store, command: int, rest: bytes = b"") -> Any:
 
 
 def start(store: Store) -> None:
-    """Lets a healthy store connect before the process forks. The channel logs any failure."""
+    """Waits briefly for the store, so that a healthy store is connected before the process forks.
+
+    A failure is not raised here, because the class Channel logs it.
+    """
     exchange = Exchange(store.connect(), store.route)
     exchange.begin_admin(Command.ADMIN, _encode_head("GET", _UNUSED_KEY))
     exchange.discard_reply(START_SECONDS)
@@ -120,7 +123,7 @@ def read_samples(store: Store) -> list[Sample]:
 
 
 def list_keys(store: Store, query: Mapping[str, object]) -> Iterator[dict[str, Any]]:
-    """Reads all keys, because the index of doubts can lack those of a process that has died."""
+    """Reads all keys, because the store's index of keys in doubt can miss a dead process's keys."""
     cursor, found, progress = None, 0, Progress()
     while True:
         progress.show(found)

@@ -1,4 +1,4 @@
-"""Keeps an error in code that only advises from stopping the application."""
+"""Keeps a failure in Idem's advisory checks, which only warn, from stopping the application."""
 
 import contextlib
 from collections.abc import Iterator

@@ -15,9 +15,9 @@ from ._jobs import Call, Job
 from ._rules import Name
 from ._warnings import warn
 
-# An unfinished key accepts only the input that first claimed it. So a retry with other arguments
-# carries the first input in this field of its message. Celery turns the field into an attribute of
-# the task's request.
+# The message field in which a Celery retry carries the input of the task's first call. The retry
+# may have other arguments, but a key whose work is unfinished accepts only the first input. Celery
+# turns the field into an attribute of the task's request.
 _FIRST_INPUT = "idem_first_input"
 
 _LET_IT_RUN = (
@@ -28,13 +28,16 @@ _LET_IT_RUN = (
 
 class Task(Job):
     def is_harmless(self, error: BaseException) -> bool:
-        """Also checks the error inside self.retry(exc=error) or Reject(error, requeue=True)."""
+        """Returns whether the error means that the task has had no effect.
+
+        Also checks the error inside self.retry(exc=error) or Reject(error, requeue=True).
+        """
         cause = None
         if isinstance(error, Retry):
             cause = error.exc
         elif isinstance(error, Reject) and getattr(error, "requeue", False):
-            # Skip a Reject without requeue: retry() raises that if the broker fails, with the
-            # broker's error as the reason.
+            # Only a Reject with requeue counts. If the broker fails, retry() raises a Reject
+            # without requeue, whose reason is the broker's error.
             cause = getattr(error, "reason", None)
         return super().is_harmless(error) or isinstance(cause, self._retry_on)
 
@@ -44,7 +47,8 @@ class Task(Job):
             request.update({_FIRST_INPUT: call.input.decode()})
         try:
             result = super()._call_work(call, session)
-            # After retry(throw=False), a record would make the retry skip its work.
+            # If the task has called retry(throw=False), raise Retry. Returning would record a
+            # result, and the retry would then skip its work.
             has_retried = isinstance(result, Retry) or request.get("idem_retry")
             if has_retried and not self._retries_another_key(call):
                 raise (
@@ -53,7 +57,8 @@ class Task(Job):
                     else Retry("The task has sent its own retry")
                 )
         except TaskPredicate as error:
-            # An eager task publishes no message.
+            # An eager task publishes no message, so _send_first_input() cannot add the first call's
+            # input. Put that input in the retry's headers instead.
             if request.is_eager and self._follows_retries() and (retry := vars(error).get("sig")):
                 headers = retry.options.get("headers") or {}
                 retry.set(headers={**headers, _FIRST_INPUT: call.input.decode()})
@@ -63,7 +68,7 @@ class Task(Job):
         return result
 
     def _follows_retries(self) -> bool:
-        """Tells whether a retry with other arguments must carry the first input.
+        """Tells whether a retry with other arguments must carry the first call's input.
 
         That is unnecessary with the option `key` or `input`, because the application then decides
         which calls are the same work.
@@ -79,11 +84,15 @@ class Task(Job):
         first: str = task.request.get(_FIRST_INPUT)
         try:
             return self._prepare_retry(task, args, kwargs).input == first.encode()
-        except Exception:  # Binding may fail if a decorator must first convert the arguments.
+        # Binding can fail if the function relies on a decorator to convert its arguments.
+        except Exception:
             return False
 
     def _retries_another_key(self, call: Call) -> bool:
-        """Tells whether the task has sent a retry for another key, such as for the next page."""
+        """Tells whether the task has called Celery's retry() with arguments that give another key.
+
+        A task may do so to process the next page, for example.
+        """
         task = find_task(self._work)
         retry = task.request.get("idem_retry")
         if not retry or not self._find_key:
@@ -91,12 +100,16 @@ class Task(Job):
         args, kwargs = retry
         try:
             return self._prepare_retry(task, args, kwargs).identity != call.identity
-        # Binding may fail if a decorator must first convert the arguments, as with pydantic=True.
+        # Binding can fail if the function relies on a decorator to convert its arguments, as with
+        # pydantic=True. Then compare the raw arguments.
         except Exception:
             return (list(args), kwargs) != (list(task.request.args), task.request.kwargs)
 
     def _explain(self, call: Call, error: TaskPredicate) -> str | None:
-        """Says why the exception does not do what its task expects. Celery logs no error for it."""
+        """Returns a warning if this Celery exception has an unwanted effect on the key or work.
+
+        Celery itself logs no error for such an exception.
+        """
         if isinstance(error, Ignore):
             if isinstance(error, self._retry_on) and not self._has_transaction:
                 return None
@@ -147,7 +160,7 @@ def _check_tasks(instance: Any, **_: object) -> None:
 def _read_own_message(headers: Any, body: Any, added_retries: int) -> Any:
     """Returns the arguments if this message sends the running task again, or else None."""
     request = current_task.request if current_task else None
-    # Protocol 1 has these fields in the body.
+    # In Celery's message protocol 1, "id" and "retries" are in the body, not in the headers.
     message = body if isinstance(body, dict) else headers
     if not request or not message:
         return None
@@ -162,9 +175,10 @@ def _note_retry(headers: Any = None, body: Any = None, **_: object) -> None:
 
 
 def _send_first_input(headers: Any = None, body: Any = None, **_: object) -> None:
-    """Adds the first input to the message of a retry that has other arguments.
+    """Adds the input of the task's first call to the message of a retry with other arguments.
 
-    It goes into the body, because headers have less room, and no serializer signs or encrypts them.
+    The input goes into the body, because headers have less room, and no serializer signs or
+    encrypts them.
     """
     task: Any = current_task
     job = getattr(task.run, "idem_job", None) if task else None
@@ -176,7 +190,8 @@ def _send_first_input(headers: Any = None, body: Any = None, **_: object) -> Non
 
 
 def accept_first_input(call: Call, request: Any) -> Call:
-    # Celery copies unknown fields into the headers, and would send those with the next retry.
+    # Remove the field from the headers. Celery copies unknown fields there, and would send them
+    # with the next retry.
     first = (request.headers or {}).pop(_FIRST_INPUT, None) or request.get(_FIRST_INPUT)
     if not first:
         return call
@@ -191,7 +206,8 @@ after_task_publish.connect(_note_retry)
 def find_delivery(task: Any) -> tuple[Any, Name]:
     """Returns the task whose message has caused this call, and the default key.
 
-    map(), starmap() and chunks() call a task directly, so an item is known by its position.
+    Celery's map(), starmap() and chunks() call a task many times for one message. The key of each
+    call is then that message's id plus the call's position.
     """
     outer = task.app.current_worker_task
     is_in_map = outer is not None and outer.name in ("celery.map", "celery.starmap")

@@ -1,4 +1,4 @@
-"""The conversation with the driver about one request or job. src/host/driver.h draws its stages."""
+"""The messages with the C engine about one request or job. src/host/driver.h shows the stages."""
 
 import asyncio
 import queue
@@ -11,7 +11,7 @@ from ._wire import RESULTS, Command, Reply, frame
 
 
 class Exchange:
-    """The conversation with the driver about one request or job.
+    """The exchange of messages with the C engine about one request or job.
 
     Replies come from wait() or wait_async(). Django and Flask need both methods, since they run
     some views in event loops of their own.
@@ -55,8 +55,8 @@ class Exchange:
 
     def queue(self, command: int, rest: bytes = b"") -> None:
         """Queues a command. Call wait() or wait_async() next, to wake the engine."""
-        # After a large response, drop further commands. They could overtake the response while it
-        # waits in a lane.
+        # A large response waits in a separate queue (see _lanes.py). Drop all later commands,
+        # because they could reach the engine before that response.
         if self._has_responded:
             return
         message = frame(command, self._number, rest)
@@ -76,7 +76,7 @@ class Exchange:
         return self._inbox.last is not None
 
     def read_result(self) -> tuple[str, Reply | None]:
-        """Returns the result's word, and the last reply if it has come."""
+        """Returns the result's name, such as "replayed", and the final reply if it has come."""
         last = self._inbox.last
         if last and last.result:
             return RESULTS[last.result], last
@@ -84,11 +84,15 @@ class Exchange:
 
     @property
     def must_close(self) -> bool:
-        """The driver says to close the stream, which has run too long without a client."""
+        """True if the stream has run too long without a client, and must be closed."""
         return self._inbox.must_close
 
     def watch_time(self, on_time: Callable[[Reply], object] | None) -> None:
-        """on_time() gets LATE and CLOSE, on the engine's thread."""
+        """Sets a callback for timeouts, which runs on the engine's thread.
+
+        It gets Kind.LATE if the handler times out, and Kind.CLOSE if a stream without a client must
+        be closed.
+        """
         self._inbox.on_time = on_time
 
     def wait(self) -> Reply:
@@ -117,7 +121,9 @@ class Exchange:
 
     async def wait_async(self) -> Reply:
         inbox, loop = self._inbox, asyncio.get_running_loop()
-        loop.call_soon(self._channel.wake)  # The commands of one turn of the loop share a step.
+        # Wake the engine a little later, so that it gets all commands from this iteration of the
+        # event loop in one batch.
+        loop.call_soon(self._channel.wake)
         while True:
             inbox.future = future = loop.create_future()
             if inbox.last or not inbox.replies.empty():

@@ -1,14 +1,16 @@
 """Tells a process whether the processes that it has forked are executing requests or jobs.
 
-The parent of Celery's workers serves the metrics, but runs no job. If it considered the service
-idle, it would stop querying PostgreSQL, and miss the keys that a crashed child leaves in doubt.
+The parent of Celery's workers serves the metrics, but runs no job. Without this information, the
+parent would consider the service idle and stop querying PostgreSQL. It would then miss the keys
+that a crashed child leaves in doubt.
 """
 
 import mmap
 import time
 import zlib
 
-# Forked processes share this memory. Each slot has the time of its store's latest work.
+# Forked processes share this memory. Each store has a slot, which holds the last time that some
+# process was executing a request or job with that store.
 _times = memoryview(mmap.mmap(-1, 4096)).cast("d")
 
 
@@ -23,6 +25,6 @@ class Family:
         _times[self._slot] = self._seen = time.monotonic()
 
     def has_another_worked(self) -> bool:
-        """Tells whether another process has noted work since the last call."""
+        """Tells whether another process has called note_work() since this method's last call."""
         before, self._seen = self._seen, _times[self._slot]
         return self._seen != before

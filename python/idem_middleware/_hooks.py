@@ -11,7 +11,11 @@ Hook = Callable[[Result], object]
 
 
 class _LibraryHook:
-    """A hook that is pickled as its option, because tracers and counters hold locks."""
+    """A hook for the option prometheus or opentelemetry.
+
+    Pickling saves only the option's value and the hook's factory, because tracers and counters hold
+    locks.
+    """
 
     def __init__(self, make_hook: Callable[[object], Hook], option: object) -> None:
         self._arguments = make_hook, option

@@ -140,7 +140,7 @@ class Idem:
         return decorate
 
     def start(self) -> None:
-        """Opens the store, so that this process reports a crash even if no request or job comes.
+        """Opens the store, so that an earlier crash is logged even if no request or job comes.
 
         It waits for at most a second. If the store is down, Idem logs why, and keeps trying.
         """
@@ -172,7 +172,8 @@ class Idem:
 
         It first waits up to timeout seconds for running requests and jobs. Idem also closes its
         connections at exit. The next use connects again, so you can call close() between tests to
-        empty a memory: store.
+        empty a memory: store. Nothing is closed while an unpickled copy of this Idem still uses the
+        same connections.
         """
         self._store.close(timeout)
 

@@ -13,12 +13,16 @@ from typing import Any, NamedTuple, TypeAlias
 
 from ._results import make_encoder, make_plain, to_json
 
-# The most subsets of fields that _list_choices() yields. Before a call is refused, each subset
-# costs one more request to the store.
+# The most subsets of fields that _list_choices() yields. It is limited because a call with a reused
+# key tries every subset before it is refused, and each try is a request to the store.
 _MAX_CHOICES = 64
 
 _Place: TypeAlias = tuple[object, str]
-"""Identifies a field: (its model class or a running number, its name)."""
+"""Identifies a field by its model class and its name.
+
+A field with a default_factory has a serial number instead of the class, unless it holds a list, a
+dict or a model.
+"""
 
 
 class _Field(NamedTuple):
@@ -60,8 +64,8 @@ def _list_fields(model: Any) -> Iterator[_Field]:
 class Input:
     """One encoding of a job's arguments.
 
-    `toggled` lists the fields in which it differs from the usual encoding. Each is omitted if that
-    encoding includes it, and the reverse.
+    `toggled` lists the fields that it treats differently from the usual encoding: a field that is
+    usually included is omitted, and a field that is usually omitted is included.
     """
 
     def __init__(self, value: object, toggled: Collection[_Place] = ()) -> None:
@@ -106,9 +110,12 @@ class Input:
         return reduced
 
     def _admit(self, model: type, name: str, field: _Field, plain: object) -> bool:
-        """Returns whether this encoding has the field. Notes fields that can be toggled."""
-        # A list or a model from a factory is not left out here, because the caller may have filled
-        # it later.
+        """Returns whether this encoding includes the field.
+
+        Also remembers an optional field, so that other encodings can include or omit it.
+        """
+        # Do not omit a list or a model that came from a default_factory, because the caller may
+        # have changed its contents afterwards.
         if field.has_factory and not isinstance(plain, list | dict):
             place = (len(self._factories), name)
             self._factories[place] = field.was_given
@@ -119,26 +126,26 @@ class Input:
         return True
 
     def _list_toggles(self) -> Iterator[Collection[_Place]]:
-        # The record may have been made before some optional fields existed. New fields usually come
-        # last in their class, so try omitting those first.
+        # The record may have been made before some optional fields existed. So first try omitting
+        # the last optional fields of each class, because new fields are usually added at the end.
         for model in dict.fromkeys(model for model, _ in self._defaults):
             places = [place for place in self._defaults if place[0] is model]
             yield from (places[start:] for start in reversed(range(len(places))))
         yield from _list_choices(list(self._defaults))
-        # If a model was dumped and loaded again, the values from its factories count as given by
-        # the caller.
+        # In a model that was dumped and loaded again, values from a default_factory look as if the
+        # caller gave them. So try omitting all such fields, and then including all of them.
         for was_given in (True, False):
             yield [place for place, given in self._factories.items() if given == was_given]
         yield from _list_choices(list(self._factories))
 
     def _list_forms(self) -> Iterator[bytes]:
-        # If this fails, 0.7.0 cannot have recorded the call.
+        # Try the encoding of Idem 0.7.0. If it raises, that version cannot have recorded this job.
         with contextlib.suppress(TypeError, ValueError):
             yield to_json(self._value).encode()
         yield from (Input(self._value, toggled).data for toggled in self._list_toggles() if toggled)
 
     def list_others(self, max_bytes: int) -> Iterator[bytes]:
-        """Yields the other encodings with which an equal call may have claimed the key."""
+        """Yields other encodings of the same arguments, which an earlier call may have used."""
         tried = {self.data}
         for data in self._list_forms():
             if data not in tried and len(data) <= max_bytes:

@@ -35,7 +35,8 @@ from ._wire import Command, Kind, Reply
 Errors: TypeAlias = type[BaseException] | tuple[type[BaseException], ...]
 
 SESSION = "db"
-# Python cannot interrupt a function, and a queue has time limits of its own.
+# A job's default timeout. It is long, because Python cannot interrupt a function anyway, and a
+# queue has time limits of its own.
 LONGEST_TIMEOUT = "1d"
 IDLE_RETRY_ON = (
     'The option "retry_on" has no effect, '
@@ -55,13 +56,17 @@ class Call(NamedTuple):
     other_inputs: Iterator[bytes]
 
     def rephrase(self, verdict: Reply) -> "Call | None":
-        """After key-reused, returns the call with the next encoding of its input, or None."""
+        """After the error key-reused, returns the call with its input encoded in another way.
+
+        The first call may have encoded equal arguments differently: see _inputs.py. Returns None
+        for any other reply, or if no encoding is left.
+        """
         other = next(self.other_inputs, None) if is_key_reused(verdict) else None
         return self._replace(input=other) if other else None
 
 
 class JobExchange(Exchange):
-    """The exchange for one call of a job.
+    """The exchange of messages with the C engine about one call of a job.
 
     After complete(), a later exception, such as one from a signal, no longer counts as a failure of
     the work.
@@ -222,8 +227,9 @@ class Job:
     ) -> Call:
         """Binds a call's arguments, and computes its key and input.
 
-        The input leaves out self, cls and receiver. It also leaves out the defaults of omitted
-        arguments, so that adding a parameter changes no fingerprint.
+        The input leaves out self, cls, and any argument that is the object `receiver`, such as a
+        bound Celery task. It also leaves out the defaults of omitted arguments, so that adding a
+        parameter changes no fingerprint.
         """
         arguments = self.signature.bind(*args, **kwargs)
         given = {
@@ -310,7 +316,10 @@ class Job:
         return read_answer(self.route, reply, self._decode)
 
     def _keep(self, result: object) -> Value | None:
-        """The work is done, so a result that cannot be kept is still recorded as done."""
+        """Encodes the result, or warns and returns None if that fails.
+
+        It does not raise, because the job must still be recorded as done.
+        """
         try:
             return self._encode(result)
         except Exception as error:
@@ -321,9 +330,10 @@ class Job:
         return self._rollback_undoes_all or isinstance(error, self._retry_on)
 
     def _execute(self, call: Call, verdict: Reply, exchange: JobExchange) -> object:
-        """Runs the work, and completes the exchange with the encoded result.
+        """Runs the work, and passes its encoded result to exchange.complete().
 
-        Without a transaction, it also returns the original result, in case that cannot be stored.
+        Without a transaction, it also returns the original result, which the caller gets if the
+        result cannot be stored.
         """
 
         def work(session: object = None) -> Value:
@@ -365,7 +375,7 @@ class Job:
         return self._decode(value)
 
     def _settle_failure(self, exchange: JobExchange, error: BaseException) -> bool:
-        """Returns whether to wait for the last reply."""
+        """Reports an exception to the engine. Returns whether to wait for its final reply."""
         if not exchange.has_started:
             exchange.abandon()
             return False
@@ -447,7 +457,7 @@ class Job:
     # ---- the decorated function ----
 
     def imitate(self, wrapper: Callable[..., Any]) -> Callable[..., Any]:
-        """Gives a wrapper the name and the parameters of the work, except its session."""
+        """Gives a wrapper the job function's name and parameters, except the session `db`."""
         functools.update_wrapper(wrapper, self._work)
         wrapper.__signature__ = self.signature  # type: ignore[attr-defined]
         return wrapper

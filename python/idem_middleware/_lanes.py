@@ -1,7 +1,7 @@
-"""Lets a burst of large responses wait outside the engine.
+"""Queues large responses, and passes them to the engine only as fast as the store writes them.
 
-The engine copies a response several times, and its memory never shrinks. The store's timeout also
-runs while a write waits behind others.
+Passing a burst at once would cause two problems. The engine copies each response several times, and
+its memory never shrinks. And the store's timeout would run while a write waits behind others.
 """
 
 import collections
@@ -12,16 +12,17 @@ from typing import Final, NamedTuple
 from ._wire import Command, frame
 
 LANE_BYTES: Final = 2 * 1024 * 1024
-# Responses up to this size need no lane. The driver's limit on concurrent writes to the store is
-# enough for them.
+# Responses up to this size go directly to the C engine, whose own limit on concurrent writes to the
+# store is enough for them.
 SMALL_BYTES: Final = 8 * 1024
-# Larger responses have a lane of their own, so that they delay no others.
+# Responses larger than this have a separate queue, so that they do not delay smaller responses.
 MEDIUM_BYTES: Final = 64 * 1024
-# A lane admits nothing for this long after the store has failed to write a record. The engine keeps
-# such records, so a short outage would otherwise let all responses in.
+# After the store has failed to write a record, the queue passes no response to the engine for this
+# long. The engine keeps failed records in memory, so all queued responses would otherwise pile up
+# there during a short outage.
 FAILURE_PAUSE_SECONDS: Final = 1
-# If no response in the lane has been recorded for this long, a waiting response is admitted anyway.
-# This keeps a long outage from blocking its client.
+# If the store has recorded none of a queue's responses for this long, a waiting response goes to
+# the engine anyway. Otherwise a long outage would keep that response's client waiting.
 PATIENCE_SECONDS: Final = 10
 PROGRESS_SECONDS: Final = 0.25
 
@@ -33,9 +34,9 @@ class Waiter(NamedTuple):
 
 
 class Lane:
-    """Admits responses in the order of their arrival.
+    """A queue that passes responses to the engine in the order of their arrival.
 
-    Only add() is for other threads than the engine's.
+    Any thread may call add(). Only the engine's thread may call the other methods.
     """
 
     def __init__(self, queue: Callable[[bytes], None]) -> None:
@@ -46,11 +47,12 @@ class Lane:
 
     def add(self, which: int, message: bytes) -> None:
         self.waiters.append(Waiter(which, message, time.monotonic()))
-        # This command also causes an engine step, after which advance() is called.
+        # Restart the handler's timeout. The command also makes the engine run, after which
+        # advance() is called.
         self._queue(frame(Command.PROGRESS, which))
 
     def leave(self, which: int, has_failed: bool) -> None:
-        """Frees a response's room after the last reply of its exchange."""
+        """Stops counting a response against LANE_BYTES, after the engine's final reply about it."""
         self._sizes.pop(which, None)
         if has_failed:
             self._paused_until = time.monotonic() + FAILURE_PAUSE_SECONDS
@@ -64,10 +66,10 @@ class Lane:
         return has_room and now >= self._paused_until
 
     def advance(self, is_open: Callable[[int], bool]) -> None:
-        """Admits the waiting responses that fit into the lane.
+        """Passes waiting responses to the engine, as far as LANE_BYTES allows.
 
-        Reports progress for those that keep waiting. The driver regards their handlers as still
-        running, and would otherwise time them out.
+        Reports progress for the responses that keep waiting. The engine regards their handlers as
+        still running, and would otherwise time them out.
         """
         now = time.monotonic()
         while self.waiters and self._may_enter(self.waiters[0], now):

@@ -54,7 +54,7 @@ _states: weakref.WeakValueDictionary[bytes, LocalState] = weakref.WeakValueDicti
 
 
 def find_local_state(store_id: bytes) -> LocalState:
-    """Makes the state, unless this process already has a copy of the store."""
+    """Returns this process's LocalState for the store, and creates it if there is none yet."""
     return _states.setdefault(store_id, LocalState(store_id))
 
 

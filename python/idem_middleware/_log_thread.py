@@ -34,9 +34,10 @@ class _Entry(NamedTuple):
 
 
 class LogThread:
-    """Writes the lines of one store's engine in their order.
+    """Logs the warnings of one store's engine, in order.
 
-    One thread writes them all, because Django gives each thread a connection to the database.
+    It uses a single thread, because Django opens a database connection for each thread on which a
+    logging handler uses the database.
     """
 
     def __init__(self) -> None:
@@ -53,9 +54,9 @@ class LogThread:
         self._thread.start()
 
     def add(self, line: Line, *, is_from_handler: bool = False) -> None:
-        """Only the engine's thread calls this.
+        """Queues a warning. Only the engine's thread calls this.
 
-        is_from_handler says that the line is about a job that a handler of logging has called.
+        is_from_handler is true if the warning is about a job that was called by a logging handler.
         """
         if len(self._unwritten) < UNWRITTEN_MAX:
             self._unwritten.append(_Entry(line, is_from_handler, time.monotonic()))
@@ -73,7 +74,10 @@ class LogThread:
     # ---- waiting for the lines so far ----
 
     def wait_briefly(self, *, has_job_alert: bool) -> None:
-        """has_job_alert says that the caller is a job, and that a line is about its key."""
+        """Waits briefly until the queued warnings are logged.
+
+        has_job_alert is true if the caller is a job, and a warning about its key was queued.
+        """
         if seconds := self._measure_patience(has_job_alert):
             with contextlib.suppress(queue.Empty):
                 self._watch_lines().get(timeout=seconds)
@@ -83,7 +87,9 @@ class LogThread:
             loop = asyncio.get_running_loop()
             written = loop.create_future()
             self._tasks.put(functools.partial(_wake, written))
-            if self._unwritten:  # Otherwise the thread may have ended.
+            # Wait only if lines remain. Otherwise the log's thread may have ended, and would never
+            # complete the future.
+            if self._unwritten:
                 await asyncio.wait([written], timeout=seconds)
 
     def flush(self) -> None:
@@ -134,7 +140,7 @@ class LogThread:
         """
         written: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._tasks.put(lambda: written.put(None))
-        if not self._unwritten:  # The thread may have ended.
+        if not self._unwritten:  # Signal directly, because the log's thread may have ended.
             written.put(None)
         return written
 
@@ -153,7 +159,9 @@ class LogThread:
     def _write_oldest(self) -> None:
         entry, drops = self._unwritten[0], self._count_new_drops()
         line, is_shown = _add_drops(entry.line, drops), True
-        if entry.is_from_handler:  # The handler would call another job for this line, without end.
+        # Bypass logging, because this line is about a job that a logging handler has called. That
+        # handler would call another job for this line, and so on for ever.
+        if entry.is_from_handler:
             print_instead(line, "printed here, because a logging handler has called this job")
         else:
             # No signal reaches this thread, so even SystemExit is the handler's own failure.

@@ -9,14 +9,14 @@ class Result(NamedTuple):
     """How a request or a job has ended. The option on_result gets it."""
 
     result: str
-    """A word of the metric idempotency_requests_total.
+    """A value of the label "result" in the metric idempotency_requests_total.
 
     Examples are "executed", "replayed" and "in_doubt". Without a key, it is "bypass".
     """
     code: str
     """The code of Idem's error, such as "key-reused", or empty."""
     id: str
-    """The id of the key, as the command list shows it, or empty."""
+    """The id of the key, as Idem's command `list` prints it, or empty."""
     attempt: int
     """1 for a first execution. It rises when a key runs again after a doubt."""
     repeatable: bool
@@ -60,7 +60,7 @@ class Counters:
         self.late_executions = 0
 
     def count_answer(self, reply: Reply) -> None:
-        """Counts the answer of the option ask, judging by the reply that follows ASK."""
+        """Counts the result of the callback ask(), as inferred from the engine's next reply."""
         if reply.kind == Kind.EXECUTE:
             self.asks["not_executed"] += 1
         elif reply.kind == Kind.REPLACE and not reply.code:

@@ -10,7 +10,8 @@ from ._monitoring import Result
 
 def find_tracer(option: object) -> trace.Tracer:
     if option is True:
-        return trace.get_tracer("idem")  # It also follows a provider that is set later.
+        # This tracer works even if the global provider is set later.
+        return trace.get_tracer("idem")
     if not isinstance(option, trace.TracerProvider):
         raise TypeError("idem: the option opentelemetry must be True, False or a TracerProvider")
     return option.get_tracer("idem")

@@ -1,4 +1,4 @@
-"""The options that the driver checks and applies. docs/packages/options.md describes each."""
+"""The options that the C engine checks and applies. docs/packages/options.md describes each."""
 
 import datetime
 import difflib
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 Time: TypeAlias = str | datetime.timedelta | Literal[0]
 """Such as "8s" or "7d"."""
 Size: TypeAlias = str | int
-"""Bytes, or such as "4m"."""
+"""A number of bytes, or a string such as "4m"."""
 
 
 class HandlerResponse(NamedTuple):
@@ -101,10 +101,11 @@ class GuardOptions(HttpOptions, total=False):
     former_scope: Callable[..., object]
 
 
-# The driver would read a bare number as seconds or milliseconds, which a reader of the call cannot
-# see.
+# These options need a unit. The C engine would read a bare number as seconds or as milliseconds,
+# and the application's code would not show which.
 TIMES = "ttl", "lease", "wait", "timeout", "late", "linger", "retry_after", "window"
-# The driver does not know these options. They are checked in _prometheus.py and _opentelemetry.py.
+# The C engine does not know these options. They are checked in _prometheus.py and
+# _opentelemetry.py.
 LIBRARIES = "prometheus", "opentelemetry"
 
 
@@ -136,7 +137,7 @@ def _spell(name: str, value: object) -> str:
 
 
 def make_layer(options: Mapping[str, object], known: type) -> Fields:
-    """Converts options to the driver's text form. known is the TypedDict of the valid names."""
+    """Converts options to the C engine's text form. `known` is a TypedDict of the valid names."""
     names = list(known.__annotations__)
     for name in options.keys() - names:
         similar = difflib.get_close_matches(name, names, 1, 0.75)
@@ -149,5 +150,5 @@ def make_layer(options: Mapping[str, object], known: type) -> Fields:
         for name, value in options.items()
         if value is not None and name not in LIBRARIES
     }
-    spelled.pop("on_result", None)  # The driver does not know it.
+    spelled.pop("on_result", None)  # The C engine does not know this option.
     return [(name.encode(), value.encode()) for name, value in spelled.items()]

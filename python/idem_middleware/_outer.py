@@ -1,4 +1,7 @@
-"""Finds a transaction of a job's caller, whose rollback would undo work that counts as done."""
+"""Finds open transactions around a job.
+
+Rolling back such a transaction would undo work that Idem has recorded as done.
+"""
 
 import contextlib
 import inspect

@@ -1,4 +1,4 @@
-"""The option answers, which changes Idem's error responses like a gateway's line "answer"."""
+"""The option `answers`, which changes Idem's error responses, like the gateway's `answer`."""
 
 import json
 import re
@@ -86,7 +86,7 @@ def _encode_body(body: object) -> tuple[bytes, bytes]:
 def change_answer(answers: Mapping[str, OwnAnswer], reply: Reply) -> tuple[int, Fields, bytes]:
     """Returns the status, the fields and the body for an error of Idem.
 
-    Raises what the program's function does.
+    If the answer's `body` is a function, any exception from that function propagates.
     """
     answer: OwnAnswer = {**answers.get("default", {}), **answers.get(reply.code.decode(), {})}
     status = int(answer.get("status", reply.status))

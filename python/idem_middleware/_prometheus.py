@@ -80,8 +80,9 @@ class Exporter:
     def create_files(self) -> None:
         """Writes this process's counters to their files, for multiprocess mode.
 
-        A forked worker would write a counter only when it first uses it. The parent's files may be
-        gone, because servers empty the folder after they preload the application.
+        Otherwise a counter could be missing until its first increase. A forked worker writes a
+        counter only at its first use, and the parent's files may be gone, because servers empty the
+        folder after they preload the application.
         """
         for name in self._counters.keys() - {_REQUESTS}:
             # The next count() runs into the same error, and reports it.

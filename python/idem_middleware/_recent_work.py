@@ -1,4 +1,7 @@
-"""Notices that different functions or classes use one key, so that only the first one runs."""
+"""Detects different functions or classes that use the same key, so that Idem can warn.
+
+With a shared key, only the first of them runs.
+"""
 
 import collections
 import functools
@@ -10,7 +13,10 @@ KEYS_MAX = 1000
 
 
 def describe_function(work: Callable[..., Any]) -> str:
-    """Ignores the function's identity, since a program may declare its job anew for each call."""
+    """Describes a function by its name and line.
+
+    id(work) would not do, since a program may declare its job anew for each call.
+    """
     work = inspect.unwrap(work)
     if isinstance(work, functools.partial):
         return describe_function(work.func)
@@ -47,10 +53,11 @@ class RecentWork:
             self._work.popitem(last=False)
 
     def note_replay(self, key_id: bytes, work: str) -> str:
-        """Returns the work that was first noted for the key.
+        """Returns the function that was remembered for the key, or `work` if there is none.
 
-        A replay evicts no key. Otherwise, if two functions loop over the same long list of keys,
-        the second would evict each key before reaching it.
+        A replay never evicts a key from this cache. Otherwise Idem would miss two functions that
+        loop over the same long list of keys: the second function would evict each key before
+        reaching it.
         """
         if len(self._work) < KEYS_MAX:
             return self._work.setdefault(key_id, work)

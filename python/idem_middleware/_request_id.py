@@ -23,8 +23,9 @@ current_id: contextvars.ContextVar[RequestId] = contextvars.ContextVar("idem.req
 def request_id() -> str:
     """Returns the id of the running request, as a key for its jobs.
 
-    It is equal in all retries of one caller's key, and differs between callers. A request without a
-    key gets a random one. It raises RuntimeError before the guard, and in a route without one.
+    The id is equal in all retries of one caller's key, and differs between callers. A request
+    without a key gets a random id. Raises RuntimeError if it is called before the guard has run, or
+    in an unguarded route.
     """
     found = current_id.get(None)
     if not found or not found.has_passed_guard:

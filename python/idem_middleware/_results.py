@@ -1,4 +1,4 @@
-"""Converts the inputs, results and errors of jobs to and from the driver's messages."""
+"""Converts the inputs, results and errors of jobs to and from the C engine's messages."""
 
 import dataclasses
 import datetime
@@ -17,7 +17,7 @@ OWN, JSON, BYTES, ERROR = range(1, 5)
 
 
 def make_plain(value: Any) -> object:
-    """Stored fingerprints depend on these forms."""
+    """Converts a value to a type of JSON. Stored fingerprints depend on these conversions."""
     if isinstance(value, uuid.UUID | decimal.Decimal):
         return str(value)
     if isinstance(value, datetime.date | datetime.time):
@@ -34,7 +34,7 @@ def make_plain(value: Any) -> object:
 
 
 def _list_contents(value: Any) -> object:
-    """Also converts other collections, and the objects of SDKs such as Stripe's."""
+    """Like make_plain(), but also accepts mappings, sets, and SDK objects such as Stripe's."""
     try:
         return make_plain(value)
     except TypeError:
@@ -59,9 +59,10 @@ class Value(NamedTuple):
     is_bytes: bool
     data: bytes
     is_for_duplicates: bool = False
-    """If true, the first caller gets the original object, unless the job has a transaction.
+    """If true, the first call returns the job's original object, and only duplicates decode `data`.
 
-    Programs written for 0.7.0 use that object's attributes. Duplicates get the decoded data.
+    Programs written for Idem 0.7.0 use that object's attributes. A job with a transaction always
+    returns the decoded data.
     """
 
     def decode(self) -> Any:

@@ -97,11 +97,12 @@ class Returns:
             return self._adapter.validate_json(value.data or b"null", by_alias=True, by_name=True)
         except Exception as error:
             kind = type(error).__name__
-        # Pydantic's error shows the result, so it must not become this error's context.
+        # Raise outside the except block. Otherwise the traceback would include Pydantic's error,
+        # which shows the result's data.
         raise TypeError(f"idem: the result does not fit the option returns ({kind})")
 
     def check(self, result: object, value: Value) -> None:
-        """Raises TypeError unless the encoded value gives the result back."""
+        """Raises TypeError unless `value` decodes to an object that equals `result`."""
         _compare(result, self._parse(value), "result")
 
     def restore(self, value: Value) -> Any:

@@ -1,6 +1,6 @@
-"""A route's settings, as the driver merges them from layers of options.
+"""A route's settings, which the C engine merges from the defaults and the given options.
 
-A route also encodes the messages that begin an exchange.
+A route also encodes the messages that announce a request or job to the engine.
 """
 
 import itertools
@@ -29,7 +29,7 @@ class Method(NamedTuple):
 
 
 class Identity(NamedTuple):
-    """Describes a request or job for the driver. key and scope come from encode_name()."""
+    """Describes a request or job for the C engine. `key` and `scope` come from encode_name()."""
 
     line: bytes
     key: bytes
@@ -38,7 +38,7 @@ class Identity(NamedTuple):
     peer: bytes
     fields: Fields
     former_scope: bytes = NO_FORMER_SCOPE
-    """The former caller from encode_name(), followed by VERIFIED or ANY_TRUST."""
+    """The encoded result of former_user() or former_scope(), followed by VERIFIED or ANY_TRUST."""
 
 
 class Route:
@@ -72,7 +72,8 @@ class Route:
         self.silenced = frozenset(b" ".join(silences).decode().split())
         self.idle_options = [result.read_text() for _ in range(result.read_number())]
 
-        # These stand in for the driver's replies.
+        # Ready-made replies for when the C engine cannot be asked: the store is not open, the
+        # engine was lost before or after the handler started, or the body is too large.
         self.unopened = result.read_reply()
         self.lost_before = result.read_reply()
         self.lost_after = result.read_reply()
@@ -87,7 +88,11 @@ class Route:
         self.judge: Judge | None = None
 
     def adopt_functions(self, layers: Sequence[Mapping[str, Any]]) -> None:
-        """Takes the options answers and outcome from the layers that the driver has chosen."""
+        """Sets self.answers and self.judge from the options `answers` and `outcome`.
+
+        `layers` holds the sets of options that the C engine has merged. The engine has reported
+        which of those sets supply the two options.
+        """
         for name, layer in self._counting:
             if name == b"answers":
                 self.answers.update(layers[layer]["answers"])

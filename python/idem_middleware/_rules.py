@@ -1,4 +1,4 @@
-"""Calls the driver's functions that need no open store."""
+"""Calls the C engine's functions that need no open store."""
 
 import uuid
 from typing import Final, TypeAlias
@@ -44,7 +44,7 @@ def encode_name(what: str, name: object) -> bytes:
 
 
 def join_name(what: str, name: Name, is_scope: bool) -> bytes:
-    """Returns the bytes that the driver makes of a name."""
+    """Returns the C engine's encoding of a scope or a key."""
     result = Reader(
         ask(Function.NAME, number(is_scope), sized(what.encode()), encode_name(what, name))
     )
@@ -70,7 +70,7 @@ def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, st
 
 
 def word_report(sentence: bytes) -> str:
-    """Returns the warning's message for a store's report, or "" if it is not about a fault."""
+    """Turns a log message of the store into a warning's text. Returns "" if it reports no fault."""
     return Reader(ask(Function.REPORT, sized(sentence))).read_text()
 
 

@@ -1,4 +1,4 @@
-"""A store's URI and options, and its channel in each process."""
+"""A store's URI and options, and its connection to the engine (a Channel) in each process."""
 
 import abc
 import atexit
@@ -77,10 +77,10 @@ class Plan(abc.ABC):
     def make_route(
         self, use: int, layer: Fields, *, blocks: bool = False, has_transaction: bool = False
     ) -> Route:
-        """Makes a route from the defaults, the store's options and layer.
+        """Makes a route from the defaults, the store's options, and the options in `layer`.
 
-        With memory:, a transaction writes no record. A request's route still gets the option
-        transaction, because it needs the driver's rules on what to roll back.
+        With the store "memory:", a transaction writes no record. A route for HTTP requests still
+        gets the option `transaction`, because it needs the C engine's rules on when to roll back.
         """
         if has_transaction and (use == FOR_REQUESTS or not self.is_memory):
             layer = [*layer, (b"transaction", b"on")]
@@ -98,8 +98,9 @@ class Store(Plan):
         super().__init__(uri, options)
         self._has_census = has_census
         self.on_result: Callable[[Result], object] | None = options.get("on_result")
-        # Lets a framework name its own commands in the engine's warnings.
-        self.reword: Callable[[str], str] = str  # A lambda cannot be pickled.
+        # Rewrites the commands named in the engine's warnings, for example to Django's manage.py.
+        # The default, str, changes nothing. Unlike a lambda, it can be pickled.
+        self.reword: Callable[[str], str] = str
         self.local = make_local_state()
         self.route.refuse_fault("store_fault")
         try:
@@ -125,11 +126,11 @@ class Store(Plan):
         return self
 
     def refuse_replicas(self) -> None:
-        """Call it where the program is known to have several processes."""
+        """Raises TypeError if this store is not allowed in a program with several processes."""
         self.route.refuse_fault("replica_fault")
 
     def call_hook(self, route: Route, result: str, last: Reply | None, **subject: str) -> None:
-        """subject has the method and the path of a request, or the name of a job."""
+        """Calls on_result. `subject` has a request's method and path, or a job's name."""
         if not self.on_result:
             return
         code, key_id, attempt = (

@@ -20,8 +20,8 @@ _NESTED = (
 class PlainGuard(AlchemyGuard):
     """Replaces AlchemyGuard in a transaction that writes no record. It needs no PostgreSQL.
 
-    It still raises for commit(), and for a success whose work was rolled back. So a test shows the
-    same mistakes as production.
+    It still raises if the application calls commit(), or reports success after its work was rolled
+    back. So a test shows the same mistakes as production.
     """
 
     def __init__(self, db: Any, *, allows_rollback: bool = False) -> None:
@@ -92,10 +92,10 @@ class Commit:
         body: bytes,
         has_written: Callable[[], bool],
     ) -> bool:
-        """Tells whether to roll back a response below 500.
+        """Tells whether to roll back the handler's work, for a response with a status below 500.
 
-        If a request with a key will commit without a record, it sets Idempotency-Outcome in
-        headers, so that the driver learns of the commit.
+        If a request with a key will commit without a record, this method sets Idempotency-Outcome
+        in `headers`, so that the C engine learns of the commit.
         """
         undone = rolls_back(
             {**self._rules, "Host": request_headers.get("Host", "")},
@@ -142,12 +142,17 @@ class Commit:
     def run_in_django(
         self, work: Callable[[], Value], on_commit: Callable[[Value], object]
     ) -> Value:
-        """on_commit() precedes the job's own callbacks, which can fail."""
+        """Runs the work in a Django transaction.
+
+        If that is the outermost transaction, on_commit() is called after the commit. It runs before
+        the job's own commit callbacks, because Django skips the remaining callbacks when one of
+        them raises.
+        """
         from django.db import connection, transaction
 
         value: Value
         is_outermost = not connection.in_atomic_block
-        # Refuse an outer transaction, because the driver would look for the record before that
+        # Refuse an outer transaction, because the C engine would look for the record before that
         # transaction commits.
         if self.claim and connection.settings_dict["ATOMIC_REQUESTS"] and list_blocks(connection):
             raise UsageError(_NESTED)
@@ -176,7 +181,8 @@ class Commit:
             raise TypeError(
                 "idem: a plain function needs a sessionmaker, and async def an async_sessionmaker"
             )
-        # Closing the request's own session, such as Flask's db.session, would detach its user.
+        # Do not close a session that the calling code is using, such as Flask's db.session. That
+        # would detach its objects, such as the logged-in user.
         is_borrowed = _is_in_use(sessions, session)
         guard = self.watch(session)
         try:

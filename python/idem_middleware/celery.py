@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 __all__ = ["once"]
 
-# While a task waits for a dead worker's lease to expire, it is sent again this many times per
-# lease, or more often if the lease is long.
+# While a task waits for a dead worker's lease to expire, it is sent again at intervals. An interval
+# is the lease divided by this number, but at most _LONGEST_PAUSE_SECONDS.
 _RETURNS_PER_LEASE = 6
 _LONGEST_PAUSE_SECONDS = 10
 
@@ -34,13 +34,13 @@ def once(
     transaction: Callable[[], Any] | Literal[True] | None = None,
     **options: "Unpack[JobOptions]",
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Goes below @app.task, and takes the options of Idem.once() except returns.
+    """Runs a Celery task once for each key. Put this decorator below @app.task.
 
-    The job's name is the task's.
+    It takes the options of Idem.once() except `returns`. The job's name is the task's.
 
-    The default key is the task's id, which stops a message that is delivered twice. To stop a task
-    that is sent twice, give key. While another worker has the key, or the store is down, the task
-    is sent again, without using up its retries.
+    The default key is the task's id, so a message that is delivered twice runs once. If the
+    application may send the same task twice, set the option `key`. While another worker has the
+    key, or the store is down, the task is sent again, without using up its retries.
     """
     plan = get_plan(idem)
     if "returns" in options:
@@ -48,7 +48,7 @@ def once(
             "idem: a task cannot have the option returns, because Celery serializes its result: "
             "give it to a job with @idem.once, and call that job from the task"
         )
-    # The processes of a pool skip atexit.
+    # Close the store at this signal, because Celery's worker processes skip atexit.
     worker_process_shutdown.connect(
         lambda **_: plan.find_store().close_at_exit(), weak=False, dispatch_uid=f"idem-{id(plan)}"
     )
@@ -76,7 +76,8 @@ def once(
             except TryLater:
                 if not is_delivered:
                     raise
-                # retry() would use up max_retries while a dead worker's lease runs out.
+                # Send the task again without counting a retry. retry() would use up max_retries
+                # while a dead worker's lease runs out.
                 seconds = min(
                     int(job.route.values["lease"]) / 1000 / _RETURNS_PER_LEASE,
                     _LONGEST_PAUSE_SECONDS,

@@ -61,10 +61,9 @@ class _Idempotent(params.Depends):
         app.include_router(guarded, **options)
 
     def routes(self, base: type[APIRoute] = APIRoute) -> type[APIRoute]:
-        """Returns a route class that decorates each write of a router.
+        """Returns a route class that applies this guard to each of a router's routes that write.
 
-        It leaves out those of included routers, and those that have a decorator of their own.
-
+        It leaves out the routes of included routers, and routes that have their own @idempotent().
         base: the route class to extend, such as exactly_once(idem, Session).
         """
         if not (isinstance(base, type) and issubclass(base, APIRoute)):

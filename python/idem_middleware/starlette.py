@@ -31,7 +31,7 @@ __all__ = ["idempotent", "install"]
 def install(app: Starlette, idem: Idem) -> None:
     """Lets the routes of this application use idempotent().
 
-    Call it before or after routes and middleware are added.
+    Routes and middleware may be added before or after this call.
     """
     store = get_store(idem)
     if not isinstance(app, Starlette):
@@ -48,7 +48,8 @@ def install(app: Starlette, idem: Idem) -> None:
             check_placement(app, store.route)
         except Exception as error:
             return ServerErrorMiddleware(Refusal(error))
-        # The application may have replaced openapi(), or mounted others.
+        # Extend OpenAPI again. Since install(), the application may have replaced openapi(), or
+        # mounted other applications.
         extend_openapi(app, store)
         stack = build()
         if not isinstance(stack, ServerErrorMiddleware):

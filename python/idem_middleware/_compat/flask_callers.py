@@ -1,12 +1,13 @@
-"""Supports programs written for 0.7.0, whose decorators above Flask's guard need a response.
+"""Supports programs written for Idem 0.7.0, whose Flask decorators expect a response object.
 
-The guard of 0.7.0 always returned a response object, and some decorators rely on that. But an
-output schema cannot filter a response object. So the guard returns a response object only if the
-decorators' source shows that none of them reads the view's data. The guard cannot wait for a
-decorator's AttributeError instead, because that error can roll back the view's work.
+In 0.7.0, the guard always converted the view's result to a response object, and some decorators
+above the guard rely on that. But other decorators filter the view's data through a schema, and
+cannot filter a response object. So the guard converts the result only if the decorators' source
+code shows that none of them needs the unconverted data. The guard cannot wait for a decorator's
+AttributeError instead, because that error can roll back the view's work.
 
-Do not change these rules: wider ones can leak data, and narrower ones break programs written for
-0.8.0.
+Do not change these rules. Converting more often can leak data, and converting less often breaks
+programs written for 0.8.0.
 """
 
 import ast
@@ -82,17 +83,22 @@ def _read_uses(code: CodeType, line: int, offset: int) -> set[str]:
 
 
 def _name_use(user: ast.AST, code: CodeType) -> str:
-    # The function seems to catch AttributeError, so it may not need a response.
+    # If the decorator seems to catch AttributeError, it may accept plain data as well as a response
+    # object. So it is unknown which of the two it needs.
     if "AttributeError" in code.co_names:
         return _UNKNOWN
-    # The file may have been edited since it was imported.
+    # Check that the running code has this attribute name too, because the source file may have been
+    # edited since it was imported.
     if isinstance(user, ast.Attribute) and user.attr in code.co_names:
         return user.attr
     return _UNKNOWN
 
 
 def _parse(code: CodeType) -> ast.FunctionDef | None:
-    """inspect.getsource() would touch all modules, and so import the lazy ones."""
+    """Parses a function's source.
+
+    It avoids inspect.getsource(), which touches all modules, and so imports the lazy ones.
+    """
     try:
         lines = linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :]
         source = "".join(inspect.getblock(lines))

@@ -1,8 +1,9 @@
-"""Supports programs written for 0.7.0, in which a decorator commits after the view.
+"""Supports programs written for Idem 0.7.0, in which a decorator commits after the view.
 
-That decorator stands above both a schema decorator and a guard with a transaction. In 0.7.0, the
-guard committed before that decorator did, and skipped the schema. Now the transaction waits for the
-schema's response, which Idem gets only after the last decorator has returned.
+From the outside in, such a view has the committing decorator, a schema decorator, and a guard with
+a transaction. In 0.7.0, the guard committed first, and recorded the view's data without applying
+the schema. Now the transaction stays open until all decorators have returned, so that it can record
+the schema's output.
 """
 
 import contextlib
@@ -19,7 +20,10 @@ _POSTPONED: Final = (
 
 
 def postpone_commit(session: Any, until: contextlib.ExitStack, route: Route) -> None:
-    """Makes commit() a flush, and lets close() keep the work, until the stack is closed."""
+    """Makes session.commit() only flush, and session.close() do nothing.
+
+    Closing the ExitStack `until` restores both methods.
+    """
 
     def commit() -> None:
         warn(route, "wrong-form", _POSTPONED)

@@ -1,12 +1,13 @@
-"""Supports programs written for 0.7.0 that return a UUID or a date to Flask-RESTX or -RESTful.
+"""Supports programs for Idem 0.7.0 that return a UUID or a date to Flask-RESTX or -RESTful.
 
 In 0.7.0, the guard encoded a view's data with Flask's JSON provider, which knows more types than
-those libraries. Now the libraries encode the data, so this module makes Flask's provider their
-fallback, in guarded requests only.
+those libraries. Now the libraries encode the data. So in guarded requests, this module uses Flask's
+provider as a fallback for values that the libraries cannot encode.
 
-If the application's settings have an encoder, it is extended. No encoder is added to the settings,
-because it would clash with a call such as dumps(data, cls=Own, **settings). Instead, each encoding
-function is wrapped, so that it tries again with the fallback after a TypeError.
+If the application has configured its own JSON encoder, the fallback is added to that encoder.
+Otherwise no encoder is added to the settings, because it would clash with a call such as
+dumps(data, cls=Own, **settings). Instead, each encoding function is wrapped, so that it tries again
+with the fallback after a TypeError.
 """
 
 import contextlib
@@ -57,10 +58,10 @@ def _is_allowed() -> bool:
 
 
 def _extend_own_encoder(setting: str) -> None:
-    """Adds the fallback to an encoder in the application's settings.
+    """Makes a JSON encoder in the application's settings fall back to Flask's JSON provider.
 
-    Encoding with these settings then needs no second try. That matters because the first try may
-    use up an iterator.
+    This avoids encoding the data a second time after a TypeError. The failed first try may already
+    have used up an iterator in the data.
     """
     settings = dict(current_app.config.get(setting, {}))
     if settings.get("default") or inspect.isclass(settings.get("cls")):
@@ -80,7 +81,8 @@ def _wrap_dumps(module: Any) -> None:
     def dumps_with_flask(data: object, **settings: Any) -> Any:
         if not _is_allowed():
             return dumps(data, **settings)
-        # An encoder in the settings runs only once, because it may use up an iterator.
+        # Try without Flask's fallback first, unless the settings have their own encoder. With such
+        # an encoder, a failed first try could use up an iterator.
         if not settings.keys() & {"cls", "default"}:
             with contextlib.suppress(TypeError):
                 return dumps(data, **settings)

@@ -29,7 +29,7 @@ def _count_values(data: object) -> collections.Counter[object]:
 
 
 class CommittedTemplate(CommittedBody):
-    """Serves a TemplateResponse, and the Response of REST framework."""
+    """Detects changes to a TemplateResponse, or to a Response of REST framework."""
 
     def __init__(self, response: Any) -> None:
         super().__init__(response.content)
@@ -43,7 +43,7 @@ class CommittedTemplate(CommittedBody):
 
     def differs_from(self, fields: Fields, body: bytes) -> bool:
         context, data = self._count()
-        # Added data does not count as a change: finalize_response() runs twice, and may wrap the
-        # data in an envelope.
+        # Count removed data as a change, but not added data. REST framework's finalize_response()
+        # runs twice, and may wrap the data in another object each time.
         has_lost_data = bool(self._data - data)
         return has_lost_data or context != self._context or super().differs_from(fields, body)

@@ -82,7 +82,7 @@ def make_decorator(
                 warn(route, "check-skipped", message)
 
     def claim(request: Any, tracked: TrackedDjangoRequest) -> bool:
-        """Returns whether this guard has taken the request."""
+        """Tries to claim a key. Returns False if this guard does not handle the request."""
         if not tracked.is_open_to(guard, has_transaction):
             return False
         tracked.enter(guard, has_transaction)

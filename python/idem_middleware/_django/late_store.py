@@ -43,7 +43,8 @@ def name_django_commands(alias: str, message: str) -> str:
 
 
 class LatePlan(Plan):
-    _lock = threading.Lock()  # An instance with its own lock could not be pickled.
+    # A class attribute, because an instance that holds a lock could not be pickled.
+    _lock = threading.Lock()
 
     def __init__(self, setting: Setting) -> None:
         super().__init__("postgres://" if setting.alias else setting.find_uri(), setting.options)
@@ -98,17 +99,19 @@ class LateIdem(Idem):
         return self._late_plan.find_store()
 
 
-# Each Idem for a database is cached here, because jobs keep the Idem that declared them. After
-# override_settings(), get_idem() must return that same Idem, so that close() reaches it.
+# Caches one Idem object for each IDEM setting that names a database. A job keeps using the Idem
+# that it was declared with. After override_settings(), get_idem() must return that same object, so
+# that get_idem().close() closes the job's store.
 _for_databases: list[tuple[Setting, Idem]] = []
 
 
 def _is_checked_late(setting: Setting) -> bool:
     if setting.store:
-        # Whether memory: is allowed depends on the command.
+        # Delay the check of a "memory:" store, because whether it is allowed depends on the Django
+        # command that runs.
         return str(setting.store).startswith("memory:")
-    # If Idem is not in INSTALLED_APPS, check at import. Such a project relies on that error to stop
-    # a worker that lacks the store's URI.
+    # If Idem is not in INSTALLED_APPS, do not delay the check. Such a project relies on an error at
+    # import time to stop a worker that lacks the store's URI.
     return setting.alias is not None or has_application()
 
 

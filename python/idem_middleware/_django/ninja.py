@@ -55,8 +55,8 @@ def refuse_unused_guard(view: Any, guarded: Any, route: Route) -> None:
 
     def check_first(run: Callable[..., Any]) -> Callable[..., Any]:
         def check() -> None:
-            # If the module's attribute is still the bare view, the guard was not applied as a
-            # decorator.
+            # If the module still exports the unguarded view under its own name, the guard was
+            # applied by a plain call. It is then not a misplaced decorator, so do not raise.
             has_name = getattr(sys.modules.get(view.__module__), view.__name__, None) is view
             if not guarded_operations and not has_name:
                 raise TypeError(
@@ -106,7 +106,7 @@ def _find_operation() -> Any:
 
 
 def render(request: Any, result: Any, arguments: dict[str, Any]) -> Any:
-    """Makes a response of a view's result, with the schema of the operation that has called it."""
+    """Converts a view's result to a response, using the schema of the running ninja operation."""
     if isinstance(result, HttpResponseBase):
         return result
     operation = _find_operation()
@@ -116,7 +116,10 @@ def render(request: Any, result: Any, arguments: dict[str, Any]) -> Any:
 
 
 def render_results(view: Callable[..., Any], request: Any, route: Route) -> Callable[..., Any]:
-    """A transaction needs the response before the guard returns."""
+    """Wraps the view so that it returns a response object.
+
+    A transaction needs the response in order to record it before the commit.
+    """
 
     def call(*args: Any, **kwargs: Any) -> Any:
         result = view(*args, **kwargs)

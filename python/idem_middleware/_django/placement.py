@@ -1,4 +1,4 @@
-"""Finds a guard of Django that would not run, or whose replays would skip a check."""
+"""Finds Django guards that would not run, or whose replays would skip a permission check."""
 
 import inspect
 import sys
@@ -75,7 +75,7 @@ def list_inner_classes(view: Any, args: tuple[Any, ...], request: Any) -> tuple[
 def describe_skipped_check(
     view: Any, inner_classes: tuple[type, ...], method: str, has_user: bool
 ) -> str:
-    """Returns a warning if a replay may skip a check, and else an empty text."""
+    """Returns a warning if a replay may skip a login or permission check, and otherwise ""."""
     owner = getattr(inspect.unwrap(view), "__self__", None)
     if "ninja" in sys.modules and ninja.is_operation(owner):
         return (
@@ -85,7 +85,8 @@ def describe_skipped_check(
     if not inner_classes:
         return ""
     harmless = [View.dispatch]
-    # A guest cannot get a user's replay.
+    # If keys belong to logged-in users, it is harmless that a replay skips LoginRequiredMixin,
+    # because an anonymous visitor cannot get a user's replay anyway.
     if has_user and (mixins := sys.modules.get("django.contrib.auth.mixins")):
         harmless.append(mixins.LoginRequiredMixin.dispatch)
     dispatchers = [vars(each)["dispatch"] for each in inner_classes if "dispatch" in vars(each)]

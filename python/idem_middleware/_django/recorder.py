@@ -35,8 +35,9 @@ from . import ninja
 from .stranded import finish_at_exit
 
 TRACKED = "_idem_tracked"
-# From asgiref 3.8 on, a cancellation reaches the view through the thread of synchronous middleware.
-# Older versions do not pass it on, and would deadlock in a task that such a thread starts.
+# From asgiref 3.8 on, a request's cancellation reaches the view even through synchronous
+# middleware, which runs on a thread. Older versions do not pass the cancellation on. They would
+# also deadlock if that thread started an asyncio task.
 _THREADS_PASS_CANCELLATION = [int(part) for part in asgiref.__version__.split(".")[:2]] >= [3, 8]
 
 
@@ -45,9 +46,10 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
         super().__init__(store, request.META)
         self._request = self.view_request = request
         self.is_cancelled = False
-        """True once the client has left. The recorder may then have stopped.
+        """True once the client has left.
 
-        A thread that is still serving the request can reach the guard anyway.
+        The guard checks this flag, because the view's thread can still reach the guard after Idem's
+        middleware has stopped.
         """
         self._claiming: Exchange | None = None
         self._file: Any = None
@@ -57,7 +59,9 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
         # Under ASGI, the stream is a seekable file, except with Django's test client AsyncClient.
         if isinstance(request, ASGIRequest) and not isinstance(request._stream, LimitedStream):
             self._file = request._stream
-        else:  # request.body would limit uploads, and fails after request.POST.
+        # Wrap the stream instead of using request.body, which would limit the size of uploads, and
+        # fails once request.POST has been read.
+        else:
             length = str(request.META.get("CONTENT_LENGTH") or "")
             self.tap = request._stream = Tap(
                 request._stream, int(length) if length.isdecimal() else 0, self
@@ -114,7 +118,7 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
             super().take_verdict(exchange, verdict)
 
     def render(self, response: Any) -> Any:
-        # REST framework chooses the renderer in finalize_response().
+        # With REST framework, call finalize_response() first, because it chooses the renderer.
         if view := getattr(self.view_request, "parser_context", {}).get("view"):
             response = view.finalize_response(self.view_request, response)
         return response.render() if hasattr(response, "render") else response
@@ -133,7 +137,8 @@ class TrackedDjangoRequest(TrackedBlockingRequest):
 
     def tell_handler(self) -> None:
         super().tell_handler()
-        self._request.headers = HttpHeaders(self.environ)  # Django keeps a copy.
+        # Rebuild request.headers, which Django caches.
+        self._request.headers = HttpHeaders(self.environ)
 
 
 # ---- responses ----
@@ -222,7 +227,7 @@ def read_stream(response: Any) -> bytes:
 def _begin_recording(run: HandlerRun, response: Any) -> ResponseRecording | None:
     """Returns the recording if the response is a stream.
 
-    Any other response is queued for the driver at once, and the result is None.
+    Any other response is queued for the C engine at once, and the result is None.
     """
     recording = ResponseRecording(
         run, response.status_code, _list_fields(response), encode(response.reason_phrase)
@@ -254,7 +259,8 @@ def _release(run: HandlerRun, response: Any, reply: Reply) -> Any:
 def _record_stream(recording: ResponseRecording, response: Any) -> None:
     stream = Stream(recording, iter(copy.copy(response)), lambda: None)
     response.streaming_content = stream
-    # Django would first close the view's generator, whose early end would look like a whole body.
+    # Close Idem's stream before Django closes the view's generator. Otherwise the generator's early
+    # end would look like a complete body.
     response._resource_closers.insert(0, stream.close)
 
 
@@ -278,7 +284,10 @@ class _AsyncStream:
                 await self.linger(reading)
 
     async def linger(self, reading: "asyncio.Future[Reply] | None" = None) -> None:
-        """Reads the rest without a client, until the driver says to close."""
+        """Reads the rest of the stream after its client has left.
+
+        Stops early if the C engine replies Kind.CLOSE.
+        """
         self._has_client = False
         if self._chunks.full():
             self._chunks.get_nowait()
@@ -357,7 +366,7 @@ async def _record_in_this_task(tracked: TrackedDjangoRequest, answering: Awaitab
 
 
 async def _record_despite_hang_up(tracked: TrackedDjangoRequest, answering: Awaitable[Any]) -> Any:
-    """Under ASGI, Django cancels a request when its client leaves."""
+    """Records the response even if the client leaves and Django's ASGI handler cancels the task."""
     finish_at_exit()
     task = asyncio.ensure_future(_record_async(tracked, answering))
     try:
@@ -398,9 +407,9 @@ def make_recorder(
     def record(request: HttpRequest) -> Any:
         with _arrive(find_store(), request) as tracked:
             if isinstance(request, ASGIRequest) and not _only_reads(request):
-                # Under ASGI, this function is called if some later middleware is not asynchronous.
-                # Record in the event loop, because a cancellation would otherwise pass through this
-                # thread to the view.
+                # Under ASGI, Django calls record() instead of record_async() if some later
+                # middleware is synchronous. Record in the event loop anyway, because there Idem can
+                # keep a client's disconnect from cancelling the view.
                 record_there = (
                     _record_despite_hang_up if _THREADS_PASS_CANCELLATION else _record_in_this_task
                 )
@@ -420,7 +429,7 @@ def make_recorder(
 
 
 def _complete(request: Any) -> Any:
-    """The TestClient of django-ninja makes a bare HttpRequest, which has a body but no stream."""
+    """Fills in the bare HttpRequest from django-ninja's TestClient, which has no body stream."""
     if type(request) is HttpRequest:
         request.META["REQUEST_METHOD"] = request.method or "GET"
         vars(request).update(_read_started=True, _body=force_bytes(getattr(request, "_body", b"")))

@@ -38,7 +38,10 @@ class Setting(NamedTuple):
         return self.alias is not None and is_django_test()
 
     def awaits_test_store(self) -> bool:
-        """A runner can import a project's modules before it sets up the test environment."""
+        """Tells whether a test runner is running, but has not set up Django's tests yet.
+
+        A test runner can import the project's modules before that setup.
+        """
         has_runner = is_unit_test() and any(name in sys.modules for name in _TEST_RUNNERS)
         return self.alias is not None and has_runner and not is_django_test()
 
@@ -52,7 +55,10 @@ class Setting(NamedTuple):
 
 
 def has_application() -> bool:
-    """Reads the settings, because a job may be declared before Django has loaded its registry."""
+    """Tells whether Idem is in INSTALLED_APPS.
+
+    It reads the setting, because a job may be declared before Django has loaded its app registry.
+    """
     return any(str(entry).startswith(APPLICATION) for entry in settings.INSTALLED_APPS)
 
 

@@ -18,7 +18,7 @@ from .recorder import TrackedDjangoRequest, read_stream
 
 
 class _Writes:
-    """An execute_wrapper that notes the writes of a transaction that commits no record."""
+    """An execute_wrapper that detects writes in a transaction that stores no Idem record."""
 
     def __init__(self, db: Any) -> None:
         self.db, self._wrote = db, False

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from .postgres import Connections
     from .sqlite import Database
 
-# A step takes no more commands once it has this many bytes. That keeps it short, because the
-# engine's clocks stand still during a step.
+# One call into the engine (a "step") takes no more commands after this many bytes. A step must be
+# short, because the engine's clocks do not advance during it.
 COMMAND_BYTES = 1024 * 1024
 
 
@@ -34,7 +34,7 @@ class Listener(Protocol):
     """Its methods are called on the engine's thread."""
 
     def receive(self, kind: int, which: int, rest: bytes) -> None:
-        """Takes a reply of the driver, or DONE, FAILED or REPORT."""
+        """Takes a reply about a request or job, or one of Out.DONE, Out.FAILED and Out.REPORT."""
 
     def finish_step(self) -> None: ...
 
@@ -42,7 +42,10 @@ class Listener(Protocol):
 
 
 def _describe_variable(name: str, value: str) -> tuple[bytes, bytes]:
-    """Of most variables, the engine only needs to know whether they are set."""
+    """Encodes an environment variable for the engine.
+
+    For most variables, the engine gets "1" instead of the value, or "" if the value is empty.
+    """
     is_read = name.startswith("PG") or name == "IDEM_CENSUS"
     return os.fsencode(name), os.fsencode(value if is_read else "1" if value else "")
 
@@ -133,7 +136,7 @@ class Instance:
         self._is_running = False
 
     def disown(self) -> None:
-        """Stops the parent's instance in a forked child.
+        """In a forked child, stops the engine that was inherited from the parent.
 
         Under gevent, the engine's thread is a greenlet, which keeps running in the child.
         """
@@ -153,7 +156,8 @@ class Instance:
         except Exception as error:
             failure = error
         if self._loop.is_inherited:
-            # Python has forgotten this thread, and would report its end as an error.
+            # In a forked child, block for ever. The child's Python does not know this thread, and
+            # would report an error if it ended.
             threading.Event().wait()
         try:
             self._sockets.close()
@@ -185,8 +189,8 @@ class Instance:
                 self._find_connections().obey(kind, which, rest)
             else:
                 for_database.append((kind, rest))
-        # Deliver replies after the network commands, because a forked process may exit as soon as
-        # its job has a reply.
+        # Deliver replies only after sending to the network. A forked process may exit as soon as
+        # its job has a reply, and anything unsent would be lost.
         for reply in replies:
             self._listener.receive(*reply)
         self._listener.finish_step()

@@ -69,7 +69,8 @@ def find_library() -> pathlib.Path:
 def load_library() -> ctypes.PyDLL:
     path = find_library()
     try:
-        # PyDLL keeps the GIL, which runner.c needs. A step never waits.
+        # PyDLL holds the GIL during calls, which runner.c needs. That is harmless, because the
+        # engine never waits.
         return ctypes.PyDLL(str(path))
     except OSError as error:
         raise ImportError(

@@ -15,13 +15,13 @@ Result = TypeVar("Result")
 
 
 class Loop:
-    """Only wake() is for other threads."""
+    """The event loop of the engine's thread. Other threads may call only wake()."""
 
     def __init__(self) -> None:
         self.news: list[bytes] = []
         """Messages for the engine's next step."""
         self.is_inherited = False
-        """This is a forked child, which must leave the sockets to its parent."""
+        """True in a forked child, which must leave the sockets to its parent."""
         # Avoid epoll. It would keep reporting a socket that libpq has closed, as long as a forked
         # child has the socket open.
         self._selector: selectors.BaseSelector = getattr(
@@ -106,7 +106,10 @@ class Loop:
             self._results.popleft()()
 
     def _finish_late_work(self) -> None:
-        """Lets each then() release its result, such as a connection that came too late."""
+        """After close(), runs the pending callbacks of offload().
+
+        They can then free their results, such as an open connection.
+        """
         with contextlib.suppress(IndexError):  # Another thread has taken the last result.
             while self._results:
                 self._results.popleft()()

@@ -1,4 +1,4 @@
-"""The messages to and from the engine, besides the driver's. wasm/engine.h describes them."""
+"""The engine's messages in addition to those of _wire.py. wasm/engine.h describes them."""
 
 from typing import Final
 

@@ -35,7 +35,8 @@ _library.idem_start(
     )
 )
 
-# hashlib can release the GIL within a step.
+# Lets only one thread run the engine at a time, as runner.c requires. The GIL is not enough,
+# because the engine calls hashlib, which can release the GIL.
 _lock = threading.Lock()
 # Idle modules without a store, for compute(). A module whose step was interrupted is not put back.
 _spare_modules: list["Module"] = []
@@ -44,7 +45,7 @@ _spare_modules: list["Module"] = []
 def _reset_after_fork() -> None:
     global _lock
     _lock = threading.Lock()
-    _spare_modules.clear()  # They have the parent's random bytes.
+    _spare_modules.clear()  # The child must not reuse the parent's random bytes.
 
 
 if hasattr(os, "register_at_fork"):
@@ -72,7 +73,7 @@ class Module:
         return output
 
     def __del__(self, free: object = _library.idem_free) -> None:
-        """At exit, the module's globals may be gone already."""
+        """`free` is a default argument, because the module's globals may be gone at exit."""
         if getattr(self, "_handle", None):
             free(self._handle)  # type: ignore[operator]
 

@@ -32,9 +32,10 @@ Connected = psycopg.Connection[Any]
 
 
 def describe_driver() -> bytes:
-    """Returns the three texts about the PostgreSQL driver that wasm/engine.h asks for.
+    """Describes the PostgreSQL client library for the engine, as wasm/engine.h specifies.
 
-    The default host is left empty, because libpq knows it.
+    The three texts are the default host, the supported options, and the reason for refusing other
+    options. The default host is left empty, because libpq knows it.
     """
     names = b" ".join(option.keyword for option in pq.Conninfo.get_defaults())
     return sized(b"") + sized(names) + sized(b"needs a newer libpq")
@@ -83,9 +84,9 @@ def add_authorities(options: dict[str, str]) -> None:
 
 
 def log_in(options: dict[str, str], reach_ms: int) -> Connected:
-    """Blocks until the login has ended.
+    """Connects and logs in to PostgreSQL, blocking until that has ended.
 
-    It releases the GIL, which libpq's own connect() in psycopg would keep.
+    It uses psycopg.connect(), which releases the GIL. psycopg's low-level connect() would hold it.
     """
     # Test the TCP connection first. psycopg can neither time out that step alone, nor report its
     # errno.
@@ -101,13 +102,14 @@ def explain_login(error: Exception) -> bytes:
     """Encodes a login error. Omits the server's address, which the engine's message already has."""
     if not isinstance(error, psycopg.Error):
         return describe_fault(error)
-    # psycopg 3.1 cuts the start off libpq's message.
+    # Prefer libpq's own message, because psycopg 3.1 cuts off its start.
     words = (error.pgconn and error.pgconn.error_message.decode(errors="replace").strip()) or str(
         error
     )
     if words.startswith("connection to server"):
         words = words.partition(" failed: ")[2] or words
-    # Give the engine's advice, because psycopg's timer can end just before the engine's.
+    # Use the text of the engine's own timeout error, because psycopg's timeout can fire just before
+    # the engine's.
     if isinstance(error, psycopg.errors.ConnectionTimeout):
         words = "timeout expired: if the server is slow to wake, raise connect_timeout"
     return sized(b"") + sized(words.encode(errors="replace"))

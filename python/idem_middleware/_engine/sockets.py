@@ -1,6 +1,6 @@
-"""The engine's sockets for Redis, and its lookups of names.
+"""The engine's sockets for Redis, and its DNS lookups.
 
-A socket never connects again, and never repeats a write.
+A socket never reconnects, and never repeats a write.
 """
 
 import errno

@@ -10,8 +10,8 @@ from .._wire import Reader, frame
 from .messages import In, Out
 
 # The hooks below make a fork wait until no statement runs. Otherwise SQLite in the child would
-# consider the file locked for ever. uWSGI forks without calling the hooks, so each process has its
-# own lock.
+# consider the file locked for ever. There is one lock for each process id, because uWSGI forks
+# without calling the hooks, and a child must not inherit a lock that is held.
 _locks: dict[int, "threading.RLock"] = {}
 
 

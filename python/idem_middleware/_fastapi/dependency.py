@@ -20,7 +20,7 @@ from .openapi import KEY_DESCRIPTION
 
 
 class _DependencyAnsweredError(AnsweredError, HTTPException):
-    """A dependency that converts unknown exceptions usually lets FastAPI's HTTPException pass."""
+    """Inherits FastAPI's HTTPException, so that other dependencies usually let it through."""
 
 
 def make_dependency(guard: FastapiGuard) -> Callable[..., Any]:
@@ -52,10 +52,11 @@ def make_dependency(guard: FastapiGuard) -> Callable[..., Any]:
 
 
 def _raise_pending_errors() -> None:
-    """Raises the faults that FastAPI has found in the parameters of earlier dependencies.
+    """Raises the validation errors that FastAPI has found for earlier dependencies.
 
-    FastAPI skips such a dependency, which may be a permission check, and answers 422 only after the
-    last one. A replay must not come first. FastAPI has the list only in a local variable.
+    FastAPI skips a dependency whose parameters are invalid, and answers 422 only after the last
+    dependency. The skipped one may be a permission check, so Idem must not replay a response. The
+    errors are read from the call stack, because FastAPI keeps them only in a local variable.
     """
     lists: list[Any] = []
     frame = inspect.currentframe()
@@ -64,7 +65,8 @@ def _raise_pending_errors() -> None:
         if is_solver and frame.f_globals["__name__"].startswith("fastapi."):
             lists.append(frame.f_locals.get("errors"))
         frame = frame.f_back
-    # OutcomeWatch looks for run_endpoint_function() in tracebacks.
+    # Also check that run_endpoint_function() still exists, because the middleware OutcomeWatch
+    # looks for that name in tracebacks.
     if not lists or None in lists or not hasattr(routing, "run_endpoint_function"):
         raise RuntimeError(
             "idem: cannot tell whether this version of FastAPI has skipped a permission check, "
@@ -95,7 +97,9 @@ async def _postpone(
     background.tasks.clear()
     if not tasks:
         return
-    background.tasks = tasks  # A task may add others.
+    # Put the tasks back into `background`, because a running task may add more tasks to that
+    # object.
+    background.tasks = tasks
     tracked.postpone(background)
     _keep_uploads_open(request, tracked)
     with advising(tracked.route, "check whether a background task gets a database session"):
@@ -115,7 +119,7 @@ def _warn_of_sessions(tasks: list[BackgroundTask], tracked: TrackedAsgiRequest) 
 
 
 def _has_session(task: BackgroundTask) -> bool:
-    """Looks at a task's arguments and at their attributes, such as a repository's session."""
+    """Tells whether a task's arguments, or their attributes, include a database session."""
     for value in (*task.args, *task.kwargs.values(), *_list_bound_values(task.func)):
         attributes = vars(value).values() if type(value).__dictoffset__ else ()
         if any(

@@ -1,4 +1,4 @@
-"""Adds the key and Idem's errors to FastAPI's description of each decorated write."""
+"""Adds the key's header and Idem's errors to the OpenAPI description of decorated write routes."""
 
 import copy
 from typing import Any, Final
@@ -65,7 +65,7 @@ def _wrap_openapi(app: Any, store: Store) -> None:
 
 
 def _describe_route(document: Any, route: Any, settings: Route, reads_key_header: bool) -> None:
-    # A contract has keys and errors of its own.
+    # Skip a route with a contract, because the contract defines other keys and errors.
     if settings.has_contract or not route.include_in_schema:
         return
     operations = document.get("paths", {}).get(route.path_format, {})
@@ -85,7 +85,8 @@ def _describe_route(document: Any, route: Any, settings: Route, reads_key_header
 def _add_key(parameters: list[Any], is_required: bool) -> None:
     for parameter in parameters:
         if parameter.get("in") == "header" and parameter["name"].lower() == "idempotency-key":
-            if parameter.get("description") != KEY_DESCRIPTION:  # The endpoint declares it too.
+            # A different description means that the endpoint has declared this header itself.
+            if parameter.get("description") != KEY_DESCRIPTION:
                 parameter["required"] = parameter.get("required") or is_required
             return
     parameters.append(

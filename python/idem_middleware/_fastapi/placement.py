@@ -71,7 +71,9 @@ def check_placement(app: Any, settings: Route) -> None:
             raise TypeError(mistakes[0])
         with advising(settings, _TASK):
             _warn_of_routes(each, settings)
-    # An older FastAPI forgets which router has included a route.
+    # With an older FastAPI, Idem cannot find the unguarded routes of included routers, because
+    # FastAPI forgets which router has included a route. So warn instead if a route class from
+    # routes() is unused.
     if unused_route_classes and not find_flattener():
         warn(
             settings, "wrong-form", f"A route class from routes() guards no write. {_NOT_INHERITED}"
@@ -98,7 +100,7 @@ def _is_unguarded_write(route: Any) -> bool:
 
 
 def _get_registered(route: Any) -> Any:
-    """Returns the function that the route's decorator got, which a router's guard wraps."""
+    """Returns the application's own function, even if a router's guard has wrapped it."""
     return getattr(route.endpoint, "idem_registered", route.endpoint)
 
 
@@ -117,8 +119,8 @@ def _list_mistakes(app: Any, settings: Route) -> list[str]:
         if is_of_fastapi(route):
             mistakes += _find_mistakes(route)
         elif hasattr(route, "include_context"):
-            # A warning is enough: if FastAPI cannot build this sample, it cannot run the real
-            # handlers either.
+            # Check the included router's dependencies on a dummy route. If FastAPI cannot build the
+            # dummy, a warning is enough, because FastAPI then cannot run the real handlers either.
             with advising(settings, _TASK):
                 mistakes += _find_mistakes(_make_sample(route.include_context.dependencies))
     return mistakes
@@ -158,7 +160,7 @@ def _warn_of_routes(app: Any, settings: Route) -> None:
 
 def _warn_of_decorators(route: Any, settings: Route) -> None:
     registered = _get_registered(route)
-    # A controller can bind its method with a partial.
+    # A library for class-based controllers can bind a method with functools.partial.
     function = registered.func if isinstance(registered, functools.partial) else registered
     is_decorated = hasattr(registered, "__wrapped__") or hasattr(function, "__wrapped__")
     if registered is not route.endpoint and is_decorated:

@@ -16,10 +16,10 @@ from .placement import has_guard_dependency
 
 
 def guard_router(guard: FastapiGuard, router: APIRouter, dependencies: Sequence[Any]) -> Any:
-    """Returns a proxy for the router, in which all writes are guarded.
+    """Returns a proxy for the router, in which all routes that write are guarded.
 
-    The router itself does not change. dependencies are those that the router inherits from
-    include_router() calls.
+    The router itself does not change. The argument `dependencies` lists what the router inherits
+    from include_router() calls.
     """
     originals: list[Any] = []
     guarded: list[Any] = []
@@ -34,9 +34,9 @@ def guard_router(guard: FastapiGuard, router: APIRouter, dependencies: Sequence[
 
 
 def _make_view(original: object, **properties: property) -> Any:
-    """Returns an object that shares all other attributes with the original.
+    """Returns a proxy that has the given properties, and otherwise the original's attributes.
 
-    A copy would miss what changes after the inclusion, which a newer FastAPI still applies.
+    A copy would miss changes made after include_router(), which a newer FastAPI still applies.
     """
     view: object = object.__new__(type(type(original).__name__, (type(original),), properties))
     view.__dict__ = vars(original)
@@ -66,7 +66,8 @@ def _guard_route(guard: FastapiGuard, route: Any, dependencies: Sequence[Any]) -
     arguments = {name: getattr(route, name) for name in inspect.signature(APIRoute).parameters}
     rebuilt = copy.copy(route)
     APIRoute.__init__(rebuilt, **arguments | {"endpoint": endpoint})
-    # An older FastAPI copies the route when it is included, so a proxy is not needed.
+    # Only a newer FastAPI needs the proxy from _make_view(). An older FastAPI copies the route in
+    # include_router(), and ignores later changes to it.
     if not find_flattener():
         return rebuilt
     own = {name: _forward(rebuilt, name) for name in ("endpoint", "dependant", "app")}

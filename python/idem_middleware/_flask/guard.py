@@ -97,7 +97,9 @@ def _run_transaction(
         if not any(applies_schema(caller, result) for caller in _list_callers()):
             try:
                 response = make_response(result)
-            except TypeError:  # Flask cannot send a model, so a decorator has to format it.
+            # Flask cannot convert this result, such as a model object. A decorator above the guard
+            # has to format it.
+            except TypeError:
                 pass
             else:
                 warn_of_wrappers(route, request.endpoint, _list_callers())

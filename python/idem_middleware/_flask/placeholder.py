@@ -23,21 +23,23 @@ def make_placeholder_response(answer: Answer) -> Response:
 
 
 def _reports_failure(status: int) -> bool:
-    """Tells whether this status can mean that a decorator has failed unexpectedly.
+    """Tells whether this status can mean that a decorator above the guard has failed by accident.
 
-    Other error statuses, such as 403, mean that the decorator refuses the replay.
+    Other error statuses, such as 403, mean that the decorator denies the request on purpose.
     """
     return status in (400, 422) or status >= 500
 
 
 def is_about_placeholder(error: Exception) -> bool:
-    """Tells whether a decorator may have failed because it got a response instead of data.
+    """Tells whether a decorator above the guard may have failed because of a replay.
 
-    Any other error may be meant to refuse the replay.
+    In a replay, the decorator gets a response object instead of the view's data, and may fail on
+    that object. An error that does not look like such a failure may be a deliberate denial of the
+    request.
     """
     if isinstance(error, HTTPException):
         return _reports_failure(error.get_response().status_code)
-    # APIFairy raises a plain RuntimeError in this case.
+    # APIFairy raises a plain RuntimeError if it gets a response object instead of data.
     if type(error) is RuntimeError and "apifairy" in sys.modules:
         return True
     kinds = [AttributeError, LookupError, TypeError, ValueError]

@@ -13,7 +13,7 @@ _apps: weakref.WeakSet[Flask] = weakref.WeakSet()
 
 
 def watch_routes(app: Flask, store: Store) -> None:
-    """Checks the views that the application has, and those that it gets later."""
+    """Checks the application's present and future views for misplaced or invalid guards."""
     if app in _apps:
         raise TypeError("idem: install() was called twice for this application")
     _apps.add(app)
@@ -56,7 +56,7 @@ def check_view(view: Any) -> None:
 
 
 def check_replacements(app: Flask) -> None:
-    """Raises if a registered view got a guard, but all its routes still call the bare view.
+    """Raises if a view was guarded after its registration, but no route calls the guarded version.
 
     This check runs for each request, so all requests fail until the mistake is fixed.
     """

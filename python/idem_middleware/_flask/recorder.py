@@ -66,7 +66,8 @@ def record(
     def start(answer: Answer) -> list[bytes]:
         module = str(getattr(start_response, "__module__", ""))
         if module.startswith("opentelemetry.instrumentation.flask"):
-            # The span has ended before the response was recorded.
+            # OpenTelemetry wraps Idem's middleware here, and its span for the request ends before
+            # the status is known.
             warn(tracked.route, "install-order", _INSTRUMENTED_LATER)
         phrase = answer.phrase.decode("latin-1") or http.client.responses.get(
             answer.status, "Unknown"
@@ -76,7 +77,9 @@ def record(
 
     try:
         body = app(environ, take_head)
-        if not head:  # Middleware that is a generator has not called the application yet.
+        # If inner middleware is a generator, it has not called the application yet. Fetch the first
+        # chunk to make it do so.
+        if not head:
             rest = iter(body)
             body = ClosingIterator(
                 itertools.chain([next(rest, b"")], rest), getattr(body, "close", None)

@@ -1,4 +1,4 @@
-"""One request of Flask, as its guard and its recorder share it."""
+"""The state of one Flask request, which the guard shares with Idem's WSGI middleware."""
 
 import re
 import urllib.parse
@@ -66,7 +66,8 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
         )
 
     def is_success(self, result: Any) -> bool:
-        if self.transaction and self.transaction.holds_key:  # Nothing is committed yet.
+        # The work has not succeeded until its transaction has committed.
+        if self.transaction and self.transaction.holds_key:
             return False
         body, status = (
             result[:2] if isinstance(result, tuple) and len(result) > 1 else (result, None)

@@ -25,7 +25,7 @@ def is_response(result: object) -> bool:
 
 
 def _lacks_models(body: object) -> bool:
-    """Tells whether flask-pydantic passes this on unchanged. It formats only models."""
+    """Tells whether the body has no Pydantic model, so that flask-pydantic leaves it unchanged."""
     if isinstance(body, list) and body:
         return not any(
             hasattr(type(item), "parse_obj") or hasattr(item, "model_dump") for item in body
@@ -34,10 +34,10 @@ def _lacks_models(body: object) -> bool:
 
 
 def applies_schema(caller: FrameType, result: object = None) -> bool:
-    """Tells whether this caller is a decorator that applies a schema to the view's result.
+    """Tells whether this stack frame is a decorator that applies a schema to the view's result.
 
-    A transaction stays open for such decorators. All others expect that it has committed, since
-    they may commit or enqueue work of their own.
+    The transaction stays open for such decorators. Any other decorator expects the transaction to
+    have committed, since that decorator may commit or enqueue work of its own.
     """
     package = read_module(caller).partition(".")[0]
     if package == "flask_pydantic" and _lacks_models(_read_body(result)):
@@ -81,7 +81,8 @@ class Transaction:
             raise
 
     def adopt(self, session: Any, verdict: Reply) -> None:
-        """Takes over an inner guard's key, if the outer guard began the transaction without one."""
+        """Attaches an inner guard's key to a transaction that an outer guard began without a key.
+        """
         if session is not self.session:
             raise TypeError(
                 "idem: two nested guards use different sessions for their transactions: "

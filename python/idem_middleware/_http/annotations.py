@@ -1,4 +1,7 @@
-"""Evaluates a view's postponed annotations, whose names a framework would look up in its guard."""
+"""Evaluates a view's string annotations in the view's own module.
+
+A framework would look up their names in the module of Idem's wrapper.
+"""
 
 import contextlib
 import inspect

@@ -87,7 +87,8 @@ def _is_about_body(name: bytes) -> bool:
 def _protects_body(name: bytes, value: bytes) -> bool:
     """Tells whether this header is a caching or security policy for the body.
 
-    A handler can set such a policy, and a default from middleware must not loosen it in a replay.
+    A replay keeps the recorded value of such a header. Otherwise a default from middleware could
+    replace the handler's stricter policy.
     """
     if name == b"cache-control":
         return any(word in value.lower() for word in (b"no-store", b"no-cache", b"private"))
@@ -128,7 +129,10 @@ def _split_items(values: list[bytes]) -> set[bytes]:
 
 
 def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool:
-    """Returns whether a field that has come back from middleware overrules the answer's."""
+    """Returns whether this header from middleware goes into Idem's answer.
+
+    It then replaces a recorded header of the same name, except for Set-Cookie.
+    """
     recorded = _list_values(answer.fields, name)
     if _is_about_body(name):
         return name in _LABELS and not recorded
@@ -136,7 +140,7 @@ def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool
         return all(each.partition(b"=")[0] != value.partition(b"=")[0] for each in recorded)
     if not recorded or not _is_shown(name):
         return True
-    # This line has come from the placeholder, not from middleware.
+    # The value is already in Idem's answer, and middleware has only passed it on.
     if value in recorded and name != b"vary":
         return False
     if any(_protects_body(name, each) for each in recorded):
@@ -147,13 +151,14 @@ def _is_fresh(name: bytes, value: bytes, answer: Answer, fields: Fields) -> bool
 
 
 def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | None:
-    """Merges Idem's answer with the status and headers that middleware has given the placeholder.
+    """Merges Idem's answer with the status and headers that the application's middleware has set.
 
     Returns None if middleware has refused the replay with a 4xx.
 
-    New headers, such as those of CORS, replace the record's. The record's body stays, since it has
-    already passed that middleware. Its caching and security policies stay too. So do its cookies,
-    since a second click must get the session of the first.
+    Headers from middleware, such as those of CORS, replace the recorded ones. The recorded body
+    stays, because it has already passed that middleware. The recorded caching and security policies
+    stay too. The recorded cookies stay so that both requests of a double click get the same
+    session.
     """
     if answer.status < 400 <= status < 500:
         return None
@@ -167,12 +172,12 @@ def complete_answer(answer: Answer, status: int, fields: Fields) -> Answer | Non
 
 
 def read_replacement(route: Route, reply: Reply, status: int, fields: Fields) -> Answer:
-    """Returns the response that the driver sends instead of the handler's.
+    """Returns the response that the C engine has chosen to send instead of the handler's.
 
     `status` and `fields` are those of the handler's response. If a transaction has recorded that
     response, the record lacks the headers and cookies that middleware added later, so they are
-    added here. Any other replacement gets only the CORS headers, without which a browser would hide
-    it.
+    added here. Any other replacement gets only the CORS headers, without which a browser would not
+    let scripts read the response.
     """
     answer = read_answer(route, reply)
     if answer.status == status and not reply.code:

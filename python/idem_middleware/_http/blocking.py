@@ -52,8 +52,9 @@ def list_request_fields(environ: Mapping[str, Any], key_header: bytes) -> Fields
         if is_field and isinstance(text, str):
             name = encode(variable.removeprefix("HTTP_")).replace(b"_", b"-").lower()
             value = encode(text)
-            # The server joins repeated header lines with commas. The driver detects a joined key
-            # header only if its values are equal. So if they differ, pass the header twice.
+            # The server joins repeated headers with commas. The C engine detects a repeated key
+            # header in the form "a, a", but not in the form "a, b". So if the values differ, list
+            # the header twice.
             is_repeated = (
                 name == key_header
                 and len({line.strip() for line in _QUOTED.sub(b"", value).split(b",")}) > 1
@@ -141,7 +142,7 @@ class Tap(io.IOBase):
         body = self._read_ahead.getvalue()
         if self._size > min(limit, len(body)):
             raise BodyTooLargeError
-        if self._size < (self._length or 0):  # gunicorn hands over half an upload.
+        if self._size < (self._length or 0):  # gunicorn raises no error if an upload is cut off.
             raise BodyCutOffError
         return body
 
@@ -158,7 +159,7 @@ class TrackedBlockingRequest(TrackedRequest):
 
     @abc.abstractmethod
     def is_success(self, result: Any) -> bool:
-        """Takes what a view has returned, which need not be a response yet."""
+        """Tells whether a view's result, which need not be a response yet, is a success."""
 
     def is_covered(self, needs_transaction: bool) -> bool:
         """Tells whether an outer guard has claimed a key, and so covers this view too.
@@ -173,7 +174,10 @@ class TrackedBlockingRequest(TrackedRequest):
         return self.run is not None
 
     def is_open_to(self, guard: Guard, has_transaction: bool) -> bool:
-        """Returns whether no guard has decided yet, and this one takes the request's method."""
+        """Returns whether this guard should try to claim a key for the request.
+
+        It should if it guards the request's method, and no earlier guard has claimed or answered.
+        """
         if self.is_guarded and not self._is_keyless and self.route.values["store_error"] == "pass":
             # With store_error="pass", an outer guard has let the request through. Do not claim
             # again.
@@ -186,10 +190,10 @@ class TrackedBlockingRequest(TrackedRequest):
 
     @contextlib.contextmanager
     def watch(self, *, may_overlap: bool = False) -> Iterator[Callable[[Any], Any]]:
-        """Notes a view's exception, and yields a function that notes and returns its result.
+        """Saves a view's exception in self.run, and yields a function to call with its result.
 
-        If a guarded view calls another, only the outer view counts. With may_overlap, which is for
-        asynchronous views, each view counts.
+        If a guarded view calls another, only the outer view is watched. With may_overlap, which is
+        for asynchronous views, each view is watched.
         """
         if self._is_watching:
             yield lambda result: result
@@ -213,7 +217,10 @@ class TrackedBlockingRequest(TrackedRequest):
         return result
 
     def claim(self, guard: Guard, call: Callable[[Callable[..., Any]], Any]) -> None:
-        """call() calls a function from the options."""
+        """Tries to claim a key, unless the request may pass without one.
+
+        call(f) invokes f, which is a callback from the guard's options, such as user().
+        """
         if self.environ.get("wsgi.multiprocess") and (
             "SERVER_SOFTWARE" in self.environ or "uwsgi.version" in self.environ
         ):
@@ -283,7 +290,11 @@ class Stream:
         return self._recording.finish_stream(self._exchange.wait())
 
     def _take_piece(self) -> bytes | None:
-        """Splits a large chunk, so that a slow client's progress shows. Returns None at the end."""
+        """Returns the next piece of the body, or None at the end.
+
+        Large chunks are split, so that the handler's timeout keeps restarting while a slow client
+        reads.
+        """
         if not self._rest:
             try:
                 self._rest = memoryview(next(self._chunks))

@@ -5,7 +5,8 @@ A 401 or 429 from another API does not prove that the handler has done nothing.
 
 
 def _find_status(error: BaseException) -> object:
-    if type(error).__module__.startswith("werkzeug."):  # abort() can carry our own response.
+    # An exception from Flask's abort() is not from another API, although it can have a response.
+    if type(error).__module__.startswith("werkzeug."):
         return None
     # requests, HTTPX, and the clients that build on them
     response = getattr(error, "response", None)

@@ -13,8 +13,8 @@ from .._store import RECOMMENDED, Plan
 
 Option: TypeAlias = Callable[..., Any] | None
 
-# Decorators that check a login, as (module, name). Each entry also stands for all other decorators
-# in the module that defines it.
+# Decorators that check a login, as (module, name). Any other decorator that is defined in the same
+# module as one of these also counts as a login check.
 _LOGINS = (
     ("django.contrib.auth.decorators", "user_passes_test"),
     ("flask_login", "login_required"),
@@ -34,8 +34,8 @@ class Guard:
     A guard has no store of its own. It uses the store of the application that serves each request.
     """
 
-    # These values combine all guards, because the recorder needs them before it knows a request's
-    # route.
+    # The largest max_body of any guard, and whether any guard needs the visitor cookie. Idem's
+    # middleware needs these values before it knows a request's route.
     largest_body: ClassVar[int] = 0
     wants_visitor_cookie: ClassVar[bool] = False
 
@@ -134,7 +134,7 @@ _bare_views: weakref.WeakSet[Callable[..., Any]] = weakref.WeakSet()
 
 
 def note_bare_view(view: Callable[..., Any]) -> None:
-    """A guard wraps this function, so no route should call it directly."""
+    """Remembers the original view that a guard wraps, so that Idem can refuse a route to it."""
     with contextlib.suppress(TypeError):  # The view allows no weak references.
         _bare_views.add(view)
 

@@ -1,4 +1,4 @@
-"""Collects a handler's response for the driver, which judges it."""
+"""Collects a handler's response for the C engine, which decides its outcome and records it."""
 
 import struct
 import time
@@ -32,17 +32,19 @@ class HandlerRun:
         self.committed: CommittedBody | None = None
         """The body that the handler's transaction has committed.
 
-        The record then replaces the response, so the response is not streamed.
+        If this is set, the client gets the committed record, so the response is not streamed.
         """
         self.has_succeeded = False
-        """The handler has succeeded.
+        """True once the handler has succeeded.
 
-        An error status from an outer layer then does not mean that nothing was done.
+        If outer middleware later sends an error status, that status does not prove that the request
+        had no effect.
         """
         self.errors_are_harmless = has_plain_transaction
         """True if a 5xx means that nothing was done, as in a transaction that writes no record.
 
-        If the transaction has a claim, the driver checks the database instead.
+        For a transaction that writes a record, the C engine looks for that record in the database
+        instead.
         """
 
     async def watch_async(self, handler: Awaitable[Any]) -> Any:
@@ -64,9 +66,9 @@ class ResponseRecording:
         self.length = int(length) if length.isdigit() else None
         self.size = 0
         self.final_byte = b""
-        """The end of a stream with a Content-Length.
+        """The last byte of a stream with a Content-Length.
 
-        This byte would tell the client that all is done, so it waits for the store.
+        It is held back until the store has answered, because it completes the client's response.
         """
         self._chunks: list[bytes] = []
         self._progress_due = 0.0
@@ -100,10 +102,11 @@ class ResponseRecording:
         return b"" if self.final_byte else chunk
 
     def _choose_outcome(self, body: bytes | None) -> bytes:
-        """Returns an outcome such as b"executed", or b"" to let the driver judge by the status."""
+        """Returns an outcome such as b"executed", or b"" to let the C engine decide by status."""
         run = self.run
         if run.errors_are_harmless and run.has_succeeded:
-            # The transaction has committed without writing a record, so tell the driver.
+            # The transaction has committed without writing a record, so state the outcome
+            # explicitly.
             return b"executed"
         if run.errors_are_harmless and self.status >= 500:
             return b"not-executed"
@@ -138,7 +141,7 @@ class ResponseRecording:
             warn_by_row(self.run.route, "BODY_CHANGED")
 
     def respond(self, has_ended: bool = True) -> None:
-        """Queues the response for the driver. The caller must then wait for the last reply."""
+        """Queues the response for the C engine. The caller must then wait for its final reply."""
         run, status = self.run, self.status
         size = self.size if has_body(status) else 0
         body = None
@@ -155,7 +158,7 @@ class ResponseRecording:
         run.exchange.queue(Command.RESPOND, message)
 
     def list_client_fields(self, added: Fields) -> Fields:
-        """Returns the headers for the client. `added` has the fields of the RELEASE reply."""
+        """Returns the headers for the client. `added` has the headers that the C engine adds."""
         dropped = list(ONLY_FOR_IDEM)
         for name, _ in added:
             if name.lower() != b"set-cookie":
@@ -165,7 +168,8 @@ class ResponseRecording:
     def finish_stream(self, reply: Reply) -> bytes:
         """Returns the stream's remaining bytes for the client.
 
-        Raises unless the driver's last reply is RELEASE. The server then closes the connection.
+        Raises unless the C engine has approved the response (Kind.RELEASE). The exception makes the
+        server close the connection.
         """
         if reply.kind != Kind.RELEASE:
             raise IdemError(

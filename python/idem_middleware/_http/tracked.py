@@ -1,4 +1,4 @@
-"""One request, from its arrival to its verdict."""
+"""The state of one request, from its arrival until the engine has decided what to do with it."""
 
 import abc
 import contextvars
@@ -17,8 +17,8 @@ from .committed import CommittedBody
 from .guard import Guard
 from .recording import HandlerRun, ResponseRecording
 
-# The gateway sends these request headers to its backend, and the guard sends them to the handler.
-# If a client sends them, they are dropped.
+# Request headers that Idem sets for the handler, as the gateway does for its backend. A client's
+# own values for these headers are dropped.
 HANDLER_FIELDS: Final = b"idempotency-attempt", b"idempotency-claim", b"idempotency-rollback"
 
 
@@ -47,7 +47,7 @@ class TrackedRequest(abc.ABC):
     """
 
     route: Route
-    """The route of the guard that has taken the request."""
+    """The settings of the guard that handles this request."""
 
     def __init__(self, store: Store, method: str) -> None:
         self.store, self.method = store, method
@@ -55,7 +55,7 @@ class TrackedRequest(abc.ABC):
         self.is_guarded = False
         self.has_transaction = False
         self.verdict: Reply | None = None
-        """The driver's EXECUTE reply, if run is set."""
+        """The C engine's reply Kind.EXECUTE. It is set together with self.run."""
         self.run: HandlerRun | None = None
         self.answer: Answer | None = None
         self._exchange: Exchange | None = None
@@ -69,7 +69,7 @@ class TrackedRequest(abc.ABC):
 
     @abc.abstractmethod
     def describe_response(self, response: Any) -> Answer:
-        """Takes what the option ask has returned."""
+        """Converts the response that the callback ask() has returned."""
 
     @property
     def body_limit(self) -> int:
@@ -93,8 +93,8 @@ class TrackedRequest(abc.ABC):
             has_key = find_field(head.fields, self.route.key_header) is not None
         self._is_keyless = not has_key and not self.route.methods[self.method].needs_exchange
         self._owes_result = True
-        # Keep the context variables for the hook, because the framework may have reset them by the
-        # time the result is known.
+        # Keep the context variables for the callback on_result, because the framework may have
+        # reset them by the time the result is known.
         if self.store.on_result:
             self._hook_context = contextvars.copy_context()
         return not self._is_keyless
@@ -131,7 +131,10 @@ class TrackedRequest(abc.ABC):
         return exchange
 
     def answer_question(self, exchange: Exchange, find: Callable[[], object]) -> None:
-        """Answers the driver's ASK. find() returns the result of the option ask, or raises."""
+        """Tells the C engine the result of the callback ask().
+
+        find() returns that result, or raises the callback's exception.
+        """
         try:
             found = find()
             if found is None or isinstance(found, str):
@@ -154,7 +157,9 @@ class TrackedRequest(abc.ABC):
             self.verdict = verdict
             exchange.on_end = self._report_result
             if self.store.is_memory:
-                verdict.fields = []  # Without a schema, the transaction writes no record.
+                # Drop the reply's field "schema". A transaction that gets no schema writes no
+                # record.
+                verdict.fields = []
             self.run = HandlerRun(
                 self.route,
                 exchange,
@@ -192,7 +197,7 @@ class TrackedRequest(abc.ABC):
         return self._is_keyless or self._owes_result or Guard.wants_visitor_cookie
 
     def pass_unguarded(self, status: int, fields: Fields) -> list[bytes]:
-        """Takes the head of a response that is not recorded. Returns each Set-Cookie to add."""
+        """Reports a request whose response is not recorded. Returns Set-Cookie values to add."""
         self._report_result()
         head = self.read_head()
         if self._is_keyless and not self.route.methods[self.method].is_optional:
@@ -208,7 +213,8 @@ class TrackedRequest(abc.ABC):
             channel.wake()
         if not Guard.wants_visitor_cookie or self.store.route.values["visitor_cookie"] != "on":
             return []
-        # These tests spare most responses the call to the engine.
+        # Skip the call to the engine if Idem's cookie certainly needs no change, as in most
+        # responses.
         cookies = find_field(head.fields, b"cookie")
         if find_field(fields, b"set-cookie") is None and (
             cookies is None or b"idem_visitor=" in cookies
@@ -219,9 +225,9 @@ class TrackedRequest(abc.ABC):
         ).splitlines()
 
     def _report_result(self) -> None:
-        """Counts the request's result and calls the hook.
+        """Counts the request's result, and calls the callback on_result.
 
-        It does so only once, and only if a guard has taken the request.
+        It does so only once, and only for a request that a guard has handled.
         """
         if not self._owes_result:
             return
@@ -240,7 +246,7 @@ class TrackedRequest(abc.ABC):
             )
 
     def abandon(self) -> None:
-        """Ends the exchange after an interruption.
+        """Ends the request in the engine, if it has not ended normally.
 
         The key is released, or is in doubt if the handler had started.
         """

@@ -10,8 +10,9 @@ from typing import Final
 from .._route import Route
 from .._warnings import warn
 
-# Packages whose decorators do not filter a view's data. The exception is their schema decorators,
-# and a transaction stays open until those have run.
+# Packages whose decorators can safely wrap a guard that has a transaction. Most of them do not
+# filter the view's data. Their schema decorators do, but the transaction stays open until those
+# have run.
 _KNOWN_PACKAGES: Final = {
     "apifairy",
     "apiflask",
@@ -44,7 +45,10 @@ def is_known(frame: FrameType) -> bool:
 
 
 def warn_of_wrappers(route: Route, view: object, callers: Iterable[FrameType]) -> None:
-    """Takes the view's name, and the frames between the guard and the framework."""
+    """Warns of unknown decorators that could change the view's data after it was recorded.
+
+    `view` is the view's name. `callers` are the stack frames between the guard and the framework.
+    """
     for frame in callers:
         if not is_known(frame):
             message = (

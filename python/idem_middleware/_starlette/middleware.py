@@ -44,9 +44,11 @@ def _hides_answer(error: BaseException | None) -> bool:
 
 
 def _is_about_placeholder(error: BaseException | None, status: int) -> bool:
-    """Tells whether a decorator may have failed because it got a response instead of data.
+    """Tells whether a decorator above the guard may have failed because of a replay.
 
-    Any other error may be meant to refuse the replay.
+    In a replay, the decorator gets a response object instead of the endpoint's data, and may fail
+    on that object. An error that does not look like such a failure may be a deliberate denial of
+    the request.
     """
     invalid_response = getattr(
         sys.modules.get("fastapi.exceptions"), "ResponseValidationError", ValueError

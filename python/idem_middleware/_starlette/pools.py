@@ -20,9 +20,10 @@ _asked_pools: list[Any] = []  # has one entry for each running call of connect()
 
 
 def watch_connections() -> contextvars.Token[Connections]:
-    """Call it when a request begins. The threads and tasks of that request inherit its context."""
+    """Starts tracking a request's connections, including those of its threads and tasks."""
     pool_class = getattr(sys.modules.get("sqlalchemy.pool"), "Pool", None)
-    if pool_class and inspect.isroutine(pool_class.connect):  # A test's mock takes no self.
+    # Do not wrap a test's mock of connect(), because a mock does not expect the argument self.
+    if pool_class and inspect.isroutine(pool_class.connect):
         _wrap_connect(pool_class)
     return opened_connections.set({})
 
@@ -46,7 +47,7 @@ def _wrap_connect(pool_class: Any) -> None:
 
 
 def list_held_pools() -> list[Any]:
-    """Lists a pool once for each connection that is still open."""
+    """Returns the pool of each open connection of the current request. A pool can repeat."""
     opened = opened_connections.get({}).copy()
     return [pool for reference, pool in opened.items() if (each := reference()) and each.is_valid]
 

@@ -1,4 +1,4 @@
-"""One request of Starlette or FastAPI, as its guard and its recorder share it."""
+"""The state of one Starlette or FastAPI request, shared by the guard and Idem's middleware."""
 
 import asyncio
 import contextlib
@@ -31,7 +31,8 @@ from .routes import list_lifetimes
 from .waiting import SHORT_WAIT_SECONDS, admit_waiter, wait_until_in_the_way
 
 TRACKED = "idem.tracked"
-# With these, an application would send a body that the recorder cannot see.
+# Idem hides these ASGI extensions from a guarded handler, which could use them to send a body that
+# Idem cannot record.
 _HIDDEN_EXTENSIONS = (
     "http.response.pathsend",
     "http.response.zerocopysend",
@@ -57,7 +58,8 @@ class AnsweredError(HTTPException):
     """Is raised by the guard's dependency, to skip the endpoint and send Idem's answer."""
 
     def __init__(self, answer: Answer) -> None:
-        # Sentry reports each exception that has a 5xx status.
+        # Replace a 5xx status with 200, because Sentry reports each exception that has a 5xx
+        # status.
         super().__init__(answer.status if answer.status < 500 else 200, "Idem has answered")
         self.answer = answer
 
@@ -105,7 +107,7 @@ def _replace_fields(request: HTTPConnection, fields: Fields) -> bool:
 
 
 class TrackedAsgiRequest(TrackedRequest):
-    """Stands between the server and the application, and hides a hang-up from a guarded handler."""
+    """Wraps ASGI's receive() and send(), and hides a client's disconnect from a guarded handler."""
 
     _wait_watch: asyncio.TimerHandle | asyncio.Task[None]
     """Exists while the request waits for its verdict."""
@@ -162,7 +164,8 @@ class TrackedAsgiRequest(TrackedRequest):
     def enter(self, guard: Guard, has_transaction: bool) -> bool:
         """Returns whether this guard must try to claim a key.
 
-        An earlier guard makes that unnecessary only if it has claimed a key or has answered.
+        An earlier guard of the request makes that unnecessary only if it has claimed a key or has
+        answered.
         """
         if self.run or self.answer:
             return False
@@ -190,7 +193,8 @@ class TrackedAsgiRequest(TrackedRequest):
         holds_thread: one of the framework's threads waits for this call.
         """
         loop = find_loop()
-        self._scope = request.scope  # Middleware may have changed a copy.
+        # Middleware may have replaced the ASGI scope with a changed copy.
+        self._scope = request.scope
         head, key = self.read_head(), guard.find_key and await call(guard.find_key)
         if self.needs_claim(guard, head, key):
             await self._ask_driver(guard, head, key, call, waiters, holds_thread)
@@ -242,8 +246,8 @@ class TrackedAsgiRequest(TrackedRequest):
         )
         try:
             verdict = await self._await_verdict(exchange, guard, call)
-            # The command LEAVE has ended the wait, so the verdict has no response for the client.
-            # To get a response, claim again without waiting.
+            # If _limit_wait() has ended this duplicate's wait, the engine's reply has no response
+            # for the client. To get a response, claim again without waiting.
             if verdict.kind == Kind.FAIL and not verdict.code:
                 self.route = guard.find_route(self.store, self.has_transaction, may_wait=False)
                 exchange = self.begin(guard, head, key, caller, body)
@@ -273,7 +277,7 @@ class TrackedAsgiRequest(TrackedRequest):
     ) -> None:
         """Ends a duplicate's wait if too many others wait, or when its client leaves.
 
-        This task is cancelled when the driver's verdict arrives.
+        This task is cancelled when the C engine has decided about the request.
         """
         holds_connection = self.has_transaction or bool(self._list_lifetimes())
         with admit_waiter(operation, waiters, holds_connection, holds_thread) as seconds:

@@ -38,7 +38,7 @@ def _lower(fields: Fields) -> Fields:
 
 
 def _complete(answer: Answer, status: int, fields: Fields) -> Answer | None:
-    """Spares a replay the merging of headers if middleware has added none."""
+    """Like complete_answer(), but skips the merge if middleware has changed nothing."""
     recorded = _lower(answer.fields)
     if status == answer.status and all(field in recorded for field in fields):
         return answer
@@ -59,7 +59,8 @@ def _comes_from_background(error: BaseException) -> bool:
 
 class Responder:
     def __init__(self, tracked: TrackedRequest, send: Send) -> None:
-        # A cycle would keep each body until the collector runs.
+        # Use a weak reference. A cycle would keep the request's body in memory until the garbage
+        # collector runs.
         self._tracked: TrackedRequest = weakref.proxy(tracked)
         self._send = send
         self.background: object = None
@@ -77,7 +78,7 @@ class Responder:
         self._recording: ResponseRecording | None = None
         self._held: list[bytes] = []
         self._held_size = 0
-        self._has_ended = False  # the handler's response
+        self._has_ended = False  # True once the handler has written its whole response.
         self._is_streaming = False
         self._is_answered = False  # Idem's answer replaces the handler's output.
         self.has_client = True
@@ -193,8 +194,9 @@ class Responder:
         if recording.run.exchange.must_close or (
             self._is_streaming and recording.run.exchange.has_ended
         ):
-            # Before raising, give http.disconnect some time to cancel the response's generator. If
-            # this code raises, only the garbage collector closes the generator.
+            # Signal http.disconnect first, which should cancel the response's generator. Raise only
+            # if chunks still arrive after _DISCONNECT_SECONDS, because an exception from here
+            # leaves the generator open until it is garbage-collected.
             self.find_closing().set()
             self._raises_from = self._raises_from or time.monotonic() + _DISCONNECT_SECONDS
             if time.monotonic() < self._raises_from:
@@ -242,8 +244,8 @@ class Responder:
             recording = ResponseRecording.of_answer(run, SERVER_ERROR)
             recording.respond()
             reply = await run.exchange.wait_async()
-            # If the reply is a RELEASE that adds no headers, send nothing. The client then gets the
-            # application's own error page.
+            # If the engine lets the error pass (Kind.RELEASE) and adds no headers, send nothing.
+            # The client then gets the application's own error page.
             if reply.kind != Kind.RELEASE or reply.fields:
                 await self._release(recording, SERVER_ERROR.body, reply)
 

@@ -83,13 +83,20 @@ def list_dependencies(dependant: Any) -> Iterator[Any]:
 
 
 def list_guards(dependant: Any) -> list[Guard]:
-    """Each decorator adds a dependency to its function, and notes its guard there."""
+    """Returns the guards that decorate a function.
+
+    Each @idempotent() adds a dependency to the function, and stores the guard in that dependency.
+    """
     marks = (getattr(each.call, "idem_guard", None) for each in dependant.dependencies)
     return [mark for mark in marks if isinstance(mark, Guard)]
 
 
 def is_of_fastapi(route: Any) -> bool:
-    """Some versions give even an included WebSocket the attributes of an API's route."""
+    """Tells whether this is an HTTP route of FastAPI.
+
+    It checks the original route, because some FastAPI versions give an included WebSocket route the
+    attributes of an HTTP route.
+    """
     return hasattr(getattr(route, "original_route", route), "response_model")
 
 
@@ -98,7 +105,8 @@ def list_lifetimes(scope: Scope) -> set[str]:
 
     It searches all routes, so call it rarely.
     """
-    # This route lacks the dependencies that include_router() has added.
+    # scope["route"] lacks the dependencies that include_router() has added, so also search the
+    # included versions of that route.
     own: Any = scope.get("route")
     routes = (
         [

@@ -14,7 +14,10 @@ from .body import RequestBody
 from .pools import find_capacity, is_awaited, list_held_pools
 
 SHORT_WAIT_SECONDS: Final = 0.25
-"""Any number of duplicates may wait this long, so a burst on a quick route gets only replays."""
+"""Any number of duplicates may wait this long.
+
+So if a route answers within this time, all duplicates get a replay instead of an error.
+"""
 WAITERS: Final = 4
 """By default, this many duplicates of one key may wait if they hold connections.
 
@@ -28,10 +31,10 @@ That leaves one connection of SQLAlchemy's default pool for the executing reques
 new one after a commit. Otherwise these requests and their duplicates would wait for each other.
 """
 EXTRA_WAIT_SECONDS: Final = 5
-"""How long a key's first duplicate may wait when the limits for other duplicates are exceeded.
+"""How long a key's first duplicate may wait when too many duplicates are already waiting.
 
-The time is short, because the duplicate may block a connection pool. Idem can watch only
-SQLAlchemy's pools.
+The time is short, because the duplicate may exhaust a connection pool unnoticed. Idem can watch
+only SQLAlchemy's pools.
 """
 POOL_CHECK_SECONDS: Final = 0.02
 """How often duplicates check whether another request needs their connections.
@@ -40,7 +43,7 @@ They check only while they hold more connections than _find_share() allows.
 """
 
 _waiters: collections.Counter[Hashable] = collections.Counter()
-_lock = threading.Lock()  # Each thread can have an event loop.
+_lock = threading.Lock()  # Protects _waiters, because several threads can each run an event loop.
 
 
 def _find_limits(
@@ -60,7 +63,7 @@ def _find_limits(
         limits = {operation: waiters, "all keys": 2 * waiters}
     elif holds_connection:
         limits = {operation: WAITERS, "all keys": FIRST_WAITERS if is_first else 2 * WAITERS}
-    if holds_thread:  # First requests need threads to finish.
+    if holds_thread:  # Leave threads free for the executing requests, which need them to finish.
         threads = to_thread.current_default_thread_limiter()
         limits[threads] = threads.total_tokens / (2 if is_first else 4)
     return limits
@@ -103,7 +106,10 @@ async def wait_until_in_the_way(
 def admit_waiter(
     operation: Hashable, waiters: int | None, holds_connection: bool, holds_thread: bool
 ) -> Iterator[float]:
-    """Yields for how many more seconds a duplicate may wait, and counts it meanwhile."""
+    """Yields the number of further seconds that a duplicate may wait.
+
+    The duplicate counts against the limits until the with block ends.
+    """
     duplicate = operation, waiters, holds_connection, holds_thread
     limits = _find_limits(*duplicate, is_first=False)
     pools = list_held_pools()

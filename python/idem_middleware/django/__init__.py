@@ -66,8 +66,9 @@ def middleware(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequ
         raise ImproperlyConfigured(
             f"{NO_MIDDLEWARE}, or a replay would lack the cookies of the middleware before it"
         )
-    # A server must not start without its store. But pytest imports test files, and with them
-    # perhaps asgi.py, before it sets up the test environment.
+    # Check the store now, because a server must not start without it. In tests, skip the check if
+    # the store is a Django database, because pytest may import asgi.py before it sets up the test
+    # environment.
     if read_setting().alias is None or not is_unit_test():
         _find_store()
     return make_recorder(get_response, _find_store)

@@ -37,7 +37,8 @@ class Command(BaseCommand):
         )
 
     def handle(self, *words: str, **options: Any) -> None:
-        # Django obeys these two options wherever they stand.
+        # Remove these two options from the arguments. Django has already applied them, even if they
+        # follow the subcommand.
         obeyed = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
         obeyed.add_argument("--settings")
         obeyed.add_argument("--pythonpath")
