@@ -1,9 +1,9 @@
 /*
- * The kinds of cell (entry) in a store.  tag.h has the layout of their tags.
+ * The kinds of cell (entry) in a store.  See tag.h for the layout of their tags.
  *
  * The column "id" shows the two halves of an id: "scope" is the hash of a scope, "pin" is IDEM_PIN_PREFIX,
- * and X(...) is a hash whose input begins with the letter X.  The writers are files in src/engine/.
- * guard_submit.h explains aliases, turns and edits.
+ * and X(...) is a hash whose input begins with the letter X.  The column "writer" names a .c file in
+ * src/engine/. The header guard_submit.h explains aliases, turns, places and edits.
  *
  *   kind          id                       meaning                           lifetime       writer
  *   ------------  -----------------------  --------------------------------  -------------  --------------
@@ -11,10 +11,10 @@
  *   redirect      scope, R(earlier id)     the key at a redirect's target    ttl            guard_redirect
  *   keyless       scope, R(turn, request)  like a key, for a double submit   window         guard_submit
  *   cookies       scope, K(key, request)   the cookies of a form's response  window         guard_submit
- *   caller's pin  pin, C(key, request)     the id that may run a request     its key's      guard_pin
- *   inner pin     pin, I(key, request)     the same, behind another Idem     its key's      guard_pin
- *   host's pin    pin, H(key)              the host name that owns a key     its key's      guard_pin
- *   route's pin   pin, path                the settings of its last request  a key's        guard_pin
+ *   caller's pin  pin, C(key, request)     the id that may run a request     as its key     guard_pin
+ *   inner pin     pin, I(key, request)     caller's pin behind another Idem  as its key     guard_pin
+ *   host's pin    pin, H(key)              the host name that owns a key     as its key     guard_pin
+ *   route's pin   pin, path                the settings of its last request  as a key       guard_pin
  *   key's alias   pin, A(key)              a key's id before new cookies     ttl + turn     guard_submit
  *   alias         pin, A(caller)           a caller's id before new cookies  window + turn  guard_submit
  *   turn          pin, T(scope, place)     the cell of the latest request    window + turn  guard_submit
@@ -29,9 +29,9 @@
 #include "pin.h"
 
 /*
- * Tells whether a cell is a pin that belongs to one key, and means nothing without that key.  Returns false
- * for every short-lived pin, which can be left to expire.  The last three kinds in the table above belong to
- * no key, and only their short lifetime identifies them.
+ * Tells whether a cell is a pin that belongs to one key, and means nothing without that key.  The kinds
+ * "alias", "turn" and "last edit" belong to no key, but only their short lifetime shows that.  So this
+ * returns false for every short-lived pin.  Such a pin can be left to expire.
  */
 static inline bool
 idem_cell_ties_key(const struct idem_id *id, const struct idem_cell *cell)

@@ -1,8 +1,8 @@
 /*
  * Clues: what an operator needs to find a request in doubt in the API's log.
  *
- * They follow the note of a lock, so they survive a crash.  Records have none.  Not part of the library's
- * interface.
+ * They are stored in a lock's payload, after the note (doubt.h), so they survive a crash.  Records have none.
+ * Not part of the library's interface.
  */
 #ifndef IDEM_ENGINE_CLUES_H
 #define IDEM_ENGINE_CLUES_H
@@ -18,9 +18,9 @@
 
 /* Unknown parts are empty.  Each may hold any bytes. */
 struct idem_clues {
-	struct idem_bytes key; /* the client's; it is known only if the label contains it */
+	struct idem_bytes key; /* the client's key; known only if the label contains it */
 	struct idem_bytes request_id, trace_id, caller;
-	struct idem_bytes pin;     /* the name of its caller's pin, which the guard adds */
+	struct idem_bytes pin;     /* the name of the caller's pin; the guard sets this member */
 	struct idem_bytes work_id; /* an earlier attempt's work id (work_id.h), which the guard adds */
 };
 
@@ -33,7 +33,9 @@ size_t idem_clues_encode(struct idem_bytes label, const struct idem_clues *clues
 /* The result points into the arguments. */
 struct idem_clues idem_clues_decode(struct idem_bytes label, struct idem_bytes encoded);
 
-/* Copies clues into the guard's note.  Call it once, after idem_guard_set_gateway().  False: out of memory.
+/*
+ * Appends the clues (struct idem_clues) to the payload of the guard's lock.  Call this once, after
+ * idem_guard_set_gateway().  Returns false if memory runs out.
  */
 bool idem_guard_set_clues(struct idem_guard *guard, const struct idem_clues *clues) IDEM_MUST_CHECK;
 

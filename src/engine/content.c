@@ -115,7 +115,7 @@ end_document(struct idem_content *content)
 	content->documents++;
 }
 
-/* Keeps only the data of a stream's line. */
+/* Ends a line of an event stream.  Keeps only the value of a "data" field. */
 static void
 end_line(struct idem_content *content)
 {

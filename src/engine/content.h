@@ -22,7 +22,8 @@ enum idem_body_wanted {
 struct idem_body_test {
 	const struct idem_pointer *member;
 	enum idem_body_wanted wanted;
-	struct idem_bytes value; /* with IDEM_BODY_VALUE, NULL data matches any value but null */
+	/* with IDEM_BODY_VALUE: if value.data is NULL, any value except JSON null matches */
+	struct idem_bytes value;
 };
 
 /* A rule gives its outcome to a response that matches the members "status", "alone" and "conditions". */
@@ -64,14 +65,15 @@ const struct idem_json *idem_content_last(const struct idem_content *content);
 
 /*
  * Returns the outcome of the first rule that matches the body or the last event, or IDEM_JUDGED_NONE.
- * A rule without conditions matches any body.  Before the end, it tells what the events so far would mean.
+ * A rule without conditions matches any body.  While a stream is still arriving, the result is based on the
+ * events so far.
  */
 enum idem_judgement idem_content_judge(const struct idem_content *content, unsigned status,
                                        const struct idem_content_rule *rules, size_t count);
 
 /*
- * Like idem_content_judge(), for a body that the caller has already read. json is NULL if the body is not
- * JSON. text is the body for IDEM_BODY_TEXT tests, and is empty unless the whole body is known.
+ * Like idem_content_judge(), for a body that the caller has already read.  Pass NULL as "json" if the body is
+ * not JSON.  Pass the body as "text" for IDEM_BODY_TEXT tests, or an empty text if the body is incomplete.
  */
 enum idem_judgement idem_content_judge_json(const struct idem_json *json, struct idem_bytes text,
                                             bool is_alone, unsigned status,

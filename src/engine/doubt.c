@@ -165,8 +165,8 @@ needs_retry(const struct idem_doubt *note)
 }
 
 /*
- * Each retry rewrites the cell, so the cell's age is the time since the last attempt.  A retry is also
- * overdue after half of the cell's lifetime, so that no key expires unnoticed.
+ * Each retry rewrites the cell, so the cell's age is the time since the last attempt.  A retry is overdue
+ * after RETRY_DUE_MS, or after half of the cell's lifetime, so that the key is reported before it expires.
  */
 static bool
 is_retry_overdue(const struct idem_cell *cell)
@@ -179,7 +179,7 @@ idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt
 {
 	struct idem_doubt doubt = {0};
 	struct idem_bytes rest = {NULL, 0};
-	/* The payload of a lock or a doubt has the status 0, unless it is encrypted. */
+	/* Unless it is encrypted, the payload of a lock or a doubt begins like a record with status 0. */
 	bool plain = cell->payload.len == 0 || idem_record_skip_label_only(cell->payload, &rest);
 	bool noted = plain && take_note(&rest, &doubt);
 	uint64_t ago_ms = cell->age_ms;

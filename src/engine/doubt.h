@@ -1,8 +1,8 @@
 /*
  * Why a key is in doubt: the note that follows the label in the payload of a lock or a doubt.
  *
- * A lock's note names only its gateway.  The gateway that gives up adds the rest.  Versions before 0.4 ignore
- * the note.  Not part of the library's interface.
+ * A lock's note names only its gateway.  A gateway adds the rest when it leaves the key in doubt.  Versions
+ * before 0.4 ignore the note.  Not part of the library's interface.
  */
 #ifndef IDEM_ENGINE_DOUBT_H
 #define IDEM_ENGINE_DOUBT_H
@@ -29,9 +29,9 @@
 #define IDEM_CAUSE_GATEWAY_STOPPED "gateway-stopped"
 #define IDEM_CAUSE_GATEWAY_DIED "gateway-died"
 #define IDEM_CAUSE_UNFINISHED                                                                                \
-	"unfinished" /* repeatable work or a transaction has failed, so a retry will be executed */
+	"unfinished" /* a transaction, or work that is set as "repeatable", failed; a retry will run */
 /* These three are never stored. */
-#define IDEM_CAUSE_ABANDONED "abandoned"   /* unfinished, and its retry is overdue */
+#define IDEM_CAUSE_ABANDONED "abandoned"   /* an "unfinished" key whose retry is overdue */
 #define IDEM_CAUSE_UNRECORDED "unrecorded" /* there is no note, as in versions before 0.4 */
 #define IDEM_CAUSE_ENCRYPTED "encrypted"
 
@@ -64,25 +64,26 @@ bool idem_cell_is_in_doubt(const struct idem_cell *cell) IDEM_MUST_CHECK;
  * Reads the note of a cell in doubt.  The result always has a cause.  If the note has no since_ms, that is
  * computed from the cell's age and now_ms, the Unix time.
  *
- * Returns false if the payload may hide a note or clues, because it is encrypted or a scan has cut it.
+ * Returns false if the result or the clues (clues.h) may be incomplete, because the payload is encrypted or
+ * was truncated by a scan of the store.
  */
 bool idem_doubt_read(const struct idem_cell *cell, uint64_t now_ms, struct idem_doubt *ret_doubt);
 
 /*
- * Changes the note's cause to "unfinished", for repeatable work that has failed.  The old cause becomes the
- * note's error, unless the note already has an error.
+ * Changes a doubt's cause to "unfinished", after work with the setting "repeatable" has failed.  The old
+ * cause is copied to note->error, unless that is already set.
  */
 void idem_doubt_mark_unfinished(struct idem_doubt *note);
 
 /*
- * Marks the note of a transaction that has committed nothing.  The cause becomes "unfinished", because alerts
- * and already published versions of Idem ignore that cause.  The error becomes "rolled back: " followed by
- * the old cause.  Such a key is never reported as "abandoned".
+ * Marks the doubt of a transaction that has committed nothing.  The cause becomes "unfinished", so that
+ * alerts and already published versions of Idem ignore the doubt.  The error becomes "rolled back: " followed
+ * by the old cause.  Such a key is never reported as "abandoned".
  */
 void idem_doubt_mark_rolled_back(struct idem_doubt *note);
 bool idem_doubt_is_rolled_back(const struct idem_doubt *note);
 
-/* Returns the end of a payload that follows its note, for idem_clues_decode().  It may be empty. */
+/* Returns the bytes after the payload's note, for idem_clues_decode().  The result may be empty. */
 struct idem_bytes idem_doubt_find_clues(struct idem_bytes payload);
 
 /* Tells whether the text may be stored as a cause.  An empty one may. */
@@ -91,7 +92,7 @@ bool idem_cause_is_valid(const char *text) IDEM_MUST_CHECK;
 /* Writes a label and a note to buf, which holds IDEM_DOUBT_PAYLOAD_MAX bytes.  Returns the length. */
 size_t idem_doubt_encode(struct idem_bytes label, const struct idem_doubt *note, void *buf);
 
-/* Returns the name of this process as a gateway. */
+/* Writes "HOST/PID", the name of this process in locks and doubts. */
 void idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE]);
 
 /*

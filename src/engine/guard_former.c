@@ -25,9 +25,8 @@ idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cel
 	const struct idem_former_fingerprints *former = &guard->former;
 
 	/*
-	 * A former fingerprint never matches a refusal that the client may correct.  Version 0.1 wrote no
-	 * such refusals, and the corrected request may have the same former fingerprint as the refused
-	 * request.
+	 * Do not match a correctable refusal by a former fingerprint, because the corrected request may share
+	 * that fingerprint with the refused request.  Version 0.1 wrote no such refusals.
 	 */
 	for (size_t i = 0; i < former->count && i < sizeof former->each / sizeof former->each[0]; i++)
 		if (equal(&cell->fingerprint, &former->each[i]) && !idem_cell_is_correctable(cell))

@@ -1,10 +1,10 @@
 /*
- * Lets a request use the cell under its former id, if the cell under its current id is absent or ranks lower
- * in progress().
+ * Lets a request use the cell under its former id, if the cell under its current id is absent or at an
+ * earlier stage: see progress().
  *
  * Each compare-and-swap that idem_step() asks for becomes several store operations, and idem_step() gets the
- * answer that a single cell would have given.  A cell that replaces the former cell is written under the
- * current id.
+ * answer that a single cell would have given.  When the former id's cell is replaced, the new cell is written
+ * under the current id.
  */
 #include <string.h>
 
@@ -42,7 +42,10 @@ tags_equal(const struct idem_tag *a, const struct idem_tag *b)
 	return memcmp(a->b, b->b, IDEM_TAG_LEN) == 0;
 }
 
-/* Fills in guard->io with the swap that idem_step() asked for.  Returns true, meaning "perform this io". */
+/*
+ * Restores in guard->io the compare-and-swap that idem_step() asked for.  Returns true, meaning "perform
+ * guard->io".
+ */
 static bool
 prepare(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
 {
@@ -52,7 +55,7 @@ prepare(struct idem_guard *guard, enum idem_former_stage stage, const struct ide
 	return true;
 }
 
-/* A swap that never happens: no cell has this tag. */
+/* Prepares a read: a compare-and-swap that always fails, because no cell has the expected tag. */
 static bool
 prepare_read(struct idem_guard *guard, enum idem_former_stage stage, const struct idem_id *id)
 {
@@ -65,8 +68,8 @@ prepare_read(struct idem_guard *guard, enum idem_former_stage stage, const struc
 }
 
 /*
- * Turns an expired lock under the former id into a doubt.  Otherwise the lock's owner could still commit
- * (idem/claim.h), although a new execution replaces it.  This is the only write under the former id.
+ * Turns an expired lock under the former id into a doubt.  Otherwise the old execution could still commit
+ * (idem/claim.h) after a new execution has begun.  This is the only write under the former id.
  */
 static bool
 prepare_fence(struct idem_guard *guard)
@@ -109,8 +112,8 @@ idem_guard_former_id_begin(struct idem_guard *guard)
 }
 
 /*
- * Ranks a cell by how far its request has got.  If two servers use each other's id as their former id, a cell
- * supersedes the other server's cell only if it ranks higher.
+ * Ranks a cell by its request's progress.  Two servers may disagree on which of a request's ids is current
+ * and which is former.  So one cell supersedes the other only if it ranks higher.
  */
 static uint64_t
 progress(const struct idem_cell *cell)
@@ -132,8 +135,8 @@ after_own_read(struct idem_guard *guard)
 	const struct idem_cell *decides = progress(own) >= progress(&former->cell) ? own : &former->cell;
 
 	/*
-	 * If this claim replaces a record, any cell under the current id belongs to a later step than the
-	 * record under the former id.  So the current id's cell decides, even if it is in doubt.
+	 * If this claim replaces a record (guard_replace.h), any cell under the current id is newer than the
+	 * record under the former id.  So use the current id's cell, even if it is in doubt.
 	 */
 	if (guard->replaced != NULL && own->state != IDEM_ABSENT)
 		decides = own;

@@ -3,7 +3,7 @@
 
 #include "guard_internal.h"
 
-/* No cell has the expected tag, so the swap only reads. */
+/* Prepares a read: a compare-and-swap that always fails, because no cell has the expected tag. */
 void
 idem_guard_prepare_read(struct idem_guard *guard, const struct idem_id *id)
 {

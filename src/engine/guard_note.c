@@ -1,4 +1,7 @@
-/* The payload that a guard writes while its key has no response: the label, the note and the clues. */
+/*
+ * The payload that a guard writes while its key has no response: the label, a note (doubt.h) and clues for
+ * operators (clues.h).
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +20,10 @@ idem_doubt_name_gateway(char ret_name[IDEM_GATEWAY_SIZE])
 	(void)snprintf(ret_name, IDEM_GATEWAY_SIZE, "%s/%d", host, (int)getpid());
 }
 
-/* Adds the name of the caller's pin, because an operator who resolves the key may be unable to compute it. */
+/*
+ * Encodes the clues, and adds the name of the caller's pin to them.  An operator who resolves the key may be
+ * unable to compute that name.
+ */
 static size_t
 encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct idem_clues clues, uint8_t *buf)
 {
@@ -27,8 +33,8 @@ encode_clues(const struct idem_guard *guard, struct idem_bytes label, struct ide
 }
 
 /*
- * Rewrites the payload with this note.  No store operation may be pending, because it would point to the
- * payload.  If memory runs out, the note is not written.
+ * Rewrites the guard's payload with this note (doubt.h).  No store operation may be pending, because a
+ * pending operation points to the payload.  If memory runs out, the note is not written.
  */
 static void
 write_note(struct idem_guard *guard, const struct idem_doubt *note)
@@ -43,8 +49,8 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 		return;
 	clues = idem_clues_decode(label, idem_doubt_find_clues(guard->op.label));
 	/*
-	 * The doubt is about an earlier attempt, so drop this request's ids.  They would lead the operator to
-	 * a request that did not run, and so to a wrong release.
+	 * The doubt is about an earlier attempt, so drop this request's request id and trace id.  They would
+	 * lead the operator to a request that did not run, and the operator might release the key by mistake.
 	 */
 	if (strcmp(note->cause, IDEM_CAUSE_EARLIER_ATTEMPT) == 0 ||
 	    strcmp(note->error, IDEM_CAUSE_EARLIER_ATTEMPT) == 0)
@@ -55,8 +61,8 @@ write_note(struct idem_guard *guard, const struct idem_doubt *note)
 }
 
 /*
- * Each thread encodes the gateway's name only once, because every request calls this.  Guards without a label
- * point directly to the encoded bytes, so those bytes must never change.
+ * Every request calls this, so each thread encodes the gateway's name once and caches it.  The cached bytes
+ * must never change, because a guard without a label uses them as its payload, without a copy.
  */
 void
 idem_guard_set_gateway(struct idem_guard *guard, const char *name)

@@ -18,8 +18,8 @@ bool idem_guard_note_redirect(struct idem_guard *guard, struct idem_bytes locati
 
 /*
  * Like idem_guard_note_redirect(), for a redirect that is recorded even if it leads to the request's own
- * resource.  A client can follow such a redirect if the Location adds or removes the final slash.  If
- * is_permanent is true, the Location may instead change the scheme or the host.
+ * resource.  A client can follow such a redirect with the same key if the Location adds or removes the final
+ * slash.  If is_permanent is true, the client can also follow one that changes only the scheme or the host.
  */
 void idem_guard_note_move(struct idem_guard *guard, struct idem_bytes location, bool is_permanent);
 
@@ -35,13 +35,16 @@ bool idem_guard_has_arrived(const struct idem_guard *guard);
 #define IDEM_ANY_REDIRECT 300
 
 /*
- * Call this after IDEM_MISMATCH.  Returns 0, unless a recorded redirect has blocked a corrected request or a
- * retry with a new credential.  In that case it returns the redirect's status, or IDEM_ANY_REDIRECT if the
- * status is unknown.
+ * Call this after IDEM_MISMATCH.  If a recorded redirect caused the refusal of a corrected request, or of a
+ * retry with a new credential, returns the redirect's status.  IDEM_ANY_REDIRECT stands for an unknown
+ * status.  Returns 0 in all other cases.
  */
 unsigned idem_guard_blocking_redirect(const struct idem_guard *guard);
 
-/* If the cell is a recorded redirect, changes its id to the next one, and returns true. */
+/*
+ * If the cell is a recorded redirect, changes *id to the id for the request that follows the redirect, and
+ * returns true.
+ */
 bool idem_redirect_advance(const struct idem_cell *cell, struct idem_id *id);
 
 #endif

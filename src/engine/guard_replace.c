@@ -1,4 +1,4 @@
-/* Claims that replace a record. */
+/* Lets a claim replace an existing record. */
 #include "guard_replace.h"
 
 #include <stdlib.h>

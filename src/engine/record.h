@@ -4,7 +4,10 @@
 
 #include <idem/types.h>
 
-/* Writes the head and the label to buf, which holds IDEM_LABEL_PAYLOAD_MAX bytes.  Returns the length. */
+/*
+ * Writes a record's head with the status 0, followed by the label.  "buf" must hold IDEM_LABEL_PAYLOAD_MAX
+ * bytes.  Returns the length.
+ */
 size_t idem_record_put_label_only(struct idem_bytes label, void *buf);
 
 /*

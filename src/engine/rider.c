@@ -1,6 +1,6 @@
 /*
- * Attaches a rider (rider.h) to an io.  An io with a rider is recognized by its done() callback, because no
- * other suitable member is set by every caller.
+ * Attaches a rider (rider.h) to a struct idem_io.  A special done() callback marks an io that has a rider.
+ * No other member can serve as that mark, because some callers leave the suitable ones uninitialized.
  */
 #include "rider.h"
 

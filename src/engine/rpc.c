@@ -74,9 +74,9 @@ starts_with_phrase(const char *text, const char *end, const char *phrase)
 
 /*
  * Tells whether the text of a RESOURCE_EXHAUSTED error suggests that the work may have run.  The phrases come
- * from gRPC's libraries for C, Go, Java, .NET, Node and Rust, and from Connect's.  An oversized request gets
- * the same phrases as an oversized reply.  Even the word "received" may refer to the reply, because a proxy
- * receives replies too.
+ * from gRPC's libraries for C, Go, Java, .NET, Node and Rust, and from Connect's.  An oversized request also
+ * matches, because its error has the same phrases as that of an oversized reply.  The word "received" does
+ * not distinguish them, because a proxy receives replies too.
  */
 static bool
 may_follow_work(struct idem_bytes text)
@@ -102,7 +102,10 @@ idem_rpc_note_text(struct idem_bytes text, struct idem_evidence *evidence)
 		idem_rpc_note_message(evidence);
 }
 
-/* Each flushed piece may end in padding.  Returns the new length, or 0 if it is no base64. */
+/*
+ * Decodes in place.  Padding may also occur in the middle, wherever the server flushed its output.  Returns
+ * the new length, or 0 if the text is not base64.
+ */
 static size_t
 decode_base64(char *text, size_t len)
 {
@@ -162,7 +165,10 @@ note_trailers(const char *line, struct idem_evidence *evidence)
 	idem_rpc_note_text(message, evidence);
 }
 
-/* Ignores letter case, because metadata are header fields.  object may be NULL. */
+/*
+ * Finds a member by name and type.  Ignores letter case, because the names in Connect's "metadata" are header
+ * names.  "object" may be NULL.
+ */
 static struct idem_json_value *
 member(const struct idem_json *json, struct idem_json_value *object, const char *name,
        enum idem_json_type type)
@@ -190,7 +196,7 @@ idem_rpc_note_unary_error(const struct idem_json *error, struct idem_evidence *e
 	if (idem_ascii_is(text_of(error, error->values, "code"), names[8]) &&
 	    may_follow_work(text_of(error, error->values, "message"))) {
 		evidence->grpc = true;
-		evidence->grpc_status = 2; /* UNKNOWN, an ordinary error */
+		evidence->grpc_status = 2; /* gRPC's UNKNOWN, which is judged like any server error */
 	}
 }
 

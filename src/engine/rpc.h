@@ -9,7 +9,8 @@
 enum idem_rpc {
 	IDEM_RPC_NONE,
 	IDEM_RPC_GRPC,
-	IDEM_RPC_CONNECT_UNARY, /* the request has Connect-Protocol-Version, and an ordinary type */
+	/* the request has Connect-Protocol-Version, but no RPC-specific Content-Type */
+	IDEM_RPC_CONNECT_UNARY,
 	IDEM_RPC_CONNECT_STREAM,
 	IDEM_RPC_WEB,
 	IDEM_RPC_WEB_TEXT, /* in base64 */
@@ -27,14 +28,14 @@ idem_rpc_has_end_frame(enum idem_rpc rpc)
 }
 
 /*
- * Call this if the response had a message before its gRPC status.  RESOURCE_EXHAUSTED and UNAUTHENTICATED
- * then count as ordinary errors, because the work had already begun.
+ * Call this if the response had a message before its gRPC status.  The work has then begun, so
+ * RESOURCE_EXHAUSTED and UNAUTHENTICATED cannot mean "not executed".
  */
 static inline void
 idem_rpc_note_message(struct idem_evidence *evidence)
 {
 	if (evidence->grpc_status == 8 || evidence->grpc_status == 16)
-		evidence->grpc_status = 2; /* UNKNOWN, an ordinary error */
+		evidence->grpc_status = 2; /* gRPC's UNKNOWN, which is judged like any server error */
 }
 
 /*

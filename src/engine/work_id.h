@@ -14,7 +14,9 @@
 
 #define IDEM_WORK_ID_LEN 16
 
-/* Call it once begin() has its result, for a guard that was set up with keeps_work_id.  False: out of memory.
+/*
+ * Gets the request's work id.  Call this after idem_guard_begin() has finished.  The guard must have been set
+ * up with keeps_work_id.  Returns false if memory runs out.
  */
 bool idem_guard_find_work_id(const struct idem_guard *guard,
                              uint8_t ret_id[IDEM_WORK_ID_LEN]) IDEM_MUST_CHECK;
