@@ -35,8 +35,9 @@ judge_like_gateway(struct idem_exchange *exchange, struct idem_recording *answer
 }
 
 /*
- * Tells whether the answer states that the attempt was not executed.  Only a 2xx or a 404 counts.  With
- * another status, "not-executed" may refer to the lookup itself, as when another Idem refuses the lookup.
+ * Tells whether the answer of ask() states that the attempt was not executed.  Only a 2xx or a 404 counts.
+ * With another status, "not-executed" may refer to ask()'s own request, as when another Idem refuses that
+ * request.
  */
 static bool
 denies_execution(const struct idem_evidence *evidence)
@@ -46,8 +47,8 @@ denies_execution(const struct idem_evidence *evidence)
 }
 
 /*
- * Tells whether the status may describe the lookup itself instead of the earlier attempt.  A lookup's own
- * status is unlikely to be 402 (a declined payment), 422 (a form's errors) or 303 (a result page).
+ * Tells whether the status may describe ask()'s own request instead of the earlier attempt.  That is unlikely
+ * for 402 (a declined payment), 422 (a form's errors) and 303 (a result page).
  */
 static bool
 may_describe_lookup(const struct idem_evidence *evidence)
@@ -59,8 +60,8 @@ may_describe_lookup(const struct idem_evidence *evidence)
 }
 
 /*
- * A response that would not be recorded from the handler, such as a 503, is usually an error of the system
- * that was asked, and proves nothing about the attempt.
+ * Judges the answer of ask() like a handler's response.  A response that Idem would not record, such as a
+ * 503, proves nothing about the attempt.  It is usually an error of the system that was asked.
  */
 static enum idem_http_found
 judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *answer)
@@ -71,7 +72,7 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 	if (denies_execution(&evidence))
 		return IDEM_HTTP_FOUND_DENIAL;
 	/*
-	 * A 404 or a 5xx more often means that the lookup has failed than that the attempt gave this
+	 * A 404 or a 5xx usually means that ask()'s own request has failed, and is not the attempt's
 	 * response.
 	 */
 	if (exchange->route->settings.ask_proof != IDEM_PROOF_STATUS &&

@@ -13,25 +13,28 @@
 #include "../stores/on_server.h"
 #include "exchange.h"
 
-/* The delay before the first count, so that a process that runs only one job never counts. */
-#define FIRST_MS 10000
-#define LEAD_MS 20000   /* between two counts */
-#define AGAIN_MS 1000   /* the first pause after a partial count; each further pause doubles */
-#define FOLLOW_MS 30000 /* between two reads of the pin */
-#define VACANT_MS 35000 /* if the pin is this old, the leader is taken to be gone */
-#define FOUND_MS 60000  /* a leader finds a doubt within this time */
 /*
- * How long a process must be idle before it stops querying the store.  This is longer than the usual lease,
- * and longer than it takes to replace a dead leader.
+ * The delay before the keys in doubt are first counted, so that a process that runs only one job never counts
+ * them.
+ */
+#define FIRST_MS 10000
+#define LEAD_MS 20000   /* the pause between two counts of the keys in doubt */
+#define AGAIN_MS 1000   /* the first pause after a partial count; each further pause doubles */
+#define FOLLOW_MS 30000 /* how often a process that does not count reads the stored result */
+#define VACANT_MS 35000 /* if the stored result is this old, the counting process is presumed gone */
+#define FOUND_MS 60000  /* the counting process finds a new doubt within this time */
+/*
+ * How long a process must be idle before it stops querying the store.  This exceeds the usual lease, and also
+ * the time to replace a counting process (census.h) that has died.
  */
 #define IDLE_MS 120000
-#define IDLE_PARTIAL_MS 600000 /* replaces IDLE_MS while there is no exact count */
+#define IDLE_PARTIAL_MS 600000 /* replaces IDLE_MS while the number of keys in doubt is not exact */
 #define PIN_LIFE_MS 3600000
-#define LINES_MAX 100 /* of one count; later counts log the other doubts */
+#define LINES_MAX 100 /* the most doubts that one scan logs; later scans log the rest */
 
 /*
- * The pin that holds the census's result is named like a route's pin, with this value in place of the path's
- * hash.  Changing the value would lose the stored pins.
+ * The census's result is stored in a pin.  Its id is made like that of a route's pin, with this value in
+ * place of the path's hash.  If the value changed, existing pins would no longer be found.
  */
 #define PIN_PATH UINT64_C(0x7375736e6563)
 
@@ -106,8 +109,8 @@ lead(struct idem_census *census)
 static void write_pin(struct idem_timer *timer);
 
 /*
- * Copies the result from another leader's pin.  If that pin is too old, this process tries to become the
- * leader.
+ * Copies the census's result from the pin that another process has written.  If that pin is too old, this
+ * process tries to take over the counting.
  */
 static void
 take_pin(struct idem_census *census, const struct idem_cell *pin)
@@ -133,7 +136,7 @@ end_swap(struct idem_io *io)
 	if (io->status == IDEM_OK && io->applied) {
 		census->own_tag = io->write.tag;
 		lead(census);
-	} else if (io->status == IDEM_E_FULL) { /* without room for a pin, each process counts */
+	} else if (io->status == IDEM_E_FULL) { /* no room for the pin, so each process counts the doubts */
 		lead(census);
 	} else if (io->status == IDEM_OK && io->seen.state != IDEM_ABSENT) {
 		take_pin(census, &io->seen);
@@ -147,8 +150,8 @@ end_swap(struct idem_io *io)
 }
 
 /*
- * Writes the census's pin, if the stored pin's tag is own_tag.  A process that is not the leader has no tag,
- * so it only reads an existing pin.
+ * Writes the census's pin, if the stored pin's tag is own_tag.  Normally only the counting process has that
+ * tag.  For other processes, the compare-and-swap fails, and so only reads the existing pin.
  */
 static void
 write_pin(struct idem_timer *timer)
@@ -218,7 +221,7 @@ log_if_new(struct idem_census *census, const struct idem_id *id, const struct id
 	}
 	all = idem_grow(found->all, &found->capacity, found->count + 1, sizeof *all);
 	if (all == NULL)
-		return; /* the next count logs the key again */
+		return; /* the next scan will log the key again */
 	found->all = all;
 	all[found->count++] = *id;
 }
@@ -250,7 +253,7 @@ count_cell(struct idem_listing *listing, const struct idem_id *id, const struct 
 		log_if_new(census, id, cell, note.cause);
 }
 
-/* Only marks the count as partial, because the store has already reported the unreadable cell. */
+/* Only marks the number of doubts as inexact, because the store has already reported the unreadable cell. */
 static void
 note_unreadable(struct idem_scan *scan, const struct idem_id *id, int status)
 {
@@ -333,8 +336,8 @@ begin_count(struct idem_census *census)
 /* ---- turns ---- */
 
 /*
- * Stops querying the store if this process is idle.  The leader keeps querying while the index of doubts has
- * a running key, because that key may belong to a dead process.
+ * Stops querying the store if this process is idle.  The process that counts the doubts keeps querying if its
+ * last scan found a running key, because that key may belong to a dead process.
  */
 static bool
 rest_if_idle(struct idem_census *census)
@@ -357,7 +360,8 @@ rest_if_idle(struct idem_census *census)
 }
 
 /*
- * A new count is also due if the last count exceeded LINES_MAX, because some doubts are then not logged yet.
+ * Counts the keys in doubt if a new count is due.  It is also due if the last scan could not log all new
+ * doubts, because there were more than LINES_MAX.
  */
 static void
 count_if_due(struct idem_census *census)
@@ -387,8 +391,8 @@ begin_turn(struct idem_timer *timer)
 }
 
 /*
- * The census is off by default on Lambda and Vercel, which freeze a process after each request.  A frozen
- * process looks dead, which would cause a search of the store.
+ * The census is off by default on Lambda and Vercel, which freeze a process after each request.  Other
+ * processes would assume that a frozen process had died, and search the store for keys that it left in doubt.
  */
 static void
 read_environment(struct idem_census *census)

@@ -1,5 +1,6 @@
 /*
- * Counts the keys in doubt for a package.  It also logs each doubt that no living process has logged.
+ * Counts the keys in doubt for a package, except for keyless requests.  It also logs each of these keys whose
+ * process has ended, or whose retries have stopped.
  *
  * One of the processes that share a store is the leader.  Only the leader counts, and maintains the index of
  * doubts.  It writes each result into a pin, where the other processes read it.  If that pin grows old, the
@@ -23,14 +24,14 @@ extern const char *const idem_census_causes[IDEM_CENSUS_CAUSES];
 enum idem_census_quality { IDEM_CENSUS_NONE, IDEM_CENSUS_PARTIAL, IDEM_CENSUS_EXACT };
 
 /*
- * The result of a count.  It is stored as the pin's fingerprint, so neither this layout nor
- * idem_census_causes may change.
+ * The numbers of keys in doubt.  This struct is stored as the fingerprint of the census's pin, so neither its
+ * layout nor idem_census_causes may change.
  */
 struct idem_census_result {
 	uint32_t quality;
 	/*
-	 * When the next doubt expires, in Unix time, or UINT32_MAX.  Doubts that count as rollbacks are left
-	 * out.
+	 * When the next doubt expires, in Unix time, or UINT32_MAX.  Doubts whose transaction has rolled back
+	 * are left out.
 	 */
 	uint32_t first_expiry_s;
 	uint32_t doubts[IDEM_CENSUS_CAUSES];
@@ -41,10 +42,11 @@ struct idem_census_ids {
 	size_t count, capacity;
 };
 
-/* Its owner zeroes it, and uses it only on the thread of the driver's loop. */
+/* The owner zeroes this struct, and uses it only on the thread that runs the store's event loop. */
 struct idem_census {
 	bool was_used; /* the owner sets this whenever the program uses the store */
-	int status;    /* of the last call to the store; the owner sets it for the guards' calls */
+	/* the result of the last call to the store; the owner updates it after a guard's calls */
+	int status;
 
 	/* The owner may read these. */
 	bool is_on;
@@ -55,10 +57,10 @@ struct idem_census {
 	struct idem_timer timer;
 	uint64_t used_ms, pause_ms;
 	struct idem_io io;
-	struct idem_tag own_tag; /* of the pin, while this process leads */
+	struct idem_tag own_tag; /* the tag of the census's pin, while this process does the counting */
 	bool may_rest, is_leader, is_swapping, has_reported_denial;
 
-	/* The count that is under way. */
+	/* The state of the running scan for keys in doubt. */
 	struct idem_listing listing;
 	struct idem_census_result tally;
 	struct idem_recount recount;
@@ -69,10 +71,13 @@ struct idem_census {
 	 * from the last complete count, and is sorted.
 	 */
 	struct idem_census_ids found, logged;
-	uint64_t news_ms; /* an earlier leader has logged all doubts older than this */
+	uint64_t news_ms; /* doubts older than this were already logged by the previous counting process */
 };
 
-/* Warnings go to the reporter, which needs only a route, and must last until idem_census_stop(). */
+/*
+ * Warnings are sent through the exchange "reporter".  Only its route must be set.  The exchange must stay
+ * valid until idem_census_stop().
+ */
 void idem_census_start(struct idem_census *census, struct idem_exchange *reporter);
 
 /* Cancels all work, and frees what the census holds.  It need not have been started. */

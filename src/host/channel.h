@@ -1,10 +1,12 @@
 /*
- * A message interface to the driver, for the packages of other languages.  This file describes all messages
- * in both directions.  The file driver.h describes the stages of an exchange, which is one request or job.
+ * A message interface to the driver in src/host/, for the packages of other languages.  This file describes
+ * all messages in both directions.  The file driver.h describes the stages of an exchange, which is one
+ * request or job.
  *
  * A package converts its language's values, reads bodies, calls handlers and writes responses.  The rules on
  * stored data are in the driver.  A package decides only what needs its language: which errors are another
- * API's, whether a response is whole, what a second guard does, and whether the program has replicas.
+ * API's, whether a response is whole, what happens if a request meets a second guard, and whether the program
+ * has replicas.
  *
  * VALUES
  *
@@ -57,14 +59,14 @@
  *                  is_harmless  flag: the program says that this error has had no effect
  *                  is_bytes     flag: otherwise the value is JSON, or empty
  *                  value        none if it cannot be encoded; an error has one only if it means success
- *                  names        of the error, each as bytes up to the end, the best first; not its message
+ *                  names        of the error, each as bytes up to the end, preferred first; not its message
  *    1 RETRY     ask() has shown that the earlier attempt was not executed
  *    2 WITHDRAW  the handler was not called, and will not be; also for a body that has broken off
  *    3 PROGRESS  the handler has sent more of its stream, which restarts its timeout
  *    4 LEAVE     the client has left, so a duplicate stops waiting
  *    5 LINGER    the handler's stream has lost its client
  *   17 KEYLESS   route, status as a number, line, fields.  It reports a request that ran unguarded for lack
- *                of a key, and has no exchange.  The line is empty if the option label counts.
+ *                of a key, and has no exchange.  The line is empty if the option label applies.
  *   19 ADMIN     method, path, query and If-Match of a request to the admin API, each as bytes that end
  *                with a NUL, and its body up to the end.  REPLACE with a status and JSON answers, or FAIL.
  *   20 STATS     It is answered likewise, with the waiters and the store's counters.
@@ -77,8 +79,8 @@
  *          key           name: what the program has computed, or NONE
  *          operation     name: the result of the option fingerprint as BYTES, a job's step, or NONE
  *          label         none for the usual one
- *          user          empty, or what a login has left: lines of ids, a tab, and lines of other names
- *          scope         name, and its trust.  NONE if no option scope counts.
+ *          user          empty, or the logged-in user: lines of ids, a tab, and lines of other names
+ *          scope         name, and its trust.  NONE if no option scope applies.
  *          former scope  likewise
  *          peer          the connection's address as text, if the route has a contract
  *          fields        of the request, with each line of a repeated one
@@ -135,28 +137,28 @@ enum {
 };
 
 /*
- * The forms of a scope, a key or a step.  An empty name identifies no one, and neither does a list with an
- * empty part.  Send a missing value as an empty text.
+ * The forms in which a package sends a name: a scope, a key or a job's step.  An empty name counts as
+ * missing, and so does a list with an empty part.  Send a missing value as an empty text.
  */
 enum idem_name_form {
 	IDEM_NAME_NONE,
 	IDEM_NAME_TEXT,  /* UTF-8 bytes; refused if they contain a word such as "undefined" */
-	IDEM_NAME_BYTES, /* bytes, which count as they are */
+	IDEM_NAME_BYTES, /* bytes, which are not searched for such words */
 	IDEM_NAME_LIST,  /* a count, and that many names of the form TEXT or BYTES */
 };
 
 enum idem_piece {
 	IDEM_PIECE_LAST,
-	IDEM_PIECE_MORE,    /* the driver holds at most 1 MB of a body */
+	IDEM_PIECE_MORE,    /* more pieces follow; the channel keeps at most 1 MB of a body */
 	IDEM_PIECE_SUMMARY, /* a struct idem_body_summary, followed by the start of the body */
 };
 
 /* What the caller of a job gets. */
 enum idem_job_answer {
 	IDEM_ANSWER_NONE,
-	IDEM_ANSWER_OWN,   /* what its work has returned or thrown */
-	IDEM_ANSWER_JSON,  /* the body, which is empty for no value */
-	IDEM_ANSWER_BYTES, /* the body */
+	IDEM_ANSWER_OWN,   /* what the job's function has returned or thrown */
+	IDEM_ANSWER_JSON,  /* the reply's body is the result as JSON, or empty if there is no result */
+	IDEM_ANSWER_BYTES, /* the reply's body is the result as bytes */
 	IDEM_ANSWER_ERROR, /* the body is its message; the fields are "code" and perhaps "thrown" */
 };
 
@@ -180,11 +182,11 @@ enum idem_function {
 	 *   methods   a count; for each guarded method its name, and the flags needs_exchange and
 	 *             is_optional.  Without needs_exchange, a request that lacks a key passes at once.  Send
 	 *             KEYLESS for it later, unless its method is optional.
-	 *   counting  a count; for each option that counts its name, and the index of its layer as a
-	 *             number.  "silence" and "answers" can count from several layers.
-	 *   idle      a count; the warning option-ignored for each idle option of the last layer
-	 *   replies   four ready-made replies, for these cases: the store cannot be opened; the driver
-	 *             was lost before EXECUTE; it was lost after EXECUTE; the body exceeds max_body
+	 *   counting  a count; for each option in effect its name, and the index of its layer as a
+	 *             number.  "silence" and "answers" can apply from several layers.
+	 *   idle      a count; the warning option-ignored for each option of the last layer without effect
+	 *   replies   four ready-made replies, for these cases: the store cannot be opened; the channel
+	 *             failed before EXECUTE; it failed after EXECUTE; the body exceeds max_body
 	 *
 	 * The further values are:
 	 *
@@ -201,25 +203,28 @@ enum idem_function {
 	IDEM_FUNCTION_CHECK,
 
 	/*
-	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  It
-	 * writes the result of idem_http_make_visitor_cookie() up to the end, which may be nothing.
+	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  Its
+	 * whole output is the result of idem_http_make_visitor_cookie(), which may be empty.
 	 */
 	IDEM_FUNCTION_VISITOR_COOKIE,
 
 	/*
-	 * Takes the flag is_scope, a description such as "the key" for error messages, and a name (enum
-	 * idem_name_form).  It writes an error message, which may be empty, and the bytes that BEGIN would
-	 * make of the name.  The admin API looks keys up by these bytes.
+	 * Takes the flag is_scope, a description such as "the key" for error messages, and a scope or key
+	 * (enum idem_name_form).  It writes an error message, which may be empty.  Then it writes the scope
+	 * or key as bytes, encoded as for a request.  The admin API looks keys up by these bytes.
 	 */
 	IDEM_FUNCTION_NAME,
 
 	/*
 	 * Takes the flag is_bytes.  It writes the status and the fields of a job's record, for a transaction
-	 * and for the admin API.  The record's body is the value.
+	 * and for the admin API.  The record's body is the job's result.
 	 */
 	IDEM_FUNCTION_RECORD,
 
-	/* Takes a row's name in warnings.def, a subject and a detail.  It writes a code and a message. */
+	/*
+	 * Takes the name of a warning in warnings.def, and the two texts that its message includes: a subject
+	 * and a detail.  It writes the warning's code and message.
+	 */
 	IDEM_FUNCTION_WARNING,
 
 	/*
@@ -237,7 +242,10 @@ void idem_channel_compute(struct idem_bytes in, struct idem_writer *out);
 
 #define IDEM_CHANNEL_ROUTES 4096 /* the size of a channel's cache of routes */
 
-/* It belongs to the thread of its driver's loop.  Its owner zeroes it, and sets the first two members. */
+/*
+ * A channel belongs to the thread that runs driver->env->loop.  Its owner zeroes it, and sets "driver" and
+ * "deliver".
+ */
 struct idem_channel {
 	struct idem_driver *driver;
 
@@ -255,7 +263,10 @@ struct idem_channel {
 	size_t bucket_count, exchange_count;
 	struct idem_writer inbox, outbox;
 	size_t obeyed; /* how many bytes of the inbox have been processed */
-	/* Where the last REPLACE has its body in the outbox.  The next REPLACE may repeat that body. */
+	/*
+	 * Where the body of the last IDEM_REPLY_REPLACE is in the outbox.  If the next such reply has the
+	 * same large body, that body is not sent again.
+	 */
 	size_t last_body_at, last_body_len;
 	struct idem_timer resume, overdue, flush;
 };
@@ -263,10 +274,10 @@ struct idem_channel {
 /* Acts on whole messages.  It keeps no pointer to them. */
 void idem_channel_receive(struct idem_channel *channel, const void *bytes, size_t len);
 
-/* Sends a reply for a number that has no exchange. */
+/* Sends the reply to a message that has no exchange.  "number" is that message's number. */
 void idem_channel_reply(struct idem_channel *channel, uint32_t number, const struct idem_reply *reply);
 
-/* Gives up all requests, and frees what the channel has.  Run the loop until env->busy is 0 afterwards. */
+/* Abandons all requests, and frees the channel's memory.  Then run the event loop until env->busy is 0. */
 void idem_channel_stop(struct idem_channel *channel);
 
 #endif

@@ -1,4 +1,4 @@
-/* Finds a request's key where its contract says, and gives it the id that a gateway would. */
+/* Finds a request's key as the route's contract specifies, and computes the same id as a gateway. */
 #include "contract.h"
 
 #include <stdlib.h>
@@ -19,8 +19,8 @@ enum finding {
 	INCOMPLETE,
 	INVALID,
 	/*
-	 * The request has its key twice.  It is refused, so that it cannot run beside a request that has sent
-	 * the same key only once.
+	 * The key occurs twice in the request.  Such a request is refused.  Otherwise it and a request that
+	 * has the same key once might both be executed.
 	 */
 	REPEATED,
 	NO_MEMORY,

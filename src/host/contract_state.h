@@ -12,8 +12,8 @@ struct idem_contract_state {
 	struct idem_key former_key; /* with its namespace; empty if there is none */
 
 	/*
-	 * Set for an event whose body is a form with ignored fields: the key and the former key, as they
-	 * would be if no field were ignored.
+	 * The values that exchange->key and former_key would have if no form field were ignored.  Set only
+	 * for an event (a webhook) whose body is a form with ignored fields.
 	 */
 	struct idem_key whole_key, whole_former_key;
 	struct idem_former_place former_places[3];

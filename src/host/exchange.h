@@ -8,7 +8,7 @@
 
 /* ---- warn.c ---- */
 
-/* Sends a warning, however often it has come before, unless the route silences it. */
+/* Sends a warning, even if it was sent before, unless the route silences it. */
 void idem_exchange_send_warning(struct idem_exchange *exchange, enum idem_warning warning,
                                 struct idem_bytes subject, struct idem_bytes detail, bool is_repeat);
 
@@ -34,17 +34,25 @@ void idem_reply_problem(struct idem_exchange *exchange, enum idem_reply_type typ
 /* Lets a request pass unguarded, because the route's contract has found nothing in it to guard. */
 void idem_reply_keyless(struct idem_exchange *exchange);
 
-/* Gives the last reply, for ANSWER, SEND_RECORD, SEND_RESPONSE, PASS or FAIL.  Only ANSWER needs a problem.
+/*
+ * Sends the host the exchange's last reply.  "step" is IDEM_HTTP_ANSWER, _SEND_RECORD, _SEND_RESPONSE, _PASS
+ * or _FAIL.  "problem" is used only for IDEM_HTTP_ANSWER.
  */
 void idem_reply_last(struct idem_exchange *exchange, enum idem_http_step step,
                      const struct idem_problem *problem);
 
 /* ---- record.c ---- */
 
-/* Reads a response into the evidence and the records.  Without memory there are no records. */
+/*
+ * Fills in exchange->evidence from a response, and encodes its record with and without the body.  The records
+ * are missing if there is no response, or if allocation fails.
+ */
 void idem_exchange_read_response(struct idem_exchange *exchange, const struct idem_recording *recording);
 
-/* Takes the largest record that is left, which the caller then owns. */
+/*
+ * Takes exchange->with_body if it is still set, or else exchange->without_body.  The caller then owns the
+ * record.
+ */
 struct idem_encoded idem_exchange_take_record(struct idem_exchange *exchange);
 
 /* Drops the evidence and the records. */
@@ -61,8 +69,8 @@ bool idem_job_may_take_over(const struct idem_exchange *exchange);
 /* ---- ask.c ---- */
 
 /*
- * Judges the answer of ask(), and makes its records.  It also sets answer->status to the status that the
- * answer stands for.
+ * Judges the answer of ask(), and encodes it as a record.  If the answer names the original status in
+ * IDEM_STATUS_FIELD, answer->status may be changed to that status.
  */
 enum idem_http_found idem_exchange_judge_answer(struct idem_exchange *exchange,
                                                 struct idem_recording *answer);
@@ -93,7 +101,10 @@ enum idem_http_named idem_scope_find_named(const struct idem_route *route, const
 bool idem_exchange_open_body(struct idem_exchange *exchange);
 bool idem_exchange_take_summary(struct idem_exchange *exchange, struct idem_bytes summary);
 
-/* These need the key, and the finished body.  False: they have given the last reply. */
+/*
+ * Call these once the key is known and the body is complete.  If one returns false, it has sent the
+ * exchange's last reply.
+ */
 bool idem_exchange_make_ids(struct idem_exchange *exchange);
 bool idem_exchange_make_fingerprints(struct idem_exchange *exchange);
 

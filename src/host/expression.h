@@ -19,7 +19,7 @@ bool idem_expression_can_be_key(struct idem_bytes expression);
 /* It starts zeroed, and its owner frees text.bytes. */
 struct idem_expansion {
 	struct idem_writer text;
-	bool has_header;    /* one was sent, even if empty */
+	bool has_header;    /* a header of the expression was sent, even if empty */
 	bool has_two_lines; /* a header was sent more than once */
 };
 

@@ -11,7 +11,7 @@ void
 idem_job_complete_head(struct idem_head *head)
 {
 	head->operation = idem_bytes_of("once");
-	if (head->label.data == NULL) /* for warnings */
+	if (head->label.data == NULL) /* warnings name a job by its label */
 		head->label = head->key;
 }
 
@@ -22,8 +22,9 @@ idem_job_has_transaction(const struct idem_route *route)
 }
 
 /*
- * A job that throws in a transaction never gets a doubt with the cause "threw".  So such a doubt dates from
- * before the job used a transaction, and the job must not run again.
+ * Tells whether a job with a transaction may run again although its key is in doubt.  It may not if the
+ * doubt's cause is "threw".  A job with a transaction never stores that cause, so the doubt dates from before
+ * the job used a transaction.
  */
 bool
 idem_job_may_take_over(const struct idem_exchange *exchange)
@@ -56,8 +57,8 @@ idem_job_record(enum idem_job_result kind, struct idem_bytes result)
 }
 
 /*
- * A job with a transaction has rolled back if it threw an error, and has committed its record if it returned
- * a result.
+ * For a job with a transaction, a thrown error means a rollback, and a result means that the record is
+ * committed.
  */
 struct idem_recording
 idem_job_judge(struct idem_exchange *exchange, const struct idem_job_ending *ending)
@@ -66,7 +67,10 @@ idem_job_judge(struct idem_exchange *exchange, const struct idem_job_ending *end
 	bool has_transaction = idem_job_has_transaction(route), releases = false;
 
 	if (ending->has_thrown) {
-		/* Repeatable work can have effects that no rollback undoes. */
+		/*
+		 * A rollback releases the key, unless the job is "repeatable": such work can have effects
+		 * that no rollback undoes.
+		 */
 		releases = ending->is_denied || ending->is_harmless ||
 		           (has_transaction && !route->settings.is_repeatable);
 	} else if (ending->is_denied) {

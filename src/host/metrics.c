@@ -53,7 +53,7 @@ read_clock(struct idem_guard_meter *meter)
 	return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-/* The driver counts its waiters itself. */
+/* Does nothing, because driver->waiting already counts the waiting requests. */
 static void
 skip_wait(struct idem_guard_meter *meter)
 {
@@ -185,7 +185,7 @@ add_health(struct samples *samples, const struct idem_metrics *metrics)
 	const struct store_uri *uri = metrics->driver->uri;
 	int status = metrics->census->status;
 
-	/* A full store has answered, and so has one with a damaged cell. */
+	/* A store that is full or has a damaged cell still counts as up, because it has answered. */
 	add(samples, "idempotency_store_up",
 	    status == IDEM_OK || status == IDEM_E_FULL || status == IDEM_E_CORRUPT);
 	add(samples, "idempotency_store_full", metrics->is_full);

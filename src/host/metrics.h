@@ -15,8 +15,9 @@ struct idem_metrics {
 	struct idem_census *census;
 	struct idem_guard_meter meter;
 	uint64_t operations, failed_operations, operations_us, leases_lost;
-	uint64_t buckets[IDEM_METRICS_BUCKETS];  /* operations, by their duration */
-	uint64_t lost_at_s[IDEM_METRICS_LOSSES]; /* in Unix time */
+	uint64_t buckets[IDEM_METRICS_BUCKETS]; /* operations, by their duration */
+	/* for each cause, when the store last lost data, in Unix time */
+	uint64_t lost_at_s[IDEM_METRICS_LOSSES];
 	uint64_t eviction;
 	bool is_full;
 };

@@ -1,4 +1,6 @@
-/* Answers a binding's requests to the admin API, and serves its census and its metrics. */
+/*
+ * Answers a package's requests to the admin API, counts its keys in doubt (census.h), and serves its metrics.
+ */
 #include "operator.h"
 
 #include "channel/parts.h"
@@ -73,8 +75,8 @@ static void
 start_task(struct idem_operator *self, uint32_t number, struct idem_bytes in)
 {
 	/*
-	 * The secret for signing cursors can be all zeros, because the package signs any cursor that leaves
-	 * its process.
+	 * The secret that signs the cursors of key listings can be all zeros, because a package adds its own
+	 * signature to any cursor that leaves its process.
 	 */
 	static const uint8_t secret[IDEM_ADMIN_SECRET_LEN] = {0};
 	const struct idem_driver *driver = self->channel.driver;
@@ -139,8 +141,8 @@ send_figures(struct idem_operator *self, uint32_t type, uint32_t number)
 	                                             : idem_metrics_make_samples(&self->metrics);
 
 	/*
-	 * Keep the store from resting while metrics are read and keys are in doubt.  Otherwise the count
-	 * would freeze, and its alert would never end.
+	 * Keep querying the store while metrics are read and keys are in doubt.  Otherwise the number of
+	 * doubts would never be updated, and its alert would never end.
 	 */
 	self->census.was_used |= idem_census_sum(&self->census.result) > 0;
 	send_json(&self->channel, number, 200, figures);

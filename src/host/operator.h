@@ -1,4 +1,7 @@
-/* A channel that also takes operators' messages.  It needs src/admin/, which the shared library lacks. */
+/*
+ * Extends a channel (channel.h) with the messages for operators: ADMIN, STATS, METRICS and CENSUS.  It needs
+ * src/admin/, which the shared library lacks.
+ */
 #ifndef IDEM_HOST_OPERATOR_H
 #define IDEM_HOST_OPERATOR_H
 
@@ -6,13 +9,13 @@
 #include "channel.h"
 #include "metrics.h"
 
-/* Its owner zeroes it, and sets the channel up. */
+/* The owner zeroes this struct, and sets up the member "channel". */
 struct idem_operator {
 	struct idem_channel channel;
 	struct operator_task *tasks;
 	struct idem_metrics metrics;
 	struct idem_census census;
-	struct channel_exchange *reporter; /* of the census, or NULL */
+	struct channel_exchange *reporter; /* carries the census's warnings, or is NULL */
 };
 
 /* Call it before the driver's first exchange.  The structure must then outlive the driver's store. */

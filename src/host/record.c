@@ -1,4 +1,4 @@
-/* Reads a response, and makes its records. */
+/* Reads a response, and encodes it as a record, both with and without its body. */
 #include <stdlib.h>
 
 #include <idem/encryption.h>
@@ -97,7 +97,7 @@ make_records(struct idem_exchange *exchange, const struct idem_recording *record
 
 /*
  * Applies a contract's rules for response bodies.  If the body cannot be read, because it is compressed or
- * memory is short, the outcome is unknown: the body might have asked the sender to deliver the event again.
+ * memory is short, the outcome is unknown: the body might have asked a webhook's sender to retry.
  */
 static enum idem_judgement
 judge_body(const struct idem_terms *terms, const struct idem_recording *recording)

@@ -1,4 +1,6 @@
-/* Makes the driver's replies: steps for the host, Idem's own answers, and replays. */
+/*
+ * Makes the replies to a host (driver.h): instructions such as PASS, Idem's own error responses, and replays.
+ */
 #include <stdlib.h>
 
 #include <idem/encryption.h>
@@ -166,7 +168,7 @@ decode(struct idem_exchange *exchange, struct idem_response *record)
 
 /*
  * Returns how many bytes of an event stream the client already has.  Returns 0 if the client is another Idem,
- * which would record the rest as the whole response.
+ * because that Idem would record a partial stream as the whole response.
  */
 static size_t
 find_resumption(const struct idem_exchange *exchange, const struct idem_response *record)
@@ -218,7 +220,8 @@ send_record(struct idem_exchange *exchange, const struct idem_response *record, 
 	struct idem_field field;
 	size_t count = 0, skipped = 0;
 
-	if (exchange->stage == IDEM_STAGE_SETTLING) { /* this is the first client */
+	/* This client's own request was executed, so this is no replay: include the hidden fields. */
+	if (exchange->stage == IDEM_STAGE_SETTLING) {
 		rules.hidden_count = 0;
 		unhidden = *rules.settings;
 		unhidden.hides_sessions = false;

@@ -6,7 +6,10 @@
 #include "../http/jar.h"
 #include "exchange.h"
 
-/* A shorter value, such as "1", can be in a header or be part of a scope by chance. */
+/*
+ * The shortest value that counts as unique.  A shorter value, such as "1", can occur in a header or a scope
+ * by chance.
+ */
 #define UNIQUE_MIN 8
 
 /* A scope of at least this length may be derived from a credential, for example as its hash. */
@@ -98,7 +101,10 @@ is_made_of(struct idem_bytes scope, struct idem_bytes value)
 	return false;
 }
 
-/* Reads each value as parsers of cookies do. */
+/*
+ * Tells whether the scope contains a cookie's value.  Removes quotes and percent-encoding, as cookie parsers
+ * do.
+ */
 static bool
 is_from_cookie(struct idem_bytes scope, struct idem_bytes cookies)
 {
@@ -162,9 +168,9 @@ is_from_request(const struct idem_head *head, struct idem_bytes scope)
 }
 
 /*
- * Guesses where the scope comes from.  It first tries the logged-in user's ids, because analytics scripts may
- * copy such an id into a cookie.  Then it tries the request's fields.  The login's other names come last,
- * because guests can have them too.
+ * Guesses where the scope comes from.  The logged-in user's ids are compared with the scope first, because
+ * analytics scripts may copy such an id into a cookie.  The request's fields come next.  The other names in
+ * head->user come last, because guests can have them too.
  */
 static struct idem_caller
 guess_caller(const struct idem_head *head, struct idem_bytes scope)
@@ -190,9 +196,13 @@ guess_caller(const struct idem_head *head, struct idem_bytes scope)
 }
 
 /*
- * With the trust "auto", a record is marked as unverified only if its scope equals the whole value of a
- * credential field, whatever guess_caller() finds.  So if a gateway takes the same scope from another field,
- * it refuses to replay the record.  The program can avoid this by declaring the scope unverified.
+ * With the setting trust "auto", a record is marked as unverified only if its scope equals the whole value of
+ * a credential field, whatever guess_caller() finds.  So a gateway that reads the same scope from some other
+ * field refuses to replay the record, because the gateway's caller is unverified.  The program can avoid this
+ * by declaring the scope unverified.
+ *
+ * An event's scope is not marked as verified under "auto", because it is often a constant or the host, and
+ * gateways trust neither.
  */
 struct idem_caller
 idem_scope_judge(const struct idem_route *route, const struct idem_head *head, struct idem_scope *scope)
@@ -209,7 +219,7 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 	         (match_credential(head->fields, scope) || trust == IDEM_TRUSTS_UNVERIFIED))
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
 	else if (route->rules.is_for_events && trust == IDEM_TRUSTS_AUTO)
-		caller.trust = IDEM_TRUST_ANY; /* scope is often fixed or the host; gateways trust neither */
+		caller.trust = IDEM_TRUST_ANY;
 	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
 		return guess_caller(head, scope->bytes);
 	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
@@ -266,8 +276,8 @@ idem_scope_find_named(const struct idem_route *route, const struct idem_head *he
 			return trust == IDEM_TRUSTS_UNVERIFIED ? IDEM_HTTP_NAMES_UNVERIFIED
 			                                       : IDEM_HTTP_NAMES_VERIFIED;
 	/*
-	 * If a user has logged in but the scope lacks that user's id, colleagues may share the scope.  So the
-	 * next two rules apply only without a login.
+	 * If a user has logged in but the scope lacks that user's id, several users may share the scope, so
+	 * it does not identify the sender.  The next two checks therefore apply only without a login.
 	 */
 	if (!has_login && trust == IDEM_TRUSTS_VERIFIED)
 		return IDEM_HTTP_NAMES_VERIFIED;

@@ -1,4 +1,4 @@
-/* Gives a route inside a process its settings by name. */
+/* Sets a route's settings by name, for the hosts that run inside the user's program. */
 #ifndef IDEM_HOST_SETTINGS_H
 #define IDEM_HOST_SETTINGS_H
 
@@ -6,15 +6,17 @@
 
 #define IDEM_EXPECTED_SIZE 1536
 
-/* Gives one setting.  False: nothing has changed, and ret_why completes the sentence "The option NAME ...".
+/*
+ * Sets one setting.  On failure, returns false and changes nothing, and ret_why completes the sentence "The
+ * option NAME ...".
  */
 IDEM_PRIVATE_API bool idem_settings_set(struct idem_settings *settings, struct idem_bytes name,
                                         struct idem_bytes value,
                                         char ret_why[IDEM_EXPECTED_SIZE]) IDEM_MUST_CHECK;
 
 /*
- * Like idem_settings_set(), but for a route of the adapter.  It also accepts the settings that have
- * in_adapter, and refuses a setting that is given twice.
+ * Like idem_settings_set(), but for a route of the adapter.  It also accepts some settings that
+ * idem_mhd_set() refuses (see in_adapter in struct idem_setting), and refuses a setting that is given twice.
  */
 bool idem_settings_set_on_route(struct idem_settings *settings, struct idem_bytes name,
                                 struct idem_bytes value, char ret_why[IDEM_EXPECTED_SIZE]) IDEM_MUST_CHECK;

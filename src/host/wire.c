@@ -1,4 +1,4 @@
-/* The values of messages, as bytes. */
+/* Encodes and decodes the numbers, bytes and fields in the messages of channel.h. */
 #include "wire.h"
 
 #include "../base/bytes.h"

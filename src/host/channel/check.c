@@ -11,7 +11,7 @@
 
 /* ---- values ---- */
 
-/* Fields that are gathered one by one.  The wire has all their lengths before their bytes. */
+/* Collects fields one by one.  Lengths and bytes are kept apart, because a message has all lengths first. */
 struct values {
 	enum idem_language language;
 	size_t count;
@@ -69,7 +69,10 @@ add_store(struct values *values, const struct idem_settings *settings, const cha
 	bool is_unwritable = settings->sends_claim && uri[0] != '\0' &&
 	                     (kind == NULL || !kind->has_transactions || is_encrypted(uri, values));
 
-	/* Node's addon lacks the SQLite store, but checks the options for it too. */
+	/*
+	 * Recognize SQLite by its URI, because Node's addon checks the options of a SQLite store without
+	 * containing that store.
+	 */
 	add_text(values, "store", kind != NULL ? kind->name : idem_uri_is_sqlite(uri) ? "sqlite" : "");
 	add_text(values, "store_fault", uri[0] == '\0' ? missing : "");
 	add_text(values, "replica_fault", is_private ? private : "");
@@ -109,7 +112,10 @@ write_values(struct idem_writer *out, const struct channel_route *route, struct 
 
 /* ---- lists ---- */
 
-/* On a route with a contract, every request needs an exchange, because only the driver can find the key. */
+/*
+ * Writes the guarded methods and their flags.  On a route with a contract, needs_exchange is always set,
+ * because the package cannot find the key itself.
+ */
 static void
 write_methods(struct idem_writer *out, const struct idem_route *route)
 {
@@ -158,8 +164,8 @@ is_in_last_layer(const struct layers *layers, const char *name)
 }
 
 /*
- * Warns of idle options in the last layer only, because an option of an outer layer may be meant for other
- * routes.
+ * Warns of options that have no effect, but only in the innermost set of options.  An option of an outer set
+ * may be meant for other routes.
  */
 static void
 write_idle(struct idem_writer *out, const struct channel_route *route, const struct layers *layers)

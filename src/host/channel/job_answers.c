@@ -1,10 +1,10 @@
-/* Decides what the caller of a job gets for the last reply, and words its errors. */
+/* Turns a job's final reply into the result or the error message that the job's caller gets. */
 #include <stdio.h>
 
 #include "../exchange.h"
 #include "parts.h"
 
-/* The usual details of these problems are advice for a client of HTTP. */
+/* The details of problems, worded for jobs.  The usual details are advice for an HTTP client. */
 static const char *const job_details[IDEM_PROBLEM_COUNT] = {
 	[IDEM_PROBLEM_KEY_MISSING] = "A job needs a key, such as the id of the message.",
 	[IDEM_PROBLEM_SCOPE_MISSING] = "A job needs a scope, such as the name of the queue.",
@@ -30,7 +30,7 @@ write_text(struct job_answer *answer, const char *text)
 	idem_wire_write_raw(&answer->message, text, strlen(text));
 }
 
-/* Writes text whose names in braces stand for the phrases of the route's language. */
+/* Writes the text, and replaces each {name} in it with a phrase for the route's programming language. */
 static void
 write_advice(struct job_answer *answer, const struct idem_route *route, const char *text)
 {

@@ -1,6 +1,6 @@
 /*
- * Makes the bytes of scopes and keys, on which stored ids depend.  It refuses a text that was formatted from
- * a missing value, because different callers would share that text.
+ * Encodes scopes and keys as bytes.  Stored ids depend on this encoding.  A text that was formatted from a
+ * missing value, such as "user:undefined", is refused, because different callers would share it.
  */
 #include <stdio.h>
 
@@ -26,7 +26,7 @@ is_in_mailbox(char c)
 	return is_alphanumeric(c) || is_one_of(c, "_.+-");
 }
 
-/* Removes the start from the text, if it has it.  start may be NULL. */
+/* If *text begins with the prefix "start", removes that prefix.  "start" may be NULL. */
 static bool
 skip(struct idem_bytes *text, const char *start)
 {
@@ -70,8 +70,8 @@ measure_address(struct idem_bytes bytes)
 }
 
 /*
- * Recognizes a real name such as "undefined-labs" at the start of the text.  Returns the length up to the
- * first letter after the hyphen, as in "undefined-l", or 0 if there is no such name.
+ * Recognizes a text that begins with a real name such as "undefined-labs", which only looks like a missing
+ * value.  Returns the length up to and including the letter after the hyphen ("undefined-l"), or else 0.
  */
 static size_t
 measure_proper_name(const struct idem_language_row *row, struct idem_bytes text)
@@ -109,7 +109,10 @@ match_missing(const struct idem_language_row *row, char before, struct idem_byte
 	return NULL;
 }
 
-/* Returns the first word for a missing value, or NULL.  It skips proper names and e-mail addresses. */
+/*
+ * Returns the first word in the text that suggests a missing value, such as "undefined", or NULL.  It skips
+ * names such as "undefined-labs", and e-mail addresses.
+ */
 static const char *
 find_missing(const struct idem_language_row *row, struct idem_bytes text)
 {
@@ -124,8 +127,8 @@ find_missing(const struct idem_language_row *row, struct idem_bytes text)
 		if (meant == 0 && !is_in_mailbox(before))
 			meant = measure_address(text);
 		/*
-		 * Skip the name or address and one more byte, so that a word directly after it does not
-		 * match.
+		 * Skip the name or address and one more byte, so that a word directly after it is not taken
+		 * for a missing value.
 		 */
 		if (meant > 0) {
 			(void)idem_bytes_take(&text, meant + 1);
@@ -169,7 +172,8 @@ names_nobody(const struct name_rules *rules, struct idem_bytes text)
 	for (size_t i = 0; rules->is_scope && i < sizeof schemes / sizeof *schemes; i++) {
 		if (!skip(&text, schemes[i]))
 			continue;
-		if (idem_bytes_is(text, "undefined") || idem_bytes_is(text, "null")) /* from a browser */
+		/* a browser's script sends these for a missing token */
+		if (idem_bytes_is(text, "undefined") || idem_bytes_is(text, "null"))
 			return true;
 		break;
 	}
@@ -237,7 +241,8 @@ write_escaped(struct idem_writer *out, struct idem_bytes part, char separator)
 static int
 read_list(struct idem_bytes *in, const struct name_rules *rules, struct name *name, char why[NAME_FAULT_SIZE])
 {
-	const char separator = rules->is_scope ? '\n' : ':'; /* a key has no control characters */
+	/* A key's parts are joined with ':', because a key may not contain control characters. */
+	const char separator = rules->is_scope ? '\n' : ':';
 	uint32_t left = idem_wire_read_number(in);
 	bool is_complete = left > 0;
 

@@ -18,9 +18,10 @@ struct name_rules {
 };
 
 struct name {
-	struct idem_bytes bytes; /* points into the message or into "joined"; no data for IDEM_NAME_NONE */
+	/* points into the message, into "joined", or to an empty string; NULL for IDEM_NAME_NONE */
+	struct idem_bytes bytes;
 	bool is_text;
-	struct idem_writer joined; /* of a list; the caller frees its bytes in any case */
+	struct idem_writer joined; /* a list's parts; the caller frees joined.bytes in any case */
 };
 
 #define NAME_FAULT_SIZE 320
@@ -31,10 +32,12 @@ int idem_channel_read_name(struct idem_bytes *in, const struct name_rules *rules
 
 /* ---- routes.c ---- */
 
-/* The bytes of a route are its language, a flag for jobs, and fields with the settings that count. */
+/*
+ * "bytes" encodes the route: its language, a flag for jobs, and fields with the settings that are in effect.
+ */
 struct channel_route {
 	struct idem_route base;
-	struct idem_settings given; /* includes the contract's settings, but no defaults */
+	struct idem_settings given; /* the settings of the program and its contract, without defaults */
 	/* Reference count: one for each exchange, and one while the channel caches the route. */
 	size_t users;
 	size_t len;
@@ -49,7 +52,7 @@ int idem_channel_create_route(struct idem_driver *driver, struct idem_bytes byte
                               struct idem_option_fault *fault,
                               struct channel_route **ret_route) IDEM_MUST_CHECK;
 
-/* Removes a user.  Accepts NULL. */
+/* Decrements the route's reference count, and frees the route at 0.  Accepts NULL. */
 void idem_channel_drop_route(struct channel_route *route);
 
 bool idem_channel_is_for_jobs(struct idem_bytes route);
@@ -71,9 +74,9 @@ struct layers {
 };
 
 /*
- * Reads the layers, decides which options apply, and writes the bytes of their route.  The caller sets
- * layers->language and layers->use.  Returns IDEM_OK, IDEM_E_NOMEM, or IDEM_E_INVALID with a sentence in
- * "why".
+ * Reads the nested sets of options ("layers"), decides which options apply, and encodes those options in
+ * *route.  The caller sets layers->language and layers->use.  Returns IDEM_OK, IDEM_E_NOMEM, or
+ * IDEM_E_INVALID with a sentence in "why".
  */
 int idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struct idem_writer *route,
                               char why[IDEM_MESSAGE_SIZE]) IDEM_MUST_CHECK;
@@ -83,7 +86,7 @@ int idem_channel_merge_layers(struct idem_bytes in, struct layers *layers, struc
 struct channel_exchange {
 	struct idem_exchange base;
 	struct idem_channel *channel;
-	struct idem_writer *stand_ins; /* gets the replies if the exchange has no channel */
+	struct idem_writer *stand_ins; /* if "channel" is NULL, the replies are written here instead */
 	struct channel_exchange *next; /* in its bucket */
 	uint32_t number;
 
@@ -96,7 +99,7 @@ struct channel_exchange {
 	struct idem_body *hashing; /* hashes the body once it no longer fits into "start" */
 
 	bool is_job;
-	bool has_thrown; /* the job's work threw an error before it timed out */
+	bool has_thrown; /* the job's function threw an error, and had not yet timed out */
 	unsigned char head[];
 };
 
@@ -125,12 +128,15 @@ struct job_answer idem_channel_answer_job(const struct channel_exchange *exchang
 void idem_channel_write_reply(struct idem_writer *out, const struct channel_exchange *exchange,
                               struct idem_reply reply);
 
-/* The callback of a route.  The reply leaves in the next turn of the loop. */
+/* The reply() callback of a route.  The reply is delivered in the next iteration of the event loop. */
 void idem_channel_send_reply(struct idem_exchange *base, const struct idem_reply *reply);
 
 /* ---- requests.c ---- */
 
-/* Returns the route that a message names.  NULL: out of memory, or its bytes are not from CHECK. */
+/*
+ * Returns the route that a message names.  Returns NULL if memory runs out, or if IDEM_FUNCTION_CHECK did not
+ * produce the route's bytes.
+ */
 struct channel_route *idem_channel_read_route(struct idem_channel *channel, struct idem_bytes *in);
 
 /* In these three functions, "in" is the payload of the message. */
@@ -142,7 +148,7 @@ void idem_channel_free_exchange(struct idem_exchange *base);
 
 /* ---- responses.c ---- */
 
-/* These take the rest of RESPOND and of RESULT. */
+/* These handle the messages RESPOND and RESULT (channel.h).  "in" is the message's payload. */
 void idem_channel_take_response(struct channel_exchange *exchange, struct idem_bytes in);
 void idem_channel_take_result(struct channel_exchange *exchange, struct idem_bytes in);
 

@@ -1,10 +1,13 @@
-/* Turns the driver's replies into messages. */
+/* Encodes replies (struct idem_reply) as messages to a package. */
 #include "../../base/hex.h"
 #include "../../stores/on_server.h"
 #include "../exchange.h"
 #include "parts.h"
 
-/* A shorter body is cheaper to copy than to compare. */
+/*
+ * The shortest body that consecutive replies may share.  A shorter body is cheaper to copy than to compare
+ * with the previous body.
+ */
 #define REPEATED_BYTES_MIN 4096
 
 static enum idem_result
@@ -52,8 +55,8 @@ write_message(struct idem_writer *out, const struct channel_exchange *exchange,
 }
 
 /*
- * Compares a word at a time.  WebAssembly's memcmp() takes single bytes, and so would delay a burst of large
- * replays beyond the store's timeout.
+ * Compares eight bytes at a time.  WebAssembly's memcmp() compares byte by byte, and so would delay a burst
+ * of large replays beyond the store's timeout.
  */
 static bool
 is_same_body(const uint8_t *one, const uint8_t *other, size_t len)
@@ -69,8 +72,10 @@ is_same_body(const uint8_t *one, const uint8_t *other, size_t len)
 	return memcmp(one + at, other + at, len - at) == 0;
 }
 
-/* Writes a REPLACE to the outbox.  Hundreds of duplicates can be answered in one turn, so they share their
- * body. */
+/*
+ * Writes an IDEM_REPLY_REPLACE to the outbox.  A large body that equals the previous body is left out,
+ * because hundreds of duplicates can be answered at once.
+ */
 static void
 write_replacement(const struct channel_exchange *exchange, struct idem_reply reply,
                   enum idem_job_answer answer, const char *id)
@@ -103,7 +108,10 @@ add_field(struct handler_fields *fields, const char *name, const char *value)
 	fields->all[fields->count++] = (struct idem_field){idem_bytes_of(name), idem_bytes_of(value)};
 }
 
-/* Fills in zeroed fields.  False: out of memory. */
+/*
+ * Adds "schema" and "request-id", where they apply, to *fields, which must start zeroed.  Returns false if
+ * memory runs out.
+ */
 static bool
 list_handler_fields(const struct channel_exchange *exchange, struct handler_fields *fields)
 {

@@ -30,7 +30,7 @@ idem_channel_free_exchange(struct idem_exchange *base)
 	free(exchange);
 }
 
-/* NULL: out of memory, or the bytes are not from CHECK. */
+/* Returns NULL if memory runs out, or if IDEM_FUNCTION_CHECK did not produce the bytes. */
 static struct channel_route *
 find_route(struct idem_channel *channel, uint32_t number, struct idem_bytes bytes)
 {
@@ -196,7 +196,10 @@ collect(struct channel_exchange *exchange, struct idem_bytes piece)
 	return idem_body_add(exchange->hashing, piece.data, piece.len) == IDEM_OK;
 }
 
-/* Gives the request the collected body in the place of its last piece.  False: out of memory. */
+/*
+ * Replaces request->body, which is only the last piece, with the collected body.  Returns false if memory
+ * runs out.
+ */
 static bool
 end_pieces(struct channel_exchange *exchange, struct idem_contract_request *request,
            struct idem_body_summary *summary)

@@ -1,4 +1,4 @@
-/* Makes a recording of a handler's response, or of the end of a job's work. */
+/* Converts a handler's response, or a job's result or error, to a struct idem_recording. */
 #include <stdio.h>
 
 #include "../../engine/doubt.h"
@@ -6,7 +6,7 @@
 #include "parts.h"
 
 #define STATUS_MAX 999
-#define REASON_SIZE 256 /* of a status and its phrase */
+#define REASON_SIZE 256 /* the buffer size for a status and its reason phrase */
 
 /* ---- fields ---- */
 
@@ -57,7 +57,10 @@ is_from_middleware(struct idem_fields earlier, struct idem_fields fields, struct
 	return !IS_NAMED(field.name, "Content-Type") && have_same_lines(earlier, fields, field.name);
 }
 
-/* Reduces *fields to the handler's, and returns their array from malloc(3).  NULL: out of memory. */
+/*
+ * Removes from *fields those that earlier middleware has set.  Returns the new array, from malloc(3), or NULL
+ * if memory runs out.
+ */
 static struct idem_field *
 select_fields(struct idem_fields earlier, struct idem_fields *fields)
 {
@@ -94,7 +97,7 @@ is_short(struct idem_fields fields, uint64_t size)
 
 /*
  * Content-Length is not checked in an answer of ask().  The program assembles that answer itself, so the
- * length may refer to the body in another form.
+ * header may give the length of a different form of the body.
  */
 static void
 judge_body(const struct idem_exchange *exchange, struct idem_recording *recording, uint64_t size)

@@ -1,9 +1,12 @@
-/* Makes a route of the bytes that CHECK has given a package. */
+/* Creates a route from its encoded form, which a package got from IDEM_FUNCTION_CHECK. */
 #include <stdio.h>
 
 #include "parts.h"
 
-/* Several layers can silence warnings. */
+/*
+ * Sets one option.  "silence" may occur several times, so the warnings that were silenced earlier stay
+ * silenced.
+ */
 static bool
 set_option(struct idem_settings *settings, struct idem_field option, struct idem_option_fault *fault)
 {
