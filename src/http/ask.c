@@ -1,4 +1,7 @@
-/* Judges a backend's answer when Idem has asked what became of a key.  This is the gateway's rule. */
+/*
+ * Judges a backend's answer when Idem has asked what became of a key.  These are the gateway's rules.  For
+ * other hosts, see host/ask.c.
+ */
 #include "../engine/guard_replace.h"
 #include "rules.h"
 
@@ -29,9 +32,9 @@ idem_http_read_answer_status(unsigned status, size_t lines, struct idem_bytes va
 }
 
 /*
- * Judges a 404 in answer to a lookup of a key.  The 404 means "not executed", with two exceptions that leave
- * the doubt: the backend states "executed" or "unknown", or the configuration says "unknown".  A configured
- * "executed" is ignored, because it is meant for the guarded route's own 404s.
+ * Judges a 404 in answer to a lookup of a key.  It normally means "not executed".  The key stays in doubt if
+ * the backend states "executed" or "unknown", or if the configuration says "unknown".  A configured
+ * "executed" is ignored, because it is meant for the guarded route and not for the lookup.
  */
 static enum idem_judgement
 judge_not_found(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
@@ -80,8 +83,8 @@ idem_http_doubt_error(const struct idem_http_rules *rules, struct idem_evidence 
 }
 
 /*
- * Clears the earlier doubt only if the outcome is "refused".  After any other outcome the doubt stays,
- * because the first request may still be on its way to the backend.
+ * Admits a corrected request only if the latest response has the outcome "refused".  After any other outcome,
+ * an earlier attempt stays in doubt, because that attempt may still be on its way to the backend.
  */
 void
 idem_http_admit_correction(const struct idem_http_rules *rules, struct idem_guard *guard,

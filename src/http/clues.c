@@ -9,7 +9,10 @@
 
 /* A text shorter than this can occur inside another text by chance. */
 #define UNIQUE_MIN 8
-/* At most this many bytes of a credential are decoded.  A caller's name has at most 255 bytes. */
+/*
+ * At most this many bytes of a credential are decoded, to compare them with a caller's name of at most 255
+ * bytes.
+ */
 #define DECODED_MAX 1024
 
 /* Spaces are rejected, which rules out a value that a proxy or a framework has joined from two fields. */
@@ -87,8 +90,9 @@ overlaps(struct idem_bytes caller, struct idem_bytes secret)
 }
 
 /*
- * Tells whether the caller's name repeats one word of a credential.  In Basic authentication the secret is
- * the password.  If there is no password, the user name is an API key.
+ * Tells whether the caller's name reveals "word", a part of a credential.  For Basic authentication, the
+ * decoded password is compared too.  If there is no password, the user name is compared, because it is then
+ * an API key.
  */
 static bool
 reveals_word(struct idem_bytes caller, struct idem_bytes word, bool is_basic)
@@ -102,7 +106,7 @@ reveals_word(struct idem_bytes caller, struct idem_bytes word, bool is_basic)
 	if (is_basic && idem_jose_decode(word, bytes, &decoded.len)) {
 		user = idem_bytes_split(&decoded, ':');
 		return overlaps(caller,
-		                decoded.len > 1 ? decoded : user); /* some APIs want the password "x" */
+		                decoded.len > 1 ? decoded : user); /* treat the dummy password "x" as none */
 	}
 	decoded.len = idem_percent_copy(word.data, word.len, 0, (char *)bytes);
 	return overlaps(caller, decoded);

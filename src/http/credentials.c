@@ -42,7 +42,7 @@ idem_http_may_name_user(struct idem_bytes name)
 		"guest",     "visitor", "caller", "client-id", "email", "login", "member", "identity",
 		"principal", "subject", "behalf", "consumer",  "cert",  "-dn",   NULL};
 	/*
-	 * Names with these parts do not identify a user.  For example, a CSRF token only follows from a
+	 * Names with these parts do not identify a user.  For example, a CSRF token is only derived from a
 	 * cookie, and a TLS session belongs to a connection.
 	 */
 	static const char *const others[] = {"srf", "ssl-sess",   "tls-sess", "sec-",

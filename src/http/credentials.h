@@ -13,14 +13,16 @@ extern const char *const idem_http_credentials[];
 /* Tells whether one of the fields named in idem_http_credentials holds a secret. */
 bool idem_http_has_credential(struct idem_fields fields);
 
-/* Tells whether a field can tell users apart, such as X-User-Token beside an application's key. */
+/*
+ * Tells whether a field with this name may identify a user.  For example, X-User-Token may do so although all
+ * users share one API key.
+ */
 bool idem_http_may_name_user(struct idem_bytes name);
 
 /*
- * Guesses which of the request's secrets the login has checked.  The result is empty unless there is exactly
- * one candidate, because each of several secrets may identify a user.  "has_id_cookie" says that a cookie
- * looks like an id.  Such a cookie makes the result empty too, unless the request has one of
- * idem_http_credentials.
+ * Guesses which secret in the request's fields has authenticated the caller.  The result is empty if there
+ * are several candidates, because each may identify a user.  Set has_id_cookie if a cookie looks like an id.
+ * The result is then also empty unless the request has a field from idem_http_credentials.
  */
 struct idem_bytes idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie);
 

@@ -57,7 +57,10 @@ bool idem_level_parse(const char *text, enum idem_level *ret_level) IDEM_MUST_CH
 /* Returns the default of a setting, or NULL if the host has none. */
 const char *idem_default_find(enum idem_host host, enum idem_level level, const char *name);
 
-/* Reads from the environment whether the setting local_store applies. */
+/*
+ * Tells from the environment whether the process runs under Kubernetes.  There, the setting local_store can
+ * forbid a memory store.
+ */
 bool idem_runs_in_kubernetes(void);
 
 #endif

@@ -1,6 +1,7 @@
 /*
- * The rules for a route that receives events, such as webhooks.  That is any route whose namespace for keys
- * includes the request body.  A sender cannot correct an event, and repeats a refused event for days.
+ * The rules for a route that receives events, such as webhooks.  A route is of this kind if its setting
+ * "namespace" includes the request body.  A sender cannot correct an event, and repeats a refused event for
+ * days.
  */
 #ifndef IDEM_HTTP_EVENTS_H
 #define IDEM_HTTP_EVENTS_H

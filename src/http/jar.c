@@ -304,7 +304,10 @@ has_login_name(struct idem_bytes name)
 	return starts_with(name, "remember_web_") || starts_with(name, "_identity-"); /* Laravel and Yii */
 }
 
-/* All guests may share a JWT without a subject, such as a site's public API key. */
+/*
+ * Tells whether the value is a JWT with a subject.  A JWT without a subject, such as a site's public API key,
+ * may be the same for all guests.
+ */
 static bool
 is_users_jwt(struct idem_bytes value)
 {

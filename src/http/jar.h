@@ -27,7 +27,7 @@ void idem_jar_remove(struct idem_jar *jar, struct idem_bytes name);
 
 /* How well a cookie tells visitors apart. */
 enum idem_cookie_rank {
-	IDEM_COOKIE_COMMON,  /* many may have it, like a language */
+	IDEM_COOKIE_COMMON,  /* many visitors may have the same value, such as a language code */
 	IDEM_COOKIE_UNIQUE,  /* its value looks like an id */
 	IDEM_COOKIE_SESSION, /* its name is that of a session or a token */
 };
@@ -39,8 +39,8 @@ enum idem_cookie_rank idem_jar_best_rank(const struct idem_jar *jar);
 bool idem_cookie_is_login(struct idem_field cookie);
 
 /*
- * Idem's own cookie; see visitor.h.  Do not increase IDEM_VISITOR_LEN: a longer value would be ranked as
- * IDEM_COOKIE_UNIQUE, and would change the ids of requests that have a key.
+ * The cookie that Idem itself sets (visitor.h).  Do not increase IDEM_VISITOR_LEN.  A longer value would be
+ * ranked as IDEM_COOKIE_UNIQUE, and so be hashed into the ids of requests that have a key.
  */
 #define IDEM_VISITOR_NAME "idem_visitor"
 #define IDEM_VISITOR_LEN 15
@@ -53,8 +53,9 @@ bool idem_jar_has_visitor(const struct idem_jar *jar);
 
 /*
  * Tells whether these cookies identify one person.  The jar must have a session cookie, a login cookie, or
- * both Idem's own cookie and another cookie with an id.  Neither of the last two is enough alone: an unknown
- * id can come from a load balancer, and a cache can give Idem's cookie to many people.
+ * both Idem's own cookie and another cookie that looks like an id.  That id alone is not enough, because it
+ * can come from a load balancer.  Idem's cookie alone is not enough, because a cache can give it to many
+ * people.
  */
 bool idem_jar_names_person(const struct idem_jar *jar);
 
@@ -64,7 +65,7 @@ void idem_jar_keep_sessions(struct idem_jar *jar);
 /* Tells whether a value is a placeholder that scripts send when there is no user, such as "undefined". */
 bool idem_is_placeholder(struct idem_bytes value);
 
-/* Returns the value of a cookie, which has no data if the jar lacks it. */
+/* Returns a cookie's value.  The result's data is NULL if the jar has no such cookie. */
 struct idem_bytes idem_jar_find(const struct idem_jar *jar, struct idem_bytes name);
 
 #endif

@@ -24,7 +24,7 @@ has_any(const char *name, const char *texts)
 enum idem_key_likeness
 idem_header_key_likeness(struct idem_bytes name)
 {
-	char text[66]; /* with "$" at its end */
+	char text[66]; /* the name in lower case, plus "$", so that a pattern can match the name's end */
 
 	if (name.len > sizeof text - 2)
 		return IDEM_UNLIKE_KEY;

@@ -38,12 +38,14 @@ enum {
 	IDLE_PAUSE_MS = 1000,
 	MIXED_MS = 1000,
 	/*
-	 * Every ninth probe is an extra one, sent without a waiting request.  A cycle then has 9 probes and 8
-	 * requests.  As 17 is prime, a round-robin balancer spreads the requests evenly over its servers.
+	 * Every ninth probe is an extra one, sent without a waiting request.  So the pattern repeats every 17
+	 * messages: 9 probes and 8 requests.  Because 17 is prime, a round-robin balancer does not always
+	 * send the requests to the same servers.
 	 */
 	EXTRA_EVERY = 9,
 	TRIAL_GAP_MAX_MS = 30000,
-	STREAK = 3, /* a balancer takes turns between its members, and one of them may be dead */
+	/* good probes needed in a row, because a balancer may alternate between live and dead servers */
+	STREAK = 3,
 	STREAK_IF_IGNORED = 10,
 	UNSEEN_MAX = 20,
 	ERRORS_MAX = 10,
@@ -181,7 +183,10 @@ idem_probe_decide(struct idem_probe *probe, uint64_t came_ms, uint64_t now_ms, u
 	*ret_wake_ms = probe->due_ms > now_ms && probe->due_ms - now_ms < PAUSE_MS ? probe->due_ms
 	                                                                           : now_ms + PAUSE_MS;
 
-	/* If good and bad probes still alternate, a balancer has a dead member, and waiting cannot help. */
+	/*
+	 * Stop holding requests if good and failed probes keep alternating.  A server behind a balancer is
+	 * then dead, and waiting cannot help.
+	 */
 	if (is_overdue && probe->owed > 0 && !shared->is_ignored && now_ms - probe->mixed_ms < MIXED_MS)
 		ignore(shared);
 	probe->is_wanted = probe->owed > 0;
@@ -294,8 +299,8 @@ idem_probe_end(struct idem_probe *probe, uint64_t sent_ms, uint64_t now_ms, unsi
 }
 
 /*
- * A failed request causes probes, but no outage.  Otherwise one route's 503 would hold the requests of all
- * other routes.
+ * A failed request triggers probes, but does not by itself mark the backend as down.  Otherwise a 503 from
+ * one route would delay the requests of all other routes.
  */
 bool
 idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_ms, unsigned status)
@@ -304,8 +309,8 @@ idem_probe_note_request(struct idem_probe *probe, bool is_trial, uint64_t sent_m
 
 	if (is_trial) {
 		/*
-		 * A successful trial request shows that the probes fail wrongly.  But if probes have passed
-		 * meanwhile, the backend has simply come back.
+		 * If the trial request succeeded while probes still fail (owed > 0), the probes are wrong, so
+		 * ignore them.  If they pass by now, the backend has simply come back.
 		 */
 		if (!is_failure(probe, status) && probe->owed > 0)
 			ignore(shared);

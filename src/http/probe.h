@@ -81,14 +81,17 @@ void idem_probe_note_departure(struct idem_probe *probe);
 /* Returns for how long an outage has been holding requests, or 0. */
 uint64_t idem_probe_held_ms(const struct idem_probe_shared *shared, uint64_t now_ms);
 
-/* Call it after deciding and after a probe's end, unless a probe is under way.  True: send one now. */
+/*
+ * Returns true if a probe must be sent now.  Call this after idem_probe_decide(), idem_probe_watch() or
+ * idem_probe_end(), unless a probe is under way.
+ */
 bool idem_probe_begin(struct idem_probe *probe, uint64_t now_ms);
 
 /* What the operator must be told. */
 enum idem_probe_fault {
 	IDEM_PROBE_NO_FAULT,
 	IDEM_PROBE_FAILS_WRONGLY, /* the probe fails although the backend works */
-	/* no probe gets a 2xx; a 301 or 404 may come from a proxy, not the backend */
+	/* no probe gets a 2xx; a 301 or 404 may come from a proxy, and prove nothing about the backend */
 	IDEM_PROBE_NEVER_SUCCEEDS,
 };
 

@@ -54,8 +54,8 @@ idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct ide
 }
 
 /*
- * With version 2 of the PostgreSQL schema, the claim counts as not sent.  Backends written for that version
- * may commit without calling finish(), so a missing record does not prove a rollback.
+ * With version 2 of the PostgreSQL schema, act as if the claim had not been sent.  Backends for that version
+ * may commit without calling the SQL function finish(), so a missing record does not prove a rollback.
  */
 void
 idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
@@ -76,7 +76,7 @@ is_failure(const struct idem_evidence *evidence)
 	return evidence->status / 100 == 5 || evidence->status == 429;
 }
 
-/* A 402 declines a payment, which is a result. */
+/* A 402 is not a rejection, because a declined payment is a final result. */
 static bool
 is_rejection(const struct idem_evidence *evidence)
 {
@@ -90,8 +90,8 @@ idem_http_doubt_unfinished(const struct idem_http_rules *rules, bool is_foreign,
                            struct idem_evidence *evidence)
 {
 	/*
-	 * If a retry is rejected, as with "already refunded" or a router's 404, the work that an earlier
-	 * attempt has begun is still unfinished.
+	 * A rejected retry, such as "already refunded" or a router's 404, counts as a failure.  Recording it
+	 * would leave the earlier attempt's work unfinished for good.
 	 */
 	bool would_end_doubt =
 		evidence->earlier_doubt && idem_http_is_kept(idem_judge(&rules->outcomes, evidence));
@@ -110,8 +110,8 @@ find_fixed_cause(const struct idem_http_rules *rules, const struct idem_evidence
                  const char *failure)
 {
 	/*
-	 * The latest try to reach the backend has a known outcome.  So either an earlier attempt caused the
-	 * doubt, or the host failed to record the response.
+	 * The latest request to the backend has a known outcome.  So the doubt comes from an earlier attempt,
+	 * or from the host's failure to record the response.
 	 */
 	if (idem_http_judge_last_try(rules, evidence) != IDEM_JUDGED_UNKNOWN)
 		return idem_judge(&rules->outcomes, evidence) == IDEM_JUDGED_UNKNOWN
@@ -150,7 +150,8 @@ idem_http_is_rolled_back(const struct idem_http_rules *rules, const struct idem_
 }
 
 /*
- * 303 is the only redirect that counts as a success.  The others may lead to a login page, with nothing done.
+ * A record is expected only for a success.  The only redirect that counts as a success is 303, because other
+ * redirects may lead to a login page, with nothing done.
  */
 bool
 idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence, enum idem_judgement outcome)
@@ -172,9 +173,8 @@ idem_http_status_tells_outcome(const struct idem_judge_rules *usual, const struc
 }
 
 /*
- * If the backend sends rules->trace_field or IDEM_OUTCOME_FIELD, the field is not recorded, because only the
- * host may put these fields into a record.  In a record, IDEM_OUTCOME_FIELD lists the request's internal
- * redirects.
+ * rules->trace_field and IDEM_OUTCOME_FIELD are never copied from the backend's response into a record,
+ * because only Idem may put them there.  In a record, IDEM_OUTCOME_FIELD holds nginx's internal redirects.
  */
 bool
 idem_http_is_hidden(const struct idem_http_rules *rules, struct idem_bytes name)

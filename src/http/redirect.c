@@ -79,8 +79,8 @@ leads_to_login(const struct idem_http_rules *rules, const struct idem_http_redir
 
 /*
  * Tells whether the redirect leads to a result page.  A client may fetch that page with the same key, but
- * only without a body, so that a form on the next page cannot run under the old key.  The method may be other
- * than GET, because "curl -L -X POST" drops only the body.
+ * only without a body.  Otherwise a form on that page could be executed under the old key.  The fetch need
+ * not be a GET, because "curl -L -X POST" keeps the method and drops only the body.
  */
 static bool
 leads_to_result(const struct idem_http_redirect *redirect, unsigned status)

@@ -30,9 +30,9 @@ idem_http_plan_replay(int status, const struct idem_response *record, bool may_a
                       struct idem_problem *ret_problem)
 {
 	/*
-	 * The record is unreadable, or it lists internal redirects that the host has not followed.  Only
-	 * those redirects show whether this caller may see the record.  So do not answer response-not-kept,
-	 * which reveals parts of the record, and says that this request was executed.
+	 * The record is unreadable, or it needs nginx's internal redirects, which this host has not followed.
+	 * So the host cannot check that this caller may see the record.  Do not answer response-not-kept,
+	 * because that error reveals parts of the record, and says that this request was executed.
 	 */
 	if (status != IDEM_OK)
 		return idem_http_refuse(IDEM_PROBLEM_OUTCOME_UNKNOWN, NULL, ret_problem);
@@ -56,9 +56,9 @@ idem_http_begin_replay(const struct idem_response *record, struct idem_bytes *re
 }
 
 /*
- * IDEM_OUTCOME_FIELD is never replayed.  In a record, it lists internal redirects, or was written by a
- * backend or by version 0.1.  Hidden fields are filtered again here, because a backend or a host with other
- * settings may have written the record.
+ * IDEM_OUTCOME_FIELD is never replayed.  A record can have that field for nginx's internal redirects, or
+ * because a backend or version 0.1 wrote the record.  Hidden fields are filtered again here, because a
+ * backend or a host with other settings may have written the record.
  */
 static bool
 is_replayed(const struct idem_http_rules *rules, struct idem_bytes name)

@@ -25,7 +25,7 @@ enum idem_result {
 /* Indexed by enum idem_result.  The list ends with NULL. */
 extern const char *const idem_result_names[];
 
-/* Returns the result of a request that gets this answer of Idem's own. */
+/* Returns the result of a request that Idem answers with this error. */
 enum idem_result idem_result_of_problem(enum idem_problem_code code);
 
 /* Returns the result of an execution with this outcome. */

@@ -16,7 +16,9 @@
 
 #define DIGEST_LEN (2 * (size_t)IDEM_SHA256_LEN)
 
-/* The helpers always roll a 5xx back, so no rule needs to say that. */
+/*
+ * The rules cover no higher status, because the transaction helpers (helpers/) always roll back after a 5xx.
+ */
 #define LAST_STATUS 499
 
 struct writer {
@@ -93,8 +95,8 @@ add_condition(struct writer *out, const struct idem_body_test *condition)
 }
 
 /*
- * Returns the highest status that a client may take for a success.  Up to this status, a response is rolled
- * back only if its outcome is known for certain.
+ * Returns the highest status that a client may take for a success.  Such a response causes a rollback only if
+ * a rule says for certain that the work was not done.
  */
 static unsigned
 find_last_success(const struct idem_http_rollback *rollback)
@@ -103,8 +105,8 @@ find_last_success(const struct idem_http_rollback *rollback)
 }
 
 /*
- * If a rule gives a successful response the outcome "unknown", the response is committed as executed, because
- * the commit removes the doubt.
+ * If a rule gives a successful response the outcome "unknown", write the rule with "executed" instead.  The
+ * transaction then commits the work and its record, so the outcome is no longer unknown.
  */
 static void
 add_body_rule(struct writer *out, const struct idem_content_rule *rule, unsigned last_success)
@@ -132,8 +134,8 @@ add_body_rule(struct writer *out, const struct idem_content_rule *rule, unsigned
 }
 
 /*
- * Tells whether a rejection must be rolled back because an earlier attempt has left repeatable work
- * unfinished.  Committing the rejection would prevent any retry from finishing that work.
+ * Tells whether a 4xx other than 402 must be rolled back because an earlier attempt has failed on a route
+ * with the setting "repeatable".  If the 4xx were recorded, no retry could finish that attempt's work.
  */
 static bool
 must_stay_unfinished(const struct idem_http_rollback *rollback)
@@ -143,10 +145,10 @@ must_stay_unfinished(const struct idem_http_rollback *rollback)
 }
 
 /*
- * Tells whether a response is rolled back because of its status alone.  A rejected event or a rejected form
- * without a key is rolled back, because the same request will be sent again.  So is a rejection that leaves
- * repeatable work unfinished.  No other status below 500 causes a rollback, because the handler may have
- * written data about the rejection.
+ * Tells whether a response is rolled back because of its status alone.  A rejected webhook event and a 4xx
+ * for a form without a key are rolled back, because the same request will be sent again.  So is a 4xx other
+ * than 402 if must_stay_unfinished() is true.  No other status below 500 causes a rollback, because the
+ * handler may have written data about the rejection.
  */
 static bool
 is_rolled_back(const struct idem_http_rollback *rollback, unsigned status)
@@ -189,8 +191,8 @@ add_location(struct writer *out, struct idem_bytes host, struct idem_bytes path,
 }
 
 /*
- * A login page on the request's own host gets two rules, one with the host's name and one without.  The
- * backend may know itself by a different host name than its clients use.
+ * A login page on the request's own host gets two rollback rules, one with the host name and one without.
+ * The backend may see a different host name than its clients use.
  */
 static void
 add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes page)
@@ -207,8 +209,9 @@ add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes
 }
 
 /*
- * Writes the claim's SHA-256, which proves that the field comes from Idem.  A gateway before 0.7 passes on a
- * client's Idempotency-Rollback field, but no client knows the claim, so none can forge the digest.
+ * Writes the claim's SHA-256, which proves that Idempotency-Rollback comes from Idem.  No client knows the
+ * claim, so none can forge this digest.  The proof is needed because a gateway before 0.7 passes on a
+ * client's own Idempotency-Rollback.
  */
 static bool
 write_digest(struct idem_bytes claim, char *buf)
@@ -230,8 +233,8 @@ idem_http_write_rollback(const struct idem_http_rollback *rollback, char buf[IDE
 	struct writer out = {.buf = buf, .len = DIGEST_LEN};
 
 	/*
-	 * Always commit an MCP result that has a requestState, because that round of the call may have done
-	 * work.
+	 * Always commit an MCP response with a requestState.  It asks the client to continue the call with
+	 * another request, but work may already have been done.
 	 */
 	if (rollback->is_call)
 		add_text(&out, ", executed status:200:200 string:result:requestState");

@@ -16,17 +16,17 @@
  * unknown condition.  These are the conditions:
  *
  *   status:FIRST:LAST        The status is in that range.
- *   login:HOST:PATH:TEXT     Location has that host, that path between its outer slashes, and a parameter
+ *   login:HOST:PATH:TEXT     Location has that host, that path (outer slashes aside), and a parameter
  *                            that begins with the text.  The request's own Host is written as an empty host.
  *   text:TEXT                The body is that text, apart from white space around it.
  *   equals:TEXT:NAME...      The names lead to a member of the JSON body with that value.
- *   present:NAME...          The member meets body= of idempotency_outcome.  Likewise, absent:, truthy: and
+ *   present:NAME...          As body= in the directive idempotency_outcome.  Likewise, absent:, truthy: and
  *                            string: stand for absent=, truthy= and string=.
  *
  * A successful sign-up also redirects to the login page.  So if the deciding rule has login: and the
  * transaction has written data, the helper commits, and sends the outcome "executed".  Idem 0.7 sends
- * "location:" instead of "login:", and helpers accept both names.  The helpers of 0.7 would roll those writes
- * back, but they do not know "login:", so they commit.
+ * "location:" instead of "login:", and helpers accept both names.  The helpers of 0.7 do not know "login:",
+ * so they commit, instead of rolling a sign-up back.
  */
 #ifndef IDEM_HTTP_ROLLBACK_H
 #define IDEM_HTTP_ROLLBACK_H
@@ -49,7 +49,7 @@ struct idem_http_rollback {
 	bool is_keyless;         /* see submit.h */
 	bool follows_failure;    /* an earlier attempt has left a doubt */
 	bool is_call;            /* the request is a JSON-RPC call */
-	bool has_expression;     /* an expression that only the host can evaluate overrides the rules */
+	bool has_expression;     /* idempotency_outcome has an nginx expression, which overrides the rules */
 };
 
 /*

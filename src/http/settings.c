@@ -25,7 +25,10 @@ are_header_names(struct idem_bytes list)
 	return true;
 }
 
-/* Safe methods need no key, and a HEAD or a tunnel has no body to keep. */
+/*
+ * Rejects HEAD, OPTIONS, TRACE and CONNECT.  Safe methods need no key, and a HEAD or a tunnel has no body to
+ * keep.
+ */
 static bool
 is_method(struct idem_bytes name)
 {
@@ -51,7 +54,10 @@ are_methods(struct idem_bytes list)
 	}
 }
 
-/* The URL is written between "<" and ">" in a Link field, and Idem appends a fragment to it. */
+/*
+ * Rejects "<", ">" and "#" among others, because the URL is written between "<" and ">" in a Link field, and
+ * Idem appends a fragment to it.
+ */
 static bool
 is_docs_url(struct idem_bytes url)
 {

@@ -60,7 +60,10 @@ idem_http_merge_statuses(struct idem_status_lists *lists, bool are_independent)
 		rules.unknown = subtract(rules.unknown, lists->retryable, lists->usual_unknown);
 		rules.not_executed = subtract(rules.not_executed, lists->unknown, lists->usual_retryable);
 	} else if (is_changed) {
-		/* A configuration that was written for version 0.1 keeps its meaning. */
+		/*
+		 * Use version 0.1's default lists, so that a configuration for that version keeps its
+		 * meaning.
+		 */
 		rules.unknown = (struct idem_statuses){old->unknown, old->unknown_count};
 		rules.not_executed = (struct idem_statuses){old->retryable, old->retryable_count};
 	}

@@ -4,7 +4,7 @@
 
 #include <idem/judge.h>
 
-/* No default list is longer. */
+/* The maximum length of a default list of statuses. */
 #define IDEM_USUAL_STATUSES_MAX 32
 
 struct idem_status_lists {
@@ -20,7 +20,10 @@ struct idem_status_lists {
 /* Reads a status from 200 to 599, or a class such as "4xx", as an entry of a list.  0: it is neither. */
 uint16_t idem_http_parse_status(struct idem_bytes word);
 
-/* The result points into the lists.  are_independent is the setting status_lists. */
+/*
+ * The result points into *lists.  If are_independent is false, giving one of the lists "unknown" and
+ * "retryable" also changes the default of the other (see the setting status_lists).
+ */
 struct idem_judge_rules idem_http_merge_statuses(struct idem_status_lists *lists, bool are_independent);
 
 #endif

@@ -7,17 +7,18 @@
  *
  * - If the route names its callers, a duplicate must also repeat fields such as X-User-Id, because one
  *   service can act for many users.  A verified caller may renew the token that verifies it.  If the backend
- *   does the verifying, the token may change only if the request has no other secret.  An unverified caller
- *   must repeat its session's cookies.
+ *   verifies the token instead of Idem, the token may change only if the request has no other secret.  An
+ *   unverified caller must repeat its session's cookies.
  * - Otherwise the caller is a visitor.  It needs a credential, the cookie of a session or a login, or
- *   Idem's own cookie beside another id (see jar.h).  Its duplicate must have the same credential, cookies,
- *   User-Agent and address: the first in X-Forwarded-For, or else that of the connection.
+ *   Idem's own cookie together with a cookie that looks like an id (see jar.h).  Its duplicate must have the
+ *   same credential, cookies, User-Agent and address: the first in X-Forwarded-For, or else that of the
+ *   connection.
  * - These cookies may differ between two clicks: those that the first response has set, and those of
  *   analytics and balancers.  If the visitor has a session and Idem's cookie, and the window is at most ten
  *   seconds, any cookie may differ unless it is named like a session, a login, a cart or a workspace.
  * - A session that is stored wholly in its cookie can return to an earlier value.  So a finished request
- *   counts as new again after the same browser has sent an edit that may have changed a session.  Without
- *   Idem's cookie, anyone with the same User-Agent and address counts as the same browser.
+ *   counts as new again after the same browser has sent another request that may have changed a session.
+ *   Without Idem's cookie, anyone with the same User-Agent and address counts as the same browser.
  *
  * A host calls the functions below in order, for each guarded request of such a route, with or without a key.
  * The route's records have no Set-Cookie, so the host adds idem_guard_cookies() to a replay.
@@ -28,7 +29,7 @@
 #include "../engine/guard_setup.h"
 #include "rules.h"
 
-/* How much the route's scope says about a request. */
+/* How well the route's scope identifies the sender of a request. */
 enum idem_http_named {
 	IDEM_HTTP_NAMES_NOBODY, /* it is empty, or the same for all callers */
 	IDEM_HTTP_NAMES_UNVERIFIED,
@@ -46,11 +47,12 @@ struct idem_http_submit {
 	struct idem_bytes scope;
 	enum idem_http_named named;
 	struct idem_bytes
-		proof;          /* the token that verified the scope; empty if none did; no data if unknown */
-	bool has_default_scope; /* the route configures none */
+		/* the caller's verified token; len is 0 if there is none, and data is NULL if unknown */
+		proof;
+	bool has_default_scope; /* the route configures no scope */
 	/* the request has no scope, because its token is invalid or could not be checked */
 	bool is_refused;
-	bool has_outer; /* its client is another Idem */
+	bool has_outer; /* the request comes from another Idem */
 	bool has_key;
 	struct idem_key key; /* with its namespace */
 
@@ -62,8 +64,9 @@ struct idem_http_submit {
 };
 
 /*
- * Returns the value for max_keyless_response.  Its default is larger than the limit for requests with a key,
- * because the record expires soon, and a browser displays whatever the duplicate gets.
+ * Returns the value for max_keyless_response.  Its default is larger than the limit for requests with a key.
+ * The record expires soon, and if the body were not kept, a browser would show the error response-not-kept
+ * instead of the page.
  */
 static inline uint64_t
 idem_http_limit_keyless_response(const struct idem_settings *given)
@@ -72,9 +75,9 @@ idem_http_limit_keyless_response(const struct idem_settings *given)
 }
 
 /*
- * Tells whether the store has room for a body of len bytes that exceeds the usual limit but not
- * max_keyless_response.  A quarter of the store must remain free for other requests.  "limit" is 0 if the
- * store has no limit.
+ * Tells whether the store has room for a keyless request's response that exceeds max_response, but not
+ * max_keyless_response.  A quarter of the store must remain free for other requests.  "limit" is the store's
+ * size limit, or 0 if it has none.
  */
 static inline bool
 idem_http_has_room_for_export(uint64_t len, uint64_t used, uint64_t limit)
@@ -87,13 +90,14 @@ idem_http_has_room_for_export(uint64_t len, uint64_t used, uint64_t limit)
 
 /*
  * Sets submit->visitor and, for a request without a key, submit->key.  Returns CLAIM, or FAIL if memory is
- * short.  Returns PASS for a request without a key that identifies no person, or that another Idem guards.
+ * short.  Returns PASS if the request has no key, and either its sender is unknown or it comes from another
+ * Idem.
  */
 enum idem_http_step idem_http_identify_submit(struct idem_http_submit *submit);
 
 /*
- * For the log of a request without a key, after CLAIM: makes a digest of the header fields that its duplicate
- * must repeat, besides its scope and its key.  False: memory is short.
+ * Makes a digest, for the log, of the header fields that go into a keyless request's fingerprint.  Call this
+ * after idem_http_identify_submit() has returned CLAIM.  Returns false if memory is short.
  */
 bool idem_http_digest_submit_fields(const struct idem_http_submit *submit,
                                     struct idem_fingerprint *ret_digest) IDEM_MUST_CHECK;
@@ -118,7 +122,10 @@ bool idem_http_set_up_submit(struct idem_http_submit *submit, struct idem_guard_
 void idem_http_keep_cookies(const struct idem_http_submit *submit, struct idem_fields response,
                             bool gave_claim, struct idem_guard *guard);
 
-/* Completes the evidence of a whole response. */
+/*
+ * If the request has no key, a 4xx that would be recorded gets the outcome "not-executed" instead, unless an
+ * outcome was stated or configured.  Call this only for a complete response.
+ */
 void idem_http_judge_submit(const struct idem_http_submit *submit, struct idem_evidence *evidence);
 
 #endif

@@ -9,7 +9,7 @@
 #include "fields.h"
 #include "redirect.h"
 
-/* Recognizes the header fields that are meant for a CDN, and make it ignore Cache-Control. */
+/* Recognizes the header fields that make a CDN ignore Cache-Control. */
 static bool
 overrides_cache_control(struct idem_bytes name)
 {
@@ -19,7 +19,10 @@ overrides_cache_control(struct idem_bytes name)
 	return contains_any(name, words);
 }
 
-/* A directive with a value, such as no-cache="Set-Cookie", lets a cache share the rest of the response. */
+/*
+ * Only a Cache-Control directive without a value forbids sharing.  With a value, as in no-cache="Set-Cookie",
+ * a cache may share the rest of the response.
+ */
 static bool
 is_private(struct idem_fields response)
 {
@@ -65,7 +68,8 @@ choose_change(const struct idem_http_visit *visit)
 
 	/*
 	 * Set no cookie on a response that may be stored for other clients.  A cache adds the fields of a 304
-	 * to its stored page, and an outer Idem records the response to a request with Idempotency-Attempt.
+	 * to its stored page.  A request with Idempotency-Attempt comes from another Idem, which records the
+	 * response.
 	 */
 	if (visit->status < 200 || visit->status == 304 || idem_http_has_credential(visit->request) ||
 	    find_field(visit->request, "Idempotency-Attempt").data != NULL)
@@ -75,8 +79,8 @@ choose_change(const struct idem_http_visit *visit)
 		return NONE;
 	sent_id = has_id(&jar);
 	/*
-	 * Remove Idem's cookie at a sign-out.  On its own, the cookie is not enough to guard a request, and
-	 * it would make Varnish bypass its cache for every request.
+	 * Remove Idem's cookie at a sign-out.  Without the session cookie it is useless for guarding
+	 * requests, and it would make Varnish bypass its cache for every request.
 	 */
 	if (has_own_cookie(&jar)) {
 		idem_jar_update(&jar, visit->response, path);
@@ -95,8 +99,8 @@ choose_change(const struct idem_http_visit *visit)
 
 /*
  * Tells whether the client may be a program instead of a browser.  Many programs call themselves Mozilla, so
- * only Sec-Fetch-Site and Upgrade-Insecure-Requests show a browser.  A request without a User-Agent may come
- * from a browser, through a proxy that removes all three fields.
+ * a browser is recognized by Sec-Fetch-Site or Upgrade-Insecure-Requests.  A request without a User-Agent
+ * also counts as a browser's, because a proxy may have removed these fields along with User-Agent.
  */
 static bool
 may_be_program(struct idem_fields request)
