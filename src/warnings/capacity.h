@@ -1,6 +1,7 @@
 /*
- * Predicts when a store will be full.  A store needs its rate of growth times the ttl.  The rate is measured
- * in windows, and the lower of the last two counts, so that one large response predicts nothing.
+ * Predicts when a store will be full.  The size that a store needs is its rate of growth times the ttl.  The
+ * rate is measured in time windows.  The lower of the last two measurements is used, so that one large
+ * response does not distort the prediction.
  */
 #ifndef IDEM_WARNINGS_CAPACITY_H
 #define IDEM_WARNINGS_CAPACITY_H
@@ -25,13 +26,17 @@ struct idem_writes {
 
 struct idem_growth_window {
 	double rate;    /* in bytes per second */
-	double needed;  /* bytes, at that rate */
+	double needed;  /* the store's size in bytes that this rate requires */
 	long length_ms; /* 0: not measured yet */
 };
 
-/* It starts zeroed, and processes may share it.  Times are on the host's clock, and may wrap around. */
+/*
+ * The measurements of a store's growth.  The struct starts zeroed, and processes may share it.  Times are on
+ * the host's clock, and may wrap around.
+ */
 struct idem_growth {
-	atomic_ulong began_ms; /* when the current window began; writes and used_bytes were read then */
+	/* when the running measurement began; "writes" and "used_bytes" were read then */
+	atomic_ulong began_ms;
 	struct idem_writes writes;
 	uint64_t used_bytes;
 
@@ -46,20 +51,24 @@ struct idem_capacity {
 	size_t size;              /* as configured */
 	struct store_usage usage; /* must have a limit */
 
-	/* The prediction. */
+	/* idem_capacity_predict() sets the following members. */
 	bool is_filling;
-	bool is_measured; /* the rate is known, and so are the next three */
+	/* the rate of growth is known, so is_too_small, needed_bytes and full_in_seconds are valid */
+	bool is_measured;
 	bool is_too_small;
 	uint64_t needed_bytes;
 	uint64_t full_in_seconds;
-	char advice[128]; /* empty unless it is filling or too small */
+	char advice[128]; /* empty unless is_filling or is_too_small is set */
 };
 
 /* Returns the space that a stored response or doubt takes, including its key's pin. */
 struct idem_writes idem_capacity_weigh(const struct store_kind *kind, struct idem_store *store,
                                        struct idem_bytes payload, enum idem_pin_kind pin, uint64_t ttl_ms);
 
-/* Ends the open window if it is long enough.  writes is the sum of all so far. */
+/*
+ * Ends the running measurement of the store's growth, if it has lasted long enough.  "writes" is the total of
+ * all writes to the store so far.
+ */
 void idem_capacity_measure(struct idem_growth *growth, const struct idem_capacity *capacity,
                            struct idem_writes writes, unsigned long now_ms);
 

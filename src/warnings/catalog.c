@@ -26,7 +26,7 @@ const char *const idem_extent_names[] = {
 static const char about_scope[] = "The scope will not hold: ";
 static const char about_route[] = "A route can execute a request twice: ";
 
-/* A new scope hides the records of the old one. */
+/* Advice that follows a suggested change of scope, because a new scope hides the records of the old one. */
 #define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
 #define FILE_FORMER ", and keep the old value as \"former-caller\" for one ttl"
 #define NODE_FORMER " {keep_former}"

@@ -17,14 +17,14 @@ enum idem_harm {
 	IDEM_HARM_LEAK = 1, /* somebody gets what is meant for another caller */
 	IDEM_HARM_REPEAT,   /* a request is executed twice */
 	IDEM_HARM_REFUSAL,  /* a good request is not executed, or does not get its response */
-	IDEM_HARM_NOTE,     /* perhaps nothing */
+	IDEM_HARM_NOTE,     /* there may be no harm */
 };
 
 /* What a warning is about.  A warning is given once per route, store, process or request. */
 enum idem_extent {
 	IDEM_OF_ROUTE,
 	IDEM_OF_STORE,
-	IDEM_OF_PROCESS, /* with all its workers */
+	IDEM_OF_PROCESS, /* one process, together with its workers */
 	IDEM_OF_REQUEST,
 };
 
@@ -46,16 +46,17 @@ struct idem_warning_row {
 	const char *node_code; /* the code in the Node package, if it was released with a different one */
 
 	/*
-	 * The cause, the cures and the option can contain placeholders.  These are {subject}, {location},
-	 * {level} for the newest level, and {detail} and {detail2} to {detail4} for the lines of the detail.
-	 * Only the subject appears in the access log.  A directive in braces, such as {idempotency_in_doubt},
-	 * is spelled in-doubt for idem.conf.  {subject_setting} and {detail_setting} do the same for a
-	 * directive in the subject or the detail.  {route} and {guarded_route} become "location" and "guarded
-	 * location", or both "route" for idem.conf.
+	 * The cause, the cures and the option can contain placeholders.  {subject}, {location} and {detail}
+	 * come from struct idem_particulars. {detail2} to {detail4} are the detail's further lines, and
+	 * {level} is the newest level.  Only the subject appears in the access log.  A directive in braces
+	 * gets the host's spelling, so {idempotency_in_doubt} becomes "in-doubt" for idem.conf.
+	 * {subject_setting} and {detail_setting} do the same for a directive in the subject or the detail.
+	 * {route} and {guarded_route} become "location" and "guarded location", or both "route" for
+	 * idem.conf.
 	 */
 	const char *lead; /* precedes the cause, in hosts that have no nginx locations */
 	const char *cause;
-	const char *subject, *detail; /* shown when the real subject or detail is not available */
+	const char *subject, *detail; /* the defaults for the placeholders {subject} and {detail} */
 	const char *option; /* of "idem serve", as "NAME VALUE", with capitals for what the user fills in */
 
 	/*
@@ -64,7 +65,7 @@ struct idem_warning_row {
 	 * contain the placeholders of language.h.
 	 */
 	const char *gateway, *node, *adapter, *embedded;
-	const char *web; /* the cure for idem/web.h; NULL: it has the adapter's */
+	const char *web; /* the cure for idem/web.h, or NULL to use the adapter's cure */
 
 	/*
 	 * The texts that replace the gateway's texts for IDEM_HOST_FILE.  In the cure, put double quotes
@@ -109,7 +110,10 @@ struct idem_particulars {
 struct idem_wording {
 	const char *code, *lead;
 	const char *joint; /* between the cause and the cure, in a gateway's log */
-	/* for a warning with is_listed: true if it is about the scope, false if about a second execution */
+	/*
+	 * True for a warning about the scope, and false for one about executing a request twice.  Meaningful
+	 * only if the warning's row has is_listed set.
+	 */
 	bool is_about_scope;
 	char cause[1024], cure[1024], option[256];
 };
@@ -135,15 +139,21 @@ void idem_warning_word(enum idem_warning warning, enum idem_host host, struct id
 #define IDEM_MESSAGE_SIZE 1536
 void idem_warning_compose(const struct idem_wording *wording, char ret_message[IDEM_MESSAGE_SIZE]);
 
-/* Writes how a message names a location of a server, or a route of idem.conf.  It is cut to fit. */
+/*
+ * Writes the name of an nginx location, or of a route in idem.conf, for use in a message.  The name is cut to
+ * fit.
+ */
 #define IDEM_ROUTE_NAME_SIZE 2048
 void idem_warning_name_route(enum idem_host host, struct idem_bytes location, struct idem_bytes server,
                              char ret_name[IDEM_ROUTE_NAME_SIZE]);
 
-/* Copies a request's text for use as a subject.  It is cut, and unusual bytes become "?". */
+/*
+ * Copies text from a request, for a warning's placeholder {subject}. The copy is cut to fit, and unusual
+ * bytes become "?".
+ */
 void idem_warning_copy_subject(struct idem_bytes text, char ret_subject[IDEM_SUBJECT_SIZE]);
 
-/* Adds the host's warnings that have this code.  False: there are none. */
+/* Adds to *set the host's warnings that have this code.  Returns false if there are none. */
 bool idem_warning_set_add(struct idem_warning_set *set, enum idem_host host, struct idem_bytes code);
 
 /* Writes the host's codes, with commas between them and a NUL after them.  They are cut to fit. */

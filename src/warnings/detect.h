@@ -1,8 +1,8 @@
 /*
- * Detectors of scopes and keys that will go wrong.  A host gives them the facts of a request, and they call
- * it back with each warning that those facts raise.  The host decides how often it repeats a warning.
+ * Detectors of badly configured scopes and keys.  A host gives them the facts of a request, and they call it
+ * back with each warning that those facts raise.  The host decides how often it repeats a warning.
  *
- * Only requests that the backend has accepted count, so that strangers cannot raise a warning.
+ * Only requests that the backend has accepted count, so that unauthorized clients cannot raise a warning.
  */
 #ifndef IDEM_WARNINGS_DETECT_H
 #define IDEM_WARNINGS_DETECT_H
@@ -21,12 +21,14 @@
 /* Recent executions of all routes: see recent.c and changes.c. */
 struct idem_recent {
 	volatile uint64_t slots[IDEM_RECENT_SLOTS];
-	volatile uint32_t paths_due[IDEM_RECENT_PATHS]; /* in Unix seconds */
+	/* when each route's pin must next be written, in Unix seconds */
+	volatile uint32_t paths_due[IDEM_RECENT_PATHS];
 	atomic_bool has_warned_of_store;
 };
 
 struct idem_route_signs {
-	atomic_long key_balance; /* see keyless.c */
+	/* rises for requests with a key, and falls for those without: see keyless.c */
+	atomic_long key_balance;
 	/* counts event ids that came again with a different body */
 	atomic_ulong returned_ids;
 	/* the name of the first JWT claim that suggested a tenant */
@@ -45,16 +47,21 @@ enum idem_identity {
 	IDEM_IDENTITY_COUNT,
 };
 
-/* What one process knows of one route.  The host zeroes it, and sets the first members. */
+/*
+ * What one process knows of one route.  The host zeroes this struct, and sets "recent", "signs", "host" and,
+ * if needed, has_former and the optional digests.
+ */
 struct idem_detector {
 	struct idem_recent *recent;
 	struct idem_route_signs *signs;
 	enum idem_host host;
-	bool has_former[IDEM_IDENTITY_COUNT]; /* a former value is configured, so a change needs no warning */
+	/* for each setting: its former value is configured too, so a change needs no warning */
+	bool has_former[IDEM_IDENTITY_COUNT];
 
 	/*
-	 * Optional digests.  "scope_origin" identifies the source of the scope function's result, or the
-	 * scope's normalized text.  "unverified" is a digest of which callers count as unverified.
+	 * Optional digests.  "scope_origin" covers the source of the scope function's result.  In nginx, it
+	 * covers the scope's normalized expression instead.  "unverified" covers which callers count as
+	 * unverified.
 	 */
 	uint32_t scope_origin, unverified;
 
@@ -63,7 +70,10 @@ struct idem_detector {
 	char key_headers[IDEM_SUBJECT_SIZE]; /* the names of the headers seen that may hold a key */
 };
 
-/* Tells whether the costlier detectors examine the next execution: the first hundred, and then a few. */
+/*
+ * Tells whether the costlier detectors examine the next execution.  They examine the first 100 executions,
+ * and then every 61st.
+ */
 static inline bool
 idem_detector_samples(const struct idem_detector *detector)
 {
@@ -73,13 +83,14 @@ idem_detector_samples(const struct idem_detector *detector)
 /* The facts about a request.  The host need only set the members that the called detector reads. */
 struct idem_facts {
 	struct idem_detector *detector;
-	void *request; /* the host's own */
+	void *request; /* the host's request object, for the two callbacks */
 	void (*warn)(void *request, enum idem_warning warning, struct idem_bytes subject);
-	struct idem_fields (*list_fields)(void *request); /* of the request; few detectors need them */
+	/* returns the request's header fields; few detectors need them */
+	struct idem_fields (*list_fields)(void *request);
 
 	/* For a request with a key. */
-	const struct idem_id *id;       /* NULL: its scope is not to be examined */
-	uintptr_t store;                /* any number that tells stores apart */
+	const struct idem_id *id;       /* the key's id, or NULL to skip the checks of the scope */
+	uintptr_t store;                /* any number that identifies the store */
 	struct idem_bytes host;         /* in lower case, without a port */
 	struct idem_bytes caller;       /* the caller that the JWT names; no data if there is no JWT */
 	struct idem_bytes tenants;      /* from idem_jwt_tenants() */
@@ -92,15 +103,16 @@ struct idem_facts {
 
 	/* For an execution. */
 	struct idem_bytes scope;
-	bool names_nobody;                /* the part of the scope that names the caller is empty */
-	int64_t kept_until;               /* when its record will expire, in Unix seconds */
-	bool follows_login;               /* the guard is inside the program, after its login */
-	struct idem_bytes label;          /* if it is stored as plain text */
-	bool has_new_path;                /* the request has written its route's pin */
-	struct idem_bytes key, key_space; /* only with id_has_body; no data if they are not to be examined */
+	bool names_nobody;       /* the part of the scope that names the caller is empty */
+	int64_t kept_until;      /* when its record will expire, in Unix seconds */
+	bool follows_login;      /* the guard runs inside the program, after its authentication */
+	struct idem_bytes label; /* set only if the store keeps the label unencrypted */
+	bool has_new_path;       /* the request has written its route's pin */
+	/* an event's key and namespace, if id_has_body is set; if key.data is NULL, their check is skipped */
+	struct idem_bytes key, key_space;
 	enum idem_pin_kind pin;
 	unsigned status;
-	struct idem_fields response_fields; /* at least each Set-Cookie */
+	struct idem_fields response_fields; /* must include at least every Set-Cookie */
 };
 
 /* Calls of idem_detect_execution() and idem_detect_duplicate() for the same detector must not overlap. */
@@ -150,7 +162,7 @@ void idem_detect_unpinned_key(const struct idem_facts *facts);
 bool idem_recent_differs(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 bool idem_recent_replace(struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 
-/* Tells whether this value was noted last. */
+/* Tells whether "value" is the last value that was noted under the hash "about". */
 bool idem_recent_has(const struct idem_recent *recent, uint64_t about, struct idem_bytes value);
 
 /* Counts an event, and returns how often it has been counted. */
@@ -178,7 +190,7 @@ void idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outc
 
 /* ---- changes.c ---- */
 
-/* Adds a text to the digest of a setting, while the route is configured. */
+/* Adds a text to the digest of a setting.  Call this when setting up the route. */
 void idem_detector_add_setting(struct idem_detector *detector, enum idem_identity part,
                                struct idem_bytes text);
 
@@ -188,10 +200,13 @@ void idem_detector_add_setting(struct idem_detector *detector, enum idem_identit
  */
 void idem_detector_set_unverified(struct idem_detector *detector, bool are_all, struct idem_bytes fallback);
 
-/* Adds how bodies count in the fingerprint. */
+/* Adds the mode of comparing bodies to the digest of the fingerprint's settings. */
 void idem_detector_add_body_mode(struct idem_detector *detector, enum idem_body_mode mode);
 
-/* Fills in a zeroed pin, and tells whether the request's guard is to write it.  now is in Unix seconds. */
+/*
+ * Sets the path and the settings in *pin, which must start zeroed.  Returns true if the request's guard
+ * should write this pin.  "now" is in Unix seconds.
+ */
 bool idem_detector_prepare_pin(const struct idem_detector *detector, struct idem_bytes host,
                                struct idem_bytes method, struct idem_bytes target, int64_t now,
                                struct idem_route_pin *pin);
@@ -204,8 +219,8 @@ struct idem_store_facts {
 };
 
 /*
- * Call this after the guard's verdict, if pin->was_reached is set.  If "pin" is zeroed, only the store is
- * checked.
+ * Warns if the route's settings have changed, or if the store is unsafe.  Call this after the guard has
+ * decided about the request, if pin->was_reached is set.  If *pin is zeroed, only the store is checked.
  */
 void idem_detect_changes(const struct idem_facts *facts, const struct idem_route_pin *pin,
                          const struct idem_store_facts *store);

@@ -1,6 +1,6 @@
 /*
- * Finds idle settings, which have no effect without some other setting.  A setting that only asks for what
- * happens anyway does not count as idle.
+ * Finds idle settings: those that have no effect because another setting is missing.  A setting is not idle
+ * if the route behaves as the setting says anyway.
  */
 #include "idle.h"
 
@@ -12,8 +12,8 @@ is_on(uint64_t given)
 
 /*
  * Each row is RULE(name, member, condition, needs).  The setting has an effect only if the condition holds,
- * and "needs" says so in words.  A rule need not check that the host has the setting, because otherwise the
- * setting is never given.
+ * and "needs" says so in words.  A rule need not check that the host has the setting, because a setting that
+ * the host lacks is never set.
  */
 #define RULES                                                                                                \
 	RULE(window, window_ms, use->final->stops_double_submits, "the contract \"double-submit\"")          \
@@ -59,8 +59,8 @@ are_body_rules_idle(const struct idem_setting_use *use)
 }
 
 /*
- * A "]" counts as foreign syntax only before a "/", because order[token] is a valid name of a form field.  No
- * "/" can follow such a name, since a form field has no members.
+ * A "]" suggests a syntax other than JSON Pointer only if a "/" follows it.  A final "]" may just end a form
+ * field's name, as in order[token].  No "/" follows such a name, because a form field has no members.
  */
 bool
 idem_has_foreign_pointer(struct idem_bytes text)

@@ -1,10 +1,10 @@
 /*
- * Notices a route whose optional key is almost never found.  It guards nothing, usually because the key is
- * somewhere else.
+ * Notices a route whose optional key is almost never found.  Such a route guards nothing, usually because
+ * clients send the key somewhere else.
  *
- * Each route has a balance.  An accepted request without a key takes one from it, and a request with a key
- * adds a hundred.  So it runs out only if fewer than one request in a hundred has a key, and a route that has
- * seen keys survives a long run of requests without.
+ * Each route has a counter, its balance.  An accepted request without a key subtracts 1, and a request with a
+ * key adds 100.  So the balance runs out only if fewer than one request in a hundred has a key.  A route that
+ * has seen keys can have a long run of keyless requests without a warning.
  */
 #include <stdio.h>
 
@@ -16,12 +16,15 @@
 #define KEY_CREDIT 100
 #define CREDIT_MAX 10000
 
-/* The warning is raised when the balance falls to -MARGIN, and withdrawn when it reaches +MARGIN. */
+/*
+ * The warning about missing keys is raised when key_balance falls to -MARGIN, and withdrawn when it reaches
+ * +MARGIN.
+ */
 #define MARGIN 300
 
 /*
- * What a request without a key subtracts from the route's balance if it has a key-like header, such as
- * Svix-Id.  This applies only once the balance is zero or less.
+ * The amount that a keyless request subtracts from key_balance if it has a key-like header, such as Svix-Id.
+ * While key_balance is above zero, such a request subtracts only 1.
  */
 #define MISSED_KEY_COST 3
 
@@ -31,7 +34,7 @@ idem_detect_key(struct idem_detector *detector, bool has_warned)
 	atomic_long *balance = &detector->signs->key_balance;
 
 	if (has_warned && *balance >= MARGIN) {
-		*balance = CREDIT_MAX; /* so that the warning does not come and go */
+		*balance = CREDIT_MAX; /* start from the maximum, so that the warning does not soon return */
 		return true;
 	}
 	if (*balance < CREDIT_MAX)
@@ -55,8 +58,8 @@ note_header(char list[IDEM_SUBJECT_SIZE], struct idem_bytes name)
 }
 
 /*
- * Notes the headers that may hold a key, and returns how much to subtract from the route's balance for this
- * request.
+ * Notes the headers that may hold a key, and returns how much to subtract from the route's key_balance for
+ * this request.
  */
 static long
 examine_headers(const struct idem_facts *facts)

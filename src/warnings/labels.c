@@ -16,7 +16,9 @@ is_letter(char c)
 	return idem_ascii_lower(c) >= 'a' && idem_ascii_lower(c) <= 'z';
 }
 
-/* Such as "1.3.0-rc.one", "v2.1.tgz" or the "2x.png" of an image, but not "163.com". */
+/*
+ * Recognizes a version such as "1.3.0-rc.one" or "v2.1.tgz", or the "2x.png" of an image, but not "163.com".
+ */
 static bool
 is_version(const char *text, size_t len)
 {
@@ -44,7 +46,10 @@ begins_with_domain(const char *text, size_t len)
 	return false;
 }
 
-/* Only the label's path is searched, because its key can be the id of an email message. */
+/*
+ * Only the label's path is searched.  The label's key can be an email's Message-ID, which looks like an
+ * address.
+ */
 static bool
 has_mail_address(struct idem_bytes label)
 {
@@ -57,7 +62,7 @@ has_mail_address(struct idem_bytes label)
 		for (size_t n = 0; n < sizeof signs / sizeof *signs; n++) {
 			size_t end = i + strlen(signs[n]);
 
-			/* "/@ann.lee" is a handle. */
+			/* Ignore an "@" right after a "/", because "/@ann.lee" is a user name. */
 			if (end < label.len && memcmp(text + i, signs[n], end - i) == 0 &&
 			    text[i - 1] != '/' && begins_with_domain(text + end, label.len - end))
 				return true;

@@ -1,4 +1,4 @@
-/* The table of languages, and the texts that it fills in. */
+/* Each package language's phrases for messages, and the functions that insert them into a text. */
 #include "language.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* The languages that have a package, and how each spells what Idem tells its programmers. */
+/* The programming languages that have a package, and the wording of Idem's messages for each. */
 #ifndef IDEM_WARNINGS_LANGUAGE_H
 #define IDEM_WARNINGS_LANGUAGE_H
 
@@ -17,39 +17,44 @@ struct idem_language_row {
 	/* The words that appear when the language formats a missing value as a string. */
 	const char *missing_words[3]; /* the list ends with NULL */
 	/*
-	 * a word for a missing value that counts only between separators such as ":", and so not in
-	 * "dev-null"; may be NULL
+	 * A word for a missing value, such as "null", or NULL.  It is recognized only between separators such
+	 * as ":", so "dev-null" does not match.
 	 */
 	const char *missing_part;
 
 	/*
-	 * The language formats an object as object_start, a word, and object_end.  object_start may be NULL.
+	 * The text around a word when the language formats an object, as in "[object Object]". object_start
+	 * may be NULL.
 	 */
 	const char *object_start, *object_end;
 
 	const char *command; /* the command that has the subcommand "init" */
 
 	/* A message includes one of the following phrases by its name in braces, such as {bytes}. */
-	const char *bytes;         /* the type of bytes */
-	const char *helper;        /* what commits a response in the handler's transaction */
+	const char *bytes;         /* the language's type for binary data, such as "a Buffer" */
+	const char *helper;        /* the API that records a response in the handler's transaction */
 	const char *name_caller;   /* completes "Name the caller with" */
-	const char *return_user;   /* begins a sentence: have the id that a login has checked as the scope */
+	const char *return_user;   /* begins the advice to use the logged-in user's id as the scope */
 	const char *mark_harmless; /* what to do with a job's error that has had no effect */
-	const char *protect_row;   /* what a job should use to write a database row */
+	const char *protect_row;   /* the API that runs a job in a database transaction */
 	const char *repeatable;    /* the name of the option "repeatable" */
 	const char *request_id;    /* the call that returns the running request's id */
-	const char *mark_own;      /* what to do with an error whose status is the application's own */
-	const char *replicated;    /* where the package expects several processes */
-	const char *process;       /* what has a separate "memory:" store, such as "process" */
+	/* what to do if an error's status is the application's own, not another API's */
+	const char *mark_own;
+	const char *replicated; /* where Idem assumes several processes, such as "under Kubernetes" */
+	/* the unit that gets its own "memory:" store: a process, or in Node also a thread */
+	const char *process;
 	const char *keep_former;   /* a sentence: how retries find their keys after a change of the scope */
 	const char *resolvers;     /* completes "resolve them with" */
 	const char *user_option;   /* the option for the id that a login has checked */
-	const char *caller_option; /* the options for any caller */
+	const char *caller_option; /* the options that name the caller, whether verified or not */
 	const char *mark_verified; /* what to do if a login has checked the caller */
 	const char *undo_change;   /* what to do if a changed scope hides keys that retries need */
-	const char *separate_jobs; /* begins a sentence: keep the keys of jobs from those of callers */
-	const char *clean_label;   /* a sentence without its end: keep personal data out of labels */
-	const char *also_return;   /* begins a sentence: ask() must also wrap its status in a 200 */
+	/* begins the advice to separate the keys of jobs from the keys of requests */
+	const char *separate_jobs;
+	const char *clean_label; /* the advice to keep personal data out of labels, without its full stop */
+	/* begins the advice to return ask()'s response as a 200 with Idempotency-Status */
+	const char *also_return;
 
 	/* These name the package's command, or Go's admin API. */
 	const char *lister;          /* what lists keys */

@@ -5,7 +5,10 @@
 #include "../http/fields.h"
 #include "detect.h"
 
-/* One client that retries a true failure raises no warning. */
+/*
+ * A route warns after this many replayed errors, so that one client's retries of a real failure raise no
+ * warning.
+ */
 #define REPLAYED_ERRORS_MIN 10
 
 #define SAME_ANSWERS_MIN 3
@@ -46,7 +49,10 @@ idem_detect_outcome(const struct idem_facts *facts, const struct idem_evidence *
 		warn(facts, IDEM_WARN_CHECK_AFTER_GUARD);
 }
 
-/* The evidence describes the HTTP response, which may be missing, or differ from the record. */
+/*
+ * Judges the status in the record that the backend has committed.  "evidence" describes the HTTP response
+ * instead, which may be missing or differ from the record.
+ */
 void
 idem_detect_commit(const struct idem_facts *facts, const struct idem_evidence *evidence)
 {
@@ -95,7 +101,7 @@ idem_detect_answer(const struct idem_facts *facts, enum idem_judgement outcome, 
 	last = atomic_exchange(&signs->last_answer, digest);
 	if (!idem_http_is_kept(outcome) || (last != 0 && last != digest))
 		signs->same_answers =
-			SAME_ANSWERS_MIN; /* the lookup works, so skip the count that raises a warning */
+			SAME_ANSWERS_MIN; /* the lookup works, so skip past the count that gives a warning */
 	else if (++signs->same_answers == SAME_ANSWERS_MIN)
 		warn(facts, IDEM_WARN_ASK_CONSTANT);
 }

@@ -1,7 +1,7 @@
 /*
- * The table of recent requests.  A slot is one 64-bit word: 40 bits of the hash "about", which identifies the
- * entry, and 24 bits for its value.  The table needs no lock, because an overwritten slot only delays a
- * warning until a later request.
+ * The table of recent requests.  A slot is one 64-bit word: 40 bits of the hash that identifies the entry
+ * (the parameter "about"), and 24 bits for its value.  The table needs no lock: if a race loses an entry, the
+ * warning is merely raised by a later request.
  */
 #include "../base/bytes.h"
 #include "detect.h"

@@ -17,7 +17,7 @@
 #define WINDOW 100
 #define OFTEN 10
 
-/* A shorter cookie may be part of a scope by chance. */
+/* The shortest cookie value to search for in a scope.  A shorter value may occur there by chance. */
 #define COOKIE_MIN 8
 
 static void
@@ -54,8 +54,8 @@ is_signature(struct idem_bytes scope)
 }
 
 /*
- * If the key is pinned to its caller, a retry with a new credential is not executed again.  A separate
- * warning covers that case.
+ * If the key is pinned to its caller, a retry with a new credential is not executed again.  So this file's
+ * warnings about changing credentials are skipped, and a separate warning reports such a retry.
  */
 static bool
 is_pinned_to_caller(const struct idem_facts *facts)
@@ -88,7 +88,7 @@ examine_last_part(const struct idem_facts *facts)
 		part = idem_bytes_split(&rest, '\n');
 	if (part.len == 0)
 		return;
-	/* The scope of webhooks is often their host. */
+	/* Allow an IP address for webhooks, whose id includes the body.  Their scope is often their host. */
 	if (is_address(part) && !facts->id_has_body)
 		warn(facts, IDEM_WARN_SCOPE_IS_ADDRESS);
 	else if (((const char *)part.data)[part.len - 1] == ':')
@@ -140,7 +140,10 @@ find_cookie(struct idem_fields fields, struct idem_bytes name)
 	return (struct idem_bytes){0};
 }
 
-/* Tells whether a cookie in the scope gets a new value.  An empty value ends a session instead. */
+/*
+ * Tells whether Set-Cookie changes a cookie whose old value is part of the scope.  Returns false if the new
+ * value is empty, because that only ends a session.
+ */
 static bool
 renews_scope(struct idem_bytes set_cookie, struct idem_fields request_fields, struct idem_bytes scope)
 {

@@ -8,11 +8,11 @@
 #include "../formats/path_secrets.h"
 
 struct limit {
-	time_t burst;      /* lines at once */
-	time_t interval_s; /* for each further line */
+	time_t burst;      /* how many lines may be logged at once */
+	time_t interval_s; /* after a burst, one more line is allowed every interval_s seconds */
 };
 
-/* Ids, masked secrets and unusual bytes stay out of the log. */
+/* Tells whether a path segment may be logged as it is.  Ids, masked secrets and unusual bytes may not. */
 static bool
 is_name(struct idem_bytes segment)
 {
