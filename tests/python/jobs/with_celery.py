@@ -92,7 +92,7 @@ def check_mistakes():
         once(by_order)
     with refuses("option key"):
         once(tasks.idem, key="")(by_order)
-    with refuses("call the task ship itself"):
+    with refuses("ship() was called outside its Celery task: call the task itself"):
         tasks.ship.run("past")
 
 
