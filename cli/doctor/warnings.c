@@ -62,7 +62,7 @@ take_listed(struct findings *findings, json_t *warning)
 		                      pool_printf("%s can execute a request twice: %s",
 		                                  name_route(findings, location, server), problem));
 	else
-		found_problem(findings, cure, "the scope of %s will not hold: %s",
+		found_problem(findings, cure, "callers of %s are not identified reliably: %s",
 		              name_route(findings, location, server), problem);
 }
 

@@ -317,7 +317,8 @@ ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
 
     ngx_log_error(level, &log, 0,
                   words.is_about_scope
-                  ? "idempotency: the scope of %s will not hold: %s [%s]"
+                  ? "idempotency: callers of %s are not identified reliably: "
+                    "%s [%s]"
                   : "idempotency: %s can execute a request twice: %s [%s]",
                   route, text, words.code);
 }

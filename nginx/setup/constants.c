@@ -151,7 +151,7 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
         ngx_http_idempotency_warn_if_skipped(c, "those requests get 500 if "
                                              "another variable in the scope or "
                                              "namespace depends on that "
-                                             "constant");
+                                             "\"set\"");
     }
 
     if (!is_named) {
@@ -172,7 +172,7 @@ ngx_http_idempotency_judge_constant(ngx_http_idempotency_constant_t *c)
     }
 
     if (is_shared) {
-        ngx_http_idempotency_warn_if_skipped(c, "the constant therefore does "
+        ngx_http_idempotency_warn_if_skipped(c, "that value therefore does "
                                  "not separate their keys from those of other "
                                  "gateways on this store, and requests without "
                                  "a credential get 500");

@@ -23,14 +23,14 @@ const char *const idem_extent_names[] = {
 	[IDEM_OF_REQUEST] = "request",
 };
 
-static const char about_scope[] = "The scope will not hold: ";
+static const char about_scope[] = "Callers are not identified reliably: ";
 static const char about_route[] = "A route can execute a request twice: ";
 
 /* Advice that follows a suggested change of scope, because a new scope hides the records of the old one. */
 #define GATEWAY_FORMER ", and keep the old scope as \"idempotency_former_scope\" for one ttl"
 #define FILE_FORMER ", and keep the old value as \"former-caller\" for one ttl"
 #define NODE_FORMER " {keep_former}"
-#define ADAPTER_FORMER " Retries of earlier requests then run again, so change it while none are pending."
+#define ADAPTER_FORMER " Do this while no retries are pending, because they would run again."
 
 const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT] = {
 #define WARNING(name, code, harm, extent, cured_by, ...)                                                     \

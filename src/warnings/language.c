@@ -7,7 +7,7 @@
 
 #define OPTION_PREFIX "option_"
 #define RENAME_JOB "Give the job another name"
-#define NO_LABEL_OPTION "Keep that out of keys and paths, which make up the label"
+#define NO_LABEL_OPTION "Keep such data out of keys and paths, which make up the label"
 
 /* The phrases of a package that has a command of its own. */
 #define OWN_COMMAND(name)                                                                                    \
@@ -41,11 +41,11 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.resolvers = "its command resolve or the option ask",
 			.user_option = "scope",
 			.caller_option = "scope",
-			.mark_verified = "let the option scope say that it is verified",
+			.mark_verified = "let the option scope say that the user is verified",
 			.undo_change =
 				"undo the change, or keep an old scope as the option formerScope for one ttl",
 			.separate_jobs = "Give jobs a scope of their own, such as [\"jobs\", queue]",
-			.clean_label = "Leave that out with the option label",
+			.clean_label = "Leave such data out with the option label",
 			.also_return = "If askRule is \"gateway\", also return",
 		},
 	[IDEM_LANGUAGE_PYTHON] =
@@ -69,7 +69,7 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.resolvers = "its command resolve",
 			.user_option = "user",
 			.caller_option = "user or scope",
-			.mark_verified = "name it with the option user",
+			.mark_verified = "name that user with the option user",
 			.undo_change = "undo the change, or keep the old caller as former_user or "
 				       "former_scope for one ttl",
 			.separate_jobs = RENAME_JOB,
@@ -102,7 +102,7 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 			.resolvers = "its PUT or DELETE, or the option Ask or AskJob",
 			.user_option = "User",
 			.caller_option = "User or Scope",
-			.mark_verified = "name it with the option User",
+			.mark_verified = "name that user with the option User",
 			.undo_change = "undo the change, or keep the old caller as FormerUser or FormerScope "
 				       "for one ttl",
 			.separate_jobs = RENAME_JOB,

@@ -663,7 +663,7 @@ TEST_F(a_result_that_is_too_long_is_reported_and_never_runs_again)
 	assert_string_equal(check(IDEM_USE_JOBS, "", NOTHING, LIST("max_response", "3")), "");
 	(void)begin_job();
 	assert_int_equal(end_job(false, true, "1234", NOTHING).answer, IDEM_ANSWER_OWN);
-	assert_has(world.warnings, "Return less, as JSON or bytes.");
+	assert_has(world.warnings, "Return a smaller result, as JSON or bytes.");
 	assert_string_equal(begin_job().code, "response-not-kept");
 	assert_has(begin_job().text, "only what JSON can hold");
 	assert_has(begin_job().text, "raise the option max_response");

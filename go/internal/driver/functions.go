@@ -14,7 +14,7 @@ import (
 func WordWarning(row, subject string) (code, message string) {
 	result, err := engine.Compute(wire.FunctionWarning, wire.Writer{}.Text(row).Text(subject))
 	if err != nil {
-		return "stopped", "The warning " + row + " cannot be worded: " + err.Error()
+		return "stopped", "Cannot get the text of the warning " + row + ": " + err.Error()
 	}
 	return result.Text(), result.Text()
 }

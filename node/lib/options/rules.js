@@ -88,7 +88,7 @@ class Rules {
   /** @type {(row: string, subject: string, detail: string) => { code: any, message: string }} */
   wordWarning(row, subject, detail) {
     const words = this.#tryToCompute(FUNCTION.WARNING, (out) => out.bytes(row).bytes(subject).bytes(detail));
-    if (!words) return { code: "stopped", message: `The engine has failed while it worded the warning ${row}.` };
+    if (!words) return { code: "stopped", message: `Cannot get the text of the warning ${row}: the engine failed.` };
     const result = new Reader(words);
     return { code: result.text(), message: result.bytes().toString() };
   }

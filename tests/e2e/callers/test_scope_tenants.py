@@ -20,7 +20,7 @@ def send(gateway, host, key, target="/a", body="{}"):
 
 def assert_warned(gateway, code, subject):
     (warning,) = status(gateway)["scope_warnings"]
-    (line,) = [line for line in gateway.log().splitlines() if "will not hold" in line]
+    (line,) = [line for line in gateway.log().splitlines() if "are not identified reliably" in line]
     assert warning["code"] == code and f'"{subject}"' in warning["problem"] and "idempotency_former_scope" in warning["cure"]
     for text in (line, *run_doctors(gateway, 1)):
         assert warning["problem"] in text and warning["cure"] in text and "hush" not in text

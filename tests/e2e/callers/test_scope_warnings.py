@@ -1,4 +1,4 @@
-"""Idem notices a scope that will not hold, and says so in the log, on the status page and by idem doctor."""
+"""Idem notices a scope that does not identify callers reliably, and says so in the log, on the status page and by idem doctor."""
 import contextlib
 import itertools
 import socket
@@ -44,7 +44,7 @@ def test_it_is_said_once_in_each_place_with_its_cure(guarded, code, scope, targe
     send(gateway, target, headers)
     assert warned(gateway) == [("/", code)]
     (warning,) = status(gateway)["scope_warnings"]
-    (line,) = [line for line in gateway.log().splitlines() if "will not hold" in line]
+    (line,) = [line for line in gateway.log().splitlines() if "are not identified reliably" in line]
     assert "[error]" in line and 'use "idempotency_' in warning["cure"]
     for text in (line, *run_doctors(gateway, 1)):
         assert 'location "/"' in text and text.count(warning["problem"]) == 1 and warning["cure"] in text
@@ -88,7 +88,7 @@ def test_each_location_is_warned_of_until_a_reload_brings_the_cure(guarded, tall
     for target in ("/a", "/a?x=1", "/b"):
         send(gateway, target, bearer(TOKEN), 1)
     assert warned(gateway) == [("/", "token-expires"), ("/b", "token-expires")]
-    assert [text.count("will not hold") for text in run_doctors(gateway, 1)] == [2, 2]
+    assert [text.count("are not identified reliably") for text in run_doctors(gateway, 1)] == [2, 2]
     gateway.parts["server"] += f"idempotency_token {publish(tmp_path / 'jwks.json', SIGNER.jwk)};"
     assert gateway.reload() == "reloaded"
     send(gateway, headers=bearer(TOKEN))
@@ -111,6 +111,6 @@ def test_the_page_shows_the_warning(guarded):
     with contextlib.closing(Browser()) as browser:
         browser.open(f"http://127.0.0.1:{gateway.port}/idem/")
         wait_until(lambda: "Requests are guarded" in browser.text("body"), what="the page")
-        assert "will not hold" not in browser.text("body")
+        assert "are not identified reliably" not in browser.text("body")
         send(gateway, headers=bearer(TOKEN), times=1)
         wait_until(lambda: "idempotency_token /path" in browser.text("body"), what="the warning")

@@ -119,7 +119,7 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
         assert 'add "tenant=host"' in user.shell("idem doctor idem.conf", 1)
         user.write_file("caller header Authorization tenant=host", "former-caller header Authorization", "route POST /pay observe=off")
         gateway.send_signal(signal.SIGHUP)
-        wait_until(lambda: "will not hold" not in user.shell("idem doctor idem.conf || true"))
+        wait_until(lambda: "are not identified reliably" not in user.shell("idem doctor idem.conf || true"))
         assert "no warnings about callers" in user.shell("idem doctor idem.conf")
 
 

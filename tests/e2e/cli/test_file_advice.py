@@ -117,7 +117,7 @@ def test_the_log_the_page_and_the_doctor_speak_of_routes_and_the_gateway(user):
             user.post(key, caller)
         wait_until(lambda: read_status(user)["scope_warnings"])
         texts = [*ask_doctors(1, 1), (user.home / "errors").read_text()]
-        assert all('of route "POST /pay" will' in said and 'releases its key in route "POST /bill"' in said for said in texts)
+        assert all('of route "POST /pay" are not identified' in said and 'releases its key in route "POST /bill"' in said for said in texts)
         texts += [warning["problem"] for warning in read_status(user)["warnings"]]
     assert not re.search(r"\blocation\b|of server|running nginx", "\n".join(texts))
 
@@ -147,7 +147,7 @@ def test_the_log_the_page_the_doctor_and_the_report_give_the_same_cure(user, lin
 @pytest.mark.parametrize("lines, expected", [
     (["caller cookie sid"], 'the caller is a cookie: when the backend renews it, a retry is executed again; write "caller whoami'),
     ([CALLER, "ask-proof strict"], '"ask-proof" has no effect'),
-    ([CALLER, "retryable 408", "contract /hooks github-webhooks"], 'to keep it, add "set contract /hooks retryable=408"')],
+    ([CALLER, "retryable 408", "contract /hooks github-webhooks"], 'to keep your value, add "set contract /hooks retryable=408"')],
     ids=["cookie", "idle", "contract"])
 def test_a_warning_at_the_start_has_the_words_of_the_file(user, lines, expected):
     user.write_file(*lines)

@@ -56,7 +56,7 @@ def test_a_key_that_is_never_found_is_reported_with_both_places(guarded, directi
     send(gateway, count - 51, header(sent))
     assert warnings(gateway) == []
     send(gateway, 20, header(sent))
-    assert told(gateway, "key-not-found")["problem"].endswith(f"look like one: {named}); Idem looks for it in {place}")
+    assert told(gateway, "key-not-found")["problem"].endswith(f"look like one: {named}); Idem looks for the key in {place}")
 
 
 def test_the_named_header_cures_it(guarded):

@@ -111,7 +111,7 @@ def test_each_cure_that_the_warning_names_works(site, tally):
         return f"location / {{ {directives} proxy_pass http://app; }}"
 
     said = site(location("error_page 402 = @app;"), run=False).test()[1]
-    assert 'remove it, or let it fetch a page with "GET"' in said
+    assert 'remove that "error_page", or let it fetch a page with "GET"' in said
     harmless = re.search(r'if no backend has an effect before such a status, set "(.*?)"', said)[1]
     assert harmless == "idempotency_correctable 400 422 402"
     for n, (cure, executions) in enumerate([("", 1), ("error_page 402 = @page;", 1), (f"error_page 402 = @app; {harmless};", 2)]):

@@ -165,7 +165,7 @@ def test_the_warning_names_the_paths_that_are_exposed(words, reached):
 def test_a_setting_that_a_contract_overrides_is_kept_for_that_contract_alone(serve):
     words = ["--policy", "/told", "--contract", "/v1/hooks stripe-webhooks", "--contract", "/v1/hooks2 github-webhooks",
              "--set", "ttl=1h", "--set", "/v1 ttl=2h", "--set", "fingerprint='$request_method'", "--set", "namespace=$uri"]
-    words += advice(notes(*words), "under /v1/hooks, .*to keep it, add (.*)")
+    words += advice(notes(*words), "under /v1/hooks, .*to keep your value, add (.*)")
     assert re.findall(r"--set (\w+) does not apply under /v1/hooks,(.*)", notes(*words)) == [("namespace", " because the contract sets it [option-ignored]")]
     served = serve(*words, scope=None).ready()
     assert [json.loads(request(served, f"/told{path}", method="GET", body=None, headers=[("Accept", "application/json")]).body)["expires_after_seconds"]

@@ -23,7 +23,7 @@ OF_CALLERS = [
     Case("OFTEN_EMPTY", "scope_required", [call(who=None, Cookie="a=b", X_Account="7")], adapter="<<anonymous=share>>account=1 scope_required=1>>"),
     Case("COOKIE_RENEWED", "the session's user", [call("h=Set-Cookie:u=user-0002", who="user-0001", Cookie="u=user-0001", X_Account="7")], **BY_ACCOUNT),
     Case("REQUEST_SIGNED", "the signer's id", [call(who='Hawk id="a", nonce="b"', X_Account="7")], **BY_ACCOUNT),
-    Case("SCOPES_COLLIDE", "say that it is verified | IDEM_TRUST_VERIFIED", [in_other_process(call(X_Account="alice"), **LOGGED_IN), call(X_Account="alice")],
+    Case("SCOPES_COLLIDE", "say that the user is verified | IDEM_TRUST_VERIFIED", [in_other_process(call(X_Account="alice"), **LOGGED_IN), call(X_Account="alice")],
          "<<>>scope: account>>", "<<>>account=1 trust=1>>", store=DISK, also="settings-changed", ends="201 replayed"),
     Case("HOST_IGNORED", "the host beside the caller", [call(Host=host, X_Account=f"{host} 7") for host in ("a.example", "b.example")], **BY_ACCOUNT),
     Case("CLAIM_IGNORED", "that claim beside the caller", [call(who={"org_id": name}, X_Account=f"7<<>> {name}>>") for name in "ab"],
@@ -82,7 +82,7 @@ OF_RESPONSES = [
     Case("REDIRECT_LOOP", "loginPage", [call("status=307&h=Location:/refresh")] * 10, "<<>>loginPage: '/refresh'>>", only="node", ends="307"),
     Case("REDIRECT_LOOP", "not-executed", [call("status=307" + RELEASE)] * 10, only="adapter", ends="307"),
     Case("OUTCOME_INVALID", "must be executed", [call("word=<<done>>executed>>")]),
-    Case("OUTCOME_THREW", "The option outcome failed", [call()], "outcome: () => <<fail()>>undefined>>", also="<<in-doubt>>>>"),
+    Case("OUTCOME_THREW", 'Your function in the option "outcome" failed', [call()], "outcome: () => <<fail()>>undefined>>", also="<<in-doubt>>>>"),
     Case("RECORD_LIMITS", "shorter header fields", [call(f"h=<<{'X' * 256}>>X>>:1")] * 2, ends="201 replayed"),
     Case("NOT_DECODED", "gzip or deflate", [call("text=a&<<h=Content-Encoding:br>>gz=1>>", Accept_Encoding="identity")] * 2, only="adapter", ends="201 replayed"),
     Case("NOT_DECODED", "compression before the guard", [call("<<h=Content-Encoding:compress>>>>", Accept_Encoding="identity")] * 2, only="node",
@@ -102,8 +102,8 @@ OF_RESPONSES = [
          const post = () => guard(Object.assign(new Request('http://shop', { method: 'POST', headers: { 'Idempotency-Key': 'k' } }), { nextUrl: {} }));
          await post();
          assert.equal((await post()).headers.get('Set-Cookie'), <<null>>'a=1'>>)"""),
-    Case("HOOK_FAILED", "cope with any result", [call()], "onResult: () => <<fail()>>undefined>>"),
-    Case("ANSWER_FAILED", "The option answers failed", [call(key=None)], "answers: { default: { status: 418, body: () => <<fail()>>'no'>> } }", ends="418"),
+    Case("HOOK_FAILED", "handle any result", [call()], "onResult: () => <<fail()>>undefined>>"),
+    Case("ANSWER_FAILED", 'Your function in the option "answers" failed', [call(key=None)], "answers: { default: { status: 418, body: () => <<fail()>>'no'>> } }", ends="418"),
 ]
 
 ASKED = {"steps": [DOUBT, call()], "also": "in-doubt <<retry-in-doubt>>>>"}
@@ -158,13 +158,13 @@ OF_JOBS = [
     Case("JOB_SCOPE_SHARED", '["jobs", queue]', [call(X_Account="mail")], "scope: account", script="await once(() => 1, { scope: <<'mail'>>['jobs', 'mail']>> })"),
     Case("TOO_MANY_WAITERS", "lower the option wait", node="<<>>wait: 0>>",
          script="await assert.rejects(Promise.race(Array.from({ length: 1030 }, () => once(never))), { code: 'in-progress' })"),
-    Case("RESULT_NOT_KEPT", "Return less", node="maxResponse: 100", script="await once(() => 'x'.repeat(<<200>>20>>))"),
+    Case("RESULT_NOT_KEPT", "Return a smaller result", node="maxResponse: 100", script="await once(() => 'x'.repeat(<<200>>20>>))"),
     Case("RESULT_CLASS", "codec", script="await once(() => new (class User {})(), { <<>>codec: { encode: (user) => ({ ...user }), decode: Object }>> })"),
     Case("STEP_MISSING", 'step: "ship"', script="await once(() => 1); assert.equal(await once(() => 2, { <<>>step: 'ship'>> }), <<1>>2>>)"),
     Case("RESULT_AFTER_RELEASE", "throw", script="await <<>>assert.rejects>>(once((run) => { run.notExecuted(); <<>>fail()>> }))"),
     Case("RESULT_RELEASED", "runs it again", node="notExecuted: 'always'",
          script="await <<>>assert.rejects>>(once((run) => { run.notExecuted(); <<>>fail()>> }))"),
-    Case("RETRY_ON_FAILED", "retryOn() failed", script="await assert.rejects(once(fail, { retryOn: (error) => !error.cause<<>>?>>.code }))", also="<<in-doubt>>>>"),
+    Case("RETRY_ON_FAILED", "Your function in the option retryOn failed", script="await assert.rejects(once(fail, { retryOn: (error) => !error.cause<<>>?>>.code }))", also="<<in-doubt>>>>"),
     Case("RESOLVED", "has released the key", also="in-doubt",
          script="await assert.rejects(once(fail)); <<await idem.resolve(await idem.get({ scope: 'jobs', key: 1 }), 'not-executed')>>>>"),
     Case("CLOSED_EARLY", "its timeout", also="<<in-doubt>>>>", script="""

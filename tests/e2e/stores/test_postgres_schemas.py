@@ -108,7 +108,7 @@ def test_a_success_without_a_record_is_warned_of_on_schema_3(gateway_on, service
     (line,) = [line for line in gateway.log().splitlines() if "can execute a request twice" in line]
     for text in (line, idem("doctor", gateway.path("nginx.conf"), "--nginx", NGINX, code=None),
                  idem("doctor", f"http://127.0.0.1:{gateway.port}/idem/")):
-        assert 'location "/"' in text and warning["problem"] in text and warning["cure"] in text and "will not hold" not in text
+        assert 'location "/"' in text and warning["problem"] in text and warning["cure"] in text and "are not identified reliably" not in text
 
 
 @pytest.mark.parametrize("script", ["status=200", "status=303", "len=3000000"])
