@@ -1,6 +1,7 @@
 """The command "python -m idem_middleware". tests/packages/test_operators.py runs it on servers."""
 
 import json
+import subprocess
 import sys
 from unittest import mock
 
@@ -76,7 +77,10 @@ def test_a_refusal_names_the_flag_and_not_the_parameter_of_the_admin_api(run, di
         assert flag in said and "=true" not in said, said
 
 
-def test_a_store_that_is_down_points_to_the_warnings_and_not_to_the_gateways_tools(tmp_path, capsys):
-    assert execute(make_parser().parse_args(["list", "--store", f"unix:{tmp_path}/none?timeout=100ms"])) == 3
-    said = capsys.readouterr().err
+def test_a_store_that_is_down_points_to_the_warnings_and_not_to_the_gateways_tools(tmp_path):
+    # The command leaves its store open, so within this process its warnings would reach later tests.
+    command = [sys.executable, "-m", "idem_middleware", "list", "--store", f"unix:{tmp_path}/none?timeout=100ms"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    said = done.stderr
+    assert done.returncode == 3, said
     assert "See Idem's warnings." in said and "error log" not in said and "idem doctor" not in said, said
