@@ -81,8 +81,7 @@ class Transaction:
             raise
 
     def adopt(self, session: Any, verdict: Reply) -> None:
-        """Attaches an inner guard's key to a transaction that an outer guard began without a key.
-        """
+        """Adds an inner guard's key to a transaction that an outer guard began without a key."""
         if session is not self.session:
             raise TypeError(
                 "idem: two nested guards use different sessions for their transactions: "

@@ -17,8 +17,8 @@
 #define KEEP_MS 45000
 #define AGAIN_MS 1000
 #define DRAIN_MS 100
-#define PATROL_MS 10000 /* the delay between an index update and the next page of the slow background scan   \
-	                 */
+/* The delay between an index update and the next page of the slow background scan. */
+#define PATROL_MS 10000
 #define QUEUE_MAX 65536
 /* A gateway searches a new store for doubts after this many claims, while the search is still cheap. */
 #define BUSY_CLAIMS 100
