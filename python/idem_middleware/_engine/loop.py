@@ -68,6 +68,10 @@ class Loop:
                 result = work()
             except Exception as error:
                 result = error
+            if self.is_inherited:
+                # Under gevent, this thread runs on in a forked child. Block it for ever, because
+                # the child's Python does not know it, and would report an error if it ended.
+                threading.Event().wait()
             self._results.append(lambda: then(result))
             self.wake()
             if self._is_closed:

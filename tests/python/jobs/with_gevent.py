@@ -11,6 +11,7 @@ import uuid  # noqa: E402
 import gevent  # noqa: E402
 import gevent.event  # noqa: E402
 
+from idem_middleware._engine.loop import Loop  # noqa: E402
 from tools import NAME, by_order, expect, leave_doubt, list_codes, run_case  # noqa: E402
 
 
@@ -30,6 +31,19 @@ def check_greenlets_run_each_job_once_also_after_a_fork(idem):
     if child:
         expect(os.waitpid(child, 0)[1], 0)
         race(range(100, 120))
+
+
+def check_a_fork_during_a_login_prints_no_error(idem):
+    """Under gevent, the thread of a login or of a name's lookup runs on in the child."""
+    loop, gate = Loop(), gevent.event.Event()
+    loop.offload(gate.wait, lambda result: None)
+    gevent.idle()
+    child = os.fork()
+    loop.is_inherited = not child
+    gate.set()
+    gevent.idle()
+    if child:
+        expect(os.waitpid(child, 0)[1], 0)
 
 
 def check_a_filter_that_hangs_stops_no_job_and_a_fork_leaves_its_lines_to_the_parent(idem):
