@@ -98,7 +98,7 @@ def test_a_variable_names_the_file(tmp_path):
 
 @pytest.mark.parametrize("words,env,said", [
     (("--workers", "1", "--workers", "2"), {}, "--workers is given more than once"),
-    (("-c", "/dev/zero", "-c", "/dev/null"), {}, "--config is given more than once, and /dev/zero is not read"),
+    (("-c", "/dev/zero", "-c", "/dev/null"), {}, "--config is given more than once, and only the last one counts, so /dev/zero is not read"),
     (("-c", "/dev/null"), {"IDEM_SERVE_CONFIG": "/other"}, "IDEM_SERVE_CONFIG is ignored"),
     (("--set", "ttl=1h"), {"IDEM_SERVE_SET": "ttl=2h"}, "idempotency_ttl from the environment is ignored"),
     ((), {"IDEM_SERVE_STORE": "redis://:hunter2@h"}, "store from the environment is ignored"),
