@@ -69,7 +69,7 @@ def test_a_log_that_panics_at_that_warning_rolls_nothing_back(shop):
     shop.key = None
     assert shop.post("/broken-log", status=201).status == 201
     assert len(shop.database.charges()) == 1
-    shop.wait_for_log("would repeat its work (the log has panicked with a string)")
+    shop.wait_for_log("Idempotency-Claim (a dry run does not) (the log has panicked with a string)")
 
 
 # Failures
