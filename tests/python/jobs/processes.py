@@ -1,7 +1,9 @@
 """Forks, signals, exits and traps, on a store that outlives a process."""
 
 import collections
+import contextlib
 import hashlib
+import io
 import multiprocessing
 import os
 import random
@@ -112,18 +114,23 @@ def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
     sys.unraisablehook = ignored.append
     signal.signal(signal.SIGALRM, interrupt)
     idem.ready()
-    for order in range(count):
-        try:
+    printed = io.StringIO()
+    with contextlib.redirect_stderr(printed):
+        for order in range(count):
             try:
-                signals_left = 2
-                # Some signals come twice, and the second meets the cleanup.
-                signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
-                expect(ship(order), order)
-            finally:
-                signals_left = 0
-        except SignalError:
-            interruptions += 1
-        signal.setitimer(signal.ITIMER_REAL, 0)
+                try:
+                    signals_left = 2
+                    # Some signals come twice, and the second meets the cleanup.
+                    signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
+                    expect(ship(order), order)
+                finally:
+                    signals_left = 0
+            except SignalError:
+                interruptions += 1
+            signal.setitimer(signal.ITIMER_REAL, 0)
+    # A signal that raises within logging looks like a failed handler, so that warning goes to standard error.
+    first_line = printed.getvalue().partition("\n")[0]
+    assert not printed.getvalue() or first_line.endswith("(logging has raised SignalError)"), printed.getvalue()
     for order in range(count):
         try:
             expect(ship(order), order)
