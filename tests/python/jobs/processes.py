@@ -1,9 +1,7 @@
 """Forks, signals, exits and traps, on a store that outlives a process."""
 
 import collections
-import contextlib
 import hashlib
-import io
 import multiprocessing
 import os
 import random
@@ -98,9 +96,12 @@ def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
     class SignalError(Exception):
         pass
 
-    def interrupt(*_):
+    def interrupt(_, frame):
         nonlocal signals_left
-        if signals_left > 0:
+        while frame and frame.f_code.co_name != "give_to_logger":
+            frame = frame.f_back
+        # Within logging, Idem would take the exception for a failed handler, and print the warning instead.
+        if signals_left > 0 and not frame:
             signals_left -= 1
             raise SignalError
 
@@ -114,23 +115,18 @@ def check_no_job_runs_twice_or_stays_claimed_under_signals_that_raise(idem):
     sys.unraisablehook = ignored.append
     signal.signal(signal.SIGALRM, interrupt)
     idem.ready()
-    printed = io.StringIO()
-    with contextlib.redirect_stderr(printed):
-        for order in range(count):
+    for order in range(count):
+        try:
             try:
-                try:
-                    signals_left = 2
-                    # Some signals come twice, and the second meets the cleanup.
-                    signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
-                    expect(ship(order), order)
-                finally:
-                    signals_left = 0
-            except SignalError:
-                interruptions += 1
-            signal.setitimer(signal.ITIMER_REAL, 0)
-    # A signal that raises within logging looks like a failed handler, so that warning goes to standard error.
-    first_line = printed.getvalue().partition("\n")[0]
-    assert not printed.getvalue() or first_line.endswith("(logging has raised SignalError)"), printed.getvalue()
+                signals_left = 2
+                # Some signals come twice, and the second meets the cleanup.
+                signal.setitimer(signal.ITIMER_REAL, 10 ** chance.uniform(-5.5, -2.5), chance.choice([0, 0, 0.00005]))
+                expect(ship(order), order)
+            finally:
+                signals_left = 0
+        except SignalError:
+            interruptions += 1
+        signal.setitimer(signal.ITIMER_REAL, 0)
     for order in range(count):
         try:
             expect(ship(order), order)
