@@ -62,6 +62,17 @@ def test_an_interrupted_installation_is_finished(person):
     assert person("sudo dpkg --audit; scripts/need build") == ""
 
 
+def test_nginxs_lua_module_gets_its_own_luajit_beside_that_of_wrk(person):
+    person("sudo apt-get install wrk libluajit-5.1-2; sudo scripts/get-packages '' 'nginx-dev libnginx-mod-http-lua'")
+    person.machine.path("tmp/lua.conf").write_text("""
+        load_module /var/cache/idem-build/usr/lib/nginx/modules/ndk_http_module.so;
+        load_module /var/cache/idem-build/usr/lib/nginx/modules/ngx_http_lua_module.so;
+        events {}
+        http { init_by_lua_block { require("table.isarray"); io.write("only OpenResty has this"); os.exit(0) } }""")
+    assert person("scripts/env nginx -e stderr -c /tmp/lua.conf") == "only OpenResty has this"
+    assert "install ok installed" in person("dpkg --status libluajit-5.1-2")
+
+
 def test_make_bundle_installs_no_nginx_and_its_tarball_executes_a_charge_once(person, tally, tmp_path):
     person(commands(PAGE, "make bundle").rstrip() + " --check\ntest ! -e /usr/sbin/nginx")
     bundle, = person.clone.glob("build/idem-*.tar.gz")
