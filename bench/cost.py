@@ -71,7 +71,7 @@ def check_records(setup: Setup, firsts: list[Round]) -> None:
         check_recorded([setup.url], sum(each.requests for each in firsts))
 
 
-def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
+def cost_table(module: str, installed: pathlib.Path, rounds: int) -> str:
     firsts: dict[Kind, list[Round]] = collections.defaultdict(list)
     replays: dict[Kind, list[Round]] = collections.defaultdict(list)
     with contextlib.ExitStack() as stack:
@@ -82,11 +82,11 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
         for kind, setup in setups.items():
             if kind in LIBRARIES:
                 measure([setup.url], MANY, CONNECTIONS)
-            warm_up(setup, quick)
-        for kind in alternating(ORDER, 1 if quick else ROUNDS):
+            warm_up(setup, quick=rounds == 1)
+        for kind in alternating(ORDER, rounds):
             firsts[kind].append(checked_round(setups[kind], NEW))
         # Replays are compared with rounds of Express alone between them.
-        for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], 1 if quick else ROUNDS):
+        for kind in alternating([kind for kind in ORDER if kind in (BARE, *guarded)], rounds):
             replays[kind].append(checked_round(setups[kind], NEW if kind == BARE else MANY))
         for kind in ORDER:
             check_records(setups[kind], firsts[kind])
@@ -98,11 +98,11 @@ def cost_table(module: str, installed: pathlib.Path, quick: bool) -> str:
                 per_request(firsts[kind], lambda each: each.store_cpu) if kind in (*GUARDS, MODULE) else ""]
 
     def divided(kind: Kind, others: list[Kind], title: str) -> list[str]:
-        first, replay = (max((rounds[other] for other in others), key=lambda own: sum(each.requests for each in own)) for rounds in (firsts, replays))
+        first, replay = (max((measured[other] for other in others), key=lambda own: sum(each.requests for each in own)) for measured in (firsts, replays))
         return [f"{kind.title} divided by {title}", ratio(firsts[kind], first), "", ratio(replays[kind], replay), "",
                 cpu_ratio(firsts[kind], first, lambda each: each.total_cpu), ""]
 
     return table(["", "first requests", "per second", "replays", "per second", "all servers' CPU per first request", "Redis's part"],
                  [*map(row, [BARE, *GUARDS, *FOR_REFERENCE]),
-                  *(divided(kind, PEERS, "the best other library") for kind in (ROUTE, MIDDLEWARE)),
+                  *(divided(kind, PEERS, "the best other library") for kind in (ROUTE, WASM)),
                   *(divided(kind, [LUA], "the Lua guard") for kind in (IDEM, MODULE))])

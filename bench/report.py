@@ -70,21 +70,23 @@ def main() -> None:
     parser.add_argument("build")
     parser.add_argument("--quick", action="store_true", help="one round of each, only to see that it works")
     parser.add_argument("--only", choices=PARTS, action="append", help="measure only this part")
+    parser.add_argument("--rounds", type=int, default=cost.ROUNDS, help="for the tables that compare Idem with alternatives (default: %(default)s)")
     parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers, which then have no level")
     parser.add_argument("--any-node", action="store_true", help=f"use the Node in PATH, even if it is not Node {setups.NODE_LTS}")
     go.add_other_option(parser)
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
+    rounds = 1 if quick else options.rounds
     if not options.any_node and {"behaviour", "cost", "middleware", "shop"} & set(options.only or PARTS):
         setups.select_node(build)
     measure: dict[str, Callable[[], dict[str, str]]] = {
         "behaviour": lambda: {"Behaviour": behaviour.behaviour_table(module, setups.install(build))},
-        "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), quick)},
-        "middleware": lambda: {"Node's engines": middleware.middleware_table(build, 1 if quick else cost.ROUNDS)},
-        "shop": lambda: {"Node's price": shop.shop_table(build, 1 if quick else cost.ROUNDS)},
-        "python": lambda: {"Python": python.python_table(build, 1 if quick else cost.ROUNDS)},
-        "drf": lambda: {"Django": drf.django_table(build, 1 if quick else cost.ROUNDS)},
-        "go": lambda: go.go_tables(build, 1 if quick else cost.ROUNDS, options.other),
+        "cost": lambda: {"Cost": cost.cost_table(module, setups.install(build), rounds)},
+        "middleware": lambda: {"Node's engines": middleware.middleware_table(build, rounds)},
+        "shop": lambda: {"Node's price": shop.shop_table(build, rounds)},
+        "python": lambda: {"Python": python.python_table(build, rounds)},
+        "drf": lambda: {"Django": drf.django_table(build, rounds)},
+        "go": lambda: go.go_tables(build, rounds, options.other),
         "c": lambda: {"C": c.c_table(build, 1 if quick else c.ROUNDS)},
         "calls": lambda: calls.calls_tables(build),
         "sqlite": lambda: {"SQLite": sqlite.sqlite_table(build, 1 if quick else sqlite.ROUNDS)},

@@ -32,12 +32,13 @@ IDEM = Kind("Idem's gateway", store="unix:{redis}")
 MODULE = Kind("Idem's bare module", location="idempotency keys; " + LEVEL + PROXY)
 LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')
 POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
-ROUTE, MIDDLEWARE = Kind("`idem.route()`", "idem.route"), Kind("`idem.guard()`", "idem.guard")
-WASM = Kind("`idem.guard()` as WebAssembly", "idem.guard", engine="wasm")
+ROUTE = Kind("`idem.route()`", "idem.route", engine="wasm")
+WASM = Kind("`idem.guard()`", "idem.guard", engine="wasm")
+MIDDLEWARE = Kind("`idem.guard()` with the addon", "idem.guard")
 CORE = Kind("`@node-idempotency/core`", "@node-idempotency/core")
 PEERS = [Kind("`express-idempotency`", "express-idempotency"), POWERTOOLS, CORE]
-LIBRARIES = [*PEERS, MIDDLEWARE, ROUTE]
-GUARDS = [ROUTE, MIDDLEWARE, IDEM, LUA, *PEERS]
+LIBRARIES = [*PEERS, WASM, ROUTE]
+GUARDS = [ROUTE, WASM, IDEM, LUA, *PEERS]
 # They show how much of a gateway's cost is "idem serve" (the bare module has no log and no probe), the extra hop, and Redis.
 FOR_REFERENCE = [MODULE, Kind("nginx as a plain proxy", location=PROXY), Kind("Idem's gateway, memory store", store="memory:?size=256m")]
 
