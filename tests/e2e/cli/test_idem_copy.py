@@ -147,7 +147,7 @@ def test_a_terminal_shows_which_records_are_replaced(pair):
     assert f"{both}: would be replaced" in at_a_terminal(*words, "--dry-run")[1]
     code, seen = at_a_terminal(*words)
     assert code == 0 and f"{both}: replaced" in seen and "1 conflicting records in the destination were replaced" in seen
-    assert "different" not in at_a_terminal(*words)[1]
+    assert "conflicting" not in at_a_terminal(*words)[1]
 
 
 def test_what_would_be_done_is_said_and_not_done(pair):
