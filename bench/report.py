@@ -76,6 +76,8 @@ def main() -> None:
     go.add_other_option(parser)
     options = parser.parse_args()
     build, quick, module = os.path.abspath(options.build), options.quick, module_of(options.build)
+    if options.rounds < 2:
+        parser.error("--rounds must be at least 2; --quick runs a single round")
     rounds = 1 if quick else options.rounds
     if not options.any_node and {"behaviour", "cost", "middleware", "shop"} & set(options.only or PARTS):
         setups.select_node(build)
