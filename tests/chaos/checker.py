@@ -524,7 +524,7 @@ class Form(Key):
     """One visit of one caller, whose requests have no key. The route of "form-creates-..." has `edits off`.
 
     A second execution is allowed if a fault can have ended the lease a window earlier, or if the store failed while a response renewed
-    the session.
+    the session. It is also allowed if a rejected request renewed the session, because Idem stores no alias for a request that it releases.
     """
 
     def judge(self):
@@ -546,7 +546,7 @@ class Form(Key):
     def first_session(self, request):
         """The earliest session that Idem must know its session by. The alias of a new session is tried once, so an outage can lose it."""
         renewal = self.verdict.executions.get(request["session"])
-        if renewal not in self.executions:
+        if renewal not in self.effects:
             return request["session"]
         origin = self.origin(renewal)
         if self.outages_of(origin) or origin["end"] >= renewal["end"] + TIMEOUT:

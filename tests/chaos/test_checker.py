@@ -697,6 +697,13 @@ def test_a_second_order_with_a_renewed_session(history, planted):
     history.order(14, session=execution["id"])
 
 
+@breaks("click", "alias")
+def test_a_second_order_with_the_session_of_a_rejected_click(history, planted):
+    _, rejected = history.order(8, status=429)
+    _, accepted = history.order(10)
+    history.order(14, session=(accepted if planted else rejected)["id"])
+
+
 @breaks("click", "purge")
 def test_a_second_order_after_a_purge(history, planted):
     _, execution = history.order(10)
