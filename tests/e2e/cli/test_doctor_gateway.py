@@ -125,7 +125,7 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
 
 @pytest.mark.extra
 @pytest.mark.parametrize("code, options, cure", [
-    ("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"]),
+    pytest.param("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"], marks=pytest.mark.level("0.5")),
     ("store-too-small", ["--maxmemory", "20mb"], ["maxmemory", "100000gb"])], ids=["volatile", "too small"])
 def test_a_warning_about_redis_ends_with_its_cure_without_a_reload(serve, code, options, cure):
     def is_shown():
