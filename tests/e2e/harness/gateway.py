@@ -104,7 +104,8 @@ class Gateway:
 
     def start(self):
         """As in production: nginx goes into the background, so that a binary upgrade is allowed."""
-        environment = {"LD_PRELOAD": os.path.join(BUILD, "tests/e2e/tools/libstopped_timers.so"),
+        # Demand the library, because nginx would also start without it, and its timers would then run on.
+        environment = {"LD_PRELOAD": os.path.realpath(os.path.join(BUILD, "tests/e2e/tools/libstopped_timers.so"), strict=True),
                        "IDEM_TIMERS_STOPPED": self.path("timers-stopped")} if self.stops_timers else {}
         for _ in range(5):
             self.write()
