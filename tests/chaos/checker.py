@@ -594,7 +594,7 @@ class Form(Key):
             source = self.source(request)
             for edit in self.effects if source else []:
                 if (edit["body"] != request["body"] and source["start"] < self.origin(edit)["start"] and edit["start"] < request["start"]
-                        and self.first_session(self.origin(edit)) == self.first_session(request)):
+                        and self.first_session(self.origin(edit)) in map(self.first_session, (request, self.origin(source)))):
                     self.broken("edit", request, f"got {answer(request)}, although execution {edit['id']} had come between")
 
     def responses_are_own(self):

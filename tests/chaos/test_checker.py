@@ -718,6 +718,14 @@ def test_a_replay_after_an_edit(history, planted):
     history.click_again(execution, 14)
 
 
+@breaks("edit")
+def test_a_replay_after_an_edit_to_the_session_of_a_rejected_click(history, planted):
+    _, execution = history.order(10, body="1")
+    history.order(11.5 if planted else 10.2, body="2")
+    _, rejected = history.order(13, body="3", status=429)
+    history.click_again(execution, 14.5, session=rejected["id"])
+
+
 @breaks("visitor")
 def test_a_replay_to_another_visitor(history, planted):
     history.click_again(history.order(10)[1], 12, caller="bob" if planted else "ann")
