@@ -10,6 +10,8 @@ import urllib.parse
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from . import _uwsgi
+from ._channel import Channel, drain_logs
 from ._engine.instance import Instance, describe_process
 from ._engine.messages import In, Out
 from ._errors import IdemError, TryLater, make_error
@@ -66,14 +68,39 @@ def _call(store: Store, command: int, rest: bytes = b"") -> Any:
     return answer
 
 
+def _open(store: Store, timeout_s: float) -> Channel:
+    """Makes the engine connect. A failure is not raised here, because the class Channel logs it."""
+    channel = store.connect()
+    exchange = Exchange(channel, store.route)
+    exchange.begin_admin(Command.ADMIN, _encode_head("GET", _UNUSED_KEY))
+    exchange.discard_reply(timeout_s)
+    return channel
+
+
 def start(store: Store) -> None:
     """Waits briefly for the store, so that a healthy store is connected before the process forks.
 
-    A failure is not raised here, because the class Channel logs it.
+    In uWSGI's master, it starts no thread, and lets each worker open the store instead.
     """
-    exchange = Exchange(store.connect(), store.route)
-    exchange.begin_admin(Command.ADMIN, _encode_head("GET", _UNUSED_KEY))
-    exchange.discard_reply(START_SECONDS)
+    # With gevent, uWSGI may patch a worker after its hook, and an earlier thread would then hang.
+    if _uwsgi.is_master() and not _uwsgi.has_gevent():
+        _uwsgi.call_in_each_worker(lambda: _open(store, 0))
+        return
+    _open(store, START_SECONDS).log.wait_briefly(has_job_alert=False)
+    _prepare_for_uwsgi()
+
+
+def wait_until_ready(store: Store) -> None:
+    try:
+        probe(store)
+    finally:
+        _prepare_for_uwsgi()
+
+
+def _prepare_for_uwsgi() -> None:
+    """Does now what Python's fork hook would do, because uWSGI does not call that hook."""
+    if _uwsgi.is_master():
+        drain_logs()
 
 
 def probe(store: Store) -> None:

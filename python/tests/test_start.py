@@ -2,9 +2,14 @@
 
 import os
 import socket
+import sys
+import time
+import types
+
+import pytest
 
 from idem_middleware import Idem, TryLater
-from tools import list_codes, refuses, wait_until
+from tools import attempt, handle_alerts, list_codes, refuses, wait_until
 
 
 def test_a_worker_starts_and_ends_before_a_silent_store_times_out():
@@ -31,3 +36,22 @@ def test_a_store_opens_while_a_test_has_replaced_the_environment(cleanup, monkey
     idem = Idem("memory:")
     cleanup.callback(idem.close)
     idem.ready()
+
+
+@pytest.mark.parametrize("method", [Idem.start, Idem.ready])
+def test_a_quick_handler_has_its_line_when_the_call_returns(cleanup, monkeypatch, method):
+    monkeypatch.setattr("idem_middleware._admin.START_SECONDS", 30)  # for a busy machine
+    monkeypatch.setattr("idem_middleware._log_thread.PATIENCE_SECONDS", 30)
+    idem, sent = Idem("unix:/none?timeout=100ms"), []
+    cleanup.callback(idem.close)
+    with handle_alerts(lambda record: time.sleep(0.3) or sent.append(record), code="store"):
+        attempt(method, idem)
+        assert sent
+
+
+def test_a_module_of_the_application_may_be_named_uwsgi(cleanup, monkeypatch):
+    monkeypatch.setitem(sys.modules, "uwsgi", types.ModuleType("uwsgi"))
+    idem = Idem("unix:/none?timeout=100ms")
+    cleanup.callback(idem.close)
+    idem.start()
+    wait_until(lambda: "store" in list_codes())
