@@ -1,4 +1,6 @@
 """The manual's examples for Node run as they are written."""
+import pathlib
+import shutil
 import subprocess
 
 import pytest
@@ -97,6 +99,18 @@ def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
         await Promise.all([6, 6].map((id) => consume({ id })));
     })""" % {**EXAMPLES, "ordered": EXAMPLES["ordered"].replace(": Message", ""), "port": free_port()}).split() == [
         "1", "2", "3:outcome-unknown", "4:ECONNREFUSED", "5", "6"]
+
+
+def test_an_ordered_consumer_waits_for_the_store_of_another_copy_of_the_package(tmp_path):
+    other = shutil.copytree(pathlib.Path(find_modules()["NODE_PATH"], "idem-middleware"), tmp_path / "idem-middleware")
+    assert run_node("-e", """const { IdemError } = require("idem-middleware"), { createIdem } = require(process.env.OTHER);
+      const [down, up] = [process.env.DOWN, "memory:"].map((store) => createIdem({ store }));
+      const sleep = () => {}, setAside = (_message, { code }) => console.log(code), ship = () => console.log("shipped");
+      let tries = 0;
+      const handle = async (message, idem = ++tries < 7 ? down : up) => { %(job)s };
+      %(ordered)s
+      consume({ id: 1 }).then(() => Promise.all([down.close(), up.close()]));
+      """ % {**EXAMPLES, "ordered": EXAMPLES["ordered"].replace(": Message", "")}, OTHER=str(other), DOWN=f"unix:{tmp_path}/down") == "shipped\n"
 
 
 def test_the_metrics_and_traces():
