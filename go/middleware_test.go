@@ -95,3 +95,19 @@ func packNaively(next http.Handler) http.Handler {
 }
 
 func TestCompressionWorksOnEitherSide(t *testing.T) { checkCompression(t, packNaively) }
+
+func TestStripPrefixKeepsTwoPathsApart(t *testing.T) {
+	mount := func(guarded http.Handler) http.Handler {
+		mux := http.NewServeMux()
+		mux.Handle("/a/", http.StripPrefix("/a", guarded))
+		mux.Handle("/b/", http.StripPrefix("/b", guarded))
+		return mux
+	}
+	s := start(t, setup{outer: mount}, created)
+	post := func(path string) answer {
+		r := s.request("{}")
+		r.URL.Path = path
+		return s.send(r)
+	}
+	expect(t, list(post("/a/charges"), post("/b/charges"), post("/a/charges")), list(201, "422 key-reused", "201 replayed"))
+}

@@ -15,7 +15,7 @@ import threading
 import pytest
 import redis as redis_client
 
-from harness.client import request
+from harness.client import Http1, request
 from harness.gateway import ROOT
 from harness.idem import IDEM, Store, at_a_terminal, idem
 from harness.level import lost_status
@@ -776,6 +776,21 @@ def test_what_runs_is_forgotten_only_by_who_says_so(guarded, tally, key):
     assert store("forget", "--yes", "--even-running", key) == "forgotten\n"
     tally.open("hold")
     running.join()
+
+
+@WITH_A_STORE
+def test_a_purge_spares_a_running_key(guarded, tally):
+    gateway = guarded()
+    store = Store(gateway)
+    request(gateway, "/a", "done")
+    with Http1(gateway.port) as client:
+        client.send("/a?gate=hold", "running")
+        wait_until(lambda: tally.count("/a") == 2)
+        assert store("purge", "--older", "0", "--yes") == "1 keys forgotten\n"
+        assert [each["state"] for each in store.list()] == ["running"]
+        tally.open("hold")
+        assert client.read().status == 200
+    assert request(gateway, "/a?gate=hold", "running").replayed
 
 
 @pytest.mark.slow
