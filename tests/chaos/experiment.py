@@ -124,7 +124,8 @@ class World:
                 server += FORMS.format(port=self.backend.port)
             http = HTTP.format(uri=self.store.uris[number], timeout=checker.TIMEOUT)
             make = functools.partial(OtherVersion, beside) if beside and number == 0 else Gateway
-            self.gateways.append(make(directory, server.replace("{dir}", directory), http, workers=8 if self.name == "lmdb" else 2))
+            workers = {"workers": 16, "spread": True} if number == GATEWAYS - 1 else {"workers": 8 if self.name == "lmdb" else 2}
+            self.gateways.append(make(directory, server.replace("{dir}", directory), http, **workers))
             self.gateways[-1].allowed_alerts += EXPECTED_ALERTS
             self.gateways[-1].start()
         self.recover()

@@ -55,7 +55,7 @@ http {{
     access_log {dir}/access.log story;
     {level} {http}
     server {{
-        listen 127.0.0.1:{port};
+        listen 127.0.0.1:{port}{spread};
         {http2}
         {server}
     }}
@@ -71,12 +71,15 @@ def temp_paths(directory):
 class Gateway:
     """nginx with http{} and server{} as a test gives them."""
 
-    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=512, stops_timers=False):
-        """stops_timers: prepares it for stopped_timers()."""
+    def __init__(self, directory, server, http=None, workers=2, main="", modules="", shutdown="30s", connections=512, stops_timers=False,
+                 spread=False):
+        """stops_timers: prepares it for stopped_timers().
+        spread: the kernel spreads the connections over all workers. Otherwise nginx gives most to a few of them."""
         self.dir = str(directory)
         self.stops_timers = stops_timers
         self.parts = {"server": server, "http": store_line() if http is None else http, "workers": workers, "main": main,
-                      "modules": modules, "shutdown": shutdown, "connections": min(connections, OPEN_FILES)}
+                      "modules": modules, "shutdown": shutdown, "connections": min(connections, OPEN_FILES),
+                      "spread": " reuseport" if spread else ""}
         self.port, self.port2 = free_ports(2)
         self.allowed_alerts = []
         self.running = False

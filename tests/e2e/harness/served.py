@@ -14,15 +14,19 @@ class Served:
     """A running idem serve; what harness.client.request() wants of a gateway, too."""
 
     def __init__(self, directory, *words, upstream=None, together=False, scope="$http_authorization", user="root",
-                 env=None, run=(), own_store=True):
+                 env=None, run=(), own_store=True, workers=2, spread=False):
         """together: as a shell has it with "> out 2>&1". scope: most clients here do not say who they are.
-        run: a command that execs the gateway's. own_store: add --store, if the words have none."""
-        self.directory = str(directory)
+        run: a command that execs the gateway's. own_store: add --store, if the words have none.
+        spread: the kernel spreads the connections over all workers. Otherwise nginx gives most to a few of them."""
+        self.directory, self.workers = str(directory), workers
         self.port, = free_ports(1)
         self.out = os.path.join(self.directory, "out")
         self.err = os.path.join(self.directory, "err")
-        words = [*run, IDEM, "serve", "--module", MODULE, "--workers", "2", "--listen", f"127.0.0.1:{self.port}",
+        words = [*run, IDEM, "serve", "--module", MODULE, "--workers", str(workers), "--listen", f"127.0.0.1:{self.port}",
                  *(("--upstream", upstream) if upstream else ()), *words]
+        if spread:
+            self.port, = free_ports(1)
+            words += ["--set", f"server listen=127.0.0.1:{self.port} reuseport"]
         if os.geteuid() == 0 and user:
             words += ["--user", user]
         if "--defaults" not in words:
@@ -55,7 +59,7 @@ class Served:
 
     def masters(self):
         """Before it there is another one, which looks at the configuration and has no workers."""
-        return [pid for pid in children(self.process.pid) if len(children(pid)) >= 2]
+        return [pid for pid in children(self.process.pid) if len(children(pid)) >= self.workers]
 
     def ready(self):
         self.master, = wait_until(self.masters, what="nginx and its workers")

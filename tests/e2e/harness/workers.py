@@ -9,6 +9,8 @@ from .client import Http1
 from .gateway import open_files
 from .wait import wait_until
 
+PID_LOCATION = "location = /pid { return 200 $pid; }"
+
 
 def find_worker(gateway, client):
     """Returns the worker that has accepted the client's connection, or None if none has yet."""
@@ -19,15 +21,21 @@ def find_worker(gateway, client):
     return next((worker for worker in workers if sockets.intersection(open_files(worker).values())), None)
 
 
+def ask_for_worker(_, client):
+    """Like find_worker(), but needs PID_LOCATION. It stays quick if the machine has thousands of sockets."""
+    client.send("/pid")
+    return int(client.read().body)
+
+
 @contextlib.contextmanager
-def connect_to_each_worker(gateway):
+def connect_to_each_worker(gateway, find=find_worker):
     """Yields one client for each worker. nginx moves a worker to the end of the queue after 16 connections."""
     with contextlib.ExitStack() as stack:
         clients = {}
 
         def reaches_all():
             client = stack.enter_context(Http1(gateway.port))
-            worker = wait_until(lambda: find_worker(gateway, client), what="a worker to accept")
+            worker = wait_until(lambda: find(gateway, client), what="a worker to accept")
             if clients.setdefault(worker, client) is not client:
                 client.close()
             return len(clients) == gateway.parts["workers"]
