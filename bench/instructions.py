@@ -97,8 +97,11 @@ def main() -> None:
     parser.add_argument("builds", nargs="+", metavar="BUILD", help="a build directory or a module")
     parser.add_argument("--store", action="append", choices=[*STORES, "encrypted"])
     parser.add_argument("--no-level", action="store_true", help="select no level, to compare with a build before 0.5")
+    parser.add_argument("--probe", action="store_true", help="add a probe, which so many requests hardly ever need")
     arguments = parser.parse_args()
     level = "" if arguments.no_level else LEVEL
+    if arguments.probe:
+        level += " idempotency_probe /plain;"
     rows = []
     for store in arguments.store or ["memory", "encrypted", "lmdb", "redis", "postgres"]:
         for build in arguments.builds:

@@ -153,7 +153,8 @@ check_backlogs(struct findings *findings, const json_t *backlogs)
 		json_int_t age_ms;
 
 		if (json_unpack(backlog, "{s:s, s:I}", "probe", &path, "age", &age_ms) == 0)
-			found_warning(findings, "wait; a backlog lasts about as long as the outage did",
+			found_warning(findings,
+			              "wait; a backlog lasts at most about as long as the outage did",
 			              "new requests wait for up to %lld s, behind the backlog that grew "
 			              "while the probe %s failed",
 			              (long long)age_ms / 1000 + 1, path);

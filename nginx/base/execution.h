@@ -199,6 +199,7 @@ typedef struct {
      * the backend
      */
     unsigned    is_trial:1;
+    unsigned    is_running:1;    /* the probe counts the request as running */
     unsigned    has_claim:1;     /* the backend was given $idempotency_claim */
     unsigned    timed_out:1;     /* the last try has timed out */
     /*

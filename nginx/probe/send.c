@@ -81,7 +81,6 @@ ngx_http_idempotency_init_sender(ngx_http_idempotency_prober_t *prober,
 void
 ngx_http_idempotency_send_probe(ngx_http_idempotency_prober_t *prober)
 {
-    prober->is_under_way = 1;
     prober->sent = ngx_current_msec;
     prober->status = 0;
 
@@ -346,8 +345,6 @@ ngx_http_idempotency_end_probe(ngx_event_t *ev)
         (void) ngx_close_socket(prober->socket);
         prober->socket = (ngx_socket_t) -1;
     }
-
-    prober->is_under_way = 0;
 
     fault = idem_probe_end(&prober->state, prober->sent, ngx_current_msec,
                            prober->status);

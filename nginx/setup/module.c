@@ -213,7 +213,7 @@ ngx_http_idempotency_init_process(ngx_cycle_t *cycle)
     }
 
     ngx_http_idempotency_start_verifiers(cycle, mcf);
-    ngx_http_idempotency_clear_backlogs(mcf);
+    ngx_http_idempotency_join_probers(mcf);
 
     if (mcf->stores.nelts) {
         ngx_http_idempotency_counters_begin(mcf->table);

@@ -652,7 +652,7 @@ ngx_http_idempotency_json_backlogs(ngx_http_idempotency_text_t *text,
     ngx_uint_t  n;
 
     for (n = 0; prober; prober = prober->next) {
-        age = ngx_http_idempotency_backlog_ms(prober);
+        age = idem_probe_backlog_ms(prober->state.shared, ngx_current_msec);
 
         if (age > IDEM_PROBE_TIMEOUT_MS
             && idem_probe_held_ms(prober->state.shared, ngx_current_msec) == 0)

@@ -10,6 +10,7 @@ unit_tests = {
   'answers': ['test_answers.c'],
   'judge': ['test_judge.c'],
   'probe': ['test_probe.c'],
+  'probe workers': ['test_probe_workers.c'],
   'route': ['test_route.c'],
   'step': ['test_step.c'],
   'guard': [

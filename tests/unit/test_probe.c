@@ -90,8 +90,7 @@ work(struct scene *scene, struct worker *worker)
 {
 	uint64_t wake_ms;
 
-	worker->probe.shared = &scene->shared;
-	worker->probe.patience_ms = UPSTREAM_TIMEOUT_MS;
+	(void)idem_probe_pulse(&worker->probe, scene->now_ms);
 	if (worker->probe_sent_ms != 0)
 		end_probe(scene, worker);
 	while (scene->patience_ms > 0 && worker->first < worker->count &&
@@ -122,8 +121,14 @@ static void
 play(struct scene *scene, unsigned (*answer)(struct scene *, bool), uint64_t for_ms, unsigned pause_ms)
 {
 	scene->answer = answer;
-	if (scene->now_ms == 0)
+	if (scene->now_ms == 0) {
 		scene->now_ms = START_MS;
+		for (unsigned i = 0; i < WORKERS; i++) {
+			scene->workers[i].probe.shared = &scene->shared;
+			scene->workers[i].probe.patience_ms = UPSTREAM_TIMEOUT_MS;
+			idem_probe_join(&scene->workers[i].probe, i);
+		}
+	}
 	for (uint64_t end_ms = scene->now_ms + for_ms; scene->now_ms < end_ms; scene->now_ms++) {
 		if (pause_ms > 0 && scene->now_ms % pause_ms == 0) {
 			struct worker *worker = &scene->workers[scene->arrivals++ % WORKERS];
@@ -244,7 +249,7 @@ TEST(the_end_of_a_long_outage_does_not_discredit_the_probe)
 		play(&scene, is_up, 1000, 30);
 		play(&scene, is_down, outage_ms, 30);
 		play(&scene, is_up, 500, 30);
-		assert_false(scene.shared.is_ignored);
+		assert_false(scene.shared.outage.is_ignored);
 	}
 }
 
@@ -258,9 +263,9 @@ TEST(a_wrong_probe_is_ignored_until_it_passes_ten_times)
 	assert_true(scene.warnings > 0);
 	assert_int_equal(scene.sent, scene.arrivals);
 	play(&scene, is_up, 3000, 50);
-	assert_true(scene.shared.is_ignored);
+	assert_true(scene.shared.outage.is_ignored);
 	play(&scene, is_up, 4000, 50);
-	assert_false(scene.shared.is_ignored);
+	assert_false(scene.shared.outage.is_ignored);
 }
 
 TEST(a_wrong_probe_costs_one_pause_if_clients_leave_early)
@@ -307,7 +312,7 @@ TEST(a_worker_that_was_idle_since_the_last_outage_does_not_discredit_the_probe)
 	play(&scene, is_down, 100, 100); /* one request, to the first worker */
 	play(&scene, is_down, 6000, 0);
 	play(&scene, is_down, 1000, 100);
-	assert_false(scene.shared.is_ignored);
+	assert_false(scene.shared.outage.is_ignored);
 	assert_int_equal(scene.failed, 1);
 }
 
@@ -357,7 +362,7 @@ TEST(a_probe_that_times_out_is_wrong_only_if_requests_overtake_it)
 	static struct scene scene = {.probes_time_out = true};
 
 	play(&scene, is_up, 5500, 100);
-	assert_true(scene.shared.is_ignored);
+	assert_true(scene.shared.outage.is_ignored);
 	play(&scene, queues_requests, 20000, 100);
 	assert_int_equal(scene.warnings, 0);
 	play(&scene, is_up, 5000, 100);
@@ -396,6 +401,6 @@ TEST(a_dead_member_of_a_balancer_refuses_nothing)
 	assert_int_equal(scene.sent, scene.arrivals);
 	for (int minutes = 0; minutes < 5; minutes++) {
 		play(&scene, has_a_dead_member, 60000, 2000);
-		assert_true(scene.shared.is_ignored);
+		assert_true(scene.shared.outage.is_ignored);
 	}
 }

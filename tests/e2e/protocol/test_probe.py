@@ -1,12 +1,14 @@
 """idempotency_probe: a claimed request is held while the backend is down. tests/unit/test_probe.c has the rules' times."""
 import concurrent.futures
 import contextlib
+import os
+import signal
 import uuid
 
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.gateway import settle
+from harness.gateway import freeze, settle
 from harness.idem import idem
 from harness.outcomes import describe
 from harness.page import verdict
@@ -15,6 +17,7 @@ from harness.status import LOCATION, metric
 from harness.stores import store_line
 from harness.tally import Tally
 from harness.wait import wait_until
+from harness.workers import PID_LOCATION, ask_for_worker, connect_to_each_worker
 
 PROBE = "idempotency_probe /health;"
 
@@ -221,11 +224,12 @@ def test_the_metrics_show_a_held_request_until_it_is_gone(guarded, tally, key, e
 
 @pytest.mark.release
 def test_a_backlog_is_shown_after_the_recovery_and_nothing_overtakes_it(guarded, tally, browser):
+    """The 500s keep the backlog from going early."""
     gateway = guarded("idempotency_probe /health?gate=stall;", LOCATION, workers=1)
     url = f"http://127.0.0.1:{gateway.port}/idem/"
     with contextlib.ExitStack() as stack:
         for number in range(30):
-            stack.enter_context(Http1(gateway.port)).send("/early?gate=stall", f"order-{number}")
+            stack.enter_context(Http1(gateway.port)).send("/early?gate=stall&status=500", f"order-{number}")
             settle(1)
         assert "backlog" not in idem("doctor", url, code=1)
         tally.open("stall")
@@ -239,6 +243,69 @@ def test_a_backlog_is_shown_after_the_recovery_and_nothing_overtakes_it(guarded,
         new.send("/new", str(uuid.uuid4()))
         assert (new.read().status, tally.count("/early")) == (200, 30)
     assert read_backlog(gateway) == (0, 0)
+
+
+@contextlib.contextmanager
+def sixteen_workers(guarded):
+    """Yields a gateway, and a client for each of its workers. The probe hangs until the gate "stall" opens."""
+    gateway = guarded("idempotency_probe /health?gate=stall;", LOCATION + PID_LOCATION, workers=16, spread=True)
+    with connect_to_each_worker(gateway, ask_for_worker) as clients:
+        yield gateway, clients
+
+
+def send_in_order(gateway, clients, target):
+    held = read_backlog(gateway)[0]
+    for number, client in enumerate(clients, 1):
+        client.send(target, str(uuid.uuid4()))
+        wait_until(lambda: read_backlog(gateway)[0] == held + number, what="the request to be held")
+
+
+def test_sixteen_workers_send_one_probe_at_a_time(guarded, tally):
+    with sixteen_workers(guarded) as (gateway, clients):
+        for client in clients:
+            client.send("/a", str(uuid.uuid4()))
+        wait_until(lambda: read_backlog(gateway)[0] == 16 and tally.count("/health"), what="the requests to be held")
+        probes = tally.count("/health")
+        tally.open("stall")
+        assert {client.read().status for client in clients} == {200}
+        assert probes <= 3, "one is under way, and on a busy machine two may have timed out"
+
+
+@pytest.mark.waits
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "frozen"])
+def test_another_worker_takes_over_the_probe_of_a_silent_one(guarded, tally, key, number):
+    with sixteen_workers(guarded) as (gateway, (first, second, *_)):
+        prober = ask_for_worker(gateway, first)
+        first.send("/first", key)
+        wait_until(lambda: tally.count("/health"), what="the probe")
+        if number == signal.SIGKILL:
+            gateway.kill_worker(prober)
+        else:
+            freeze(prober)
+        try:
+            tally.open("stall")
+            second.send("/second", key + "-second")
+            assert second.read().status == 200
+        finally:
+            if number == signal.SIGSTOP:
+                os.kill(prober, signal.SIGCONT)
+        assert number == signal.SIGKILL or first.read().status == 200
+
+
+@pytest.mark.waits
+def test_after_a_stall_the_backlog_of_sixteen_workers_goes_early_once_the_api_has_room(guarded, tally):
+    with sixteen_workers(guarded) as (gateway, clients):
+        # Two of these become trials, after 5 and 15 s. The third begins the backlog.
+        send_in_order(gateway, clients[:3], "/early?gate=bank")
+        settle(20)  # So the later requests have their turn 10 s after the recovery.
+        send_in_order(gateway, clients[3:], "/later?gate=bank")
+        tally.open("stall")
+        wait_until(lambda: tally.count("/early") == 3, what="the recovery")
+        settle(1.5)  # A worker that only runs a request must not count as silent meanwhile.
+        assert tally.count("/later") == 0
+        tally.open("bank")
+        wait_until(lambda: tally.count("/later") == 13, 6, "the backlog to go before its turn")
+        assert {client.read().status for client in clients} == {200}
 
 
 def test_both_of_two_upstreams_get_requests(nginx, tally):

@@ -42,11 +42,11 @@ def count_in_flight(served):
 @pytest.fixture
 def pay():
     """Sends a payment for each key, and returns their clients once the gateway has the payments."""
-    def send(served, keys):
+    def send(served, keys, target=PAYMENT):
         before = count_in_flight(served)
         clients = [stack.enter_context(Http1(served.port, 60)) for _ in keys]
         for client, key in zip(clients, keys):
-            client.send(PAYMENT, key)
+            client.send(target, key)
         wait_until(lambda: count_in_flight(served) == before + len(keys), what="the payments")
         return clients
 
@@ -98,7 +98,7 @@ def test_a_duplicate_that_takes_over_a_refused_key_is_refused_too(start, pay, ta
 def test_a_stop_after_a_recovery_refuses_the_backlog(start, pay, tally):
     served = start("--set=wait=50s")
     for number in range(60):  # The last payments get their turn half of this time after the recovery.
-        pay(served, [f"early-{number}"])
+        pay(served, [f"early-{number}"], "/charges?status=500&gate=stall")  # An error keeps the backlog from going early.
         settle(0.5)
     clients = pay(served, KEYS * 2)
     tally.open("stall")
