@@ -1,4 +1,5 @@
 """idem serve follows the name of its upstream, as the system resolves it."""
+import contextlib
 import itertools
 import signal
 import types
@@ -6,7 +7,7 @@ import types
 import pytest
 
 from harness.client import Http1, request
-from harness.gateway import MODULE, children
+from harness.gateway import MODULE, children, settle
 from harness.idem import idem
 from harness.names import SERVFAIL, SILENT, Names
 from harness.ports import free_port
@@ -113,6 +114,41 @@ def test_a_backend_that_returns_is_used_at_once(serve, nginx, host):
         nginx(f"listen 127.0.0.1:{port}; return 200;")
         client.send("/a", "1")
         assert client.read().status == 200
+
+
+class Closing(Tally):
+    """It reads a request and closes the connection, while `is_closing` is set."""
+    is_closing = True
+
+    def _answer(self, connection, sent, number):
+        if self.is_closing:
+            sent.query.update(drop=["1"])
+        return super()._answer(connection, sent, number)
+
+
+@pytest.fixture
+def closing():
+    with contextlib.closing(Closing()) as server:
+        yield server
+
+
+def test_a_failed_address_is_known_to_all_workers(serve, closing):
+    served = serve("-u", f"http://127.0.0.1:{closing.port}", workers=16, spread=True).ready()
+    assert sum(request(served, "/a", next(KEYS)).status != 200 for _ in range(64)) == 1
+
+
+@pytest.mark.waits
+def test_an_address_that_works_again_is_trusted_by_all_workers(serve, closing):
+    """Otherwise the next failure of the other address would look like a failure of all, and both would be tried."""
+    with contextlib.closing(Closing()) as other:
+        other.is_closing = False
+        served = serve("-u", f"http://127.0.0.1:{closing.port}", upstream=f"http://127.0.0.1:{other.port}", workers=16, spread=True).ready()
+        wait_until(lambda: request(served, "/a", next(KEYS)).status != 200, what="a failure")
+        closing.is_closing = False
+        settle(11)  # nginx's fail_timeout
+        wait_until(lambda: request(served, "/back", next(KEYS)).status == 200 and closing.count("/back"), what="the address to be used")
+        other.is_closing = True
+        assert sum(request(served, "/a", next(KEYS)).status != 200 for _ in range(64)) == 1
 
 
 def test_a_reload_follows_another_name(serve, tally, tmp_path):
