@@ -227,14 +227,27 @@ def test_process_1_can_be_stopped_while_it_reads_its_settings(serve, tmp_path):
             served.process.kill()
 
 
-def workers(*run):
-    text = subprocess.check_output([*run, IDEM, "serve", "-u", "http://a", "--store", "memory:", "--print-config"], text=True)
+def workers(*run, words=()):
+    text = subprocess.check_output([*run, IDEM, "serve", "-u", "http://a", "--store", "memory:", "--print-config", *words], text=True)
     count = re.search(r"^worker_processes (\w+);", text, re.M)[1]
     return os.cpu_count() if count == "auto" else int(count)
 
 
 def test_the_workers_follow_the_affinity():
     assert workers("taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))) == 1
+
+
+def test_a_maximum_only_lowers_the_number_of_workers(tmp_path):
+    (tmp_path / "idem.conf").write_text("workers auto  max=1\n")
+    assert workers(words=["--config", tmp_path / "idem.conf"]) == 1
+    assert workers(words=["--workers=auto max=1024"]) == workers()
+    assert workers(words=["--workers=auto max=1", "--set=main worker_processes=3"]) == 3
+
+
+@pytest.mark.parametrize("value", ["auto max=0", "auto max=", "auto max=4x", "auto max=1025", "auto 4", "automax=4", "2 max=4", "max=4"])
+def test_a_wrong_maximum_of_workers_is_refused(value):
+    done = subprocess.run([IDEM, "serve", "-u", "http://a", "--print-config", f"--workers={value}"], capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and '"auto max="' in done.stderr
 
 
 @pytest.mark.root

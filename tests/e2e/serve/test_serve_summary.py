@@ -41,6 +41,17 @@ def test_an_observing_gateway_does_not_claim_to_refuse(serve, words):
     assert "the guard is off" in served.said() and "idem report" in served.said() and "refused" not in served.said()
 
 
+@pytest.mark.parametrize("store, workers, said", [
+    ("postgres://127.0.0.1:1/shop", 3, "3 workers, with at most 12 connections to each server of the store"),
+    ("redis://127.0.0.1:1?connections=5", 1, "1 worker, with at most 7 connections to each server of the store"),
+    ("redis+cluster://127.0.0.1:1", 2, "2 workers, with at most 10 connections to each server of the store"),
+    ("memory:", 2, "2 workers")])
+def test_the_workers_and_their_connections_are_named(serve, store, workers, said):
+    served = serve("--store", store, workers=workers).ready()
+    served.end()
+    assert f": running {said}\n" in served.said()
+
+
 def test_cookies_in_the_empty_scope_are_warned_of(serve):
     served = serve(scope="$http_authorization").ready()
     request(served, "/a", "guest")
