@@ -41,6 +41,15 @@ def test_an_observing_gateway_does_not_claim_to_refuse(serve, words):
     assert "the guard is off" in served.said() and "idem report" in served.said() and "refused" not in served.said()
 
 
+def test_an_observing_gateway_demands_authorization_only_with_a_key(serve):
+    words = ("--set", "required=off", "--set", "anonymous=refuse")
+    observing = serve("--observe", *words, scope=None).ready()
+    observing.end()
+    assert "Authorization, which requests with a key will need once you switch the guard on" in observing.said()
+    guarding = serve(*words, scope=None).ready()
+    assert [request(guarding, "/a", key).status for key in (None, str(uuid.uuid4()))] == [200, 400]
+
+
 @pytest.mark.parametrize("store, workers, said", [
     ("postgres://127.0.0.1:1/shop", 3, "3 workers, with at most 12 connections to each server of the store"),
     ("redis://127.0.0.1:1?connections=5", 1, "1 worker, with at most 7 connections to each server of the store"),
