@@ -4,6 +4,7 @@
 Usage: scripts/env tests/doubt/run.py BUILD [ROW...]   (a row may be a pattern, such as 'calm-*')
 
 Exit status: 0 if all targets were met, else 1. IDEM_PORTS=FIRST-LAST gives the servers other ports than 10000-29999.
+IDEM_WORKERS=16 gives the gateways so many workers instead of two, and IDEM_SPREAD=1 spreads the connections over all of them.
 """
 import fnmatch
 import os
@@ -22,12 +23,13 @@ def main(build="", *patterns):
     import calm
     import table
     import troubles
+    import workers
 
-    known = [*table.ROWS, *troubles.ROWS, *calm.SERVERS]
+    known = [*table.ROWS, *troubles.ROWS, *workers.ROWS, *calm.SERVERS]
     if not all(fnmatch.filter(known, pattern) for pattern in patterns):
         return "Choose among these rows: " + " ".join(known)
     results = []
-    for part, rows in ((table, table.ROWS), (troubles, troubles.ROWS), (calm, calm.SERVERS)):
+    for part, rows in ((table, table.ROWS), (troubles, troubles.ROWS), (workers, workers.ROWS), (calm, calm.SERVERS)):
         if names := [name for name in rows if any(fnmatch.fnmatch(name, pattern) for pattern in patterns or ["*"])]:
             results += part.targets(part.measure(names))
     print("", *(f"{'met' if met else 'MISSED':8}{text}" for met, text in results), sep="\n")

@@ -27,6 +27,8 @@ from harness.served import Served
 from harness.wait import wait_until
 
 PATIENCE = 90
+# Each gateway's number of workers, and whether the connections are spread over all of them.
+WORKERS = {"workers": int(os.environ.get("IDEM_WORKERS", "2")), "spread": os.environ.get("IDEM_SPREAD") == "1"}
 GRACE = 10  # A supervisor kills a server so many seconds after TERM.
 # A server gets TERM if the thread that started it dies. Its own session makes it a group of processes.
 TIED = ("setsid", "setpriv", "--pdeathsig", "TERM")
@@ -187,8 +189,8 @@ class Scene(contextlib.ExitStack):
                                                           upstream=upstream, check=check, temp=temp_paths(self.dir)))
         self.front = Server(self, command + " proxy.conf", port)
 
-    def serve(self, *options):
-        """Starts a gateway, to which the clients then turn."""
+    def serve(self, *options, **workers):
+        """Starts a gateway, to which the clients then turn. workers: replaces members of WORKERS."""
         if not self.redis:
             self.redis = Redis("--appendonly", "yes", run=["setsid"])
             self.callback(self.redis.stop)
@@ -196,7 +198,7 @@ class Scene(contextlib.ExitStack):
         _, command, *words = shlex.split(self.texts["gateway"].replace("9000", str(self.front.port)))
         if command == "setup":
             words = self.set_up(directory, *words, store)
-        gateway = Served(directory, *words, store, *options, scope=None, run=TIED, own_store=False)
+        gateway = Served(directory, *words, store, *options, scope=None, run=TIED, own_store=False, **WORKERS | workers)
         self.callback(self.kill_gateway, gateway)
         wait_until(lambda: gateway.masters() or gateway.process.poll() is not None, PATIENCE, "a gateway")
         assert gateway.process.poll() is None, gateway.said()

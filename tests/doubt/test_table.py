@@ -5,6 +5,7 @@ import pytest
 
 import calm
 import troubles
+import workers
 from events import restarts
 from scene import PLAIN
 from table import play, targets
@@ -35,12 +36,18 @@ def test_harm_to_a_healthy_server_misses_a_target(failures, mistakes, met):
 
 
 @pytest.mark.parametrize("name, harm, missed", [
-    ("stall", {"slow_for": 50}, 0), ("stall", {"slow_for": 51}, 1), ("stall", {"blocked": 1}, 1), ("stall", {"twice": 1}, 1),
+    ("stall", {"slow_for": 10}, 0), ("stall", {"slow_for": 11}, 1), ("stall", {"blocked": 1}, 1), ("stall", {"twice": 1}, 1),
     ("stall-stop", {"blocked": 2}, 0), ("stall-stop", {"unreached": 1}, 1), ("stall-backlog", {"unreached": 1}, 1),
     ("page-500", {"blocked": 1}, 1), ("page-task", {"blocked": 1}, 1)])
 def test_harm_by_a_stall_or_a_failing_page_misses_a_target(name, harm, missed):
     result = troubles.Result(sent=9, failed=3, blocked=0, unreached=0, twice=0, later=[], slow_for=0)._replace(**harm)
     assert [met for met, _ in troubles.targets({name: [result] * 4})].count(False) == missed
+
+
+@pytest.mark.parametrize("count, twice, met", [(4, 0, [True, True]), (5, 0, [True, False]), (0, 1, [False, True])])
+def test_harm_with_any_number_of_workers_misses_a_target(count, twice, met):
+    harmless = workers.Result(count=0, twice=0)
+    assert [each for each, _ in workers.targets({"workers-closing": [harmless, harmless, workers.Result(count, twice)]})] == met
 
 
 @pytest.mark.sweep

@@ -101,7 +101,7 @@ def failing_page(_, customers, path):
     customers.arrive(30, BUSY_RATE, path)
 
 
-STALL = 45
+STALL, BACKLOG = 45, 10
 # A row's title, its server, and its event with an argument.
 ROWS = {
     "stall": (f"a stall of {STALL} s", "go", stall, STALL),
@@ -115,7 +115,7 @@ ROWS = {
 def is_blocked(gateway, key):
     def retry():
         response = charge(gateway, key)
-        return response and (response.status == 201 or problem(response) == "outcome-unknown") and response
+        return response and (response.status == 201 or response.replayed or problem(response) == "outcome-unknown") and response
 
     return wait_until(retry, PATIENCE, f"a final answer for {key}").status != 201
 
@@ -179,4 +179,4 @@ def targets(rows):
         else:
             yield not set_up.blocked, f"In the row {name}, no customer is blocked: {set_up.blocked}."
         if name == "stall":
-            yield set_up.slow_for <= STALL + 5, f"The backlog lasts about as long as the stall of {STALL} s at most: {set_up.slow_for:.0f} s."
+            yield set_up.slow_for <= BACKLOG, f"After the stall of {STALL} s, new payments are slow for at most {BACKLOG} s: {set_up.slow_for:.0f} s."
