@@ -46,15 +46,21 @@ func TestEveryReaderGetsOneMail(t *testing.T) {
 }
 
 func TestAScheduleRunsOnceForEachHour(t *testing.T) {
+	for _, minutes := range []time.Duration{0, 15, 29, -30, -15} {
+		checkSchedule(t, minutes*time.Minute)
+	}
+}
+
+func checkSchedule(t *testing.T, offset time.Duration) {
 	repeatable, ctx := openRepeatable(t), t.Context()
 	var hours []int
 	sendReport := func(_ context.Context, hour time.Time) error {
 		hours = append(hours, hour.Hour())
 		return nil
 	}
-	for _, seconds := range []int64{3599, 3600, 3630, 7200} {
-		now := time.Unix(seconds, 0)
-		hour := now.UTC().Round(time.Hour)
+	for _, seconds := range []int64{3599, 3600, 3690, 7200} {
+		now := time.Unix(seconds, 0).Add(offset)
+		hour := now.UTC().Add(-offset).Round(time.Hour)
 		job := idem.Job{Queue: "report", Key: hour.Format(time.RFC3339)}
 		send := func(ctx context.Context) (any, error) {
 			return nil, sendReport(ctx, hour)
@@ -62,7 +68,7 @@ func TestAScheduleRunsOnceForEachHour(t *testing.T) {
 		_, err := idem.Once(ctx, repeatable, job, send)
 		expect(t, err, nil)
 	}
-	expect(t, hours, list(1, 2))
+	expect(t, list(offset, hours), list(offset, list(1, 2)))
 }
 
 func TestANewFieldWithOmitzeroChangesNoInput(t *testing.T) {

@@ -28,10 +28,12 @@ def test_every_reader_gets_one_mail():
         return done;""") == list("abdec")
 
 
-def test_a_schedule_runs_once_for_each_hour():
-    assert run("""const sendReport = work, fire = async (Date) => { %(schedule)s };
-        await Promise.all([3599, 3600, 3630, 7200].map((seconds) => fire({ now: () => seconds * 1000 })));
-        return done.sort();""" % EXAMPLES) == [1, 2]
+@pytest.mark.parametrize("offset", [0, 29, -30])
+def test_a_schedule_runs_once_for_each_hour(offset):
+    schedule = EXAMPLES["schedule"].replace("offsetMinutes = 0", f"offsetMinutes = {offset}")
+    assert run("""const sendReport = work, fire = async (Date) => { %s };
+        await Promise.all([3599, 3600, 3690, 7200].map((seconds) => fire({ now: () => (seconds + %d * 60) * 1000 })));
+        return done.sort();""" % (schedule, offset)) == [1, 2]
 
 
 def test_six_batched_mails_give_six_tickets():

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from job_libraries import PROGRAMS, copy_for_node, find_python, make_environment
 
-from harness.manual import find_recipe
+from harness.manual import find_recipe, find_text
 from harness.redis import redis
 
 pytestmark = [pytest.mark.release, pytest.mark.parametrize("store", ["redis"])]
@@ -26,6 +26,13 @@ def test_each_call_of_an_agents_tool_runs_once(uri, tmp_path):
     assert run(*agent, "first", "resume") == []
     assert run(*agent, "first", "ask-twice") == ["alice", "alice"]
     assert run(*agent, "second", "ask") == ["alice"]
+
+
+@pytest.mark.parametrize("retried, keyed_by, reminders", [("agent", "call", 3), ("model", "call", 1), ("agent", "order", 1)])
+def test_a_retry_of_an_agents_whole_run_repeats_its_tool_but_a_retry_of_the_model_does_not(uri, retried, keyed_by, reminders):
+    retries = find_text({"agent": r"Agno's `Agent\((.*?)\)`", "model": r"in Agno, give `(.*?)` to the model"}[retried])
+    agent = [uri, find_python(), PROGRAMS / "agno_agent.py", find_recipe("python", "agent-tool")]
+    assert run(*agent, retried, retries, keyed_by) == ["alice"] * reminders
 
 
 def test_each_delayed_task_of_celery_runs_once(uri):

@@ -30,7 +30,8 @@ async def fulfil(order_id, status):
 %s
 client, now = TestClient(app, raise_server_exceptions=False), int(time.time())
 for attempt, status in enumerate(["forged", "paid", "paid", "refunded", "paid"]):
-    body = json.dumps({"object": "event", "order": {"id": 7}, "status": status, "attempt": attempt})
+    # Each copy has its own event id.
+    body = json.dumps({"object": "event", "id": f"evt_{attempt}", "order": {"id": 7}, "status": status, "attempt": attempt})
     signature = hmac.digest(b"secret" if attempt else b"other", f"{now}.{body}".encode(), "sha256").hex()
     print(client.post("/hooks/shop", content=body, headers={"Stripe-Signature": f"t={now},v1={signature}"}).status_code)
 print(*tried)

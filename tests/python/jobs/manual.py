@@ -63,3 +63,12 @@ for now in (3599, 3600, 3630, 7200):
     clock = types.SimpleNamespace(time=lambda now=now: now)
     shop.follow("schedule", idem=replica, time=clock, send_report=reports.append)["on_schedule"]()
 expect(reports, [1, 2])
+
+# The job is planned for half past. Its first run still has no offset, and the change must skip no later run.
+printed = shop.RECIPES["schedule"]
+half_past = shop.MANUAL["find_text"](r"and (-?\d+) for half past or for a full hour in India")
+for offset, now in ((0, 9001), (half_past, 9030), (half_past, 12599), (half_past, 12601), (half_past, 16200)):
+    shop.RECIPES["schedule"] = printed.replace("offset_minutes = 0", f"offset_minutes = {offset}")
+    clock = types.SimpleNamespace(time=lambda now=now: now)
+    shop.follow("schedule", idem=replica, time=clock, send_report=reports.append)["on_schedule"]()
+expect(reports, [1, 2, 3, 4, 5])
