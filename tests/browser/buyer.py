@@ -1,5 +1,6 @@
 """A person who uses a form, and what the database knows of that person."""
 import hashlib
+import json
 import uuid
 
 from harness.wait import wait_until
@@ -110,12 +111,24 @@ class Buyer:
         if not self.has("#look"):
             self.browser.click("summary")
 
-    def start_over(self):
-        assert not self.has("#discard")
+    def press_after_a_look(self, button):
+        assert not self.has(button)
         self.find_look()
         self.browser.click("#look")
-        wait_until(lambda: self.has("#discard"), PATIENCE)
-        self.browser.click("#discard")
+        wait_until(lambda: self.has(button), PATIENCE)
+        self.browser.click(button)
+
+    def start_over(self):
+        self.press_after_a_look("#discard")
+
+    def edit(self):
+        self.press_after_a_look("#edit")
+
+    def change_saved_body(self, body):
+        self.browser.value(f"""for (const [name, text] of Object.entries(sessionStorage)) {{
+            const {{ request }} = JSON.parse(text);
+            sessionStorage[name] = JSON.stringify({{ request: {{ ...request, body: {json.dumps(json.dumps(body))} }} }});
+        }}; 0""")
 
     def list_orders(self):
         return [int(bags) for bags in self.shop.database.sql(f"SELECT bags FROM shop_orders WHERE user_id = '{self.user}' ORDER BY id").split()]

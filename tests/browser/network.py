@@ -82,7 +82,7 @@ class Relay(http.server.BaseHTTPRequestHandler):
         if not self.check_token():
             fault = "401"
         self.server.keys.append(self.headers["Idempotency-Key"])
-        response = ANSWERS.get(fault) or self.forward(body)
+        response = fault if isinstance(fault, tuple) else ANSWERS.get(fault) or self.forward(body)
         if fault == "hold":
             self.server.released.wait(120)
         if fault == "replace":
@@ -104,7 +104,7 @@ class Network(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def play(self, *faults):
-        """The last fault repeats. Beside those of ANSWERS, these let the server run, and then treat its response:
+        """The last fault repeats. A fault can be an answer, or a name in ANSWERS. These let the server run, and then treat its response:
 
         pass      delivers it
         hold      delivers it once `released` is set

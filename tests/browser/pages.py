@@ -58,6 +58,13 @@ def build_react(bundler):
     return files
 
 
+def build_hook_form(show_data):
+    source = replace((APPS / "hook-form.jsx").read_text(), "SHOW_DATA;", show_data + ";")
+    command = ["node_modules/.bin/esbuild", "--bundle", "--loader=jsx", "--jsx=automatic"]
+    script = subprocess.check_output(command, cwd=make_project().name, input=source, text=True)
+    return {"/": EMPTY_PAGE + '<div id="root"></div><script src="/form.js"></script>', "/form.js": script}
+
+
 def copy_client():
     with tempfile.TemporaryDirectory() as directory:
         static = pathlib.Path(directory, "project/static")

@@ -1,6 +1,7 @@
-"""The manual's plain HTML form with a key, after the Back button."""
+"""The manual's plain HTML form with a key: after the Back button, with htmx, and after a login has expired."""
 import contextlib
 import html.parser
+import json
 import os
 import urllib.parse
 import urllib.request
@@ -10,10 +11,13 @@ import pytest
 
 from backends import Program
 from buyer import PATIENCE
+from harness.client import request
 from harness.manual import find_recipe, find_text
 from harness.node import find_modules
+from harness.outcomes import describe
 from harness.python_package import find_package, find_python
 from network import EMPTY_PAGE, HTML, Network
+from pages import read_library
 
 SHOWN = """<script type="module">
     addEventListener("pageshow", () => setTimeout(() => window.isShown = true));
@@ -156,3 +160,43 @@ def test_the_posted_key_stays_text(framework):
         with urllib.request.urlopen(f"{network.url}/bills?idempotency_key={uuid.uuid4()}", form.encode()) as response:
             parser.feed(response.read().decode())
     assert found == [key] * 3
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("library", ["htmx2", "htmx.org"])
+@pytest.mark.parametrize("has_key, saved", [(False, ["a", "b", "a"]), (True, ["a"])], ids=["without a key", "with the hidden key"])
+def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved):
+    page = f"""{EMPTY_PAGE}<script src="/htmx.js"></script>
+        <form hx-post="/rows" hx-target="ul" hx-swap="beforeend">{make_field() * has_key}<input id="row" name="row"><button>Add</button></form>
+        <ul></ul>{SHOWN}<script>
+            window.answers = 0;
+            for (const name of ["htmx:afterRequest", "htmx:finally:request"]) document.addEventListener(name, () => answers++);
+        </script>"""
+    files = {"/": page, "/htmx.js": read_library(f"{library}/dist/htmx.min.js")}
+    with Program(["node", "express.js"], {**find_modules(), "IDEM_STORE_URI": "memory:"}) as api, Network(api.port, files) as network:
+        browser.open(network.url + "/")
+        browser.wait("window.isShown", PATIENCE)
+        for count, row in enumerate("abaa", 1):  # The last press is the second half of a double click.
+            browser.fill("#row", row)
+            browser.click("button")
+            browser.wait(f"answers === {count}", PATIENCE)
+        assert json.loads(request(api, "/rows", method="GET").body) == saved
+
+
+@pytest.mark.parametrize("options, resent", [
+    ("user=lambda request: None", ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
+def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names_no_user(options, resent):
+    """The browser may still send the expired session's cookie, or may have dropped it."""
+
+    def order(key, session):
+        headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Cookie", f"csrftoken={'a1' * 16}; {session}")]
+        return describe(request(api, "/orders", headers=headers, body=f"idempotency_key={key}".encode()))
+
+    def resend(keeps_cookie):
+        key, session = uuid.uuid4(), request(api, "/sign-in", method="GET").get("Set-Cookie").partition(";")[0]
+        assert [order(key, session), order(key, session)] == ["200", "200 replayed"]
+        request(api, "/expire", method="GET", headers=[("Cookie", session)])
+        return order(key, session if keeps_cookie else "")
+
+    with Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": options}) as api:
+        assert [resend(keeps_cookie=True), resend(keeps_cookie=False)] == resent

@@ -1,12 +1,13 @@
-"""Tests the cases that arise only with React, Vue or axios. test_orders.py tests the cases common to all forms."""
+"""Tests the cases that arise only with React, Vue or another library. test_orders.py tests the cases common to all forms."""
 import re
 
 import pytest
 
 from buyer import BAGS, DONE, EMPTY, PATIENCE, PENDING
+from harness.manual import find_text
 from harness.wait import wait_until
 from network import HTML
-from pages import find_files
+from pages import build_hook_form, find_files
 
 pytestmark = pytest.mark.release
 
@@ -73,6 +74,24 @@ def test_strict_mode_sends_one_request(visit, shop):
 
 def test_next_renders_a_locked_form_on_its_server():
     assert re.search(r'<fieldset id="fields" disabled="">.*<div id="pending" hidden="">', find_files("next")["/"])
+
+
+def test_react_hook_form_is_empty_after_an_order(visit, shop):
+    buyer = visit(shop, build_hook_form(find_text(r"With react-hook-form, show the data with `(.*?)`")))
+    buyer.order(2)
+    assert buyer.see() == DONE
+    buyer.network.play("cut", "401")
+    buyer.order(3)
+    assert buyer.see() == ("pending", "3")
+    buyer.reload()
+    assert buyer.see() == ("pending", "3")
+    assert buyer.try_again() == DONE and buyer.list_orders() == [2, 3]
+
+
+def test_react_hook_form_keeps_a_finished_order_without_the_manuals_option(visit, shop):
+    buyer = visit(shop, build_hook_form("reset(view.data)"))
+    buyer.order(2)
+    assert buyer.see() == ("done", "2")
 
 
 def test_axios_renews_a_token_that_expires_after_a_lost_success(visit, shop):

@@ -13,6 +13,9 @@ def buyer(request, visit, shop):
     return visit(shop, find_files(request.param))
 
 
+examples = pytest.mark.parametrize("buyer", ["shop", "manual", pytest.param("vite", marks=pytest.mark.release)], indirect=True)
+
+
 def lose_a_success(buyer):
     buyer.network.play("cut", "401")
     buyer.order(2)
@@ -171,6 +174,46 @@ def test_a_buyer_starts_over_after_a_look_at_the_orders(buyer):
     buyer.network.play("pass")
     buyer.order(3)
     assert buyer.see() == DONE and buyer.list_orders() == [2, 3]
+
+
+@examples
+def test_a_buyer_edits_a_pending_order_after_a_reload_and_a_look_at_the_orders(buyer):
+    buyer.network.play("outage")
+    buyer.order(2)
+    assert buyer.see() == PENDING
+    buyer.reload()
+    buyer.edit()
+    assert buyer.see() == ("", "2") and buyer.list_orders() == []
+    buyer.network.play("pass")
+    buyer.order(3)
+    assert buyer.see() == DONE and buyer.list_orders() == [3] and len(set(buyer.network.keys)) == 2
+
+
+@examples
+def test_the_buttons_appear_although_the_saved_data_does_not_fit_the_fields(buyer):
+    lose_a_success(buyer)
+    buyer.change_saved_body({"bags": {"toString": None}})  # Putting this value into a field throws.
+    buyer.reload()
+    assert buyer.see() == ("pending", "")
+    buyer.start_over()
+    buyer.network.play("pass")
+    buyer.order(3)
+    assert buyer.see() == DONE and buyer.list_orders() == [2, 3]
+
+
+@pytest.mark.parametrize("browser", ["chromium"], indirect=True)
+@pytest.mark.parametrize("buyer", ["shop", "manual"], indirect=True)
+def test_a_held_enter_key_orders_once(browser, buyer):
+    def repeat_enter():
+        browser.ask("Input.dispatchKeyEvent", type="keyDown", key="Enter", text="\r", windowsVirtualKeyCode=13, autoRepeat=True)
+
+    # With a first value, the form is valid again after its reset.
+    browser.value(f"window.setTimeout = realTimeout; document.querySelector('{BAGS}').defaultValue = 2")
+    browser.click(BAGS)
+    for _ in range(3):
+        repeat_enter()
+        assert buyer.see() == ("done", "2")
+    assert buyer.list_orders() == [2]
 
 
 @pytest.mark.parametrize("buyer", ["manual", pytest.param("vite", marks=pytest.mark.release)], indirect=True)

@@ -14,12 +14,22 @@ export function makeHeaders() {
   return { "Content-Type": "application/json", "X-CSRFToken": token };
 }
 
+/** Returns the server's message. FastAPI's validation sends a list of them. */
+function findMessage(value) {
+  // Idem's own errors are written for developers.
+  if (String(value?.type).startsWith("urn:idem:problem:")) return "";
+  const text = value?.message ?? value?.detail?.[0]?.msg ?? value?.detail;
+  return typeof text === "string" ? text : "";
+}
+
 /**
  * Returns the problem to show for an answer, or "" if it names none.
  * @param {{ state: string, response?: Response, value?: any }} answer
  */
 export function findProblem({ state, response, value }) {
   if (response?.status === 401) return "Please sign in again.";
-  if (state !== "rejected" || !response) return "";
-  return value?.message ?? `Refused (${response.status}).`;
+  if (state === "done" || !response) return "";
+  const why = findMessage(value);
+  if (state === "rejected") return why || `Refused (${response.status}).`;
+  return why && `The answer is unclear (${response.status}). ${why}`;
 }

@@ -28,14 +28,16 @@ function explain(view) {
   return response || error ? findProblem(view) || "No answer yet." : "";
 }
 
+let keepsFields = false;
 order.subscribe((view) => {
-  if (view.reset) form.reset();
-  if (view.data) form.elements.bags.value = view.data.bags;
   find("fields").disabled = view.locked;
   find("pending").hidden = view.state !== "pending";
-  find("discard").hidden = true;
+  find("discard").hidden = find("edit").hidden = true;
   find("note").textContent = explain(view);
   if (view.response || view.error) showOrders();
+  // Fill the fields last, because data from before a deployment may not fit.
+  if (view.reset && !keepsFields) form.reset();
+  if (view.data) form.elements.bags.value = view.data.bags ?? "";
 });
 
 form.addEventListener("submit", (event) => {
@@ -44,10 +46,15 @@ form.addEventListener("submit", (event) => {
 });
 find("retry").addEventListener("click", order.retry);
 find("look").addEventListener("click", async () => {
-  find("discard").hidden = !(await showOrders());
+  find("discard").hidden = find("edit").hidden = !(await showOrders());
   find("orders").scrollIntoView({ block: "nearest" });
 });
 find("discard").addEventListener("click", order.discard);
+find("edit").addEventListener("click", () => {
+  keepsFields = true;
+  order.discard();
+  keepsFields = false;
+});
 
 // The Back button can restore this page with an old list.
 addEventListener("pageshow", (event) => {

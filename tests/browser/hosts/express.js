@@ -1,4 +1,4 @@
-// The API of test_origins.py, and the route of test_form_keys.py. Without IDEM_STORE_URI, it has no guard.
+// The API of test_origins.py, and the routes of test_form_keys.py. Without IDEM_STORE_URI, it has no guard.
 "use strict";
 const cors = require("cors");
 const express = require("express");
@@ -14,4 +14,7 @@ app.use(cors({ origin, allowedHeaders: "Authorization,Idempotency-Key", exposedH
 app.post("/answer/:status", guard(), (req, res) => res.status(Number(req.params.status)).json({ run: ++runs }));
 app.post("/bills", guard({ contract: "double-submit", answers: JSON.parse(ANSWERS) }), express.urlencoded(), (req, res) =>
   res.redirect(303, `/thanks?${new URLSearchParams({ done: req.body.idempotency_key, run: ++runs })}`));
+const rows = [];
+app.get("/rows", (_req, res) => res.json(rows));
+app.post("/rows", guard({ contract: "double-submit", window: "1m" }), express.urlencoded(), (req, res) => res.send(`<li>${rows.push(req.body.row)}</li>`));
 app.listen(PORT, "127.0.0.1");
