@@ -24,14 +24,8 @@ def has_gevent() -> bool:
 
 
 def call_in_each_worker(function: Callable[[], object]) -> None:
-    """Calls the function after each fork of a worker, and after the application's own hook.
-
-    Does nothing if uWSGI runs without threads. An idle worker then keeps the GIL, so the engine
-    would stall while it connects, and fail the first request with a timeout.
-    """
+    """Calls the function after each fork of a worker, and after the application's own hook."""
     uwsgi: Any = sys.modules["uwsgi"]
-    if not uwsgi.has_threads:
-        return
     earlier_hook = getattr(uwsgi, "post_fork_hook", None)
 
     def hook() -> None:

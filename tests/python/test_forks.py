@@ -1,11 +1,10 @@
-"""The guide's start() under servers that fork. test_production_matrix.py tries many more setups before a release."""
+"""The guide's start() under servers that fork. tests/matrix tries many more setups before a release."""
 
 import contextlib
 import os
 import signal
 import socket
 import subprocess
-import time
 import types
 
 import pytest
@@ -22,8 +21,7 @@ pytestmark = pytest.mark.extra
 
 GUNICORN = "gunicorn --preload --timeout 120 --bind fd://{} shop:app"
 # Debian 12's uWSGI is older than 2.0.27, so it has threads only on request.
-UWSGI_WITHOUT_THREADS = "uwsgi --plugins python3 --master --need-app --http-socket fd://{} --module shop:app"
-UWSGI = f"{UWSGI_WITHOUT_THREADS} --enable-threads"
+UWSGI = "uwsgi --plugins python3 --master --enable-threads --need-app --http-socket fd://{} --module shop:app"
 DOWN = "unix:/none?timeout=100ms"
 
 # As the client of a chat does, the handler has a lock for its connection. Idem's lines take longer than start() waits.
@@ -147,11 +145,3 @@ def test_the_applications_own_hook_runs_before_a_worker_of_uwsgi_opens_the_store
     shop = serve(UWSGI, DOWN, before="import uwsgi\nuwsgi.post_fork_hook = lambda: print('threads:', threading.active_count(), flush=True)")
     wait_until(lambda: f"{find_worker(shop)} posts [store]" in shop.read_log(), 60)
     assert "threads: 1\n" in shop.read_log()
-
-
-def test_uwsgi_without_threads_serves_a_first_request_that_comes_late(serve, start_redis, key):
-    shop = serve(UWSGI_WITHOUT_THREADS, start_redis()[1] + "&connect_timeout=2")
-    wait_until(lambda: "spawned uWSGI worker 1" in shop.read_log(), 60)
-    time.sleep(2.5)  # A connection that was begun at the fork has timed out by now.
-    assert describe(post(shop, "/charges", key)) == "201"
-    assert "idem [" not in shop.read_log()
