@@ -1,0 +1,5 @@
+from rows import SEED
+
+
+def pytest_terminal_summary(terminalreporter):
+    terminalreporter.write_line(f"The matrix has run with IDEM_TEST_SEED={SEED}.")
