@@ -211,7 +211,7 @@ class Scene(contextlib.ExitStack):
         words += (f"--listen=127.0.0.1:{free_port()}", f"--status=127.0.0.1:{free_port()}", *["--user=root"] * (os.geteuid() == 0))
         done = subprocess.run([IDEM, "setup", *words], cwd=directory, capture_output=True, text=True, check=False)
         assert done.returncode == 0 and re.search("\nprobe (/health|off)\n", file.read_text()), done.stdout + done.stderr
-        file.write_text(re.sub(r"\nlisten .*", "", file.read_text()))  # Served chooses the port.
+        file.write_text(re.sub(r"\n(listen|workers) .*", "", file.read_text()))  # Served chooses the port and the workers.
         return ["--config", str(file), "--defaults", "0.5"]
 
     @staticmethod
