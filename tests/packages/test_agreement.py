@@ -76,10 +76,16 @@ def calls(name, former):
     return {"headers": [("Authorization", name), ("X-Api-Key", former)]}
 
 
+def orders(body, *cookies):
+    return {"key": None, "body": body, "headers": [("X-Cart", "9"), *(("Cookie", cookie) for cookie in cookies)]}
+
+
 RETRIED = [{}, {}]
 CHANGED = [{}, {"body": b"[]"}]
 ROWS = [
     Row("a guest with a cart needs no cookies", "/cart", [clicks("7"), clicks("7"), clicks("8")], ["201", "201 replayed", "201"], 2),
+    Row("a first session belongs to one guest", "/cart?h=Set-Cookie:sid=first",
+        [orders(b"1"), orders(b"1", "sid=first"), orders(b"2", "sid=first"), orders(b"2")], ["201", "201 replayed", "201", "201"], 3),
     Row("a former scope finds its response", "/renamed", [calls("old", "older"), calls("new", "old")], ["201", "201 replayed"], 1),
     Row("an error has the application's own answer", "/own", CHANGED, ["201", "409 key-reused"], 1),
     Row("outcome overrules a status", "/own?status=500", RETRIED, ["500", "409 outcome-unknown"], 1),

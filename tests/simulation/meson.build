@@ -1,4 +1,4 @@
-simulation = executable('simulation', 'forms.c', 'life.c', 'node.c', 'operator.c', 'promises.c', 'purge.c',
+simulation = executable('simulation', 'forms.c', 'life.c', 'node.c', 'operator.c', 'people.c', 'promises.c', 'purge.c',
   dependencies: [idem_dep, cmocka],
   include_directories: include_directories('../support', '../../src'),
   c_args: ['-Wshadow', '-Wconversion'],
