@@ -11,6 +11,7 @@
 #include "../base/bytes.h"
 #include "../http/fields.h"
 #include "../http/key_header.h"
+#include "../http/submit.h"
 #include "detect.h"
 
 #define KEY_CREDIT 100
@@ -86,6 +87,9 @@ idem_detect_keyless(const struct idem_facts *facts)
 	long cost;
 
 	if (facts->status == 0 || facts->status >= 400 || *balance <= -MARGIN)
+		return;
+	if (facts->rules->settings->stops_double_submits &&
+	    idem_http_only_checks_form(facts->list_fields(facts->request)))
 		return;
 	cost = *balance <= 0 ? examine_headers(facts) : 1;
 	if (atomic_fetch_sub(balance, cost) - cost <= -MARGIN)

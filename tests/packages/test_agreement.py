@@ -68,8 +68,8 @@ class Row:
     only: tuple = tuple(LANGUAGES)
 
 
-def clicks(cart):
-    return {"key": None, "headers": [("X-Cart", cart)]}
+def clicks(cart, *headers):
+    return {"key": None, "headers": [("X-Cart", cart), *headers]}
 
 
 def calls(name, former):
@@ -77,7 +77,7 @@ def calls(name, former):
 
 
 def orders(body, *cookies):
-    return {"key": None, "body": body, "headers": [("X-Cart", "9"), *(("Cookie", cookie) for cookie in cookies)]}
+    return {**clicks("9", *(("Cookie", cookie) for cookie in cookies)), "body": body}
 
 
 RETRIED = [{}, {}]
@@ -86,6 +86,7 @@ ROWS = [
     Row("a guest with a cart needs no cookies", "/cart", [clicks("7"), clicks("7"), clicks("8")], ["201", "201 replayed", "201"], 2),
     Row("a first session belongs to one guest", "/cart?h=Set-Cookie:sid=first",
         [orders(b"1"), orders(b"1", "sid=first"), orders(b"2", "sid=first"), orders(b"2")], ["201", "201 replayed", "201", "201"], 3),
+    Row("a check of the form is no click", "/cart", [clicks("6", ("Precognition", "true")), clicks("6"), clicks("6")], ["201", "201", "201 replayed"], 2),
     Row("a former scope finds its response", "/renamed", [calls("old", "older"), calls("new", "old")], ["201", "201 replayed"], 1),
     Row("an error has the application's own answer", "/own", CHANGED, ["201", "409 key-reused"], 1),
     Row("outcome overrules a status", "/own?status=500", RETRIED, ["500", "409 outcome-unknown"], 1),
