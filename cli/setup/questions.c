@@ -8,7 +8,6 @@
 #include "stores/kinds.h"
 
 #define USUAL_CALLER "header Authorization"
-#define DOUBLE_SUBMIT "contract=double-submit"
 
 static bool
 is_none(const char *answer)

@@ -8,6 +8,7 @@
 #include "setup/probe.h"
 
 #define SETUP_TIMEOUT_MS 10000
+#define DOUBLE_SUBMIT "contract=double-submit"
 
 struct setup {
 	struct serve serve; /* the flags and the answers */

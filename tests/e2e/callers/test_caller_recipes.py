@@ -8,6 +8,7 @@ import pytest
 
 from harness.apps import cookies
 from harness.client import request
+from harness.manual import find_recipe
 from harness.packaged import load_module
 from harness.recipes import EXAMPLES, start_recipe
 from harness.status import status, store
@@ -54,6 +55,19 @@ def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, applicat
     first, again = two_tries("/by-cookie")  # what the recipe prevents
     assert again.status == 201 and again.body != first.body
     assert [(each["location"], each["code"]) for each in status(gateway)["scope_warnings"]] == [("/by-cookie", "cookie-renewed")]
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("has_caller", [False, True], ids=["without the line", "as printed"])
+def test_a_poll_between_two_clicks_orders_twice_unless_devise_names_the_user(serve, application, tmp_path, has_caller):
+    app, lines = application("devise_app.rb"), find_recipe("text", "signed-in-clicks").replace("/orders", "/charges")
+    (tmp_path / "idem.conf").write_text("defaults 0.5\n" + (lines if has_caller else lines.replace("caller", "#caller")))
+    gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{app.port}", scope=None).ready()
+    alice, bob = (cookies(request(gateway, f"/login?user={user}", method="GET", body=None)) for user in ("alice", "bob"))
+    polled = cookies(request(gateway, "/news", method="GET", body=None, headers=alice))
+    first, second, other = (request(gateway, "/charges", headers=session) for session in (alice, polled, bob))
+    assert polled != alice and [answer.status for answer in (first, second, other)] == [201] * 3
+    assert (second.body == first.body, other.body.split()[0]) == (has_caller, b"bob")
 
 
 @pytest.mark.release

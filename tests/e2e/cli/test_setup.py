@@ -318,6 +318,13 @@ def test_a_site_that_only_stops_double_clicks_needs_no_caller(site, tmp_path):
     idem("setup", *words, "--yes", "--route", route, "-c", "other.conf")
     for name in ("idem.conf", "other.conf"):
         assert [line for line in lines_of(tmp_path / name) if line.startswith(("caller", "route"))] == [f"route {route}"]
+        assert "Rails and Laravel" in (tmp_path / name).read_text() and "\n#caller whoami /whoami header=X-Account\n" in (tmp_path / name).read_text()
+
+
+@pytest.mark.parametrize("route, caller", [("POST /orders", "cookie sid"), ("POST /orders contract=double-submit", "whoami /me /user/id")])
+def test_no_other_site_is_told_of_rails(site, tmp_path, route, caller):
+    idem("setup", site.url, "--no-check", "--observe=off", "--store", "lmdb:keys", "--yes", "--route", route, "--caller", caller)
+    assert "Rails" not in (tmp_path / "idem.conf").read_text()
 
 
 @pytest.mark.parametrize("typed,ending", [("\x03", -signal.SIGINT), ("\x04", 1)], ids=["interrupt", "end"])
