@@ -19,6 +19,7 @@ async function handle({ query }, res) {
   while (query.gate && !fs.existsSync("gate")) await sleep(5);
   if (query.foreign) throw Object.assign(new Error("as from Axios"), { status, response: { status } });
   if (query.unfamiliar) throw Object.assign(new Error("as from an unknown client"), { status });
+  if (query.h) res.append(...query.h.split(":"));
   res.sendStatus(status);
 }
 
