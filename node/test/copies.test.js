@@ -23,6 +23,10 @@ test("nothing else is an IdemError", () => {
   for (const value of [undefined, null, "IdemError", new Error(), ...copied]) assert.equal(value instanceof IdemError, false);
 });
 
+test("a proxy that refuses unknown members is no IdemError", () => {
+  assert.equal(new Proxy({}, { get: () => assert.fail("a member was read") }) instanceof IdemError, false);
+});
+
 test("a subclass matches only its own instances", () => {
   class OwnError extends IdemError {}
   const errors = [new OwnError("key-reused", ""), new IdemError("key-reused", ""), new other.IdemError("key-reused", "")];
