@@ -67,6 +67,21 @@ def test_another_apis_problem_document_is_shown(buyer):
     assert buyer.see() == ("That is sold out.", "2")
 
 
+def test_a_jobs_error_that_the_framework_passes_on_is_hidden(buyer):
+    """Fastify answers with the message of an error that its handler has thrown."""
+    buyer.network.play((400, [("Content-Type", "application/json")], b'{"message": "idem: The job threw Error earlier."}'))
+    buyer.order(2)
+    assert buyer.see()[1] == "2" and "job" not in buyer.browser.text("#note")
+
+
+def test_a_finished_order_leaves_the_form_even_if_its_note_throws(visit, api):
+    files = dict(find_files("manual"))
+    files["/static/order.js"] = replace(files["/static/order.js"], "= explain(view);", '= view.state === "done" ? view.value.no.member : explain(view);')
+    buyer = visit(api, files)
+    buyer.order(2)
+    buyer.browser.wait("!document.getElementById('fields').disabled && document.forms[0].elements.bags.value === ''")
+
+
 def test_idems_own_detail_is_hidden(buyer):
     assert reuse_a_key(buyer) in ("The answer is unclear (422).", "No answer yet.")
 

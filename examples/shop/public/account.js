@@ -50,6 +50,8 @@ async function pay(order) {
   const problem = findProblem({ state, response, value });
   await showOrders();
   if (state === "done") note.textContent = `Order ${order} is paid.`;
-  else note.textContent = problem || "No answer yet. It is safe to try again.";
+  else if (state === "rejected") note.textContent = problem;
+  else if (problem) note.textContent = `It is safe to try again. ${problem}`;
+  else note.textContent = "No answer yet. It is safe to try again.";
   fields.disabled = false;
 }

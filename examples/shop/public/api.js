@@ -19,7 +19,7 @@ function findMessage(value) {
   // Idem's own errors are written for developers.
   if (String(value?.type).startsWith("urn:idem:problem:")) return "";
   const text = value?.message ?? value?.detail?.[0]?.msg ?? value?.detail;
-  return typeof text === "string" ? text : "";
+  return typeof text === "string" && !text.startsWith("idem: ") ? text : "";
 }
 
 /**

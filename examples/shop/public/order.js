@@ -30,13 +30,13 @@ function explain(view) {
 
 let keepsFields = false;
 order.subscribe((view) => {
+  if (view.reset && !keepsFields) form.reset();
   find("fields").disabled = view.locked;
   find("pending").hidden = view.state !== "pending";
   find("discard").hidden = find("edit").hidden = true;
   find("note").textContent = explain(view);
   if (view.response || view.error) showOrders();
   // Fill the fields last, because data from before a deployment may not fit.
-  if (view.reset && !keepsFields) form.reset();
   if (view.data) form.elements.bags.value = view.data.bags ?? "";
 });
 
