@@ -184,7 +184,7 @@ def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved
 
 
 @pytest.mark.parametrize("options, resent", [
-    ("user=lambda request: None", ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
+    (find_text(r"In Django, write `(user=.*?)`"), ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
 def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names_no_user(options, resent):
     """The browser may still send the expired session's cookie, or may have dropped it."""
 

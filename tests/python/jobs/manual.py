@@ -66,7 +66,7 @@ expect(reports, [1, 2])
 
 # The job is planned for half past. Its first run still has no offset, and the change must skip no later run.
 printed = shop.RECIPES["schedule"]
-half_past = shop.MANUAL["find_text"](r"and (-?\d+) for half past or for a full hour in India")
+half_past = shop.MANUAL["find_text"](r"and (-?\d+) for 09:30 UTC")
 for offset, now in ((0, 9001), (half_past, 9030), (half_past, 12599), (half_past, 12601), (half_past, 16200)):
     shop.RECIPES["schedule"] = printed.replace("offset_minutes = 0", f"offset_minutes = {offset}")
     clock = types.SimpleNamespace(time=lambda now=now: now)
