@@ -44,6 +44,8 @@ def is_possible(row):
         row.server == "uwsgi_gevent_late" and row.opening == "start",
         # Even without Idem, this master does not replace a worker that has ended.
         (row.server, row.loading, row.ending) == ("gunicorn_patched", "preload", "replace"),
+        # The handler's lock is made before patch_all(), so any two lines at once would block the worker, even without Idem.
+        row.server in ("gunicorn_gevent", "uwsgi_gevent_late") and (row.loading, row.log) == ("preload", "chat"),
         row.state == "evicting" and row.store != "redis",
     ])
 
@@ -65,7 +67,7 @@ def cover_pairs(values):
 
 def list_worst():
     """A hang can need four circumstances at once, which the pairs seldom combine. So each forking server gets them all."""
-    troubles = itertools.cycle([("evicting", "chat"), ("late", "mail"), ("late", "chat")])
+    troubles = itertools.cycle([("evicting", "chat"), ("late", "chat"), ("late", "mail")])
     rows = (Row("flask", server, "preload", "redis", *next(troubles), "start", "reload") for server in (*GUNICORN, *UWSGI))
     yield from filter(is_possible, rows)
     for server in JOBS.server:
