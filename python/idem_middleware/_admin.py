@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from . import _uwsgi
+from ._advice import advising
 from ._channel import Channel, drain_logs
 from ._engine.instance import Instance, describe_process
 from ._engine.messages import In, Out
@@ -77,6 +78,11 @@ def _open(store: Store, timeout_s: float) -> Channel:
     return channel
 
 
+def _open_in_worker(store: Store) -> None:
+    with advising(store.route, "open the store in a new worker"):
+        _open(store, 0)
+
+
 def start(store: Store) -> None:
     """Waits briefly for the store, so that a healthy store is connected before the process forks.
 
@@ -84,7 +90,7 @@ def start(store: Store) -> None:
     """
     # With gevent, uWSGI may patch a worker after its hook, and an earlier thread would then hang.
     if _uwsgi.is_master() and not _uwsgi.has_gevent():
-        _uwsgi.call_in_each_worker(lambda: _open(store, 0))
+        _uwsgi.call_in_each_worker(lambda: _open_in_worker(store))
         return
     _open(store, START_SECONDS).log.wait_briefly(has_job_alert=False)
     _prepare_for_uwsgi()

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+_pending: list[Callable[[], None]] = []
+
 
 def is_master() -> bool:
     """Tells whether uWSGI forks its workers from this process."""
@@ -23,15 +25,31 @@ def has_gevent() -> bool:
     return any(name.startswith("gevent") for name in sys.modules["uwsgi"].opt)
 
 
-def call_in_each_worker(function: Callable[[], object]) -> None:
-    """Calls the function after each fork of a worker, and after the application's own hook."""
+def call_in_each_worker(function: Callable[[], None]) -> None:
+    """Calls the function once in each worker: after its fork, and after the application's own hook.
+
+    Does nothing if uWSGI runs without threads. An idle worker then keeps the GIL, so the engine's
+    work would time out, and Idem would blame the store.
+    """
     uwsgi: Any = sys.modules["uwsgi"]
+    if not uwsgi.has_threads:
+        return
     earlier_hook = getattr(uwsgi, "post_fork_hook", None)
 
     def hook() -> None:
         if earlier_hook:
             earlier_hook()
-        if uwsgi.worker_id() > 0:
-            function()
+        make_pending_calls()
 
+    _pending.append(function)
     uwsgi.post_fork_hook = hook
+
+
+def make_pending_calls() -> None:
+    """Each WSGI request calls this too, because the application may have replaced the hook."""
+    while _pending and sys.modules["uwsgi"].worker_id() > 0:
+        try:
+            function = _pending.pop()
+        except IndexError:  # Another thread has taken it.
+            return
+        function()

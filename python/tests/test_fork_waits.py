@@ -75,6 +75,14 @@ def test_a_handler_can_run_a_job_on_sqlite_while_a_fork_waits(tmp_path):
         fork()""") == ["paid", "free"]
 
 
+def test_a_handler_can_begin_to_use_a_thread_pool_before_a_fork():
+    assert run("""
+        down.start()
+        import asyncio, concurrent.futures.thread
+        finish = lambda: asyncio.run(asyncio.to_thread(time.sleep, 0.2))
+        fork()""") == ["free"]
+
+
 def test_a_fork_gives_up_on_a_handler_that_hangs():
     assert run("""
         _log_thread.HUNG_SECONDS, finish = 0.2, forked.wait

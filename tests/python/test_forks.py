@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import subprocess
+import time
 import types
 
 import pytest
@@ -12,7 +13,7 @@ import pytest
 from harness.client import Http1
 from harness.manual import find_recipe
 from harness.outcomes import describe
-from harness.python_jobs import make_environment
+from harness.python_jobs import make_environment, run_python
 from harness.python_package import find_python
 from harness.redis import Redis
 from harness.wait import wait_until
@@ -21,7 +22,8 @@ pytestmark = pytest.mark.extra
 
 GUNICORN = "gunicorn --preload --timeout 120 --bind fd://{} shop:app"
 # Debian 12's uWSGI is older than 2.0.27, so it has threads only on request.
-UWSGI = "uwsgi --plugins python3 --master --enable-threads --need-app --http-socket fd://{} --module shop:app"
+UWSGI_WITHOUT_THREADS = "uwsgi --plugins python3 --master --need-app --http-socket fd://{} --module shop:app"
+UWSGI = f"{UWSGI_WITHOUT_THREADS} --enable-threads"
 DOWN = "unix:/none?timeout=100ms"
 
 # As the client of a chat does, the handler has a lock for its connection. Idem's lines take longer than start() waits.
@@ -145,3 +147,44 @@ def test_the_applications_own_hook_runs_before_a_worker_of_uwsgi_opens_the_store
     shop = serve(UWSGI, DOWN, before="import uwsgi\nuwsgi.post_fork_hook = lambda: print('threads:', threading.active_count(), flush=True)")
     wait_until(lambda: f"{find_worker(shop)} posts [store]" in shop.read_log(), 60)
     assert "threads: 1\n" in shop.read_log()
+
+
+DJANGO = """
+import django.conf, django.core.wsgi
+django.conf.settings.configure(ROOT_URLCONF="shop", ALLOWED_HOSTS=["*"], MIDDLEWARE=["idem_middleware.django.middleware"], IDEM={"store": "memory:"})
+urlpatterns, site = [], django.core.wsgi.get_wsgi_application()
+"""
+
+
+@pytest.mark.parametrize(("application", "code"), [("app", ""), ("site", DJANGO)], ids=["flask", "django"])
+def test_a_worker_of_uwsgi_whose_hook_was_replaced_opens_the_store_at_any_request(serve, application, code):
+    shop = serve(UWSGI.replace(":app", f":{application}"), DOWN, after=f"import uwsgi\nuwsgi.post_fork_hook = lambda: None\n{code}")
+    assert post(shop, "/absent").status == 404
+    wait_until(lambda: "posts [store]" in shop.read_log())
+
+
+def test_an_idle_worker_of_uwsgi_without_threads_raises_no_false_alert(serve, tmp_path, key):
+    (tmp_path / "keys").mkdir(0o700)
+    shop = serve(f"{UWSGI_WITHOUT_THREADS} --processes 4", f"sqlite:{tmp_path}/keys?single_server=yes&timeout=3s")
+    assert {post(shop, "/absent").status for _ in range(12)} == {404}
+    time.sleep(3.5)  # Each worker keeps the GIL for longer than the store's timeout.
+    assert {post(shop, "/charges", key).status for _ in range(8)} == {201}
+    assert "idem [" not in shop.read_log()
+
+
+def test_a_greenlet_keeps_its_timeout_around_a_command_while_a_handler_is_slow():
+    program = f"""if True:
+        from gevent import monkey; monkey.patch_all()
+        import gevent, subprocess, threading, tools
+        busy, sent = threading.Event(), threading.Event()
+        def serve():
+            with gevent.Timeout(0.1, False):
+                subprocess.run(["sleep", "1"])
+                print("The timeout was lost.")
+        with tools.handle_alerts(lambda record: busy.set() or sent.wait(), code="store"):
+            idem = tools.Idem({DOWN!r})
+            idem.start()
+            busy.wait()
+            gevent.spawn(serve).get()
+            sent.set()"""
+    assert run_python("-c", program).stdout == ""
