@@ -34,6 +34,27 @@ def test_users_of_one_app_key_are_kept_apart_by_their_first_sessions(shop, edits
     assert [send(gateway, cookie=user, X_Api_Key="app") for user in (ALICE, BOB, BOB)] == [RAN, RAN, REPLAYED]
 
 
+@pytest.mark.parametrize("before, users", [(None, ["uid=1001", "uid=1002"]), ("sid=guest", [f"sid={name * 20}" for name in "ab"])],
+                         ids=["a short cookie", "an id in place of a placeholder"])
+def test_any_first_cookie_keeps_the_users_of_one_app_key_apart(shop, before, users):
+    gateway = shop()
+    assert [send(gateway, f"/a?h=Set-Cookie:{user}", cookie=before, X_Api_Key="app") for user in users] == [RAN, RAN]
+    assert [send(gateway, cookie=user, X_Api_Key="app") for user in users] == [RAN, RAN]
+
+
+def test_a_logout_that_removes_a_short_cookie_leaves_no_response_to_the_next_person(shop):
+    gateway, csrf = shop("idempotency_edits off;"), f"csrftoken={'a' * 32}"
+    assert [send(gateway, target, cookie=f"{csrf}; user=alice") for target in ("/a", "/a?h=Set-Cookie:user=")] == [RAN, RAN]
+    assert send(gateway, cookie=csrf) == RAN
+
+
+def test_a_request_that_sets_a_cookie_again_is_an_edit_of_what_was_sent_with_that_cookie(shop):
+    """Another path removes the cart's cookie between the rounds."""
+    gateway, cart = shop(), f"cart_token={'c' * 20}"
+    steps = [(f"/a?h=Set-Cookie:{cart}", ALICE), ("/a", f"{ALICE}; {cart}")] * 2
+    assert [send(gateway, target, cookie=cookie) for target, cookie in steps] == [RAN] * 4
+
+
 def test_a_second_click_gets_no_later_response_of_a_user_without_a_session(shop):
     gateway, target = shop("idempotency_window 1m;"), f"/a?h=Set-Cookie:{ALICE}"
     first = post(gateway, target, cookie=None, X_Api_Key="app")
@@ -92,7 +113,8 @@ def test_the_holder_of_a_cookie_from_before_a_redirect_gets_no_later_response(sh
 def test_a_double_click_that_changes_the_person_runs_once_and_so_does_the_next(shop, tally, scope, script, before, after):
     click = functools.partial(post, shop(scope), X_Api_Key="app", X_User="app")
     assert [click(f"/a?{script}", cookie=cookie).replayed for cookie in (before, after, before, after)] == [False, True, True, True]
-    assert [click("/a", cookie=after).replayed for _ in range(2)] == [False, True]
+    # The work takes a moment, because an edit within the same tick of the store's clock counts as the later one.
+    assert [click("/a?sleep=0.05", cookie=after).replayed for _ in range(2)] == [False, True]
     assert tally.count("/a") == 2
 
 
