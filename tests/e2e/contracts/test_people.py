@@ -12,6 +12,8 @@ pytestmark = pytest.mark.level("0.5")
 GUEST = "sessionid=guest-0123456789abcdef"
 CLEARS = "h=Set-Cookie:sessionid=%3BMax-Age=0"
 REDIRECTS = "status=302&h=Location:/next"
+# Its work takes a moment, because an earlier edit within the same tick of the store's clock would count as a later one.
+ORDER = "/a?sleep=0.05"
 EACH_EDITS = pytest.mark.parametrize("edits", ["", "idempotency_edits off;"], ids=["edits", "no edits"])
 
 
@@ -31,7 +33,7 @@ def shop(guarded, tally, engine):
 def test_users_of_one_app_key_are_kept_apart_by_their_first_sessions(shop, edits):
     gateway = shop(edits)
     assert [send(gateway, f"/a?h=Set-Cookie:{user}", cookie=None, X_Api_Key="app") for user in (ALICE, BOB)] == [RAN, RAN]
-    assert [send(gateway, cookie=user, X_Api_Key="app") for user in (ALICE, BOB, BOB)] == [RAN, RAN, REPLAYED]
+    assert [send(gateway, ORDER, cookie=user, X_Api_Key="app") for user in (ALICE, BOB, BOB)] == [RAN, RAN, REPLAYED]
 
 
 @pytest.mark.parametrize("before, users", [(None, ["uid=1001", "uid=1002"]), ("sid=guest", [f"sid={name * 20}" for name in "ab"])],
@@ -113,8 +115,7 @@ def test_the_holder_of_a_cookie_from_before_a_redirect_gets_no_later_response(sh
 def test_a_double_click_that_changes_the_person_runs_once_and_so_does_the_next(shop, tally, scope, script, before, after):
     click = functools.partial(post, shop(scope), X_Api_Key="app", X_User="app")
     assert [click(f"/a?{script}", cookie=cookie).replayed for cookie in (before, after, before, after)] == [False, True, True, True]
-    # The work takes a moment, because an edit within the same tick of the store's clock counts as the later one.
-    assert [click("/a?sleep=0.05", cookie=after).replayed for _ in range(2)] == [False, True]
+    assert [click(ORDER, cookie=after).replayed for _ in range(2)] == [False, True]
     assert tally.count("/a") == 2
 
 
