@@ -314,6 +314,26 @@ TEST(after_a_stall_an_ample_api_gets_the_backlog_early_and_in_order)
 	}
 }
 
+TEST(a_slow_probe_does_not_set_the_speed_of_the_backlog)
+{
+	set_up(WORKERS_MAX, (struct api){.probe_ms = 20, .payment_ms = 20});
+	stall(50000, 50);
+	play(6000, 50);
+	assert_in_range(play(2000, 50).sent, 180, 200);
+}
+
+TEST(no_request_goes_early_without_a_probe_that_has_just_passed)
+{
+	set_up(WORKERS_MAX, (struct api){.payment_ms = 5});
+	/* After the first request, none has its turn for two seconds. */
+	arrive(0);
+	stall(4000, 0);
+	stall(900, 5);
+	assert_true(play(500, 0).sent > 40);
+	scene.api.probe_ms = 1000;
+	assert_in_range(play(900, 0).sent, 0, 3);
+}
+
 TEST(the_room_starts_at_two_and_grows_by_one_for_each_round_of_answers)
 {
 	for (size_t i = 0; i < sizeof worker_counts / sizeof *worker_counts; i++) {
