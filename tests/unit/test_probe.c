@@ -58,8 +58,8 @@ let_go(struct scene *scene, struct worker *worker, enum idem_probe_step step)
 	scene->failed += status == 502;
 	if (status == PENDING)
 		return;
-	scene->warnings +=
-		idem_probe_note_request(&worker->probe, step == IDEM_PROBE_TRY, scene->now_ms, status);
+	scene->warnings += idem_probe_note_request(&worker->probe, step == IDEM_PROBE_TRY, scene->now_ms,
+	                                           scene->now_ms, status);
 }
 
 static void

@@ -212,7 +212,8 @@ run_api(void)
 			begin_call(call);
 		if (call->ends_ms > scene.now_ms || worker->is_frozen)
 			continue;
-		(void)idem_probe_note_request(&worker->probe, call->is_trial, call->sent_ms, call->status);
+		(void)idem_probe_note_request(&worker->probe, call->is_trial, call->sent_ms, scene.now_ms,
+		                              call->status);
 		idem_probe_note_running(&worker->probe, false);
 		*call = scene.calls[--scene.call_count];
 	}
@@ -351,14 +352,16 @@ TEST(the_room_starts_at_two_and_grows_by_one_for_each_round_of_answers)
 TEST(finding_the_limit_of_an_api_fails_one_request_and_refuses_none)
 {
 	for (size_t i = 0; i < sizeof worker_counts / sizeof *worker_counts; i++) {
-		struct counts counts;
+		for (unsigned payment_ms = 200; payment_ms <= 800; payment_ms += 300) {
+			struct counts counts;
 
-		set_up(worker_counts[i], (struct api){.payment_ms = 150, .at_once = 12});
-		stall(45000, 100);
-		counts = play(45000, 100);
-		assert_in_range(counts.failed, 1, 2);
-		assert_int_equal(counts.refused, 0);
-		assert_in_range(backlog_ms(), 0, 10);
+			set_up(worker_counts[i], (struct api){.payment_ms = payment_ms, .at_once = 12});
+			stall(45000, 200);
+			counts = play(45000, 200);
+			assert_int_equal(counts.failed, 1);
+			assert_int_equal(counts.refused, 0);
+			assert_in_range(backlog_ms(), 0, 10);
+		}
 	}
 }
 
@@ -373,9 +376,18 @@ TEST(the_first_error_ends_the_hurry_but_the_time_gained_stays)
 		scene.api.status = errors[i];
 		play(20, 100);
 		scene.api.status = 0;
-		play(100, 100);
+		play(1100, 100);
 		assert_in_range(play(2000, 100).sent, 38, 42);
 	}
+}
+
+TEST(an_error_delays_nothing_if_a_stall_has_left_no_backlog)
+{
+	set_up(WORKERS_MAX, (struct api){.payment_ms = 500, .status = 500});
+	arrive(0);
+	stall(2500, 0);
+	play(600, 0);
+	assert_in_range(play(2000, 100).longest_wait_ms, 0, 5);
 }
 
 TEST(a_declined_payment_does_not_end_the_hurry)
