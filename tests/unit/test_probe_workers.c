@@ -509,6 +509,25 @@ TEST(requests_that_always_fail_starve_no_worker)
 	assert_in_range(backlog_ms(), 0, 150);
 }
 
+/* Returns how many probes a request of the worker needs, after one of worker 0 has got the status. */
+static unsigned
+count_probes_after(unsigned status, unsigned worker)
+{
+	set_up(2, (struct api){.probe_ms = 100, .status = status});
+	arrive(0);
+	play(1000, 0);
+	scene.api.status = 0;
+	arrive(worker);
+	return 1 + play(1000, 0).probes; /* the first probe is sent at the arrival */
+}
+
+TEST(a_404_makes_only_its_own_worker_wait_for_three_probes)
+{
+	assert_int_equal(count_probes_after(404, 0), 3);
+	assert_int_equal(count_probes_after(404, 1), 1);
+	assert_int_equal(count_probes_after(502, 1), 3);
+}
+
 TEST(an_api_that_sheds_the_backlog_but_passes_its_probes_gets_every_request)
 {
 	struct counts counts;
