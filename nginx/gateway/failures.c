@@ -1,13 +1,13 @@
 
 /*
- * Keeps the failed addresses of "idem_serve_follow" in shared memory.
- * Otherwise each worker would find a dying server for itself, at the price of a
- * key in doubt.
+ * Tells all workers of a dying server of "idem_serve_follow".  Otherwise each
+ * worker would find it for itself, at the price of a key in doubt.
  *
- * An address has the slot of its place in the list.  The slot is 0, or holds
- * the checksum of the address and the second of its last failure.  The checksum
- * is needed because the workers take up a new list at different times.  A
- * worker copies the slots into its round-robin balancer before each request.
+ * After one failure, only the worker that saw it avoids the address, as nginx
+ * has it.  One broken request must not take a healthy server from all workers.
+ * The failure is confirmed if a later request is sent there and fails too,
+ * before any gets an answer.  A refused connection confirms nothing: it costs
+ * no key, and the server may be about to return.
  */
 
 
@@ -17,15 +17,42 @@
 /* In a longer list, addresses share slots and may be tried again too early. */
 #define NGX_HTTP_IDEM_SERVE_SLOTS  4096
 
+#define NGX_HTTP_IDEM_SERVE_CHECKSUM_MASK  0x1fffff
+#define NGX_HTTP_IDEM_SERVE_TIME_MASK      0x3ffffffffff
 
-static void ngx_http_idem_serve_read_failures(
+
+/* The last failure of an address.  It is all zero if there is none. */
+
+typedef struct {
+    /* of the address, because workers take up a new list at different times */
+    uint64_t  checksum:21;
+    uint64_t  time:42;       /* ngx_current_msec */
+    uint64_t  is_confirmed:1;
+} ngx_http_idem_serve_failure_t;
+
+typedef _Atomic ngx_http_idem_serve_failure_t  ngx_http_idem_serve_slot_t;
+
+
+struct ngx_http_idem_serve_failures_s {
+    /* how often a worker has made all workers forget their failures */
+    _Atomic ngx_uint_t          pardons;
+    /* each address has the slot of its place in the list */
+    ngx_http_idem_serve_slot_t  slots[NGX_HTTP_IDEM_SERVE_SLOTS];
+};
+
+
+static void ngx_http_idem_serve_forgive(ngx_http_idem_serve_conf_t *conf,
     ngx_http_upstream_rr_peers_t *peers);
-static void ngx_http_idem_serve_forgive(ngx_http_upstream_rr_peers_t *peers);
+static void ngx_http_idem_serve_read_failures(ngx_http_idem_serve_conf_t *conf,
+    ngx_http_upstream_rr_peers_t *peers);
 static void ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
     ngx_uint_t state);
-static _Atomic uint64_t *ngx_http_idem_serve_get_slot(ngx_uint_t place);
-static uint64_t ngx_http_idem_serve_pack_failure(
-    ngx_http_upstream_rr_peer_t *peer, time_t failed);
+static ngx_http_idem_serve_slot_t *ngx_http_idem_serve_find_slot(
+    ngx_http_upstream_rr_peer_data_t *rrp);
+static uint32_t ngx_http_idem_serve_checksum(ngx_http_upstream_rr_peer_t *peer);
+
+
+static const ngx_http_idem_serve_failure_t  ngx_http_idem_serve_no_failure;
 
 
 ngx_int_t
@@ -33,7 +60,7 @@ ngx_http_idem_serve_init_failures(ngx_conf_t *cf,
     ngx_http_idem_serve_conf_t *conf)
 {
     conf->failures = ngx_http_idempotency_alloc_shared(cf,
-                           NGX_HTTP_IDEM_SERVE_SLOTS * sizeof(*conf->failures));
+                                        sizeof(ngx_http_idem_serve_failures_t));
 
     return conf->failures ? NGX_OK : NGX_ERROR;
 }
@@ -47,46 +74,71 @@ ngx_http_idem_serve_init_round_robin(ngx_http_request_t *r,
 {
     ngx_http_upstream_rr_peers_t  *peers = us->peer.data;
 
+    ngx_http_idem_serve_conf_t  *conf;
+
     if (ngx_http_upstream_init_round_robin_peer(r, us) != NGX_OK) {
         return NGX_ERROR;
     }
 
     /* nginx does not count the failures of a single address */
 
-    if (!peers->single) {
-        ngx_http_idem_serve_read_failures(peers);
-        ngx_http_idem_serve_forgive(peers);
-
-        r->upstream->peer.free = ngx_http_idem_serve_free_peer;
+    if (peers->single) {
+        return NGX_OK;
     }
+
+    conf = ngx_http_get_module_main_conf(r, ngx_http_idem_serve_module);
+
+    ngx_http_idem_serve_read_failures(conf, peers);
+    ngx_http_idem_serve_forgive(conf, peers);
+
+    r->upstream->peer.free = ngx_http_idem_serve_free_peer;
 
     return NGX_OK;
 }
 
 
+/* Brings this worker's round-robin balancer up to date. */
+
 static void
-ngx_http_idem_serve_read_failures(ngx_http_upstream_rr_peers_t *peers)
+ngx_http_idem_serve_read_failures(ngx_http_idem_serve_conf_t *conf,
+    ngx_http_upstream_rr_peers_t *peers)
 {
-    time_t                        failed;
-    uint64_t                      failure;
-    ngx_uint_t                    place;
-    ngx_http_upstream_rr_peer_t  *peer;
+    time_t                          failed;
+    ngx_uint_t                      place, pardons;
+    ngx_http_upstream_rr_peer_t    *peer;
+    ngx_http_idem_serve_failure_t   failure;
+
+    pardons = conf->failures->pardons;
 
     for (place = 0, peer = peers->peer; peer; place++, peer = peer->next) {
-        failure = *ngx_http_idem_serve_get_slot(place);
-        failed = (uint32_t) failure;
+        failure = conf->failures->slots[place % NGX_HTTP_IDEM_SERVE_SLOTS];
 
-        if (failure == 0) {
-            peer->fails = 0;
+        /* nginx would keep an old failure until this worker gets an answer */
 
-        } else if ((peer->fails == 0 || peer->accessed != failed)
-                   && failure == ngx_http_idem_serve_pack_failure(peer, failed))
+        if (pardons != conf->pardons
+            || (failure.time == 0
+                && ngx_time() - peer->accessed > peer->fail_timeout))
         {
+            peer->fails = 0;
+        }
+
+        if (!failure.is_confirmed
+            || failure.checksum != ngx_http_idem_serve_checksum(peer))
+        {
+            continue;
+        }
+
+        failed = ngx_time()
+                 - (ngx_msec_int_t) (ngx_current_msec - failure.time) / 1000;
+
+        if (peer->fails == 0 || peer->accessed < failed) {
             peer->fails = 1;
             peer->accessed = failed;
             peer->checked = failed;
         }
     }
+
+    conf->pardons = pardons;
 }
 
 
@@ -97,7 +149,8 @@ ngx_http_idem_serve_read_failures(ngx_http_upstream_rr_peers_t *peers)
  */
 
 static void
-ngx_http_idem_serve_forgive(ngx_http_upstream_rr_peers_t *peers)
+ngx_http_idem_serve_forgive(ngx_http_idem_serve_conf_t *conf,
+    ngx_http_upstream_rr_peers_t *peers)
 {
     ngx_uint_t                    place;
     ngx_http_upstream_rr_peer_t  *peer;
@@ -110,12 +163,15 @@ ngx_http_idem_serve_forgive(ngx_http_upstream_rr_peers_t *peers)
 
     for (place = 0, peer = peers->peer; peer; place++, peer = peer->next) {
         peer->fails = 0;
-        *ngx_http_idem_serve_get_slot(place) = 0;
+        conf->failures->slots[place % NGX_HTTP_IDEM_SERVE_SLOTS] =
+                                                 ngx_http_idem_serve_no_failure;
     }
+
+    conf->pardons = ++conf->failures->pardons;
 }
 
 
-/* Publishes that an address has failed, or that nginx trusts it again. */
+/* Publishes that an address has failed, or has answered after a failure. */
 
 static void
 ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
@@ -123,55 +179,73 @@ ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
 {
     ngx_http_upstream_rr_peer_data_t  *rrp = data;
 
-    uint64_t                      failure;
-    ngx_uint_t                    place, had_failed;
-    ngx_http_upstream_rr_peer_t  *peer, *other;
+    ngx_uint_t                      is_known;
+    ngx_http_upstream_t            *u;
+    ngx_http_idem_serve_slot_t     *slot;
+    ngx_http_idem_serve_failure_t   last, next;
 
-    peer = rrp->current;
-    had_failed = (peer->fails > 0);
+    u = (ngx_http_upstream_t *)
+            ((u_char *) pc - offsetof(ngx_http_upstream_t, peer));
 
     ngx_http_upstream_free_round_robin_peer(pc, data, state);
 
-    if (!(state & NGX_PEER_FAILED) && !(had_failed && peer->fails == 0)) {
+    slot = ngx_http_idem_serve_find_slot(rrp);
+    last = *slot;
+
+    is_known = last.time != 0
+               && last.checksum == ngx_http_idem_serve_checksum(rrp->current);
+
+    /*
+     * a request that began before the last failure says nothing new: one crash
+     * breaks many requests, and a dying server still answers older ones
+     */
+
+    if (is_known && (ngx_msec_int_t) (pc->start_time - last.time) < 0) {
         return;
     }
 
-    place = 0;
-
-    for (other = rrp->peers->peer; other != peer; other = other->next) {
-        place++;
-    }
-
-    failure = ngx_http_idem_serve_pack_failure(peer, peer->accessed);
+    next = ngx_http_idem_serve_no_failure;
 
     if (state & NGX_PEER_FAILED) {
-        *ngx_http_idem_serve_get_slot(place) = failure;
+        next.checksum = ngx_http_idem_serve_checksum(rrp->current);
+        next.time = (uint64_t) ngx_current_msec & NGX_HTTP_IDEM_SERVE_TIME_MASK;
+        next.is_confirmed = is_known && pc->connection
+                            && pc->connection->sent > 0;
+
+    } else if (last.time == 0 || u->headers_in.status_n == 0) {
         return;
     }
 
-    /* keep a later failure that another worker has seen meanwhile */
+    /* if another worker has written meanwhile, its news is as good */
 
-    (void) atomic_compare_exchange_strong(ngx_http_idem_serve_get_slot(place),
-                                          &failure, 0);
+    (void) atomic_compare_exchange_strong(slot, &last, next);
 }
 
 
-static _Atomic uint64_t *
-ngx_http_idem_serve_get_slot(ngx_uint_t place)
+/* Returns the slot of the address that the request has just tried. */
+
+static ngx_http_idem_serve_slot_t *
+ngx_http_idem_serve_find_slot(ngx_http_upstream_rr_peer_data_t *rrp)
 {
-    ngx_http_idem_serve_conf_t  *conf;
+    ngx_uint_t                    place;
+    ngx_http_idem_serve_conf_t   *conf;
+    ngx_http_upstream_rr_peer_t  *peer;
 
     conf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
                                                ngx_http_idem_serve_module);
+    place = 0;
 
-    return &conf->failures[place % NGX_HTTP_IDEM_SERVE_SLOTS];
+    for (peer = rrp->peers->peer; peer != rrp->current; peer = peer->next) {
+        place++;
+    }
+
+    return &conf->failures->slots[place % NGX_HTTP_IDEM_SERVE_SLOTS];
 }
 
 
-static uint64_t
-ngx_http_idem_serve_pack_failure(ngx_http_upstream_rr_peer_t *peer,
-    time_t failed)
+static uint32_t
+ngx_http_idem_serve_checksum(ngx_http_upstream_rr_peer_t *peer)
 {
-    return (uint64_t) ngx_crc32_short(peer->name.data, peer->name.len) << 32
-           | (uint32_t) failed;
+    return ngx_crc32_short(peer->name.data, peer->name.len)
+           & NGX_HTTP_IDEM_SERVE_CHECKSUM_MASK;
 }

@@ -132,9 +132,37 @@ def closing():
         yield server
 
 
-def test_a_failed_address_is_known_to_all_workers(serve, closing):
+def count_failures(served):
+    return sum(request(served, "/a", next(KEYS)).status != 200 for _ in range(64))
+
+
+def test_an_address_that_fails_twice_is_avoided_by_all_workers(serve, closing):
     served = serve("-u", f"http://127.0.0.1:{closing.port}", workers=16, spread=True).ready()
-    assert sum(request(served, "/a", next(KEYS)).status != 200 for _ in range(64)) == 1
+    assert count_failures(served) == 2
+
+
+def test_one_crash_takes_no_server_from_the_other_workers(serve, tally, closing):
+    closing.is_closing = False
+    served = serve("-u", f"http://127.0.0.1:{closing.port}", workers=16, spread=True).ready()
+    with contextlib.ExitStack() as stack:
+        clients = []
+        while closing.count("/crash") < 2:
+            clients.append(stack.enter_context(Http1(served.port)))
+            clients[-1].send("/crash?gate=crash&drop=1", next(KEYS))
+            wait_until(lambda: tally.count("/crash") + closing.count("/crash") == len(clients))
+        settle(0.01)  # nginx's clock counts milliseconds.
+        closing.open("crash")
+        wait_until(lambda: served.said().count("prematurely closed") >= 2, what="the crash")
+        assert count_failures(served) == 0 and closing.count("/a") > 0
+        tally.open("crash")
+
+
+def test_a_server_that_has_refused_a_few_workers_is_used_as_soon_as_it_is_back(serve, nginx):
+    port = free_port()
+    served = serve("-u", f"http://127.0.0.1:{port}", workers=16, spread=True).ready()
+    wait_until(lambda: answered_by(served) and served.said().count("Connection refused") >= 2, what="two refusals")
+    nginx(f"listen 127.0.0.1:{port}; return 200 back;")
+    assert "back" in {answered_by(served) for _ in range(64)}
 
 
 @pytest.mark.waits
@@ -143,12 +171,12 @@ def test_an_address_that_works_again_is_trusted_by_all_workers(serve, closing):
     with contextlib.closing(Closing()) as other:
         other.is_closing = False
         served = serve("-u", f"http://127.0.0.1:{closing.port}", upstream=f"http://127.0.0.1:{other.port}", workers=16, spread=True).ready()
-        wait_until(lambda: request(served, "/a", next(KEYS)).status != 200, what="a failure")
+        assert count_failures(served) == 2
         closing.is_closing = False
-        settle(11)  # nginx's fail_timeout
+        settle(12)  # nginx's fail_timeout, which it counts in whole seconds
         wait_until(lambda: request(served, "/back", next(KEYS)).status == 200 and closing.count("/back"), what="the address to be used")
         other.is_closing = True
-        assert sum(request(served, "/a", next(KEYS)).status != 200 for _ in range(64)) == 1
+        assert count_failures(served) == 2
 
 
 def test_a_reload_follows_another_name(serve, tally, tmp_path):
