@@ -103,6 +103,7 @@ def test_a_backend_that_can_be_asked_brings_what_was_not_kept(guarded, tally, ke
         assert retries[0].replayed and len(retries[0].body) == 5000 and retries[1].same_as(retries[0])
     else:
         assert [code(retry) for retry in retries] == ["response-not-kept"] * 2
+        assert "and gave none that can be recorded" in gateway.log()
 
 
 def test_nginx_warns_of_http_1_0(nginx, tally):
