@@ -1,0 +1,22 @@
+"""A row of the page of known issues must not outlive its fault, so each harmful one names the test that shows it."""
+import re
+
+import pytest
+
+from harness.manual import ROOT, read
+
+
+def list_rows(heading):
+    section = read("docs/reference/known-issues.md").split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"^\| .*", section, re.M)[1:]
+
+
+@pytest.mark.parametrize("heading", ["Work runs twice", "Work is lost, or data is disclosed"])
+def test_each_harmful_issue_names_a_test_that_exists(heading):
+    rows = list_rows(heading)
+    assert rows
+    for row in rows:
+        named = re.findall(r"<!-- (\S+)::(\w+) -->", row)
+        assert named, row
+        for file, test in named:
+            assert re.search(rf"^(def|func) {test}\(", (ROOT / file).read_text("utf-8"), re.M), row

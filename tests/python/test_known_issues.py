@@ -1,0 +1,48 @@
+"""Each test shows a fault of docs/reference/known-issues.md, and the way around it."""
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import types
+
+import pytest
+
+from harness.client import request
+from harness.outcomes import describe
+from harness.ports import free_port
+from harness.postgres import postgres
+from harness.python_jobs import make_environment, run_python
+from harness.python_package import find_python
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.release
+
+
+@pytest.mark.parametrize("place, rows", [("task", 0), ("function", 1)], ids=["the fault", "the way around"])
+def test_a_task_that_replaces_itself_succeeds_without_its_rows(key, place, rows):
+    name = "s" + key[:8]
+    postgres().need(name)
+    postgres().sql(f"CREATE TABLE {name} (id int); GRANT ALL ON {name} TO PUBLIC")
+    database = f"postgresql+psycopg://owner@127.0.0.1:{postgres().port}/postgres"
+    done = run_python("-m", "replaced", place, STORE=f"{database}?schema={name}&timeout=10s", DATABASE=database, TABLE=name)
+    assert (done.stdout, int(postgres().sql(f"SELECT count(*) FROM {name}"))) == ("notified\n", rows)
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@pytest.mark.parametrize("store, retry", [("memory", "200"), ("redis", "200 replayed")], ids=["the fault", "the way around"])
+def test_two_asgi_workers_of_gunicorn_each_run_a_key_in_memory(uri, key, tmp_path, retry):
+    service = types.SimpleNamespace(port=free_port())
+    command = [find_python("newest"), "-m", "gunicorn", "-w", "2", "-k", "uvicorn.workers.UvicornWorker", "-b", f"127.0.0.1:{service.port}", "two_workers:app"]
+    with subprocess.Popen(["setpriv", "--pdeathsig", "TERM", *command], env=make_environment(STORE=uri, HOME=str(tmp_path))) as server, contextlib.ExitStack() as stack:
+        stack.callback(server.terminate)
+        wait_until(lambda: listens(service.port), 120, "gunicorn")
+        first_worker = int(request(service, "/charges", key).body)
+        os.kill(first_worker, signal.SIGSTOP)  # The retry must reach the other worker.
+        stack.callback(os.kill, first_worker, signal.SIGCONT)
+        assert describe(request(service, "/charges", key)) == retry
