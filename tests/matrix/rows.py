@@ -42,6 +42,8 @@ def is_possible(row):
         row.server == "celery" and row.loading == "lazy",
         # The manual advises against start() here, because it can hang a worker. known.py has one such row.
         row.server == "uwsgi_gevent_late" and row.opening == "start",
+        # This server patches after it has loaded the application, even with lazy-apps. Its preloaded rows cover that order.
+        row.server == "uwsgi_gevent_late" and row.loading == "lazy",
         # Even without Idem, this master does not replace a worker that has ended.
         (row.server, row.loading, row.ending) == ("gunicorn_patched", "preload", "replace"),
         # The handler's lock is made before patch_all(), so any two lines at once would block the worker, even without Idem.
