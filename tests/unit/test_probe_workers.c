@@ -45,7 +45,7 @@ static struct scene {
 	struct idem_probe_shared shared;
 	struct worker workers[WORKERS_MAX];
 	struct call calls[CALLS_MAX];
-	unsigned worker_count, call_count, arrivals;
+	unsigned worker_count, call_count, next_worker;
 	uint64_t now_ms, newest_sent_ms;
 	struct api api;
 	struct counts counts;
@@ -232,17 +232,27 @@ set_up(unsigned worker_count, struct api api)
 		start_worker(i);
 }
 
-/* A request comes every pause_ms, to each worker in turn that is not frozen.  With 0, none comes. */
+/* Returns each worker in turn that is not frozen. */
+static unsigned
+choose_worker(void)
+{
+	unsigned index;
+
+	do {
+		index = scene.next_worker;
+		scene.next_worker = index + 1 < scene.worker_count ? index + 1 : 0;
+	} while (scene.workers[index].is_frozen);
+	return index;
+}
+
+/* A request comes every pause_ms.  With 0, none comes. */
 static struct counts
 play(uint64_t for_ms, unsigned pause_ms)
 {
 	scene.counts = (struct counts){0};
 	for (uint64_t end_ms = scene.now_ms + for_ms; scene.now_ms < end_ms; scene.now_ms++) {
-		if (pause_ms > 0 && scene.now_ms % pause_ms == 0) {
-			while (scene.workers[scene.arrivals % scene.worker_count].is_frozen)
-				scene.arrivals++;
-			arrive(scene.arrivals++ % scene.worker_count);
-		}
+		if (pause_ms > 0 && scene.now_ms % pause_ms == 0)
+			arrive(choose_worker());
 		run_api();
 		for (unsigned i = 0; i < scene.worker_count; i++)
 			if (!scene.workers[i].is_frozen)
