@@ -8,6 +8,9 @@
  * The failure is confirmed if a later request is sent there and fails too,
  * before any gets an answer.  A refused connection confirms nothing: it costs
  * no key, and the server may be about to return.
+ *
+ * The next probe goes to the suspect address, so that it is usually not a
+ * client's request that confirms the failure.
  */
 
 
@@ -17,7 +20,7 @@
 /* In a longer list, addresses share slots and may be tried again too early. */
 #define NGX_HTTP_IDEM_SERVE_SLOTS  4096
 
-#define NGX_HTTP_IDEM_SERVE_CHECKSUM_MASK  0x1fffff
+#define NGX_HTTP_IDEM_SERVE_CHECKSUM_MASK  0xfffff
 #define NGX_HTTP_IDEM_SERVE_TIME_MASK      0x3ffffffffff
 
 
@@ -25,9 +28,10 @@
 
 typedef struct {
     /* of the address, because workers take up a new list at different times */
-    uint64_t  checksum:21;
+    uint64_t  checksum:20;
     uint64_t  time:42;       /* ngx_current_msec */
     uint64_t  is_confirmed:1;
+    uint64_t  wants_probe:1;
 } ngx_http_idem_serve_failure_t;
 
 typedef _Atomic ngx_http_idem_serve_failure_t  ngx_http_idem_serve_slot_t;
@@ -44,6 +48,10 @@ struct ngx_http_idem_serve_failures_s {
 static void ngx_http_idem_serve_forgive(ngx_http_idem_serve_conf_t *conf,
     ngx_http_upstream_rr_peers_t *peers);
 static void ngx_http_idem_serve_read_failures(ngx_http_idem_serve_conf_t *conf,
+    ngx_http_upstream_rr_peers_t *peers);
+static ngx_int_t ngx_http_idem_serve_get_probe_peer(ngx_peer_connection_t *pc,
+    void *data);
+static ngx_http_upstream_rr_peer_t *ngx_http_idem_serve_take_suspect(
     ngx_http_upstream_rr_peers_t *peers);
 static void ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
     ngx_uint_t state);
@@ -92,6 +100,10 @@ ngx_http_idem_serve_init_round_robin(ngx_http_request_t *r,
     ngx_http_idem_serve_forgive(conf, peers);
 
     r->upstream->peer.free = ngx_http_idem_serve_free_peer;
+
+    if (ngx_http_idempotency_is_probe(r)) {
+        r->upstream->peer.get = ngx_http_idem_serve_get_probe_peer;
+    }
 
     return NGX_OK;
 }
@@ -171,6 +183,78 @@ ngx_http_idem_serve_forgive(ngx_http_idem_serve_conf_t *conf,
 }
 
 
+/* Makes the balancer choose a suspect address, if there is one. */
+
+static ngx_int_t
+ngx_http_idem_serve_get_probe_peer(ngx_peer_connection_t *pc, void *data)
+{
+    ngx_http_upstream_rr_peer_data_t  *rrp = data;
+
+    ngx_int_t                     rc;
+    ngx_uint_t                    fails;
+    ngx_http_upstream_rr_peer_t  *peer, *suspect;
+
+    /* on a later try, this probe may have tried the suspect already */
+
+    suspect = rrp->current ? NULL
+                           : ngx_http_idem_serve_take_suspect(rrp->peers);
+
+    if (suspect == NULL) {
+        return ngx_http_upstream_get_round_robin_peer(pc, data);
+    }
+
+    for (peer = rrp->peers->peer; peer; peer = peer->next) {
+        peer->down = (peer != suspect);
+    }
+
+    fails = suspect->fails;
+    suspect->fails = 0;
+
+    rc = ngx_http_upstream_get_round_robin_peer(pc, data);
+
+    suspect->fails = fails;
+
+    for (peer = rrp->peers->peer; peer; peer = peer->next) {
+        peer->down = 0;
+    }
+
+    return rc;
+}
+
+
+/* Each failure gets only one probe, because a server may hang instead. */
+
+static ngx_http_upstream_rr_peer_t *
+ngx_http_idem_serve_take_suspect(ngx_http_upstream_rr_peers_t *peers)
+{
+    ngx_uint_t                      place;
+    ngx_http_idem_serve_conf_t     *conf;
+    ngx_http_idem_serve_slot_t     *slot;
+    ngx_http_upstream_rr_peer_t    *peer;
+    ngx_http_idem_serve_failure_t   last, next;
+
+    conf = ngx_http_cycle_get_module_main_conf(ngx_cycle,
+                                               ngx_http_idem_serve_module);
+
+    for (place = 0, peer = peers->peer; peer; place++, peer = peer->next) {
+        slot = &conf->failures->slots[place % NGX_HTTP_IDEM_SERVE_SLOTS];
+        last = *slot;
+
+        next = last;
+        next.wants_probe = 0;
+
+        if (last.wants_probe
+            && last.checksum == ngx_http_idem_serve_checksum(peer)
+            && atomic_compare_exchange_strong(slot, &last, next))
+        {
+            return peer;
+        }
+    }
+
+    return NULL;
+}
+
+
 /* Publishes that an address has failed, or has answered after a failure. */
 
 static void
@@ -179,7 +263,7 @@ ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
 {
     ngx_http_upstream_rr_peer_data_t  *rrp = data;
 
-    ngx_uint_t                      is_known;
+    ngx_uint_t                      is_known, was_sent;
     ngx_http_upstream_t            *u;
     ngx_http_idem_serve_slot_t     *slot;
     ngx_http_idem_serve_failure_t   last, next;
@@ -205,12 +289,13 @@ ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
     }
 
     next = ngx_http_idem_serve_no_failure;
+    was_sent = pc->connection && pc->connection->sent > 0;
 
     if (state & NGX_PEER_FAILED) {
         next.checksum = ngx_http_idem_serve_checksum(rrp->current);
         next.time = (uint64_t) ngx_current_msec & NGX_HTTP_IDEM_SERVE_TIME_MASK;
-        next.is_confirmed = is_known && pc->connection
-                            && pc->connection->sent > 0;
+        next.is_confirmed = was_sent && is_known;
+        next.wants_probe = was_sent && !is_known;
 
     } else if (last.time == 0 || u->headers_in.status_n == 0) {
         return;

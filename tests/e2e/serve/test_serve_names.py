@@ -117,10 +117,11 @@ def test_a_backend_that_returns_is_used_at_once(serve, nginx, host):
 
 
 class Closing(Tally):
-    """It reads a request and closes the connection, while `is_closing` is set."""
-    is_closing = True
+    """It reads a request and closes the connection, while `is_closing` is set. The path `closes_from` sets it."""
+    is_closing, closes_from = True, None
 
     def _answer(self, connection, sent, number):
+        self.is_closing |= sent.path == self.closes_from
         if self.is_closing:
             sent.query.update(drop=["1"])
         return super()._answer(connection, sent, number)
@@ -139,6 +140,14 @@ def count_failures(served):
 def test_an_address_that_fails_twice_is_avoided_by_all_workers(serve, closing):
     served = serve("-u", f"http://127.0.0.1:{closing.port}", workers=16, spread=True).ready()
     assert count_failures(served) == 2
+
+
+def test_a_probe_confirms_a_failure_so_that_no_second_request_does(serve, closing):
+    closing.is_closing = False
+    served = serve("-u", f"http://127.0.0.1:{closing.port}", "--probe=/health", workers=16, spread=True).ready()
+    closing.closes_from = "/last"
+    wait_until(lambda: request(served, "/last", next(KEYS)).status != 200, what="a failure")
+    assert (count_failures(served), closing.requests[-1].path) == (0, "/health")
 
 
 def test_one_crash_takes_no_server_from_the_other_workers(serve, tally, closing):
