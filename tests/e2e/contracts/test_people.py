@@ -57,6 +57,12 @@ def test_a_request_that_sets_a_cookie_again_is_an_edit_of_what_was_sent_with_tha
     assert [send(gateway, target, cookie=cookie) for target, cookie in steps] == [RAN] * 4
 
 
+def test_a_neighbours_flash_cookie_is_no_edit(shop):
+    gateway, target = shop(), f"/a?{REDIRECTS}&h=Set-Cookie:messages=thanks"
+    clicks = [(b"n=1", ALICE), (b"n=2", BOB), (b"n=1", ALICE)]
+    assert [send(gateway, target, body, cookie) for body, cookie in clicks] == ["302", "302", "302 replayed"]
+
+
 def test_a_second_click_gets_no_later_response_of_a_user_without_a_session(shop):
     gateway, target = shop("idempotency_window 1m;"), f"/a?h=Set-Cookie:{ALICE}"
     first = post(gateway, target, cookie=None, X_Api_Key="app")
