@@ -22,7 +22,8 @@ def is_master() -> bool:
 
 
 def has_gevent() -> bool:
-    return any(name.startswith("gevent") for name in sys.modules["uwsgi"].opt)
+    options = getattr(sys.modules.get("uwsgi"), "opt", ())
+    return any(name.startswith("gevent") for name in options)
 
 
 def call_in_each_worker(function: Callable[[], None]) -> None:

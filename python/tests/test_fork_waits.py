@@ -113,3 +113,15 @@ def test_a_child_waits_although_its_parent_has_worked():
             sys.exit(os.wait()[1])
         down.start()
         fork()""") == ["free"]
+
+
+def test_start_imports_no_lock_that_uwsgis_gevent_could_not_patch_later():
+    """Older versions of gevent cannot patch the lock of concurrent.futures.thread after its import."""
+    program = """if True:
+        import sys, types
+        sys.modules["uwsgi"] = types.SimpleNamespace(opt={"gevent-monkey-patch": True}, has_threads=True, worker_id=lambda: 0, masterpid=lambda: 0)
+        from idem_middleware import Idem
+        Idem("memory:").start()
+        print("concurrent.futures.thread" in sys.modules)
+    """
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=50) == "False\n"
