@@ -237,6 +237,14 @@ def test_the_workers_follow_the_affinity():
     assert workers("taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))) == 1
 
 
+@pytest.mark.parametrize("given, is_ignored", [("3", False), ("auto", True)])
+def test_a_number_of_workers_replaces_the_files_maximum_without_a_warning(tmp_path, given, is_ignored):
+    (tmp_path / "idem.conf").write_text("workers auto max=1\n")
+    words = ["-u", "http://a", "--store", "memory:", "--print-config", "--config", tmp_path / "idem.conf", f"--workers={given}"]
+    done = subprocess.run([IDEM, "serve", *words], capture_output=True, text=True, check=True)
+    assert ("workers from" in done.stdout + done.stderr) == is_ignored and (is_ignored or "worker_processes 3;" in done.stdout)
+
+
 def test_a_maximum_only_lowers_the_number_of_workers(tmp_path):
     (tmp_path / "idem.conf").write_text("workers auto  max=1\n")
     assert workers(words=["--config", tmp_path / "idem.conf"]) == 1
