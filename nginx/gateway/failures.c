@@ -6,8 +6,9 @@
  * After one failure, only the worker that saw it avoids the address, as nginx
  * has it.  One broken request must not take a healthy server from all workers.
  * The failure is confirmed if a later request is sent there and fails too,
- * before any gets an answer.  A refused connection confirms nothing: it costs
- * no key, and the server may be about to return.
+ * before a client's request gets an answer.  A refused connection confirms
+ * nothing: it costs no key, and the server may be about to return.  A connect
+ * that times out does, because all workers would wait for each one's probe.
  *
  * The next probe goes to the suspect address, so that it is usually not a
  * client's request that confirms the failure.
@@ -53,6 +54,8 @@ static ngx_int_t ngx_http_idem_serve_get_probe_peer(ngx_peer_connection_t *pc,
     void *data);
 static ngx_http_upstream_rr_peer_t *ngx_http_idem_serve_take_suspect(
     ngx_http_upstream_rr_peers_t *peers);
+static void ngx_http_idem_serve_free_probe_peer(ngx_peer_connection_t *pc,
+    void *data, ngx_uint_t state);
 static void ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
     ngx_uint_t state);
 static ngx_http_idem_serve_slot_t *ngx_http_idem_serve_find_slot(
@@ -103,6 +106,7 @@ ngx_http_idem_serve_init_round_robin(ngx_http_request_t *r,
 
     if (ngx_http_idempotency_is_probe(r)) {
         r->upstream->peer.get = ngx_http_idem_serve_get_probe_peer;
+        r->upstream->peer.free = ngx_http_idem_serve_free_probe_peer;
     }
 
     return NGX_OK;
@@ -255,6 +259,36 @@ ngx_http_idem_serve_take_suspect(ngx_http_upstream_rr_peers_t *peers)
 }
 
 
+/*
+ * A good probe clears no failure, because a server may break only on work.  A
+ * probe that is given up confirms one, although nginx counts no failure then.
+ */
+
+static void
+ngx_http_idem_serve_free_probe_peer(ngx_peer_connection_t *pc, void *data,
+    ngx_uint_t state)
+{
+    ngx_http_upstream_t            *u;
+    ngx_http_idem_serve_failure_t   last;
+
+    u = (ngx_http_upstream_t *)
+            ((u_char *) pc - offsetof(ngx_http_upstream_t, peer));
+
+    last = *ngx_http_idem_serve_find_slot(data);
+
+    if (last.time != 0 && u->headers_in.status_n == 0) {
+        state |= NGX_PEER_FAILED;
+    }
+
+    if (state & NGX_PEER_FAILED) {
+        ngx_http_idem_serve_free_peer(pc, data, state);
+
+    } else {
+        ngx_http_upstream_free_round_robin_peer(pc, data, state);
+    }
+}
+
+
 /* Publishes that an address has failed, or has answered after a failure. */
 
 static void
@@ -263,7 +297,7 @@ ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
 {
     ngx_http_upstream_rr_peer_data_t  *rrp = data;
 
-    ngx_uint_t                      is_known, was_sent;
+    ngx_uint_t                      is_known, was_sent, has_timed_out;
     ngx_http_upstream_t            *u;
     ngx_http_idem_serve_slot_t     *slot;
     ngx_http_idem_serve_failure_t   last, next;
@@ -290,11 +324,12 @@ ngx_http_idem_serve_free_peer(ngx_peer_connection_t *pc, void *data,
 
     next = ngx_http_idem_serve_no_failure;
     was_sent = pc->connection && pc->connection->sent > 0;
+    has_timed_out = pc->connection && pc->connection->write->timedout;
 
     if (state & NGX_PEER_FAILED) {
         next.checksum = ngx_http_idem_serve_checksum(rrp->current);
         next.time = (uint64_t) ngx_current_msec & NGX_HTTP_IDEM_SERVE_TIME_MASK;
-        next.is_confirmed = was_sent && is_known;
+        next.is_confirmed = (was_sent || has_timed_out) && is_known;
         next.wants_probe = was_sent && !is_known;
 
     } else if (last.time == 0 || u->headers_in.status_n == 0) {

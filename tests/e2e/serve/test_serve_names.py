@@ -1,4 +1,5 @@
 """idem serve follows the name of its upstream, as the system resolves it."""
+import concurrent.futures
 import contextlib
 import itertools
 import signal
@@ -148,6 +149,38 @@ def test_a_probe_confirms_a_failure_so_that_no_second_request_does(serve, closin
     closing.closes_from = "/last"
     wait_until(lambda: request(served, "/last", next(KEYS)).status != 200, what="a failure")
     assert (count_failures(served), closing.requests[-1].path) == (0, "/health")
+
+
+class Breaking(Tally):
+    """It obeys `script` for each path but `spared`."""
+    script, spared = {}, None
+
+    def _answer(self, connection, sent, number):
+        if sent.path != self.spared:
+            sent.query.update(self.script)
+        return super()._answer(connection, sent, number)
+
+
+def test_a_good_probe_does_not_excuse_a_server_that_drops_all_work(serve):
+    with contextlib.closing(Breaking()) as breaking:
+        breaking.script, breaking.spared = {"drop": ["1"]}, "/health"
+        served = serve("-u", f"http://127.0.0.1:{breaking.port}", "--probe=/health", workers=16, spread=True).ready()
+        assert count_failures(served) == 2
+
+
+@pytest.mark.waits
+def test_a_probe_that_hangs_confirms_the_timeout_of_a_request(serve):
+    with contextlib.closing(Breaking()) as breaking:
+        breaking.script, breaking.spared = {"gate": ["never"]}, "/health"
+        served = serve("-u", f"http://127.0.0.1:{breaking.port}", "--probe=/health", "--upstream-timeout=3s", workers=16, spread=True).ready()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            while not breaking.count("/first"):
+                first = pool.submit(request, served, "/first", next(KEYS))
+                wait_until(lambda: first.done() or breaking.count("/first"))
+            breaking.spared = None
+            assert first.result().status == 504
+        assert count_failures(served) == 0
+        breaking.open("never")
 
 
 def test_one_crash_takes_no_server_from_the_other_workers(serve, tally, closing):
