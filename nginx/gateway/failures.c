@@ -268,15 +268,20 @@ static void
 ngx_http_idem_serve_free_probe_peer(ngx_peer_connection_t *pc, void *data,
     ngx_uint_t state)
 {
+    ngx_http_upstream_rr_peer_data_t  *rrp = data;
+
     ngx_http_upstream_t            *u;
     ngx_http_idem_serve_failure_t   last;
 
     u = (ngx_http_upstream_t *)
             ((u_char *) pc - offsetof(ngx_http_upstream_t, peer));
 
-    last = *ngx_http_idem_serve_find_slot(data);
+    last = *ngx_http_idem_serve_find_slot(rrp);
 
-    if (last.time != 0 && u->headers_in.status_n == 0) {
+    if (last.time != 0
+        && last.checksum == ngx_http_idem_serve_checksum(rrp->current)
+        && u->headers_in.status_n == 0)
+    {
         state |= NGX_PEER_FAILED;
     }
 

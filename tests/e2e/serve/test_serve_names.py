@@ -174,9 +174,11 @@ def test_a_probe_that_hangs_confirms_the_timeout_of_a_request(serve):
         breaking.script, breaking.spared = {"gate": ["never"]}, "/health"
         served = serve("-u", f"http://127.0.0.1:{breaking.port}", "--probe=/health", "--upstream-timeout=3s", workers=16, spread=True).ready()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            while not breaking.count("/first"):
+            for _ in range(200):
                 first = pool.submit(request, served, "/first", next(KEYS))
                 wait_until(lambda: first.done() or breaking.count("/first"))
+                if breaking.count("/first"):
+                    break
             breaking.spared = None
             assert first.result().status == 504
         assert count_failures(served) == 0
