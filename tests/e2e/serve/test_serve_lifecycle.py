@@ -245,6 +245,11 @@ def test_a_number_of_workers_replaces_the_files_maximum_without_a_warning(tmp_pa
     assert ("workers from" in done.stdout + done.stderr) == is_ignored and (is_ignored or "worker_processes 3;" in done.stdout)
 
 
+def test_a_script_may_append_its_own_workers_to_the_file_of_setup(tmp_path):
+    (tmp_path / "idem.conf").write_text("workers auto max=1\nworkers 3\n")
+    assert workers(words=["--config", tmp_path / "idem.conf"]) == 3
+
+
 def test_a_maximum_only_lowers_the_number_of_workers(tmp_path):
     (tmp_path / "idem.conf").write_text("workers auto  max=1\n")
     assert workers(words=["--config", tmp_path / "idem.conf"]) == 1
