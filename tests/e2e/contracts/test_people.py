@@ -57,6 +57,12 @@ def test_a_request_that_sets_a_cookie_again_is_an_edit_of_what_was_sent_with_tha
     assert [send(gateway, target, cookie=cookie) for target, cookie in steps] == [RAN] * 4
 
 
+def test_an_equal_request_with_the_new_session_is_no_edit_of_the_earlier_ones(shop):
+    gateway = shop()
+    assert send(gateway, f"/a?{REDIRECTS}&h=Set-Cookie:{GUEST}") == "302"
+    assert [send(gateway, ORDER, cookie=cookie) for cookie in (ALICE, GUEST, ALICE, GUEST)] == [RAN, RAN, REPLAYED, REPLAYED]
+
+
 def test_a_neighbours_flash_cookie_is_no_edit(shop):
     gateway, target = shop(), f"/a?{REDIRECTS}&h=Set-Cookie:messages=thanks"
     clicks = [(b"n=1", ALICE), (b"n=2", BOB), (b"n=1", ALICE)]
