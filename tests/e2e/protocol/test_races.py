@@ -98,7 +98,7 @@ def test_a_wait_that_is_over_is_told_so_and_leaves_the_first_alone(guarded, tall
         wait_until(lambda: tally.count("/a"))
         began = time.monotonic()
         assert request(gateway, "/a?gate=g", key).status == 409
-        assert time.monotonic() - began >= 0.3
+        assert time.monotonic() - began > 0.3 - 0.001  # nginx's clock counts whole milliseconds.
         tally.open("g")
         assert first.read().status == 200
     assert request(gateway, "/a?gate=g", key).replayed and tally.count("/a") == 1
