@@ -40,7 +40,7 @@ spec:
             capabilities: {drop: [ALL]}
       containers:
         - name: idem
-          image: registry.example.com/idem:0.12.0
+          image: registry.example.com/idem:0.13.0
           env:
             - {name: IDEM_SERVE_DEFAULTS, value: "0.5"}
             - {name: IDEM_SERVE_UPSTREAM, value: "http://127.0.0.1:9000"}

@@ -10,7 +10,7 @@ import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-VERSION = "0.12.0"
+VERSION = "0.13.0"
 JAR = f"idem-transaction-{VERSION}.jar"
 TOMCAT = ("tomcat10-embed-core", "jakarta-annotation-api")
 CLASSPATH = ":".join([".", JAR, *(f"/usr/share/java/{name}.jar" for name in ("postgresql", "HikariCP", "slf4j-api", *TOMCAT))])
