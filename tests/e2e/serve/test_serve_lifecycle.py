@@ -245,8 +245,9 @@ def test_a_number_of_workers_replaces_the_files_maximum_without_a_warning(tmp_pa
     assert ("workers from" in done.stdout + done.stderr) == is_ignored and (is_ignored or "worker_processes 3;" in done.stdout)
 
 
-def test_a_script_may_append_its_own_workers_to_the_file_of_setup(tmp_path):
-    (tmp_path / "idem.conf").write_text("workers auto max=1\nworkers 3\n")
+@pytest.mark.parametrize("lines", ["workers auto max=1\nworkers 3\n", "workers 3\nworkers auto max=1\n"], ids=["below", "above"])
+def test_a_script_may_add_its_own_workers_to_the_file_of_setup(tmp_path, lines):
+    (tmp_path / "idem.conf").write_text(lines)
     assert workers(words=["--config", tmp_path / "idem.conf"]) == 3
 
 
