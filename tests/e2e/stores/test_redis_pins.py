@@ -5,11 +5,12 @@ import uuid
 
 import pytest
 
+from harness.clicks import send as click
 from harness.client import request
 from harness.managed import Sharding
 from harness.manual import find_text
 from harness.outcomes import describe
-from harness.redis import QUICK, Cluster, Redis, Watched
+from harness.redis import QUICK, Cluster, Redis, Watched, following
 from harness.wait import wait_until
 
 pytestmark = [pytest.mark.redis_only, pytest.mark.level("0.5")]
@@ -46,8 +47,12 @@ def await_store(gateway):
     wait_until(lambda: send(gateway, str(uuid.uuid4()), path="/up") == "200", what="the store")
 
 
-def start(guarded, server, user=""):
-    gateway = guarded(http=f'idempotency_store keys "redis://{user}127.0.0.1:{server.port}?batch=off" timeout=10s;', workers=1)
+def describe_store(server, user="", options="batch=off"):
+    return f'idempotency_store keys "redis://{user}127.0.0.1:{server.port}?{options}" timeout=10s;'
+
+
+def start(guarded, server, **uri):
+    gateway = guarded(http=describe_store(server, **uri), workers=1)
     await_store(gateway)
     return gateway
 
@@ -66,11 +71,32 @@ def test_a_new_pin_needs_no_script_and_an_existing_one_is_obeyed(guarded, tally,
     assert_pinned(gateway, tally, key)
 
 
+@pytest.mark.parametrize("option", ["wait_replicas=1,5000", "evicting=refuse"])
+def test_an_option_that_only_the_script_obeys_also_holds_for_pins(guarded, own, option):
+    server = own(Redis(*QUICK, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"))
+    own(Redis(*QUICK, "--replicaof", server.host, str(server.port)))
+    wait_until(lambda: following(server, 1), what="the replica")
+    proxy = own(Proxy(server))
+    gateway, commands = start(guarded, proxy, options=f"batch=off&{option}"), []
+    proxy.on_pin = lambda words: commands.append(words[0])
+    assert send(gateway, str(uuid.uuid4()), path="/up") == "200"
+    assert b"EVALSHA" in commands and b"SET" not in commands
+
+
+def test_a_form_tries_no_set_for_its_turn_which_usually_exists(guarded, tally, own):
+    proxy, commands = own(Proxy(own(Redis()))), []
+    gateway = guarded("idempotency_contract double-submit;", http=describe_store(proxy), workers=1)
+    proxy.on_pin = lambda words: commands.append(words[0])
+    for body in (b"n=1", b"n=2", b"n=2"):
+        click(gateway, "/a", body)
+    assert tally.count("/a") == 2 and b"EVALSHA" in commands and b"SET" not in commands
+
+
 def test_the_manuals_rights_are_enough(guarded, tally, key, own):
     server = own(Redis())
     rights = find_text(r"^ACL SETUSER gateway on >secret [^`]*").split()
     assert server.cli(*rights) == "OK"
-    assert_pinned(start(guarded, server, "gateway:secret@"), tally, key)
+    assert_pinned(start(guarded, server, user="gateway:secret@"), tally, key)
     assert not {"set", "getrange"} & set(server.cli("ACL", "LOG").split()), "neither command was denied"
 
 
@@ -81,7 +107,7 @@ def test_a_request_whose_pin_is_refused_does_not_run(guarded, tally, key, own, t
     gateway = start(guarded, proxy)
     begin, end = {"full": (server.fill, server.make_room),
                   "replica": (lambda: server.cli("REPLICAOF", master.host, str(master.port)), lambda: server.cli("REPLICAOF", "NO", "ONE"))}[trouble]
-    proxy.on_pin = lambda words: begin()
+    proxy.on_pin = lambda words: words[0] == b"SET" and begin()
     assert send(gateway, key, path="/up").startswith("503")
     assert tally.count("/up") == 1, "only the request of await_store() has run"
     proxy.on_pin = lambda words: None
