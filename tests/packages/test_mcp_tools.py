@@ -65,7 +65,8 @@ def start(bank, uri, log):
     @contextlib.contextmanager
     def start(command, script, uri=uri):
         """`script` is the query string that tells the fake bank how to answer. See tests/e2e/harness/tally.py."""
-        environment = make_environment(uri, BANK_URL=f"http://127.0.0.1:{bank.port}/transfers?{script}")
+        # Python's SDK logs through Rich if that is installed, and Rich breaks long lines.
+        environment = make_environment(uri, COLUMNS="1000", BANK_URL=f"http://127.0.0.1:{bank.port}/transfers?{script}")
         with (open(log, "a", encoding="utf-8") as errors,
               subprocess.Popen(command, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors) as process):
             yield process
