@@ -40,6 +40,8 @@ def test_an_exit_records_the_results_that_wait(uri, engine):
 ])
 @pytest.mark.parametrize("jobs", ["1", pytest.param("3", marks=pytest.mark.release)])
 def test_simultaneous_replays_of_a_large_result_leave_little_memory(uri, result, engine, jobs):
-    figures = json.loads(run_node("--expose-gc", "replays.js", COUNT="300", JOBS=jobs, RESULT=result, STORE=uri, **engine))
+    # Otherwise glibc's heap sometimes keeps the callers' own freed results. WebAssembly's memory is not in that heap.
+    malloc = {"MALLOC_MMAP_THRESHOLD_": "131072"} if engine == WASM else {}
+    figures = json.loads(run_node("--expose-gc", "replays.js", COUNT="300", JOBS=jobs, RESULT=result, STORE=uri, **engine, **malloc))
     print(figures)
     assert figures["replayed"] == 300 and figures["keptMb"] <= 200
