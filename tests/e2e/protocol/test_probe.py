@@ -292,6 +292,17 @@ def test_another_worker_takes_over_the_probe_of_a_silent_one(guarded, tally, key
         assert number == signal.SIGKILL or first.read().status == 200
 
 
+def test_a_worker_that_is_reloaded_during_its_probe_holds_up_no_new_one(guarded, tally, key):
+    with sixteen_workers(guarded) as (gateway, (first, *_)):
+        first.send("/first", key)
+        wait_until(lambda: tally.count("/health"), what="the probe")
+        gateway.parts["server"] = gateway.parts["server"].replace("?gate=stall", "")
+        assert gateway.reload() == "reloaded"
+        assert request(gateway, "/second", key + "-second").status == 200
+        tally.open("stall")
+        assert first.read().status == 200
+
+
 @pytest.mark.waits
 def test_after_a_stall_the_backlog_of_sixteen_workers_goes_early_once_the_api_has_room(guarded, tally):
     with sixteen_workers(guarded) as (gateway, clients):
