@@ -58,6 +58,10 @@ def test_people_who_look_alike_share_a_response_unless_the_user_is_named(shop, p
         assert describe(equal_cookies[1]) == second and equal_cookies[1].all("Set-Cookie") == [ALICE]
         one_password = functools.partial(click, "/b", key=plain_key, Authorization="Basic c3RhZmY6c2VjcmV0")
         assert [describe(one_password(cookie=cookie, X_Checked=user)) for cookie, user in ((ALICE, "alice"), (BOB, "bob"))] == [RAN, second]
+        one_browser = functools.partial(click, f"/c?h=Set-Cookie:{RENEWED}", key=f"{plain_key}-c")
+        assert describe(one_browser(X_Checked="alice")) == RAN
+        assert describe(one_browser(cookie=RENEWED, X_Checked="bob")) == second
+        assert describe(one_browser(X_Checked="carol")) == second
     for settings, second in ("idempotency_scope $http_x_api_key;", REPLAYED), (NAMES_USER, RAN):
         one_app_key = functools.partial(send, shop(settings), cookie=None, X_Api_Key="app")
         assert [one_app_key(X_Forwarded_For=address, X_Checked=user) for address, user in (("192.0.2.1", "alice"), ("192.0.2.2", "bob"))] == [RAN, second]
