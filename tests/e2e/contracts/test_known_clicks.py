@@ -10,6 +10,7 @@ from harness.outcomes import describe
 pytestmark = pytest.mark.level("0.5")
 
 GUEST = "sessionid=guest-0123456789abcdef"
+VISITOR = "idem_visitor=0123456789abcdef0123456789abcdef"
 # The header stands for the answer of whoami. Unlike X-User, it is not compared with that of the first click.
 NAMES_USER = "idempotency_scope $http_x_checked verified;"
 
@@ -39,6 +40,14 @@ def test_a_retry_after_idems_timeout_and_another_call_runs_unless_edits_are_off(
         post(gateway, f"/{path}", body=b"n=2")
         tally.open(path)
         assert send(gateway, f"/{path}?gate={path}") == retry
+
+
+def test_a_resend_without_the_cleared_session_runs_again_unless_its_key_is_a_uuid(shop, key, plain_key):
+    """Another address has the same effect as the end of the window."""
+    click = functools.partial(send, shop(), "/a?h=Set-Cookie:sessionid=%3BMax-Age=0")
+    for its_key, resend in (plain_key, RAN), (key, "409 caller-changed"):
+        assert click(key=its_key, cookie=f"{ALICE}; {VISITOR}") == RAN
+        assert click(key=its_key, cookie=VISITOR, X_Forwarded_For="192.0.2.1") == resend
 
 
 def test_a_login_with_200_joins_two_people_unless_its_route_is_unguarded(shop, tally):
