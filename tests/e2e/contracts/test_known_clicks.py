@@ -42,11 +42,12 @@ def test_a_retry_after_idems_timeout_and_another_call_runs_unless_edits_are_off(
         assert send(gateway, f"/{path}?gate={path}") == retry
 
 
-def test_a_resend_without_the_cleared_session_runs_again_unless_its_key_is_a_uuid(shop, key, plain_key):
+def test_after_a_cleared_session_a_resend_from_another_address_runs_unless_its_key_is_a_uuid(shop, key, plain_key):
     """Another address has the same effect as the end of the window."""
     click = functools.partial(send, shop(), "/a?h=Set-Cookie:sessionid=%3BMax-Age=0")
     for its_key, resend in (plain_key, RAN), (key, "409 caller-changed"):
         assert click(key=its_key, cookie=f"{ALICE}; {VISITOR}") == RAN
+        assert click(key=its_key, cookie=VISITOR) == REPLAYED
         assert click(key=its_key, cookie=VISITOR, X_Forwarded_For="192.0.2.1") == resend
 
 
