@@ -293,15 +293,16 @@ def test_another_worker_takes_over_the_probe_of_a_silent_one(guarded, tally, key
 
 
 def test_a_worker_that_is_reloaded_during_its_probe_holds_up_no_new_one(guarded, tally, key):
-    with sixteen_workers(guarded) as (gateway, (first, *_)):
-        first.send("/first", key)
+    with sixteen_workers(guarded) as (gateway, (first, second, *_)):
+        send_in_order(gateway, [first, second], "/old")
         wait_until(lambda: tally.count("/health") and read_backlog(gateway)[1] > 0, what="the probe")
-        gateway.parts["server"] = gateway.parts["server"].replace("?gate=stall", "")
+        # A new worker clears the row of its number, so one old row must have no successor.
+        gateway.parts.update(workers=1, server=gateway.parts["server"].replace("?gate=stall", ""))
         assert gateway.reload() == "reloaded"
         assert read_backlog(gateway)[1] == 0
-        assert request(gateway, "/second", key + "-second").status == 200
+        assert request(gateway, "/new", key).status == 200
         tally.open("stall")
-        assert first.read().status == 200
+        assert first.read().status == second.read().status == 200
 
 
 @pytest.mark.waits
