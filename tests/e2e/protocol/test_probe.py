@@ -293,7 +293,8 @@ def test_another_worker_takes_over_the_probe_of_a_silent_one(guarded, tally, key
 
 
 def test_a_worker_that_is_reloaded_during_its_probe_holds_up_no_new_one(guarded, tally, key):
-    with sixteen_workers(guarded) as (gateway, (first, second, *_)):
+    gateway = guarded("idempotency_probe /health?gate=stall;", LOCATION + PID_LOCATION, workers=2)
+    with connect_to_each_worker(gateway, ask_for_worker) as (first, second):
         send_in_order(gateway, [first, second], "/old")
         wait_until(lambda: tally.count("/health") and read_backlog(gateway)[1] > 0, what="the probe")
         # A new worker clears the row of its number, so one old row must have no successor.
