@@ -183,20 +183,42 @@ def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved
         assert json.loads(request(api, "/rows", method="GET").body) == saved
 
 
-@pytest.mark.parametrize("options, resent", [
-    (find_text(r"In Django, write `(user=.*?)`"), ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
+NO_USER = find_text(r"In Django, write `(user=.*?)`")
+
+
+def serve_guests(*versions):
+    return Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": ";".join(versions)})
+
+
+def sign_in(api):
+    return request(api, "/sign-in", method="GET").get("Set-Cookie").partition(";")[0]
+
+
+def order(api, key, session):
+    headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Cookie", f"csrftoken={'a1' * 16}; {session}")]
+    return describe(request(api, "/orders", headers=headers, body=f"idempotency_key={key}".encode()))
+
+
+@pytest.mark.parametrize("options, resent", [(NO_USER, ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
 def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names_no_user(options, resent):
     """The browser may still send the expired session's cookie, or may have dropped it."""
 
-    def order(key, session):
-        headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Cookie", f"csrftoken={'a1' * 16}; {session}")]
-        return describe(request(api, "/orders", headers=headers, body=f"idempotency_key={key}".encode()))
-
     def resend(keeps_cookie):
-        key, session = uuid.uuid4(), request(api, "/sign-in", method="GET").get("Set-Cookie").partition(";")[0]
-        assert [order(key, session), order(key, session)] == ["200", "200 replayed"]
+        key, session = uuid.uuid4(), sign_in(api)
+        assert [order(api, key, session), order(api, key, session)] == ["200", "200 replayed"]
         request(api, "/expire", method="GET", headers=[("Cookie", session)])
-        return order(key, session if keeps_cookie else "")
+        return order(api, key, session if keeps_cookie else "")
 
-    with Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": options}) as api:
+    with serve_guests(options) as api:
         assert [resend(keeps_cookie=True), resend(keeps_cookie=False)] == resent
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("former, resent", [(find_text(r"On a deployed route, add `(former_user=.*?)`"), "200 replayed"), ("", "200")])
+def test_a_form_from_before_the_route_named_no_user_runs_again_unless_it_has_the_former_user(former, resent):
+    with serve_guests("", f"{NO_USER}, {former}") as api:
+        key, session = uuid.uuid4(), sign_in(api)
+        assert order(api, key, session) == "200"
+        request(api, "/deploy", method="GET")
+        assert order(api, key, session) == resent
+        assert [order(api, new_key, "") for new_key in [uuid.uuid4()] * 2] == ["200", "200 replayed"]

@@ -37,8 +37,8 @@ def provider():
         server.shutdown()
 
 
-def deliver_twice(uri, port, retries):
-    command = [find_python(), PROGRAMS / "http_retries.py", f"http://127.0.0.1:{port}/objects", str(retries)]
+def deliver_twice(uri, port, retries, header="Authorization"):
+    command = [find_python(), PROGRAMS / "http_retries.py", f"http://127.0.0.1:{port}/objects", str(retries), header]
     return subprocess.check_output(command, env=make_environment(uri), text=True, timeout=300).split()
 
 
@@ -55,3 +55,13 @@ def test_a_gateway_before_the_provider_stops_the_retry_but_needs_its_host(uri, p
         stack.callback(site.stop)
         site.start(find_recipe("text", "before-provider") if names_host else "")
         assert (deliver_twice(uri, site.port, 2), provider.objects) == ([end, end], objects)
+
+
+@pytest.mark.parametrize("caller, end, objects", [("caller header X-Api-Key", "409", 1), ("", "400", 0)])
+def test_a_gateway_before_the_provider_needs_the_name_of_another_credential(uri, provider, tmp_path, caller, end, objects):
+    provider.host = "api.provider.example"
+    with contextlib.ExitStack() as stack:
+        site = Site(tmp_path, types.SimpleNamespace(port=provider.server_port))
+        stack.callback(site.stop)
+        site.start(find_recipe("text", "before-provider"), caller)
+        assert (deliver_twice(uri, site.port, 2, "X-Api-Key"), provider.objects) == ([end, end], objects)

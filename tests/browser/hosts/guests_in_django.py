@@ -40,6 +40,12 @@ def order(request):
     return HttpResponse(str(next(runs)))
 
 
-guard = eval(f"idempotent(contract='double-submit', {os.environ['OPTIONS']})", {"idempotent": idempotent})
-urlpatterns = [path("sign-in", sign_in), path("expire", expire), path("orders", guard(order))]
+def deploy(request):
+    """Goes on to the next version of the route, which keeps the store."""
+    versions.pop(0)
+    return HttpResponse()
+
+
+versions = [eval(f"idempotent(contract='double-submit', {options})", {"idempotent": idempotent})(order) for options in os.environ["OPTIONS"].split(";")]
+urlpatterns = [path("sign-in", sign_in), path("expire", expire), path("deploy", deploy), path("orders", lambda request: versions[0](request))]
 make_server("127.0.0.1", int(os.environ["PORT"]), get_wsgi_application()).serve_forever()
