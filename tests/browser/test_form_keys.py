@@ -214,7 +214,7 @@ def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("former, resent", [(find_text(r"On a deployed route, add `(former_user=.*?)`"), "200 replayed"), ("", "200")])
+@pytest.mark.parametrize("former, resent", [(find_text(r"If the route had none, add `(former_user=.*?)`"), "200 replayed"), ("", "200")])
 def test_a_form_from_before_the_route_named_no_user_runs_again_unless_it_has_the_former_user(former, resent):
     with serve_guests("", f"{NO_USER}, {former}") as api:
         key, session = uuid.uuid4(), sign_in(api)
