@@ -47,21 +47,13 @@ def test_a_job_creates_one_object_only_without_its_librarys_retries(uri, provide
     assert (deliver_twice(uri, provider.server_port, retries), provider.objects) == (ends, objects)
 
 
-@pytest.mark.parametrize("names_host, end, objects", [(True, "409", 1), (False, "421", 0)])
-def test_a_gateway_before_the_provider_stops_the_retry_but_needs_its_host(uri, provider, tmp_path, names_host, end, objects):
+@pytest.mark.parametrize("names_host, header, caller, end, objects", [
+    (True, "Authorization", "", "409", 1), (False, "Authorization", "", "421", 0),
+    (True, "X-Api-Key", "caller header X-Api-Key", "409", 1), (True, "X-Api-Key", "", "400", 0)])
+def test_a_gateway_before_the_provider_stops_the_retry_but_needs_its_host_and_credential(uri, provider, tmp_path, names_host, header, caller, end, objects):
     provider.host = "api.provider.example"
     with contextlib.ExitStack() as stack:
         site = Site(tmp_path, types.SimpleNamespace(port=provider.server_port))
         stack.callback(site.stop)
-        site.start(find_recipe("text", "before-provider") if names_host else "")
-        assert (deliver_twice(uri, site.port, 2), provider.objects) == ([end, end], objects)
-
-
-@pytest.mark.parametrize("caller, end, objects", [("caller header X-Api-Key", "409", 1), ("", "400", 0)])
-def test_a_gateway_before_the_provider_needs_the_name_of_another_credential(uri, provider, tmp_path, caller, end, objects):
-    provider.host = "api.provider.example"
-    with contextlib.ExitStack() as stack:
-        site = Site(tmp_path, types.SimpleNamespace(port=provider.server_port))
-        stack.callback(site.stop)
-        site.start(find_recipe("text", "before-provider"), caller)
-        assert (deliver_twice(uri, site.port, 2, "X-Api-Key"), provider.objects) == ([end, end], objects)
+        site.start(find_recipe("text", "before-provider") if names_host else "", caller)
+        assert (deliver_twice(uri, site.port, 2, header), provider.objects) == ([end, end], objects)
