@@ -150,10 +150,10 @@ def test_a_silent_server_is_given_up_after_connect_timeout_or_with_the_context(k
         assert worker.ask("ready") == WORKS
 
 
-def has_unread_bytes(port):
-    """Whether a socket on that port has received more than the start of a record."""
+def has_unsent_bytes(port):
+    """Whether a client of that port has a backlog. The receiver's queue does not tell, because it can be full with few bytes."""
     rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
-    return any(int(row[1].partition(":")[2], 16) == port and int(row[4].partition(":")[2], 16) > 30_000 for row in rows)
+    return any(int(row[2].partition(":")[2], 16) == port and int(row[4].partition(":")[0], 16) > 30_000 for row in rows)
 
 
 class CloggingWire(Wire):
@@ -185,7 +185,7 @@ def test_a_large_record_passes_a_full_socket_with_and_without_tls(kind):
             assert worker.ask("open_store", uri + "&timeout=20s") == WORKS
             assert worker.ask("ship_large", order, 6 << 20) == "working"  # Linux buffers up to 4 MB for a sender.
             worker.send("go on")
-            wait_until(lambda wire=wire: wire.has_clogged.is_set() and has_unread_bytes(wire.port), 60, "a full socket")
+            wait_until(lambda wire=wire: wire.has_clogged.is_set() and has_unsent_bytes(wire.port), 60, "a full socket")
             wire.may_go_on.set()
             assert worker.read() is True
             assert not [text for text in worker.ask("list_warnings") if "appendonly" not in text]  # A second try would hide a fault.
