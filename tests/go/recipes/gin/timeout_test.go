@@ -146,6 +146,24 @@ func TestATimeoutBeforeGuardTxRollsBackAndLetsTheRetryRun(t *testing.T) {
 	}
 }
 
+// A context ends before those that derive from it, such as the one in which database/sql keeps a transaction.
+func TestAHandlerThatGivesUpAtTheDeadlineCommitsNothing(t *testing.T) {
+	deriveMany := func(c *gin.Context) { // That widens the gap.
+		for n := 0; n < 20_000 && c.Request.Context().Err() == nil; n++ {
+			_, cancel := context.WithCancel(c.Request.Context())
+			t.Cleanup(cancel)
+		}
+	}
+	for range 5 {
+		db, router := openDatabase(t), gin.New()
+		router.Use(idemgin.Wrap(openForOneUser(t).GuardTx(db), nil), insertRow, deriveMany)
+		first, retry := postLate(t, router, func(*gin.Context) {})
+		if rows := countRows(t, db); first != 500 || retry != 201 || rows != 1 {
+			t.Fatal(first, retry, rows)
+		}
+	}
+}
+
 func TestAnEmptySuccessIsReplayedAfterATimeoutHasAnsweredAHangUp(t *testing.T) {
 	router := gin.New()
 	ctx, hangUp := context.WithCancel(t.Context())
