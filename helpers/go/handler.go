@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -116,7 +117,7 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	if err == nil {
 		// With from.isOrdinary, Finish has run no SQL, so only Commit can reveal a failed or
 		// ended transaction. Let the switch below handle that error.
-		if err = tx.Commit(); err == nil || !from.isOrdinary {
+		if err = commitInTime(r.Context(), tx); err == nil || !from.isOrdinary {
 			return err
 		}
 	}
@@ -135,6 +136,15 @@ func (o Options) transact(db *sql.DB, work HandlerFunc, held *heldResponse, r *h
 	default:
 		return o.recordFailure(db, r)
 	}
+}
+
+// commitInTime fails if ctx has ended, because the work may have given up. sql.Tx.Commit checks only a
+// derived context, which ends a moment later.
+func commitInTime(ctx context.Context, tx *sql.Tx) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // isAborted reports whether an earlier statement has failed, after which PostgreSQL can only roll back.

@@ -1,10 +1,12 @@
 package idem_test
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"testing"
 
@@ -37,6 +39,29 @@ func TestOnTheMemoryStoreATransactionWorksWithSQLite(t *testing.T) {
 	expect(t, list(s.post("X-Fail", "1"), s.post(), s.post(), countRows(db)), list(500, 200, "200 replayed", 1))
 	expect(t, list(s.post("Idempotency-Key", ""), countRows(db)), list(200, 2))
 	s.log.await(t, `level=ERROR msg="idem: POST \"/charges\": EOF`)
+}
+
+func TestExactlyOnceCommitsNothingOfAKeylessRequestThatHasGivenUp(t *testing.T) {
+	_, db := startWithSQLite(t)
+	for _, uri := range []string{"memory:", findURI(t, "postgres")} {
+		i, _ := open(t, uri, idem.User(userID), idem.Required(false))
+		for range 5 {
+			ctx, hangUp := context.WithCancel(t.Context())
+			for range 20_000 { // Many children delay the end of the transaction's context.
+				_, cancel := context.WithCancel(ctx)
+				t.Cleanup(cancel)
+			}
+			handler := idem.ExactlyOnce(db, func(_ http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+				must(tx.Exec("INSERT INTO rows VALUES ('half done')"))
+				go hangUp()
+				<-r.Context().Done()
+				return nil
+			})
+			response := httptest.NewRecorder()
+			i.With(idem.Transaction()).Guard(handler).ServeHTTP(response, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
+			expect(t, list(response.Code, countRows(db)), list(500, 0))
+		}
+	}
 }
 
 func TestExactlyOnceRecordsNoHeaderOfOuterMiddleware(t *testing.T) {

@@ -146,9 +146,9 @@ func TestATimeoutBeforeGuardTxRollsBackAndLetsTheRetryRun(t *testing.T) {
 	}
 }
 
-// A context ends before those that derive from it, such as the one in which database/sql keeps a transaction.
+// The driver of mattn needs Idem's check of the context. That of modernc has its own.
 func TestAHandlerThatGivesUpAtTheDeadlineCommitsNothing(t *testing.T) {
-	deriveMany := func(c *gin.Context) { // That widens the gap.
+	deriveMany := func(c *gin.Context) { // Many children delay the end of the transaction's context.
 		for n := 0; n < 20_000 && c.Request.Context().Err() == nil; n++ {
 			_, cancel := context.WithCancel(c.Request.Context())
 			t.Cleanup(cancel)
