@@ -146,7 +146,7 @@ func TestATimeoutBeforeGuardTxRollsBackAndLetsTheRetryRun(t *testing.T) {
 	}
 }
 
-// The driver of mattn needs Idem's check of the context. That of modernc has its own.
+// mattn's SQLite driver commits even if the context has ended, so it needs Idem's check. modernc's checks the context itself.
 func TestAHandlerThatGivesUpAtTheDeadlineCommitsNothing(t *testing.T) {
 	deriveMany := func(c *gin.Context) { // Many children delay the end of the transaction's context.
 		for n := 0; n < 20_000 && c.Request.Context().Err() == nil; n++ {
