@@ -9,6 +9,7 @@ import sys
 import django.test
 import pytest
 from django.contrib.auth.models import User
+from django.http import HttpResponse
 from rest_framework import permissions, response, views
 from rest_framework.test import APIRequestFactory, force_authenticate
 
@@ -110,3 +111,19 @@ def test_a_replay_skips_a_permission_check_inside_the_guard(cleanup, checks_firs
     assert update() == 200
     members.clear()
     assert update() == status
+
+
+@pytest.mark.parametrize(("former_id", "answer"), [("pk", "alice"), ("account", "bob")])
+def test_a_former_user_that_is_not_the_old_function_replays_another_users_response(cleanup, former_id, answer):
+    cleanup.enter_context(django.test.override_settings(IDEM={"store": "memory:"}))
+    cleanup.callback(get_idem().close)
+    alice, bob = User(pk=1, username="alice"), User(pk=7, username="bob")
+    alice.account, bob.account = 7, 8
+
+    def order(person, **options):
+        request = django.test.RequestFactory().post("/", HTTP_IDEMPOTENCY_KEY="1")
+        request.user = person
+        return idempotent(**options)(lambda request: HttpResponse(request.user.username))(request).content.decode()
+
+    assert order(alice, user=lambda request: request.user.account) == "alice"
+    assert order(bob, user=lambda request: request.user.username, former_user=lambda request: getattr(request.user, former_id)) == answer
