@@ -208,7 +208,6 @@ report_advise(struct report *report)
 	report_judge_file(report);
 	warn_of_limits(report);
 	report_judge_findings(report);
-	report_judge_level(report);
 	if (has_traffic) {
 		report_make_rules(report);
 		report_judge_keyless(report);

@@ -1,29 +1,23 @@
 /* Describes the findings about who is calling. */
 #include "report/report.h"
 
+static const char after_renewal[] =
+	"A guard refuses such a retry if its key is a random UUID, and otherwise executes it again.";
+
 struct decision *
 report_judge_tenants(struct report *report, const struct summary *found)
 {
 	struct decision *decision = report_add_decision(
 		report, "host-ignored", "Tell tenants apart",
 		pool_printf("One scope was used on the hosts %s, and %s had the key of another host's "
-	                    "request. If these hosts are tenants, that is no retry, and a guard would %s. If "
+	                    "request. If these hosts are tenants, that is no retry, and a guard would refuse "
+	                    "it. If "
 	                    "they are names of one site, accept this.",
-	                    found->subjects, found->count > 0 ? found->requests : "no request has yet",
-	                    report->level >= IDEM_LEVEL_0_5 ? "refuse it"
-	                                                    : "give it the other tenant's response"));
+	                    found->subjects, found->count > 0 ? found->requests : "no request has yet"));
 
 	decision->tenant = report->forwarded_hosts ? "X-Forwarded-Host" : "host";
 	decision->place = found->findings->path;
 	return decision;
-}
-
-static const char *
-describe_renewal(const struct report *report)
-{
-	return report->level >= IDEM_LEVEL_0_5 ? "A guard refuses such a retry if its key is a random UUID, "
-	                                         "and otherwise executes it again."
-	                                       : "A guard executes such a retry again.";
 }
 
 struct decision *
@@ -41,7 +35,7 @@ report_judge_jwts(struct report *report, const struct summary *found)
 	decision = report_add_decision(report, "token-expires", "Name callers by their token's subject",
 	                               pool_printf("Clients renew their JWTs, so a retry with a new token "
 	                                           "looks like another caller. %s %s",
-	                                           describe_renewal(report), cure));
+	                                           after_renewal, cure));
 	decision->place = found->findings->path;
 	return suggest_option(report, decision, "token",
 	                      pool_printf("%s issuer=ISSUER audience=AUDIENCE",
@@ -56,7 +50,7 @@ report_judge_credentials(struct report *report, const struct summary *found)
 		pool_printf("%s repeated a key with a new credential, and so as another caller. %s Let Idem "
 	                    "ask your API's route for the current user who is calling. If these really were "
 	                    "different callers, accept this.",
-	                    found->requests, describe_renewal(report)));
+	                    found->requests, after_renewal));
 
 	decision->place = found->findings->path;
 	return suggest_option(report, decision, "whoami", "/PATH/OF/CURRENT/USER /id");

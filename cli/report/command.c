@@ -49,7 +49,6 @@ report_gather_options(struct report *report)
 {
 	struct options *options = &report->options;
 	const struct options *newest = report_get_settings(report);
-	const char *level;
 
 	options_read_command(options, &report->given);
 	report_hide_secrets(report);
@@ -65,9 +64,6 @@ report_gather_options(struct report *report)
 	}
 	report->has_api_words =
 		!report->for_nginx && (report->file != NULL || options_set_anywhere(options, "caller route"));
-	level = options_find(options, "defaults");
-	if (level == NULL || !idem_level_parse(level, &report->level))
-		report->level = report->history.newest->level;
 }
 
 static bool

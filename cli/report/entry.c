@@ -20,8 +20,7 @@ static const struct {
                {MEMBER(caller)},      {MEMBER(auth)},       {MEMBER(credential)},  {MEMBER(key)},
                {MEMBER(digest)},      {MEMBER(secret_id)},  {MEMBER(request_id)},  {MEMBER(host)},
                {MEMBER(traits)},      {MEMBER(key_header)}, {MEMBER(failure)},     {MEMBER(warnings)},
-               {MEMBER(defaults)},    {MEMBER(store)},      {MEMBER(gateway)},     {MEMBER(settings)},
-               {MEMBER(options)}};
+               {MEMBER(store)},       {MEMBER(gateway)},    {MEMBER(settings)},    {MEMBER(options)}};
 
 enum { MEMBERS = sizeof members / sizeof *members };
 

@@ -13,7 +13,7 @@ struct entry {
 	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
 		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id, *seconds,
 		*label, *traceparent;
-	const char *host, *traits, *key_header, *failure, *warnings, *defaults, *store, *gateway, *settings,
+	const char *host, *traits, *key_header, *failure, *warnings, *store, *gateway, *settings,
 		*options;    /* since 0.5 */
 	uint32_t second;     /* Unix time */
 	uint64_t hash;       /* equal for copies of one line */

@@ -207,8 +207,8 @@ judge_ttls(struct report *report)
 static void
 judge_command(struct report *report)
 {
-	static const char *const names[] = {"scope", "token",    "whoami", "defaults",
-	                                    "guard", "contract", "caller", "route"};
+	static const char *const names[] = {"scope",    "token",  "whoami", "guard",
+	                                    "contract", "caller", "route"};
 	const struct settings *newest = report->history.newest;
 
 	if (newest->options.first == NULL && !is(newest->id, ""))

@@ -227,8 +227,6 @@ report_print_json(const struct report *report)
 		set(json_object_get(all, "warnings"), NULL, text_json(report->retold.all[i]));
 	if (report->file_note != NULL)
 		set(json_object_get(all, "warnings"), NULL, text_json(report->file_note));
-	if (report->level_note != NULL)
-		set(json_object_get(all, "warnings"), NULL, text_json(report->level_note));
 	set(all, "recommendation",
 	    report->command == NULL
 	            ? json_null()

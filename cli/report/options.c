@@ -111,7 +111,7 @@ options_set_anywhere(const struct options *options, const char *names)
 bool
 option_affects_requests(const struct serve_option *option)
 {
-	return names_have("upstream upstream-timeout trusted-proxy max-body guard route defaults contract "
+	return names_have("upstream upstream-timeout trusted-proxy max-body guard route contract "
 	                  "caller former-caller scope token whoami set set-file",
 	                  option->name);
 }

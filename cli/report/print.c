@@ -113,8 +113,6 @@ print_verdict(const struct report *report)
 	if (open == 0)
 		put_paragraph("", "\"Ready\" means that this log shows no problem. What it could not show is "
 		                  "listed below.");
-	if (report->level_note != NULL)
-		put_paragraph("", report->level_note);
 	put_markup("</header>\n", "");
 }
 
@@ -467,15 +465,6 @@ print_recommendation(const struct report *report)
 		                      ? "If you accept all of that as it is, run:"
 		                      : "Run this, or save it with \"idem report --write-config FILE\":",
 		              report->whole_command);
-		/*
-		 * End with only the new options, because scripts written for version 0.4 append the last
-		 * paragraph to their own options.
-		 */
-		if (report->level < IDEM_LEVEL_0_5 && report->given.count == 0 && !layout_is_html) {
-			put_text("\n");
-			print_command("Or give your own command these options in place of \"--observe\":",
-			              report->command);
-		}
 	}
 }
 

@@ -21,7 +21,7 @@
 #define EXAMPLES_PER_DECISION 3
 #define NAMES_SHOWN 5
 #define CLAIM_PREFIX "claim:"
-#define CALLER_CURES "scope fallback_scope token token_claim token_type whoami"
+#define CALLER_CURES "scope fallback_scope token token_claim whoami"
 #define API_CURES "upstream upstream-host upstream-name upstream-ca"
 #define TENANT_CURES "scope fallback_scope namespace"
 #define KEY_CURES "key_syntax key_format key_length"
@@ -113,7 +113,7 @@ struct finding {
 	const char *code, *subject;
 	const char *path;  /* a route such as "POST /users/{id}", or a path prefix */
 	const char *route; /* the route that served the first request or would match it, or NULL */
-	/* IDEM_WARN_COUNT if the finding is not a warning, or is a warning from a later version */
+	/* IDEM_WARN_COUNT if the finding is not a warning, or is a warning that this version lacks */
 	enum idem_warning warning;
 	const struct settings *settings; /* NULL: the finding holds under any settings */
 	/* largest: the most bytes or seconds of a request that exceeded a limit */
@@ -228,9 +228,7 @@ struct report {
 	struct words removed_lines, added_lines;
 	/* the recommended options for routes; the member "sets" has those for path prefixes */
 	struct options route_rules;
-	enum idem_level level;
-	const char *level_note; /* a note for a user who has selected no level, or NULL */
-	struct words retold;    /* warnings that a decision already covers; they appear only in the JSON */
+	struct words retold; /* warnings that a decision already covers; they appear only in the JSON */
 	struct words warnings, unguarded, sets, directives;
 	uint64_t keys_guarded, preventable, refuses, unrandom_keys;
 	/* retries that a guard holds back because of a doubt, although they may not be duplicates */
@@ -376,7 +374,6 @@ void report_change_route(const struct report *report, struct options *changes, c
                          const char *name, const char *value);
 /* warnings.c: describes the warnings that the gateway has logged. */
 struct decision *report_judge_warnings(struct report *report, const struct summary *found);
-void report_judge_level(struct report *report);
 /* evidence.c: opens decisions where the logs are not enough evidence. */
 void report_judge_evidence(struct report *report);
 /*
@@ -394,8 +391,8 @@ void report_judge_keyless(struct report *report);
 /* unknowns.c */
 void report_list_unknowns(struct report *report);
 /*
- * command.c: report_gather_options() sets report->options and report->level.  Call report_write_commands()
- * after report_make_rules().
+ * command.c: report_gather_options() sets report->options.  Call report_write_commands() after
+ * report_make_rules().
  */
 void report_gather_options(struct report *report);
 void report_write_commands(struct report *report);

@@ -1,7 +1,6 @@
 /*
- * Finds the rules that keep a guard from refusing any logged operation that the API accepted.  From level 0.5
- * on, the guard may refuse a few such requests, called strays, rather than leave their path unguarded for
- * everybody.
+ * Finds the rules that keep a guard from refusing any logged operation that the API accepted.  The guard may
+ * refuse a few such requests, called strays, rather than leave their path unguarded for everybody.
  *
  * A rule either makes keys optional or keeps a path observed.  No rule changes the scope or the namespace,
  * because the log does not show whether callers would then share their keys, what a contract has set, or
@@ -18,8 +17,8 @@
 #define BLOCKED_PATHS_MAX 20
 
 /*
- * From level 0.5 on, a path is guarded despite its refusals if they are rare ("strays"): at most one in
- * STRAY_SHARE requests, or a single refusal among at least FEW requests.
+ * A path is guarded despite its refusals if they are rare ("strays"): at most one in STRAY_SHARE requests,
+ * or a single refusal among at least FEW requests.
  */
 #define STRAY_SHARE 100
 #define FEW 10
@@ -310,10 +309,9 @@ is_outdated(const struct need *need, const char *path)
 }
 
 static bool
-are_strays(const struct report *report, uint64_t count, uint64_t requests)
+are_strays(uint64_t count, uint64_t requests)
 {
-	return report->level >= IDEM_LEVEL_0_5 &&
-	       (count * STRAY_SHARE <= requests || (count == 1 && requests >= FEW));
+	return count * STRAY_SHARE <= requests || (count == 1 && requests >= FEW);
 }
 
 /*
@@ -373,7 +371,7 @@ weigh_needs(struct report *report, const struct row *row)
 		[RESUBMITTED] = &report->submits_held_back,
 		[HELD_BACK] = &place->held_back,
 		[TURNED_AWAY] = &place->turned_away,
-		[REJECTED] = report->level >= IDEM_LEVEL_0_5 ? &place->turned_away : &place->blocking,
+		[REJECTED] = &place->turned_away,
 		[BLOCKING] = &place->blocking,
 	};
 
@@ -406,7 +404,7 @@ weigh_needs(struct report *report, const struct row *row)
 	}
 	if (place->blocking == 0)
 		return;
-	if (place->blocked_paths <= BLOCKED_PATHS_MAX && are_strays(report, place->blocking, requests)) {
+	if (place->blocked_paths <= BLOCKED_PATHS_MAX && are_strays(place->blocking, requests)) {
 		place->strays = place->blocking;
 		place->blocking = 0;
 		place->blame = NULL;

@@ -166,9 +166,6 @@ history_note(struct history *history, const struct entry *entry, uint32_t file)
 	}
 	if (history->newest == NULL || entry->second >= history->newest->span.last)
 		history->newest = settings;
-	settings->lacks_level |= is(entry->defaults, "off");
-	if (!is(entry->defaults, "") && !idem_level_parse(entry->defaults, &settings->level))
-		settings->level = IDEM_LEVEL_0_5; /* an unknown level is from a later version */
 	if (settings->options.first == NULL && !is(entry->options, ""))
 		take_piece(settings, entry->options);
 	if (!is(entry->store, ""))

@@ -5,7 +5,6 @@
 #ifndef IDEM_CLI_REPORT_SETTINGS_H
 #define IDEM_CLI_REPORT_SETTINGS_H
 
-#include "http/defaults.h"
 #include "report/entry.h"
 #include "report/options.h"
 #include "report/table.h"
@@ -35,9 +34,7 @@ struct settings {
 	/* how often a gateway switched back to these settings, counted at most once per second */
 	size_t returns;
 	uint32_t last_return; /* the Unix time of the last switch back to these settings */
-	enum idem_level level;
-	bool lacks_level; /* a request was served without a level */
-	bool guards;      /* a request was guarded under these settings */
+	bool guards;          /* a request was guarded under these settings */
 	/* the number of observed or guarded requests, and how many of them may have succeeded */
 	uint64_t watched, succeeded;
 	struct options options; /* empty until the log has shown all options */

@@ -42,12 +42,9 @@ judge_errors(struct report *report, const struct summary *found)
 		"Risky, and only for an API that you cannot change: this releases the key after every "
 		"such error, so an effect before the error is repeated. With such a list, "
 		"Retry-After no longer releases a 503.";
-	for (const struct finding *each = found->findings; each != NULL; each = each->next) {
+	for (const struct finding *each = found->findings; each != NULL; each = each->next)
 		suggest_setting(report, decision, each, "retryable",
 		                list_retryable(report, found->findings, each->path));
-		if (report->level < IDEM_LEVEL_0_5)
-			suggest_setting(report, decision, each, "status_lists", "independent");
-	}
 	return decision;
 }
 
@@ -311,8 +308,7 @@ const struct topic_row topics[TOPICS] = {
                            .is_cured_by_route = true},
 	[RETRY_BLOCKED] = {judge_blocked_retries, "retries-blocked", .cures = "max_response",
                            .is_cured_by_route = true},
-	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed",
-                              .cures = "guard route methods store ttl defaults"},
+	[DUPLICATE_MISSED] = {judge_missed, "duplicates-missed", .cures = "guard route methods store ttl"},
 	[BODY_TOO_LARGE] = {judge_bodies, "body-too-large", .cures = "client_max_body_size",
                             .failure = "body-too-large", .is_refusal = true},
 	[HEADER_TOO_LARGE] = {judge_headers, "header-too-large", .cures = "large_client_header_buffers",

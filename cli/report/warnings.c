@@ -83,7 +83,7 @@ suggest_options(const struct report *report, struct decision *decision, const st
 	}
 }
 
-/* An unknown warning, from a later version, opens a decision, because its harm is unknown. */
+/* An unknown warning, from another version, opens a decision, because its harm is unknown. */
 static void
 judge_by_row(struct report *report, const struct finding *first)
 {
@@ -158,7 +158,6 @@ judge_warning(struct report *report, const struct finding *first)
 			judge_by_row(report, first);
 		break;
 	case IDEM_WARN_KEY_NOT_FOUND: /* see the topic OTHER_KEY */
-	case IDEM_WARN_LEVEL_MISSING: /* see report_judge_level() */
 	case IDEM_WARN_ROUTE_MISSING: /* see the count OUTSIDE */
 		break;
 	default:
@@ -178,28 +177,4 @@ report_judge_warnings(struct report *report, const struct summary *found)
 		}
 	words_free(&judged);
 	return NULL;
-}
-
-static bool
-lacks_level(const struct report *report)
-{
-	const char *silenced = options_find(&report->options, "silence");
-
-	for (const struct finding *each = report->findings[GATEWAY_WARNING]; each != NULL; each = each->next)
-		if (each->warning == IDEM_WARN_LEVEL_MISSING)
-			return true;
-	/*
-	 * Version 0.5.0 does not log IDEM_WARN_LEVEL_MISSING, so infer that warning from the options that it
-	 * logs.
-	 */
-	return report->history.newest->lacks_level && report->options.first != NULL &&
-	       !options_set_anywhere(&report->options, "defaults") &&
-	       (silenced == NULL || !names_have(silenced, idem_warning_code(IDEM_WARN_LEVEL_MISSING)));
-}
-
-void
-report_judge_level(struct report *report)
-{
-	if (lacks_level(report))
-		report->level_note = make_sentences(word(report, IDEM_WARN_LEVEL_MISSING, "", ""));
 }

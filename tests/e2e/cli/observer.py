@@ -61,8 +61,8 @@ class User:
                 finally:
                     process.kill()
 
-    def observe(self, *options, upstream=None, without=""):
-        command = OBSERVE.replace("http://127.0.0.1:9000", upstream or f"http://127.0.0.1:{self.api.port}").replace(without, "")
+    def observe(self, *options, upstream=None):
+        command = OBSERVE.replace("http://127.0.0.1:9000", upstream or f"http://127.0.0.1:{self.api.port}")
         return self.gateway(f"{command} {shlex.join(options)}", **{f"IDEM_SERVE_{name}": value for name, value in self.settings.items()})
 
     def shell(self, command, code=0):

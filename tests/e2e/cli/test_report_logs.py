@@ -144,8 +144,8 @@ def test_a_change_vouches_for_nothing_that_it_cannot_cure_or_has_not_met(members
 
 
 def test_earlier_traffic_does_not_make_refusals_rare():
-    log = [under("defaults=0.5", second) for second in range(300)]
-    assert decisions(report([*log, under("defaults=0.5&token=k", 300, result="invalid", code="token-invalid")])) == ["path-unguarded"]
+    log = [under("listen=1", second) for second in range(300)]
+    assert decisions(report([*log, under("listen=1&token=k", 300, result="invalid", code="token-invalid")])) == ["path-unguarded"]
 
 
 def test_tenants_are_found_before_their_keys_collide_and_get_one_scope():

@@ -229,18 +229,3 @@ def test_events_with_renewed_opaque_tokens_need_their_senders_name(user):
         deliver("2", "ann")
     with user.switch_on():
         user.retry_as_two_callers(deliver)
-
-
-def test_a_forgotten_level_is_named_once_below_the_verdict(user):
-    with user.observe("--guard", "/a", "--guard", "/b", without="--defaults 0.5"):
-        for target in ("/a", "/b"):
-            user.post(new_key(), target=target)
-    log = user.home / "idem.log"
-    for lines in (log.read_text(), log.read_text().replace("level-missing", "")):  # Version 0.5.0 logs no such warning.
-        log.write_text(lines)
-        verdict, rest = user.read_ready_report().split("double executions")
-        assert "--defaults 0.5" in verdict and "executed again" in verdict and "--defaults" not in rest
-        assert sum("--defaults 0.5" in text for text in user.report()["warnings"]) == 1
-    with user.observe():
-        user.post(new_key())
-    assert "no level" not in user.read_ready_report()

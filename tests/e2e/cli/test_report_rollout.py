@@ -34,7 +34,7 @@ class Traffic:
         self.post(agent, f"{path}?gate={key}", key)
 
     def refusals(self):
-        return [answer.body for answer in self.answers if answer and b'"code"' in answer.body]
+        return [json.loads(answer.body)["code"] for answer in self.answers if answer and b'"code"' in answer.body]
 
     def prevented(self):
         return len(self.answers) - (self.tally.count() - self.before)
@@ -75,7 +75,7 @@ def through_shell(text):
 @pytest.fixture
 def roll_out(serve, tally, tmp_path):
     """Returns the observed log, its report and that of the guarded log. Both gateways have one store."""
-    def run(clients, *options, whole=False, refused=()):
+    def run(clients, *options, refused=()):
         def start(name, *words):
             (tmp_path / name).mkdir()
             with serve(*words, "--log-format", "json", "--store", f"lmdb:{tmp_path}/keys", scope=None, directory=tmp_path / name) as gateway:
@@ -85,20 +85,16 @@ def roll_out(serve, tally, tmp_path):
 
         log, traffic, observed = start("observed", *options, "--observe")
         assert traffic.prevented() == 0
-        if whole:
-            words = through_shell(last_paragraph(log, "--", "idem", "serve", "--observe", "on", *options))[2:]
-        else:
-            words = [*options, *through_shell(last_paragraph(log))]
+        words = through_shell(last_paragraph(log, "--", "idem", "serve", "--observe", "on", *options))[2:]
         _, traffic, guarded = start("guarded", *words)
-        assert [json.loads(body)["code"] for body in traffic.refusals()] == list(refused)
+        assert traffic.refusals() == list(refused)
         assert traffic.prevented() == observed["recommendation"]["prevents"] == guarded["duplicates"]["prevented"]
         return log, observed, guarded
     return run
 
 
-@pytest.mark.level("off", reason="it recommends directives for a gateway before level 0.5")
-def test_the_report_finds_all_duplicates_and_its_options_and_directives_refuse_nobody(roll_out, nginx, tally):
-    log, report, guarded = roll_out(five_clients, "--defaults", "0.4", "--guard", "/api/")
+def test_the_report_finds_all_duplicates_and_its_options_and_directives_refuse_only_duplicates(roll_out, nginx, tally):
+    log, report, guarded = roll_out(five_clients, "--guard", "/api/", refused=["caller-changed"] * 2)
 
     assert {row["client"]: (row["with_key"], row["duplicates"]["keyed"], row["duplicates"]["keyless"], row["keys_reused"], row["credential_changed"])
             for row in report["clients"]} == \
@@ -107,17 +103,17 @@ def test_the_report_finds_all_duplicates_and_its_options_and_directives_refuse_n
         assert (each["duplicates"]["keyed"], each["duplicates"]["keyless"], each["in_doubt"]) == (6, 5, 0)
     assert [tuple(row.values()) for row in report["refusals"]] == [
         (8, "key-missing", "POST /api/payments", "keyless"), (4, "scope-missing", "POST /api/cart", "cookies"),
-        (2, "key-reused", "POST /api/orders/{id}", "reusing")]
+        (2, "caller-changed", "POST /api/payments", "renewing"), (2, "key-reused", "POST /api/orders/{id}", "reusing")]
     assert [row["route"] for row in report["unguarded_keys"]] == ["POST /API/payments"]
-    assert report["recommendation"]["prevents"] == 3
-    assert re.search(r"/api/cart.*--whoami.*/api/orders/.*8 requests without a key.*--token", " ".join(report["recommendation"]["unguarded"]))
+    assert report["recommendation"]["prevents"] == 5
+    assert re.search(r"optional on /api/.*8 requests had none.*/api/cart.*--whoami.*/api/orders/", " ".join(report["recommendation"]["unguarded"]))
+    assert [each["options"][0] for each in report["decisions"] if each["code"] == "caller-changed"] == ["--whoami"]
 
     own = f"idempotency_scope $http_authorization required; proxy_pass http://127.0.0.1:{tally.port}; }}"
     traffic = five_clients(Traffic(nginx(("location / { }" + last_paragraph("--nginx", log)).replace("}", own)), tally))
-    assert traffic.refusals() == [] and traffic.prevented() == 3
+    assert traffic.refusals() == ["caller-changed"] * 2 and traffic.prevented() == 5
 
 
-@pytest.mark.level("off", reason="at level 0.5, the report prints a whole command instead of options")
 def test_rules_hold_for_odd_paths_contracts_and_doubts(roll_out):
     def clients(traffic):
         for path in ("/a//x/../%62", "/a/it's$(id);%20{", "/a/caf%C3%A9", "/a/caf\xe9", "/a/files/a1b2c3", "/a/n%0Al", "/a/" + "long" * 900):
@@ -154,7 +150,7 @@ def test_the_whole_command_replaces_earlier_rules_and_a_stray_request_spares_kno
         traffic.time_out_and_retry("good", "/pay/mended")
         return traffic
 
-    log, report, _ = roll_out(clients, "--set=/pay required=on", "--set", "/pay/mended idempotency=keys observe", "--set", "label='$uri x'", whole=True)
+    log, report, _ = roll_out(clients, "--set=/pay required=on", "--set", "/pay/mended idempotency=keys observe", "--set", "label='$uri x'")
     assert report["recommendation"]["prevents"] == 2
     assert report["warnings"][0].startswith("THE GUARD STAYS OFF for /*")
     assert "Your --set '/pay required=on' is replaced" in idem("report", log, "--", "idem", "serve", "--set=/pay required=on")

@@ -46,7 +46,7 @@ def test_a_command_that_lacks_an_observed_option_gets_it(user):
     assert "This refuses 1 " in text
     with user.observe(option, value.replace("/PATH/OF/CURRENT/USER", "/me")):
         user.post(new_key())
-    command = f"{REPORT} -- idem serve --defaults 0.5 -u http://127.0.0.1:{user.api.port}"
+    command = f"{REPORT} -- idem serve -u http://127.0.0.1:{user.api.port}"
     assert "Observe with this --scope first" in user.shell(command + " --scope '$host'")
     for report in (REPORT, command):
         with user.switch_on(report):
@@ -157,7 +157,7 @@ def test_leaving_the_memory_store_settles_its_decision(user):
 def test_a_command_with_an_option_that_was_not_observed_is_not_ready(user):
     with user.observe():
         user.post(new_key())
-    for option in ("--scope x", "--token keys.json", "--whoami '/me /id'", "--defaults 0.4", "--guard /pay", "--contract '/pay stripe'"):
+    for option in ("--scope x", "--token keys.json", "--whoami '/me /id'", "--guard /pay", "--contract '/pay stripe'"):
         text = user.shell(f"{REPORT} -- idem serve {option}")
         assert text.startswith("Not ready") and f"Observe with this {option.split()[0]} first" in text
 
@@ -171,7 +171,7 @@ def test_changed_settings_are_reported_only_if_a_guard_was_on(user, observes):
     assert ("warned of settings-changed" in user.read_ready_report()) == (observes == "off")
 
 
-def test_a_few_strays_leave_the_path_guarded_from_level_0_5_on(user):
+def test_a_few_strays_leave_the_path_guarded(user):
     with user.observe():
         for number in range(20):
             user.post(f"k-{number}")
@@ -181,8 +181,8 @@ def test_a_few_strays_leave_the_path_guarded_from_level_0_5_on(user):
     assert "This refuses 2 " in user.shell(REPORT)
     with user.switch_on():
         user.retry_as_two_callers()
-    with user.observe("--defaults", "0.4"):
-        user.post("later")
+    with user.observe():
+        user.post("k-8", body=b"other")
     assert "--set '/pay idempotency=keys observe'" in user.decide("path-unguarded")[0]
 
 
