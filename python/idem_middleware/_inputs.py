@@ -1,8 +1,8 @@
 """Encodes a job's arguments so that every delivery of a message finds its record.
 
-The encoding is the JSON of version 0.7.0, because workers of that version may share the store. It
-differs only in what could change between deliveries: sets are sorted, and values from default
-factories such as datetime.now are left out. Stored fingerprints depend on this encoding.
+The encoding is the JSON of to_json(). It differs only in what could change between deliveries: sets
+are sorted, and values from default factories such as datetime.now are left out. Stored fingerprints
+depend on this encoding.
 """
 
 import contextlib

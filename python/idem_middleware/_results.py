@@ -61,7 +61,7 @@ class Value(NamedTuple):
     is_for_duplicates: bool = False
     """If true, the first call returns the job's original object, and only duplicates decode `data`.
 
-    Programs written for Idem 0.7.0 use that object's attributes. A job with a transaction always
+    So the first caller can use the attributes of an SDK's object. A job with a transaction always
     returns the decoded data.
     """
 

@@ -10,10 +10,11 @@ import flask_smorest
 import marshmallow
 import pydantic
 import pytest
+import sqlalchemy
 from sqlalchemy import orm
 
 from idem_middleware.flask import idempotent, install
-from tools import list_codes
+from tools import list_codes, refuses
 
 ADA = {"name": "Ada", "secret": "1"}
 HIDDEN_TWICE = [({"name": "Ada"}, False), ({"name": "Ada"}, True)]
@@ -101,3 +102,68 @@ def test_a_filter_of_responses_hides_a_field_if_it_makes_one_first(app):
         return response
 
     assert post_twice(app) == HIDDEN_TWICE
+
+
+# ---- a decorator that uses the session of a transaction ----
+
+
+@pytest.fixture
+def session(tmp_path):
+    engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop")
+    with engine.begin() as connection:
+        connection.exec_driver_sql("CREATE TABLE users (id int)")
+    session = orm.scoped_session(orm.sessionmaker(engine))
+    yield session
+    session.remove()
+    engine.dispose()
+
+
+def insert(session):
+    session.execute(sqlalchemy.text("INSERT INTO users VALUES (1)"))
+
+
+def count_committed(session):
+    with session.get_bind().connect() as connection:
+        return connection.exec_driver_sql("SELECT count(*) FROM users").scalar()
+
+
+def commit_after(session, view):
+    def commit():
+        result = view()
+        session.commit()
+        return result
+
+    return commit
+
+
+@pytest.mark.parametrize("library", sorted(SCHEMAS.keys() - {"pydantic"}))
+def test_an_own_decorator_above_a_schema_and_a_transaction_is_refused_before_the_work(app, session, library):
+    view = idempotent(user=lambda: 7, transaction=session)(lambda: pytest.fail("The view has run."))
+    app.post("/users")(commit_after(session, SCHEMAS[library][0](view)))
+    for _ in range(2):
+        with refuses("above the schema's decorator"):
+            post_twice(app)
+
+
+@pytest.mark.parametrize("library", SCHEMAS)
+def test_an_own_decorator_may_commit_once_the_guard_stands_above_the_schema(app, session, library):
+    schema, user = SCHEMAS[library]
+    view = idempotent(user=lambda: 7, transaction=session, silence=["check-skipped"])(schema(lambda: insert(session) or user))
+    app.post("/users")(commit_after(session, view))
+    assert (post_twice(app), count_committed(session)) == (HIDDEN_TWICE, 1)
+
+
+@pytest.mark.parametrize("step", ["commit", "rollback", "close", "remove"])
+def test_a_decorator_that_formats_a_model_cannot_end_its_transaction(app, session, step):
+    view = idempotent(user=lambda: 7, transaction=session)(lambda: insert(session) or Model(**ADA))
+
+    @app.post("/users")
+    def format_and_audit():
+        user = view()
+        getattr(session, step)()
+        insert(session)
+        return user.model_dump()
+
+    with pytest.raises(Exception, match=r"instead of commit|has ended the view's transaction"):
+        post_twice(app)
+    assert count_committed(session) == 0

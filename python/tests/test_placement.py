@@ -1,12 +1,7 @@
 """The guards of Django and Flask among other guards, decorators and permission checks."""
 
-import concurrent.futures
-import contextlib
-import contextvars
 import functools
 import http
-import runpy
-import sys
 import types
 
 import django.test
@@ -21,7 +16,6 @@ from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse, HttpResponseRedirect
 from django.utils.decorators import method_decorator
 from django.views import View
-from flask import make_response
 from sqlalchemy import orm
 
 import idem_middleware.django
@@ -151,176 +145,21 @@ def test_a_decorator_that_answers_any_error_with_400_denies_no_replay(open_shop,
     assert [shop.post(), shop.post()] == ["200", "200 replayed"]
 
 
-def add_header(view):
-    response = view()
-    response.headers["X-Shop"] = "1"
-    return response
-
-
-def set_status(view):
-    response: flask.Response = flask.current_app.ensure_sync(view)()
-    if flask.request.method == "POST":
-        response.status_code = 202
-    return response
-
-
-def convert(view):
-    return flask.make_response(view())
-
-
-def convert_later(view):
-    result = view()
-    result = flask.make_response(result)
-    return result
-
-
-def pass_arguments(view):
-    return view(*flask.request.args.getlist("none"))
-
-
-def hide_secret(result):
-    return {"name": result["name"]} if isinstance(result, dict) else result
-
-
-def convert_by_name(view):
-    return make_response(view())
-
-
-filter_by_namesake = types.FunctionType(convert_by_name.__code__, {"make_response": hide_secret})
-
-
-def filter_by_local_namesake(view, make_response=hide_secret):
-    return make_response(view())
-
-
-def filter_and_print(view):
-    result = view()
-    print(f"{' '}")  # noqa: RUF001 (Python 3.11 cannot unparse this no-break space.)
-    return hide_secret(result)
-
-
-def add_header_if_possible(view):
-    result = view()
-    with contextlib.suppress(AttributeError):
-        result.headers["X-Shop"] = "1"
-    return result
-
-
-def filter_by_helper(view):
-    result = hide_secret(view())
-    if "debug" in flask.request.args:
-        result.headers["X-Shop"] = "1"
-    return result
-
-
-def filter_unless_response(view):
-    result = view()
-    try:
-        result.headers["X-Shop"] = "1"
-    except AttributeError:
-        result.pop("secret")
-    return result
-
-
-def add_header_to_debug(view):
-    response = view()
-    if "debug" in flask.request.args:
-        response.headers["X-Shop"] = "1"
-    return response
-
-
-def call_in_thread(view):
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        return pool.submit(contextvars.copy_context().run, view).result()
-
-
-def wrap_route(shop, *wrappers):
-    """The innermost comes first."""
-    (endpoint,) = shop.app.view_functions.keys() - {"static"}
-    for wrapper in wrappers:
-        shop.app.view_functions[endpoint] = functools.partial(wrapper, shop.app.view_functions[endpoint])
-
-
 @only("flask")
 @pytest.mark.parametrize("result", [{}, [], "done", b"done", ({}, 201), (flask.Response(), 201)])
-@pytest.mark.parametrize("wrappers", [(add_header, set_status), (set_status, convert, add_header), (set_status, convert_later)])
-def test_decorators_that_need_a_response_get_one_and_run_once(open_shop, result, wrappers):
-    def commit(view):
-        events.append("begin")
-        result = view()
-        events.append("commit")
-        return result
-
-    shop, events = open_shop(), []
-    shop.work = lambda: events.append("work") or result
-    wrap_route(shop, commit, *wrappers)
-    assert (shop.post(), events) == ("202", ["begin", "work", "commit"])
-    assert (shop.post(), list_codes()) == ("202 replayed", ["wrong-form"])
+def test_a_decorator_can_change_the_response_that_it_makes(open_shop, result):
+    shop = open_shop()
+    shop.work = lambda: result
+    decorate_route(shop, lambda result: flask.make_response(flask.make_response(result), 202))
+    assert ([shop.post(), shop.post()], list_codes()) == (["202", "202 replayed"], [])
 
 
 @only("flask")
-@pytest.mark.parametrize(
-    "wrappers",
-    [
-        (filter_by_helper,),
-        (filter_unless_response,),
-        (add_header_to_debug, filter_by_namesake),
-        (add_header_to_debug, filter_by_local_namesake),
-        (filter_and_print,),
-        (add_header_to_debug, filter_by_helper),
-        (filter_by_helper, convert, add_header),
-        (add_header_to_debug, call_in_thread, filter_by_helper),
-        (add_header_to_debug, eval("lambda view: hide_secret(view())")),  # It has no source.
-    ],
-)
-def test_a_filter_gets_the_data_even_if_a_decorator_might_need_a_response(open_shop, wrappers):
+def test_a_filter_above_the_guard_hides_a_field(open_shop):
     shop = open_shop()
     shop.work = lambda: {"name": "Ada", "secret": "1"}
-    wrap_route(shop, *wrappers)
-    assert (shop.request().body, list_codes()) == (b'{"name":"Ada"}\n', [])
-
-
-@only("flask")
-def test_a_decorator_that_can_do_without_a_response_gets_the_data(open_shop):
-    shop = open_shop()
-    shop.work = dict
-    wrap_route(shop, add_header_if_possible)
-    assert (shop.post(), list_codes()) == ("200", [])
-
-
-@only("flask")
-def test_a_second_call_in_a_decorators_line_is_told_apart_from_python_3_11(open_shop):
-    shop = open_shop()
-    shop.work = dict
-    wrap_route(shop, pass_arguments, set_status)
-    assert shop.post() == ("202" if sys.version_info >= (3, 11) else "500")
-
-
-@only("flask")
-def test_reading_a_decorator_survives_lazy_modules_and_unindented_comments(open_shop, tmp_path, monkeypatch):
-    class Lazy(types.ModuleType):
-        def __getattr__(self, name):
-            raise ImportError
-
-    (tmp_path / "own.py").write_text("if True:\n    def wrap(view):\n# comment\n        return view()\n")
-    shop = open_shop()
-    shop.work = dict
-    wrap_route(shop, runpy.run_path(str(tmp_path / "own.py"))["wrap"], set_status)
-    with monkeypatch.context() as patch:
-        patch.setitem(sys.modules, "lazy", Lazy("lazy"))
-        answer = shop.post()
-    assert answer == "202"
-
-
-@only("flask")
-def test_a_filter_gets_the_data_after_its_file_was_edited(open_shop, tmp_path):
-    source, file = "def wrap(view):\n    result = view()\n    {}\n    return result\n", tmp_path / "own.py"
-    file.write_text(source.format("if type(result) is dict: result.clear()"))
-    shop = open_shop()
-    shop.work = lambda: {"secret": "1"}
-    wrap_route(shop, runpy.run_path(str(file))["wrap"])
-    file.write_text(source.format("result.status_code = 202"))
-    assert shop.request().body == b"{}\n"
+    decorate_route(shop, lambda user: {"name": user["name"]} if isinstance(user, dict) else user)
+    assert ([shop.request().body, shop.request().body], list_codes()) == ([b'{"name":"Ada"}\n'] * 2, [])
 
 
 @only("flask")

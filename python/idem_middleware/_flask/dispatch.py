@@ -10,7 +10,7 @@ from .placeholder import is_about_placeholder, make_placeholder_response, restor
 from .placement import check_replacements
 from .request import TRACKED, TrackedFlaskRequest
 
-EXPECTS_RESPONSE = (
+_EXPECTS_RESPONSE = (
     "A decorator above the guard treats the view's return value as a Response. "
     "Make that decorator call make_response() on the value first."
 )
@@ -41,7 +41,7 @@ def dispatch(dispatch_request: Callable[..., Any], *args: Any) -> Any:
             and isinstance(error, AttributeError)
             and hasattr(Response(), error.name or "")
         ):
-            warn(tracked.route, "wrong-form", EXPECTS_RESPONSE)
+            warn(tracked.route, "wrong-form", _EXPECTS_RESPONSE)
         raise
     finally:
         tracked.is_dispatching = False

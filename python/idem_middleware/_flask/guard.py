@@ -10,14 +10,12 @@ from typing import Any, TypeVar, cast
 
 from flask import current_app, make_response, request
 
-from .._compat.flask_callers import need_response
-from .._compat.flask_json import allow_flask_json
 from .._http.guard import Guard
-from .._http.wrappers import warn_of_wrappers
+from .._http.wrappers import is_known, read_module, warn_of_wrappers
 from .._route import Route
 from .._transaction._database import refuse_unsupported
-from .._warnings import warn
-from .dispatch import EXPECTS_RESPONSE, dispatch
+from .dispatch import dispatch
+from .json_fallback import allow_flask_json
 from .placeholder import make_placeholder_response
 from .placement import check_view
 from .recorder import record
@@ -49,6 +47,8 @@ def make_decorator(guard: Guard, transaction: Any) -> Callable[[View], View]:
                 )
             call_view = functools.partial(current_app.ensure_sync(view), *args, **kwargs)
             is_covered = tracked.is_covered(has_transaction)
+            if has_transaction and tracked.is_dispatching and not tracked.transaction:
+                _refuse_own_decorator_with_schema()
             if tracked.is_open_to(guard, has_transaction):
                 tracked.enter(guard, has_transaction)
                 # WSGI middleware may have replaced environ with a changed copy.
@@ -63,11 +63,7 @@ def make_decorator(guard: Guard, transaction: Any) -> Callable[[View], View]:
                 if has_transaction and not is_covered:
                     route = guard.find_route(tracked.store, has_transaction)
                     return note(_run_transaction(call_view, transaction, tracked, route))
-                result = call_view()
-                if tracked.run and need_response(_list_callers(), result):
-                    warn(tracked.route, "wrong-form", EXPECTS_RESPONSE)
-                    result = make_response(result)
-                return note(result)
+                return note(call_view())
 
         guarded._idem_check = functools.partial(guard.find_route, has_transaction=has_transaction)  # type: ignore[attr-defined]
         return cast("View", guarded)
@@ -80,6 +76,23 @@ def _list_callers() -> Iterator[FrameType]:
     return itertools.takewhile(
         lambda frame: frame.f_code not in (dispatch.__code__, record.__code__), frames
     )
+
+
+def _refuse_own_decorator_with_schema() -> None:
+    """Raises if a schema and an unknown decorator both stand above a transaction's guard.
+
+    The transaction must stay open until the schema has made the response for the record. So the
+    other decorator would run inside the transaction, although it may expect committed work.
+    """
+    callers = list(_list_callers())
+    unknown = next((caller for caller in callers if not is_known(caller)), None)
+    # Assume that the result is a dict, because flask-pydantic's decorator may only validate.
+    if unknown and any(applies_schema(caller, {}) for caller in callers):
+        raise TypeError(
+            f"idem: {unknown.f_code.co_name}() of {read_module(unknown)} would run inside the "
+            f"transaction of {request.endpoint}, which stays open for a schema above its guard: "
+            "put @idempotent() above the schema's decorator"
+        )
 
 
 def _run_transaction(
@@ -109,7 +122,7 @@ def _run_transaction(
                 "idem: this transaction would commit before a schema has formatted the view's "
                 "result: call install() for this application too"
             )
-        tracked.transaction.outlast_decorators(route)
+        tracked.transaction.outlast_decorators()
         return result  # dispatch() concludes the transaction.
     except BaseException:
         tracked.roll_back()

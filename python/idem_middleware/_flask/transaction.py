@@ -8,12 +8,16 @@ from typing import Any
 from flask import Response, make_response, request
 from werkzeug import Response as AnyResponse
 
-from .._compat.flask_commits import postpone_commit
 from .._http.wrappers import read_module
-from .._route import Route
+from .._transaction._database import UsageError
 from .._transaction.flask import _whole
 from .._transactions import Commit
 from .._wire import Reply
+
+_ENDED = (
+    "idem: a decorator above the guard has ended the view's transaction, so its work is rolled "
+    "back: put @idempotent() above the decorator that formats the view's result"
+)
 
 
 def _read_body(result: object) -> object:
@@ -33,7 +37,7 @@ def _lacks_models(body: object) -> bool:
     return isinstance(body, dict | str | bytes)
 
 
-def applies_schema(caller: FrameType, result: object = None) -> bool:
+def applies_schema(caller: FrameType, result: object) -> bool:
     """Tells whether this stack frame is a decorator that applies a schema to the view's result.
 
     The transaction stays open for such decorators. Any other decorator expects the transaction to
@@ -68,6 +72,7 @@ def _list_schema_wrappers(package: str) -> list[CodeType]:
 class Transaction:
     def __init__(self, session: Any, verdict: Reply | None) -> None:
         self.session = self._actual = session
+        self._left_open: object = None
         self._begin(verdict)
 
     def _begin(self, verdict: Reply | None) -> None:
@@ -90,15 +95,21 @@ class Transaction:
         self._guard.detach()
         self._begin(verdict)
 
-    def outlast_decorators(self, route: Route) -> None:
-        """Keeps the transaction open while the decorators above the guard make the response."""
+    def outlast_decorators(self) -> None:
+        """Keeps the transaction open while the decorators above the guard make the response.
+
+        Meanwhile the session's commit() raises, as it does in the view.
+        """
         # Keep the real session, because a decorator may call remove() on the scoped_session.
         if callable(self.session):
             self._actual = self.session()
-        postpone_commit(self._actual, self._guard.listeners, route)
+        self._left_open = self._actual.get_transaction()
 
     def conclude(self, result: Any) -> Response:
         response = make_response(result)
+        was_ended = self._left_open and self._left_open is not self._actual.get_transaction()
+        if was_ended and response.status_code < 400:
+            raise UsageError(_ENDED)
         body = _whole(response).get_data() if self.holds_key else b""
         headers = (
             response.get_wsgi_headers(request.environ) if self._commit.claim else response.headers

@@ -63,21 +63,6 @@ def test_a_result_that_its_schema_refuses_is_rolled_back_and_runs_again():
         assert [user.name for user in User.query] == ["7"]
 
 
-def test_a_schema_applies_even_if_a_caller_might_need_a_response():
-    app, create = make_app(), idempotent(user=lambda: "alice")(lambda: {"name": "Ada", "secret": "1"})
-    Api(app)
-
-    @app.post("/")
-    @marshal_with({"name": fields.String})
-    def add_header():
-        response = create()
-        if app.debug:
-            response.headers["X-Debug"] = "1"
-        return response
-
-    assert app.test_client().post("/", headers={"Idempotency-Key": "1"}).json == {"name": "Ada"}
-
-
 def test_a_resource_without_a_schema_may_commit_after_its_guard():
     class Users(Resource):
         @idempotent(user=lambda: "alice", transaction=db.session)

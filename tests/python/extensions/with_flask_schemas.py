@@ -2,7 +2,6 @@
 
 import functools
 import json
-import linecache
 import uuid
 
 import apifairy
@@ -72,11 +71,6 @@ def session(tmp_path):
     engine.dispose()
 
 
-@pytest.fixture
-def without_sources(monkeypatch):
-    monkeypatch.setattr(linecache, "getlines", lambda *_: [])
-
-
 def make_view(session, result):
     def sign_up():
         session.execute(sqlalchemy.text("INSERT INTO users VALUES (1)"))
@@ -95,7 +89,7 @@ def post_twice(app, path="/"):
     return [(describe(each), each.json) for each in responses]
 
 
-def test_the_manuals_recipes_need_no_sources(app, without_sources, monkeypatch, caplog):
+def test_the_manuals_recipes_work(app, monkeypatch, caplog):
     monkeypatch.setenv("IDEM_STORE_URI", "memory:")
     blp = flask_smorest.Blueprint("users", __name__)
     run_recipe("flask-schema", **run_recipe("flask", app=app), blp=blp, NewUser=Public, PublicUser=Public, create_user=lambda user: ADA)
@@ -111,7 +105,7 @@ def test_the_manuals_recipes_need_no_sources(app, without_sources, monkeypatch, 
 @pytest.mark.parametrize("has_transaction", [False, True])
 @pytest.mark.parametrize("place", ["above", "below"])
 @pytest.mark.parametrize("library", SCHEMAS)
-def test_a_schemas_result_is_sent_and_replayed(app, session, without_sources, caplog, library, place, has_transaction):
+def test_a_schemas_result_is_sent_and_replayed(app, session, caplog, library, place, has_transaction):
     schema, result, body = SCHEMAS[library]
     install(app, Idem("memory:"))
     guard, view = idempotent(user=lambda: 7, transaction=session if has_transaction else None), make_view(session, result)
@@ -119,22 +113,6 @@ def test_a_schemas_result_is_sent_and_replayed(app, session, without_sources, ca
     assert post_twice(app) == [("200", body), ("200 replayed", body)]
     assert count_committed(session) == has_transaction
     assert "[wrong-form]" not in caplog.text and "[check-skipped]" not in caplog.text
-
-
-@pytest.mark.parametrize("steps", [["commit"], ["commit", "close"], ["commit", "remove"], ["remove"]], ids="-".join)
-def test_a_decorator_may_commit_above_a_schema_and_a_transaction(app, session, steps):
-    install(app, Idem("memory:"))
-    view = SCHEMAS["smorest"][0](idempotent(user=lambda: 7, transaction=session)(make_view(session, (ADA, 201))))
-
-    @app.post("/")
-    def commit():
-        response = view()
-        for step in steps:
-            getattr(session, step)()
-        return response
-
-    assert post_twice(app) == [("201", PUBLIC), ("201 replayed", PUBLIC)]
-    assert (count_committed(session), session.get_bind().pool.checkedout()) == (1, 0)
 
 
 @pytest.mark.parametrize("data", [{}, [{}]])

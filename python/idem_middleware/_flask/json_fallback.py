@@ -1,8 +1,7 @@
-"""Supports programs for Idem 0.7.0 that return a UUID or a date to Flask-RESTX or -RESTful.
+"""Lets a guarded view return a UUID or a date to Flask-RESTX or Flask-RESTful.
 
-In 0.7.0, the guard encoded a view's data with Flask's JSON provider, which knows more types than
-those libraries. Now the libraries encode the data. So in guarded requests, this module uses Flask's
-provider as a fallback for values that the libraries cannot encode.
+Flask's JSON provider knows more types than those libraries. So in guarded requests, this module
+uses Flask's provider as a fallback for values that the libraries cannot encode.
 
 If the application has configured its own JSON encoder, the fallback is added to that encoder.
 Otherwise no encoder is added to the settings, because it would clash with a call such as
