@@ -12,8 +12,8 @@
 /* Each is a file in commands/. */
 extern const struct command command_get, command_list, command_stats, command_resolve, command_forget,
 	command_purge, command_doctor, command_init, command_copy, command_verify, command_key, command_serve,
-	command_health, command_fetch_jwks, command_contract, command_defaults, command_check, command_report,
-	command_setup, command_reload;
+	command_health, command_fetch_jwks, command_contract, command_check, command_report, command_setup,
+	command_reload;
 
 /* Each list ends with NULL. */
 static const struct {
@@ -22,7 +22,7 @@ static const struct {
 } groups[] = {
 	{"Gateways and APIs",
          {&command_setup, &command_serve, &command_reload, &command_check, &command_report, &command_health,
-          &command_contract, &command_defaults, &command_fetch_jwks, &command_key}},
+          &command_contract, &command_fetch_jwks, &command_key}},
 	{"Keys",
          {&command_get, &command_list, &command_stats, &command_resolve, &command_forget, &command_purge}},
 	{"Stores", {&command_init, &command_doctor, &command_verify, &command_copy}},

@@ -37,7 +37,6 @@ idem_command = executable('idem', [
     'commands/check.c',
     'commands/contract.c',
     'commands/copy.c',
-    'commands/defaults.c',
     'commands/doctor.c',
     'commands/fetch_jwks.c',
     'commands/forget.c',

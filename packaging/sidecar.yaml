@@ -42,7 +42,6 @@ spec:
         - name: idem
           image: registry.example.com/idem:0.13.0
           env:
-            - {name: IDEM_SERVE_DEFAULTS, value: "0.5"}
             - {name: IDEM_SERVE_UPSTREAM, value: "http://127.0.0.1:9000"}
             # All pods must share this store: Redis or PostgreSQL.
             - {name: IDEM_SERVE_STORE_FILE, value: /run/secrets/idem/uri}

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "http/defaults.h"
 #include "io/message.h"
 #include "runner/command.h"
 #include "serve/control.h"
@@ -123,7 +122,6 @@ const struct command command_serve = {
 		      "  -c, --config FILE        read this file instead\n"
 		      "  -u, --upstream URL       the API\n"
 		      "  --listen [ADDRESS:]PORT  where clients connect (default: 8080)\n"
-		      "  --defaults " IDEM_NEWEST_LEVEL "           use the recommended defaults\n"
 		      "  --caller 'KIND ...'      header NAME, cookie NAME, oidc ISSUER,\n"
 		      "                           whoami PATH POINTER or shared\n"
 		      "  --route 'METHOD PATH'    guard only these, as in 'POST /users/{id}/refunds'\n"
@@ -148,7 +146,7 @@ const struct command command_serve = {
 		"nginx fails, and 2 if the configuration is invalid.\n\n"
 		"Examples:\n"
 		"  idem serve --config /etc/idem/idem.conf\n"
-		"  idem serve --defaults 0.5 -u http://api:9000 --route 'POST /charges'",
+		"  idem serve -u http://api:9000 --route 'POST /charges'",
 	.options = {{"config", 'c', "FILE",
                      "Read options from FILE, one per line, as in \"listen 8443\". The command line and the "
                      "environment override it",

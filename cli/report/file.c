@@ -158,7 +158,7 @@ file_find_key_demand(const struct file *file, const char *method, const char *pa
 	char *methods = NULL, *required = NULL;
 	bool demands;
 
-	if (!plan_get_value(&block, "idempotency_methods", plan_find_default(&block, "methods"), &methods) ||
+	if (!plan_get_value(&block, "idempotency_methods", serve_find_default("methods"), &methods) ||
 	    !plan_get_value(&block, "idempotency_required", "on", &required))
 		exit_without_memory();
 	demands = block.guarded && names_have(methods, method) && is(required, "on") &&

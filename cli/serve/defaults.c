@@ -38,7 +38,6 @@ static bool
 set_default_label(struct serve *serve)
 {
 	return serve_find_set(serve, "idempotency_label") != NULL ||
-	       strcmp(serve_find_default(serve, "labels"), "off") == 0 ||
 	       words_add(&serve->sets, "label=\"$idempotency_client_key $request_method $uri\"");
 }
 

@@ -54,7 +54,6 @@ static const struct member {
 	{"key_header", "idempotency_log_key_header", TEXT, 64},
 	{"failure", "idempotency_log_failure", ASCII, 0},
 	{"warnings", "idempotency_log_warnings", TEXT, 256},
-	{"defaults", "idempotency_log_defaults", ASCII, 0},
 	{"store", "idempotency_log_store", TEXT, 128},
 	{"gateway", "hostname", TEXT, 64},
 	{"x_request_id", "idem_serve_request_id", TEXT, 128},

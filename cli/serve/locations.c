@@ -116,8 +116,7 @@ put_guard(FILE *out, const struct plan *plan, const struct block *route)
 		put_token(out, options.token);
 	if (options.scope != NULL && (scope == NULL || scope->path_len == 0))
 		put_scope(out, options.scope);
-	else if (callers.by_default && plan_find(route, "idempotency_anonymous") == NULL &&
-	         strcmp(plan_find_default(route, "anonymous"), "refuse") == 0)
+	else if (callers.by_default && plan_find(route, "idempotency_anonymous") == NULL)
 		put_scope(out, "$http_authorization required");
 	if (callers.whoami != NULL && callers.whoami == serve->whoami) {
 		(void)fputs("            idempotency_whoami", out);

@@ -28,7 +28,7 @@ respell(const char *name, char from, char to, char out[NEAREST_WORD_MAX])
 const char *const *
 serve_plain_settings(void)
 {
-	static const char with_own_option[] = "contract defaults log_secret scope token whoami";
+	static const char with_own_option[] = "contract log_secret scope token whoami";
 	static char texts[NAMES][NEAREST_WORD_MAX];
 	static const char *names[NAMES + 1];
 	size_t count = 0;

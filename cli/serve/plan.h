@@ -87,9 +87,6 @@ bool plan_applies(const struct directive *directive, const struct block *block);
 const struct directive *plan_find(const struct block *block, const char *name);
 /* Tells whether the most specific directive of this name is set at the block's own level. */
 bool plan_has_own(const struct block *block, const char *name);
-/* Returns a setting's default at the block's level of defaults (http/defaults.h), or NULL. */
-const char *plan_find_default(const struct block *block, const char *name);
-enum idem_level plan_find_level(const struct block *block);
 
 /* plan.c */
 

@@ -62,7 +62,7 @@ read_handling(const struct plan *plan, const char *method, const char *path, str
 	const struct {
 		const char *name, *usual;
 	} rows[VALUES] = {
-		[METHOD_LIST] = {"idempotency_methods", plan_find_default(&block, "methods")},
+		[METHOD_LIST] = {"idempotency_methods", serve_find_default("methods")},
 		[SCOPE] = {"idempotency_scope", callers.scope != NULL ? callers.scope : scope},
 		[FORMER_SCOPE] = {"idempotency_former_scope", "off"},
 		[FALLBACK_SCOPE] = {"idempotency_fallback_scope", "off"},
@@ -72,7 +72,7 @@ read_handling(const struct plan *plan, const char *method, const char *path, str
 		[BODY_RULES] = {"idempotency_fingerprint_body", ""},
 		[CALLS] = {"idempotency_jsonrpc", "off"},
 		[KEY_FORMAT] = {"idempotency_key_format", "any"},
-		[TTL] = {"idempotency_ttl", plan_find_default(&block, "ttl")},
+		[TTL] = {"idempotency_ttl", serve_find_default("ttl")},
 	};
 
 	*handling =

@@ -133,7 +133,7 @@ main(int argc, char **argv)
 		fail("give a store and a port, as in: shop lmdb:/var/lib/shop/keys 8080");
 	if (idem_open(argv[1], NULL, &idem, why, sizeof why) != IDEM_OK)
 		fail(why);
-	if (idem_web_new(idem, "0.5", &web, why, sizeof why) != IDEM_OK)
+	if (idem_web_new(idem, NULL, &web, why, sizeof why) != IDEM_OK)
 		fail(why);
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++)
 		if (idem_web_route(web, routes[i], why, sizeof why) != IDEM_OK)

@@ -101,7 +101,7 @@ main(int argc, char **argv)
 		fail("give a store and a port, as in: shop lmdb:/var/lib/shop/keys 8080");
 	if (idem_open(argv[1], nullptr, &idem, why, sizeof why) != IDEM_OK)
 		fail(why);
-	if (idem_web_new(idem, "0.5", &web, why, sizeof why) != IDEM_OK)
+	if (idem_web_new(idem, NULL, &web, why, sizeof why) != IDEM_OK)
 		fail(why);
 	for (const char *route : {"POST,PATCH /*", "PUT,DELETE /* required=off"})
 		if (idem_web_route(web, route, why, sizeof why) != IDEM_OK)

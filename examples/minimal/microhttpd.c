@@ -70,8 +70,6 @@ main(int argc, char **argv)
 	rc = idem_mhd_new(idem, &settings, &mhd);
 	if (rc != IDEM_OK)
 		fail(idem_strerror(rc));
-	if (idem_mhd_set(mhd, "defaults", "0.5", why, sizeof why) != IDEM_OK)
-		fail(why);
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++)
 		if (idem_mhd_route(mhd, routes[i], why, sizeof why) != IDEM_OK)
 			fail(why);
@@ -79,7 +77,7 @@ main(int argc, char **argv)
 	                          port, NULL, NULL, idem_mhd_handle, mhd, MHD_OPTION_ARRAY,
 	                          idem_mhd_options(mhd), MHD_OPTION_END);
 	if (daemon == NULL)
-		fail("libmicrohttpd has logged why");
+		fail("the line above says why");
 	printf("%u\n", (unsigned)MHD_get_daemon_info(daemon, MHD_DAEMON_INFO_BIND_PORT)->port);
 	(void)fflush(stdout);
 	(void)sleep(30);

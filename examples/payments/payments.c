@@ -284,11 +284,7 @@ main(int argc, char **argv)
 	if (rc != IDEM_OK) {
 		(void)fprintf(stderr, "payments: %s\n", idem_strerror(rc));
 	} else {
-		rc = idem_mhd_set(mhd, "defaults", "0.5", why, sizeof why);
-		if (rc == IDEM_OK)
-			rc = run(mhd, (uint16_t)strtoul(argv[1], NULL, 10));
-		else
-			(void)fprintf(stderr, "payments: %s\n", why);
+		rc = run(mhd, (uint16_t)strtoul(argv[1], NULL, 10));
 		idem_mhd_free(mhd);
 	}
 	idem_close(idem);

@@ -46,7 +46,7 @@ extern "C" {
 struct idem_web;
 
 /*
- * Makes a web.  defaults is a level, and "0.5" is the recommended one.  idem must outlive the web, and its
+ * Makes a web.  Pass NULL as defaults; "0.5" means the same.  idem must outlive the web, and its
  * options are the defaults of ttl, lease and in-doubt.
  *
  * This and the next two return IDEM_OK; or IDEM_E_INVALID or IDEM_E_NOMEM: nothing has changed, and why (cap
@@ -63,10 +63,9 @@ IDEM_API int idem_web_new(struct idem *idem, const char *defaults, struct idem_w
  *   callers           anonymous, new-credential, random-keys, other-host
  *   times             ttl, lease, wait, retry-after
  *   sizes             max-body, max-response
- *   failures          in-doubt, doubt-status, store-error
- *   responses         conflict-status, docs-url, hide-headers, redirects, replay-coding, resume,
- *                     session-cookies
- *   operators         labels, request-ids, doubt-caller, local-store, store-checks, silence
+ *   failures          in-doubt, store-error
+ *   responses         conflict-status, docs-url, hide-headers, session-cookies
+ *   operators         labels, request-ids, doubt-caller, local-store, silence
  *
  * hide-headers and silence take a list, with spaces between its words.  Unless labels is "off", the store has
  * each request's key, method and path in clear, for "idem list".

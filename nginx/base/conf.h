@@ -281,10 +281,7 @@ typedef struct {
     ngx_str_t                        prefix;    /* of the URI; may be empty */
     /* this method is exempt from the setting that requires a key */
     ngx_uint_t                       optional;
-    /*
-     * a client may reuse a key for different requests with this method (see
-     * request/lenient.c); applies only at the level "off"
-     */
+    /* this method's records can have a second id (see request/lenient.c) */
     ngx_uint_t                       lenient;
 } ngx_http_idempotency_method_t;
 
@@ -430,8 +427,6 @@ struct ngx_http_idempotency_loc_conf_s {
 
     struct idem_http_rules           rules;    /* made from the above */
 
-    ngx_http_idempotency_loc_conf_t *defaults;
-    enum idem_level                  level;    /* set only in defaults */
     /* only while merging: a copy of the settings without the defaults */
     ngx_http_idempotency_loc_conf_t *given;
 

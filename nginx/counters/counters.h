@@ -144,8 +144,6 @@ struct ngx_http_idempotency_route_s {
     ngx_http_idempotency_row_t      *row;
     ngx_str_t                        name;
     char                            *mode;     /* "guard" or "observe" */
-    /* the oldest "idempotency_defaults" level among these locations */
-    enum idem_level                  level;
     /* true if any of the locations passes requests on when the store fails */
     ngx_uint_t                       passes_store_errors;
     ngx_uint_t                       stops_double_submits;
@@ -212,8 +210,6 @@ ngx_int_t ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
 void ngx_http_idempotency_count_route(ngx_http_idempotency_ctx_t *ctx);
 ngx_uint_t ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
     ngx_uint_t *counts);
-const char *ngx_http_idempotency_oldest_level(
-    ngx_http_idempotency_main_conf_t *mcf);
 
 /* watches.c */
 

@@ -72,7 +72,6 @@ ngx_http_idempotency_prepare_routes(ngx_conf_t *cf,
             && ngx_http_idempotency_compare_routes(&sorted[i], &sorted[i + 1])
                == 0)
         {
-            mcf->routes->level = ngx_min(mcf->routes->level, route->level);
             mcf->routes->passes_store_errors |= route->passes_store_errors;
             sorted[i]->route = mcf->routes;
             continue;
@@ -101,7 +100,6 @@ ngx_http_idempotency_describe_route(ngx_conf_t *cf,
 
     route->row = watch->conf->row;
     route->mode = watch->conf->observe ? "observe" : "guard";
-    route->level = watch->conf->defaults->level;
     route->passes_store_errors = watch->conf->settings.passes_store_errors;
     route->stops_double_submits = watch->conf->settings.stops_double_submits;
 
@@ -186,25 +184,4 @@ ngx_http_idempotency_sum_route(ngx_http_idempotency_route_t *route,
     }
 
     return total || !ngx_http_idempotency_key_is(route->name, "_");
-}
-
-
-/* Returns "off" if no location is guarded. */
-
-const char *
-ngx_http_idempotency_oldest_level(ngx_http_idempotency_main_conf_t *mcf)
-{
-    ngx_http_idempotency_route_t  *route, *oldest;
-
-    oldest = NULL;
-
-    for (route = mcf->routes; route; route = route->next) {
-        if (!ngx_http_idempotency_key_is(route->name, "_")
-            && (oldest == NULL || route->level < oldest->level))
-        {
-            oldest = route;
-        }
-    }
-
-    return idem_level_names[oldest ? oldest->level : IDEM_LEVEL_OFF];
 }

@@ -48,7 +48,7 @@ ngx_http_idempotency_refuse(ngx_http_request_t *r,
     (void) idem_http_refuse(code, detail, &problem);
 
     if (code == IDEM_PROBLEM_SCOPE_MISSING && ctx->whoami
-        && !ctx->conf->observe && ctx->lenient == NULL
+        && !ctx->conf->observe
         && ngx_http_idempotency_relay_challenge(r, ctx->whoami->upstream,
                                                 &problem)
            != NGX_OK)
@@ -95,8 +95,7 @@ ngx_http_idempotency_relay_challenge(ngx_http_request_t *r,
 
 /*
  * Sends the problem to the client as an error response.  The request passes
- * unguarded instead in observe mode, or if its "lenient" method is exempt from
- * this error.
+ * unguarded instead in observe mode.
  */
 
 ngx_int_t
@@ -106,23 +105,6 @@ ngx_http_idempotency_answer(ngx_http_request_t *r,
 {
     ngx_int_t     rc;
     ngx_chain_t  *out;
-
-    static time_t  logged;
-
-    if (ngx_http_idempotency_is_excused(ctx, problem->code)) {
-
-        if (ngx_http_idempotency_log_due(&logged)) {
-            ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
-                          "idempotency: a %V request passes unguarded instead "
-                          "of getting the error \"%s\", because that method is "
-                          "\"lenient\" (see \"idempotency_methods\"); set "
-                          "\"idempotency_defaults 0.4\" to refuse such "
-                          "requests",
-                          &ctx->method, idem_problem_name(problem->code));
-        }
-
-        return ngx_http_idempotency_pass(ctx, IDEM_RESULT_BYPASS);
-    }
 
     ngx_http_idempotency_log_answer(r, ctx, problem);
 
@@ -194,6 +176,20 @@ ngx_http_idempotency_log_answer(ngx_http_request_t *r,
 {
     char        id[IDEM_ID_TEXT_LEN];
     ngx_uint_t  level;
+
+    static time_t  advised;
+
+    if (problem->code == IDEM_PROBLEM_SCOPE_MISSING && !ctx->conf->observe
+        && !ctx->conf->scope_required && ctx->conf->whoami == NULL
+        && ngx_http_idempotency_log_due(&advised))
+    {
+        ngx_log_error(NGX_LOG_ERR, r->connection->log, 0,
+                      "idempotency: answered \"scope-missing\" to a request "
+                      "without a caller; if all such requests should share "
+                      "their keys, set \"idempotency_anonymous share\", which "
+                      "unlike a new scope also finds their stored responses");
+        return;
+    }
 
     if (ctx->has_id) {
         idem_id_text(&ctx->id, id);

@@ -1,8 +1,8 @@
 
 /*
- * The log variables that describe the guarding location: its level, its store
- * and its warnings.  Every log line has them, so "idem report" can work from
- * any part of a log.
+ * The log variables that describe the guarding location: its store and its
+ * warnings.  Every log line has them, so "idem report" can work from any part
+ * of a log.
  */
 
 
@@ -33,13 +33,14 @@ static size_t ngx_http_idempotency_join_warnings(u_char *text,
     ngx_uint_t with_subjects);
 
 
+/* Gives the only value of "idempotency_defaults". */
+
 ngx_int_t
 ngx_http_idempotency_logged_defaults(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, ngx_str_t *value)
 {
     if (ctx) {
-        ngx_http_idempotency_set_text(value,
-                                 idem_level_names[ctx->conf->defaults->level]);
+        ngx_http_idempotency_set_text(value, "0.5");
     }
 
     return NGX_OK;

@@ -300,9 +300,7 @@ ngx_http_idempotency_policy_table(ngx_http_idempotency_text_t *text,
             ngx_http_idempotency_print(text, "A slow first request gets this "
                                        "error too, and may have status 504.\n");
 
-        } else if (i == IDEM_PROBLEM_OUTCOME_UNKNOWN
-                   && conf->settings.doubt_is_5xx)
-        {
+        } else if (i == IDEM_PROBLEM_OUTCOME_UNKNOWN) {
             ngx_http_idempotency_print(text, "For the first request, the status "
                                        "may be 502 or 504.\n");
         }

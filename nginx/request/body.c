@@ -236,8 +236,7 @@ ngx_http_idempotency_fingerprint(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
-    ctx->has_twin = ctx->conf->settings.keeps_redirects
-                    && idem_http_make_twin(bytes,
+    ctx->has_twin = idem_http_make_twin(bytes,
                                    ngx_http_idempotency_bytes(&r->unparsed_uri),
                                    ctx->body, &ctx->twin);
 

@@ -1,18 +1,9 @@
 
 /*
- * Handles "lenient" methods, for which a client may use one key for several
- * requests, such as all changes to a cart.
- *
- * The first request with a key is stored under the key's usual id, where every
- * version of Idem finds it.  A different request with that key gets a second
- * id, made of the key, the method and the path.  Thus it never overwrites a
- * POST's record.  The second id keeps only the latest request: if a client PUTs
- * A, B and then A again, the last PUT is not a retry.
- *
- * If a lenient PUT has used the key first, a POST replaces the PUT's record, so
- * a retry of the PUT is executed again.  But if the PUT still runs or was ever
- * in doubt, the POST gets key-reused.  Each request costs up to two more reads
- * of the store.
+ * Finds the records of "lenient" methods under their second id, which is made
+ * of the key, the method and the path.  Idem 0.13 and older could store a
+ * request there if another request had used its key.  No new key gets such an
+ * id.  Each request with a lenient method costs one more read of the store.
  */
 
 
@@ -27,10 +18,6 @@ ngx_http_idempotency_note_lenient(ngx_http_idempotency_ctx_t *ctx)
     ngx_http_idempotency_method_t  *method;
 
     ctx->lenient = NULL;
-
-    if (ctx->conf->defaults->level != IDEM_LEVEL_OFF) {
-        return NGX_OK;
-    }
 
     method = ngx_http_idempotency_find_method(ctx->conf, &ctx->method,
                                               ctx->request);
@@ -88,24 +75,18 @@ ngx_http_idempotency_make_second_id(ngx_http_idempotency_ctx_t *ctx)
 
 
 /*
- * Reads the cell under ctx->lenient->id or, if there is none, the cell under
- * the key's usual id.  Returns IDEM_OK when finished, or an error.  After
- * IDEM_PENDING, the callback done() runs later, and must call this function
- * again.
+ * Reads the cell under the second id.  Returns IDEM_OK when finished, or an
+ * error.  After IDEM_PENDING, the callback done() runs later, and must call
+ * this function again.
  */
 
 int
 ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_handler_pt done)
 {
-    ngx_uint_t                       of_second;
-    ngx_http_idempotency_lenient_t  *lenient;
-
-    lenient = ctx->lenient;
-
     if (ctx->peek == NULL) {
         return (ngx_http_idempotency_make_second_id(ctx) == NGX_OK)
-               ? ngx_http_idempotency_peek(ctx, &lenient->id, done)
+               ? ngx_http_idempotency_peek(ctx, &ctx->lenient->id, done)
                : IDEM_E_NOMEM;
     }
 
@@ -113,33 +94,8 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
         return ctx->peek->status;
     }
 
-    of_second = (ngx_memcmp(&ctx->peek->io.id, &lenient->id, IDEM_ID_LEN) == 0);
-
-    if (of_second && ctx->peek->cell.state == IDEM_ABSENT) {
-        return ngx_http_idempotency_peek(ctx, &ctx->id, done);
-    }
-
-    /*
-     * this request may replace the entry under ctx->lenient->id; read that
-     * entry's data too, so that it can be restored if the request is not
-     * executed
-     */
-
-    if (of_second
-        && ngx_memcmp(&ctx->peek->io.write.fingerprint,
-                      &ctx->peek->cell.fingerprint, IDEM_FINGERPRINT_LEN) != 0)
-    {
-        return ngx_http_idempotency_peek_payload(ctx, &lenient->id,
-                                           &ctx->peek->cell.fingerprint, done);
-    }
-
-    if (of_second) {
-        ctx->id = lenient->id;
-        ctx->former_id = NULL;
-    }
-
-    lenient->cell = ctx->peek->cell;
-    lenient->peeked = 1;
+    ctx->lenient->cell = ctx->peek->cell;
+    ctx->lenient->peeked = 1;
 
     ctx->peek = NULL;
 
@@ -148,18 +104,24 @@ ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
 
 
 /*
- * Chooses the final ctx->id.  Returns the store's entry under that id if it
- * belongs to another request and must be overwritten.  Otherwise returns NULL.
+ * Makes the second id the request's id if its cell has one of the request's
+ * fingerprints, and tells whether it did.
  */
 
-struct idem_cell *
-ngx_http_idempotency_place_lenient(ngx_http_idempotency_ctx_t *ctx,
+ngx_uint_t
+ngx_http_idempotency_take_second_id(ngx_http_idempotency_ctx_t *ctx,
     struct idem_fingerprint *fingerprint,
     struct idem_former_fingerprints *former)
 {
     size_t             i;
     ngx_uint_t         same;
     struct idem_cell  *cell;
+
+    if (ctx->lenient == NULL || ctx->lenient->cell.state == IDEM_ABSENT
+        || ctx->outer)
+    {
+        return 0;
+    }
 
     cell = &ctx->lenient->cell;
     same = !ngx_memcmp(&cell->fingerprint, fingerprint, IDEM_FINGERPRINT_LEN);
@@ -169,33 +131,10 @@ ngx_http_idempotency_place_lenient(ngx_http_idempotency_ctx_t *ctx,
                             IDEM_FINGERPRINT_LEN);
     }
 
-    if (ctx->outer || cell->state == IDEM_ABSENT || same) {
-        return NULL;
-    }
-
-    if (ngx_memcmp(&ctx->id, &ctx->lenient->id, IDEM_ID_LEN) != 0) {
+    if (same) {
         ctx->id = ctx->lenient->id;
         ctx->former_id = NULL;
-
-        return NULL;
     }
 
-    return (cell->state == IDEM_LOCKED && cell->age_ms < cell->lease_ms)
-           ? NULL : cell;
-}
-
-
-/*
- * Tells whether a request with a lenient method passes unguarded, instead of
- * getting the error with this code.
- */
-
-ngx_uint_t
-ngx_http_idempotency_is_excused(ngx_http_idempotency_ctx_t *ctx,
-    enum idem_problem_code code)
-{
-    return ctx->lenient && ctx->hops_taken == 0
-           && (code == IDEM_PROBLEM_KEY_REUSED
-               || code == IDEM_PROBLEM_SCOPE_MISSING
-               || (code == IDEM_PROBLEM_KEY_INVALID && !ctx->repeated));
+    return same;
 }

@@ -111,11 +111,9 @@ ngx_int_t ngx_http_idempotency_client_key(ngx_http_idempotency_ctx_t *ctx,
 ngx_int_t ngx_http_idempotency_note_lenient(ngx_http_idempotency_ctx_t *ctx);
 int ngx_http_idempotency_peek_lenient(ngx_http_idempotency_ctx_t *ctx,
     ngx_http_idempotency_handler_pt done);
-struct idem_cell *ngx_http_idempotency_place_lenient(
-    ngx_http_idempotency_ctx_t *ctx, struct idem_fingerprint *fingerprint,
+ngx_uint_t ngx_http_idempotency_take_second_id(ngx_http_idempotency_ctx_t *ctx,
+    struct idem_fingerprint *fingerprint,
     struct idem_former_fingerprints *former);
-ngx_uint_t ngx_http_idempotency_is_excused(ngx_http_idempotency_ctx_t *ctx,
-    enum idem_problem_code code);
 
 /* location.c */
 

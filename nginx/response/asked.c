@@ -131,8 +131,7 @@ ngx_http_idempotency_ask_judge(ngx_http_idempotency_exec_t *ask)
     }
 
     if (ask->outcome == IDEM_JUDGED_NOT_EXECUTED
-        && found != IDEM_HTTP_FOUND_DENIAL
-        && ask->conf->settings.ask_proof != IDEM_PROOF_STATUS)
+        && found != IDEM_HTTP_FOUND_DENIAL)
     {
         ask->outcome = IDEM_JUDGED_UNKNOWN;
 

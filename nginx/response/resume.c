@@ -29,7 +29,7 @@ ngx_http_idempotency_skip_events(ngx_http_request_t *r,
      * JSON-RPC call, whose client needs the call's result.
      */
 
-    if (!ctx->conf->settings.resumes || ctx->relayed || ctx->conf->jsonrpc
+    if (ctx->relayed || ctx->conf->jsonrpc
         || !ngx_http_idempotency_is_event_record(response))
     {
         return NGX_OK;
@@ -80,7 +80,7 @@ ngx_http_idempotency_decode_replay(ngx_http_request_t *r,
 {
     struct idem_bytes  coding;
 
-    if (!ctx->conf->settings.decodes_replays || response->body.len == 0) {
+    if (response->body.len == 0) {
         return NGX_OK;
     }
 

@@ -453,7 +453,7 @@ ngx_http_idempotency_replace_by_doubt(ngx_http_idempotency_exec_t *ex)
     ending = ngx_http_idempotency_describe_ending(ex);
 
     return ngx_http_idempotency_replace_by_problem(ex,
-                           idem_http_describe_doubt(&ex->conf->rules, &ending));
+                           idem_http_describe_doubt(&ending));
 }
 
 

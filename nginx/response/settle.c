@@ -125,14 +125,11 @@ ngx_http_idempotency_write_outcome(ngx_http_idempotency_exec_t *ex)
         /*
          * idem_guard_refuse() records the response, but lets a different
          * request take over the key.  Use it for a refused request, unless the
-         * response ends an MCP call whose earlier requests were executed.  Also
-         * use it for a "lenient" method, whose key a POST may take over
-         * (request/lenient.c).
+         * response ends an MCP call whose earlier requests were executed.
          */
 
-        rc = (ctx->lenient
-              || (ex->outcome == IDEM_JUDGED_REFUSED
-                  && (!ctx->continued || ex->is_round)))
+        rc = (ex->outcome == IDEM_JUDGED_REFUSED
+              && (!ctx->continued || ex->is_round))
              ? idem_guard_refuse(ctx->guard, record, len)
              : idem_guard_complete(ctx->guard, record, len);
 

@@ -63,8 +63,8 @@ ngx_http_idempotency_wants_stream(ngx_http_idempotency_exec_t *ex)
 
     return ex->events || ex->body != NGX_HTTP_IDEMPOTENCY_KEPT
            || (ex->conf->observe && (ex->upstreamed || ex->tries.handled)
-               && !(ex->conf->rules.settings->keeps_redirects
-                    && idem_http_is_redirect(ex->request->headers_out.status)));
+               && (ex->conf->rules.releases_redirects
+                   || !idem_http_is_redirect(ex->request->headers_out.status)));
 }
 
 

@@ -41,13 +41,6 @@ ngx_command_t  ngx_http_idempotency_commands[] = {
       0,
       NULL },
 
-    { ngx_string("idempotency_defaults"),
-      NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
-      ngx_http_idempotency_set_defaults,
-      NGX_HTTP_LOC_CONF_OFFSET,
-      offsetof(ngx_http_idempotency_loc_conf_t, defaults),
-      NULL },
-
     { ngx_string("idempotency_contract"),
       NGX_HTTP_IDEMPOTENCY_ANYWHERE|NGX_CONF_TAKE1,
       ngx_http_idempotency_set_contract,

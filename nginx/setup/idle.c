@@ -14,7 +14,7 @@
 static void ngx_http_idempotency_check_general_only(ngx_conf_t *cf,
     ngx_http_idempotency_main_conf_t *mcf);
 static struct idem_setting_use ngx_http_idempotency_describe_use(
-    ngx_http_idempotency_main_conf_t *mcf, ngx_http_idempotency_watch_t *watch);
+    ngx_http_idempotency_watch_t *watch);
 static ngx_uint_t ngx_http_idempotency_is_unused(
     ngx_http_idempotency_main_conf_t *mcf, const struct idem_idle_rule *rule,
     size_t offset);
@@ -105,7 +105,7 @@ ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
     used = IDEM_UNSET;
 
     for (watch = mcf->watches; watch; watch = watch->next) {
-        use = ngx_http_idempotency_describe_use(mcf, watch);
+        use = ngx_http_idempotency_describe_use(watch);
         value = ngx_http_idempotency_given_value(use, offset);
 
         if (value == used || !rule->is_idle(&use)) {
@@ -113,7 +113,7 @@ ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
         }
 
         for (other = mcf->watches; other; other = other->next) {
-            use = ngx_http_idempotency_describe_use(mcf, other);
+            use = ngx_http_idempotency_describe_use(other);
 
             if (ngx_http_idempotency_given_value(use, offset) == value
                 && !rule->is_idle(&use))
@@ -133,15 +133,8 @@ ngx_http_idempotency_is_unused(ngx_http_idempotency_main_conf_t *mcf,
 }
 
 
-/*
- * Describes how a location uses its settings. has_token is true if any location
- * verifies tokens, because even an unguarded location can read a token's
- * variables.
- */
-
 static struct idem_setting_use
-ngx_http_idempotency_describe_use(ngx_http_idempotency_main_conf_t *mcf,
-    ngx_http_idempotency_watch_t *watch)
+ngx_http_idempotency_describe_use(ngx_http_idempotency_watch_t *watch)
 {
     ngx_http_idempotency_loc_conf_t  *conf;
 
@@ -150,8 +143,6 @@ ngx_http_idempotency_describe_use(ngx_http_idempotency_main_conf_t *mcf,
     return (struct idem_setting_use) {
         .given = &(conf->contract ? conf->plain : conf)->given->settings,
         .final = conf->rules.settings,
-        .asks = (conf->in_doubt == IDEM_HTTP_DOUBT_ASK),
-        .has_token = (mcf->verifiers.nelts != 0),
-        .has_json_key = conf->key->json
+        .asks = (conf->in_doubt == IDEM_HTTP_DOUBT_ASK)
     };
 }

@@ -95,10 +95,8 @@ ngx_int_t ngx_http_idempotency_apply_file(ngx_conf_t *cf,
 
 /* defaults.c */
 
-char *ngx_http_idempotency_set_defaults(ngx_conf_t *cf, ngx_command_t *cmd,
-    void *conf);
 ngx_http_idempotency_loc_conf_t *ngx_http_idempotency_read_defaults(
-    ngx_conf_t *cf, enum idem_level level);
+    ngx_conf_t *cf);
 ngx_int_t ngx_http_idempotency_merge_defaults(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *outer,
     ngx_http_idempotency_loc_conf_t *conf);

@@ -13,6 +13,8 @@ static char *ngx_http_idempotency_set_outcome_rule(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 static char *ngx_http_idempotency_set_condition(ngx_conf_t *cf,
     ngx_str_t *value, struct idem_body_test *condition);
+static ngx_int_t ngx_http_idempotency_check_retryable(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf);
 static ngx_int_t ngx_http_idempotency_disjoint(ngx_conf_t *cf,
     ngx_array_t *set, char *name, struct idem_statuses *rule, char *other);
 static ngx_uint_t ngx_http_idempotency_listed(ngx_array_t *set,
@@ -274,10 +276,11 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
     lists->correctable = ngx_http_idempotency_statuses(correctable);
 
     rules = &conf->rules.outcomes;
-    *rules = idem_http_merge_statuses(lists, conf->settings.has_own_lists);
+    *rules = idem_http_merge_statuses(lists);
 
-    if (ngx_http_idempotency_disjoint(cf, conf->retryable, "retryable",
-                                      &rules->unknown, "unknown") != NGX_OK
+    if (ngx_http_idempotency_check_retryable(cf, conf) != NGX_OK
+        || ngx_http_idempotency_disjoint(cf, conf->retryable, "retryable",
+                                         &rules->unknown, "unknown") != NGX_OK
         || ngx_http_idempotency_disjoint(cf, correctable, "correctable",
                                          &rules->unknown, "unknown") != NGX_OK
         || ngx_http_idempotency_disjoint(cf, correctable, "correctable",
@@ -298,25 +301,37 @@ ngx_http_idempotency_merge_statuses(ngx_conf_t *cf,
 }
 
 
-/* With coupled lists, any "idempotency_unknown" lets a bare 503 release. */
+/*
+ * A proxy can send 502 or 504 after the work, so these release a key only if
+ * both lists say so.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_check_retryable(ngx_conf_t *cf,
+    ngx_http_idempotency_loc_conf_t *conf)
+{
+    if (conf->retryable == NULL || conf->unknown
+        || !(ngx_http_idempotency_listed(conf->retryable, 502)
+             || ngx_http_idempotency_listed(conf->retryable, 504)))
+    {
+        return NGX_OK;
+    }
+
+    ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
+                       "\"idempotency_retryable\" lists 502 or 504, which a "
+                       "proxy can send after the work; remove that status, or "
+                       "if its retries should run, set "
+                       "\"idempotency_unknown\" too");
+
+    return NGX_ERROR;
+}
+
 
 void
 ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    ngx_uint_t  has_class, status;
-
-    if (conf->retryable == NULL && conf->unknown
-        && ngx_http_idempotency_status_means(conf, 503)
-           == IDEM_JUDGED_NOT_EXECUTED)
-    {
-        has_class = ngx_http_idempotency_listed(conf->unknown,
-                                                IDEM_STATUS_CLASS + 5);
-
-        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_LISTS_COUPLED,
-                                           "\nidempotency_unknown%s",
-                                           has_class ? " 5xx" : "");
-    }
+    ngx_uint_t  status;
 
     for (status = 302; status <= 303; status++) {
         if (ngx_http_idempotency_always_releases(conf, status)) {
@@ -325,16 +340,6 @@ ngx_http_idempotency_check_statuses(ngx_conf_t *cf,
                                                "%ui", status);
             break;
         }
-    }
-
-    /* coupled lists refuse this, but level 0.5 was released without that */
-
-    if (conf->retryable && conf->unknown == NULL
-        && (ngx_http_idempotency_listed(conf->retryable, 502)
-            || ngx_http_idempotency_listed(conf->retryable, 504)))
-    {
-        ngx_http_idempotency_warn_of_block(cf, conf, IDEM_WARN_DOUBT_RELEASED,
-                                           "");
     }
 }
 
@@ -360,10 +365,8 @@ ngx_http_idempotency_disjoint(ngx_conf_t *cf, ngx_array_t *set, char *name,
 
         ngx_conf_log_error(NGX_LOG_EMERG, cf, 0,
                            "status \"%s\" is listed both in \"idempotency_%s\" "
-                           "and in \"idempotency_%s\"%s, it must be left out "
-                           "of one of them", text, name, other,
-                           rule->entries == idem_outcome_rules_default.unknown
-                           ? " (by default 502 504)" : "");
+                           "and in \"idempotency_%s\", it must be left out "
+                           "of one of them", text, name, other);
         return NGX_ERROR;
     }
 

@@ -71,8 +71,6 @@ ngx_http_idempotency_json(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print_json(text, &host);
     ngx_http_idempotency_print_member(text, "version",
                                       ngx_http_idempotency_version);
-    ngx_http_idempotency_print_member(text, "level",
-                                      ngx_http_idempotency_oldest_level(mcf));
     ngx_http_idempotency_print_member(text, "words",
                       mcf->registry->host == IDEM_HOST_FILE ? "file" : "nginx");
     ngx_http_idempotency_print(text, ",\"stores\":[");
@@ -600,8 +598,6 @@ ngx_http_idempotency_json_routes(ngx_http_idempotency_text_t *text,
         ngx_http_idempotency_print(text, ",\"route\":");
         ngx_http_idempotency_print_json(text, &route->name);
         ngx_http_idempotency_print_member(text, "mode", route->mode);
-        ngx_http_idempotency_print_member(text, "level",
-                                          idem_level_names[route->level]);
         ngx_http_idempotency_print_member(text, "store_error",
                                   route->passes_store_errors ? "pass" : "fail");
         ngx_http_idempotency_print(text, ",\"double_submit\":%s",

@@ -21,7 +21,6 @@ function show(status) {
   before = status;
   showVerdict(status);
   at("instance").textContent = `${status.version} on ${status.instance}`;
-  at("level").textContent = status.level === "off" ? "(no level)" : `(level ${status.level})`;
   at("when").textContent = new Date(status.time).toLocaleTimeString();
   at("stores").replaceChildren(...status.stores.map(store => card(store, status)));
   plotAll();

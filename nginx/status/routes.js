@@ -53,7 +53,7 @@ const nameRoute = route => (route.route === "_" ? "(no location)" : route.route)
 // second location without the final slash.
 function nameLine(route) {
   const name = route.double_submit ? route.route.replace(/^(PUT,PATCH,DELETE|[A-Z,]*POST[A-Z,]*) /, "POST ") : route.route;
-  return JSON.stringify([name.replace(/^(\/.+)\/$/, "$1"), route.server, route.store, route.mode, route.level, route.store_error]);
+  return JSON.stringify([name.replace(/^(\/.+)\/$/, "$1"), route.server, route.store, route.mode, route.store_error]);
 }
 
 function joinRoute(one, other) {
@@ -93,7 +93,7 @@ function showRoutes(status) {
     Object.assign(at(id).nextElementSibling, {textContent: earlier, hidden: !earlier});
     table(id, [
       {name: "route", className: "text name route", of: nameRoute},
-      ...columnsThatDiffer(status.routes, ["server", "store", "level"]),
+      ...columnsThatDiffer(status.routes, ["server", "store"]),
       ...COLUMNS[mode].filter((column, i) => i < 2 || countAll(routes, column.count) > 0).map(column => ({
         ...column, of: route => number(column.count(route)),
         classOf: route => (column.count(route) === 0 ? "zero" : column.isBad && "bad"),

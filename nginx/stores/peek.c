@@ -18,20 +18,6 @@ int
 ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx, struct idem_id *id,
     ngx_http_idempotency_handler_pt done)
 {
-    return ngx_http_idempotency_peek_payload(ctx, id, NULL, done);
-}
-
-
-/*
- * Like ngx_http_idempotency_peek(), but also reads the cell's payload if the
- * cell has this fingerprint.
- */
-
-int
-ngx_http_idempotency_peek_payload(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_id *id, struct idem_fingerprint *fingerprint,
-    ngx_http_idempotency_handler_pt done)
-{
     struct idem_store            *store;
     ngx_http_idempotency_peek_t  *peek;
 
@@ -55,11 +41,6 @@ ngx_http_idempotency_peek_payload(ngx_http_idempotency_ctx_t *ctx,
     peek->io.write.state = IDEM_DOUBT;
     peek->io.done = ngx_http_idempotency_peek_answered;
     ngx_memset(&peek->io.expect, 0xff, sizeof(struct idem_tag));
-
-    if (fingerprint) {
-        peek->io.write.fingerprint = *fingerprint;
-        peek->io.want_payload = 1;
-    }
 
     store = ctx->conf->store->env.store;
 

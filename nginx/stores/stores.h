@@ -82,9 +82,6 @@ ngx_int_t ngx_http_idempotency_memory_prepare(ngx_conf_t *cf,
 
 int ngx_http_idempotency_peek(ngx_http_idempotency_ctx_t *ctx,
     struct idem_id *id, ngx_http_idempotency_handler_pt done);
-int ngx_http_idempotency_peek_payload(ngx_http_idempotency_ctx_t *ctx,
-    struct idem_id *id, struct idem_fingerprint *fingerprint,
-    ngx_http_idempotency_handler_pt done);
 void ngx_http_idempotency_peek_cancel(ngx_http_idempotency_ctx_t *ctx);
 
 /* uri.c */

@@ -48,8 +48,7 @@ ngx_http_idempotency_check_token(ngx_http_request_t *r,
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK) {
         found->detail =
-                  (conf->settings.only_access_tokens
-                   && bearer->verified.other_purpose)
+                  bearer->verified.other_purpose
                   ? "The token's typ says that it is not an access token."
                   : ngx_http_idempotency_bearer_lacks(r, bearer, conf->scope);
 
@@ -188,9 +187,7 @@ ngx_http_idempotency_token_value(ngx_http_request_t *r,
     }
 
     if (bearer->result == NGX_HTTP_IDEMPOTENCY_JWT_OK
-        && !(bearer->verified.other_purpose
-             && ngx_http_idempotency_token_conf(r)
-                    ->settings.only_access_tokens))
+        && !bearer->verified.other_purpose)
     {
         value->data = ngx_http_idempotency_bearer_value(bearer, n);
         value->len = (*value->data == NGX_HTTP_IDEMPOTENCY_UNUSABLE)

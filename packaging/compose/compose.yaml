@@ -8,7 +8,6 @@ x-gateway: &gateway
     context: ../..
     dockerfile: packaging/Containerfile
   environment:
-    IDEM_SERVE_DEFAULTS: "0.5"
     IDEM_SERVE_UPSTREAM: ${UPSTREAM:?set it to the URL of your API}
     # Each line of idem.conf is a variable:
     # IDEM_SERVE_CALLER: oidc https://login.example.com/ audience=payments

@@ -34,9 +34,6 @@ upstreamTimeoutSeconds: 60
 
 # Any other line of idem.conf. A list gives it several times.
 options:
-  # Recommended, but not set here, so that "helm upgrade" changes no behaviour. With it, each of several replicas gets
-  # 10 minutes more to stop, for late responses.
-  # defaults: "0.5"
   # Without this or a CPU limit, there is a worker for each processor of the node.
   workers: 2
   # Hold requests while the API fails GET for this path, and let its Service move connections to new pods.

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable
 
 from page_admin import ERROR_CODE, list_errors
 from source_text import find, read
-from tables import Row, Setting, describe_levels, find_levels
+from tables import Row, Setting
 
 TYPESCRIPT = {"flag": "boolean", "time": "Time", "size": "Size", "number": "number", "text": "string", "list": "string[]"}
 
 
-def describe_default(values: list[str], levels: list[str], spell: Callable[[str], str]) -> str:
-    return f"Default: {describe_levels(values, levels, spell)}." if values else ""
+def describe_default(value: str | None, spell: Callable[[str], str]) -> str:
+    return f"Default: {spell(value)}." if value is not None else ""
 
 
 def spell_in_node(setting: Setting, value: str) -> str:
@@ -23,21 +23,12 @@ def spell_in_node(setting: Setting, value: str) -> str:
     return value if value.isdigit() else json.dumps(value)
 
 
-def find_node_defaults(setting: Setting) -> list[str]:
-    return setting.defaults["node" if "node" in setting.defaults else "job"]
+def describe_node_default(setting: Setting) -> str:
+    return describe_default(setting.defaults["node" if "node" in setting.defaults else "job"], lambda value: spell_in_node(setting, value))
 
 
-def describe_node_default(setting: Setting, levels: list[str]) -> str:
-    values = find_node_defaults(setting)
-    if setting.name == "ask_rule":  # createIdem() sets it, and no level does.
-        return f'Default: "gateway" (with Idem.open(): "{values[-1]}").'
-    if values[:1] == values[1:2]:  # Level 0.4 changes nothing in Node.
-        values, levels = values[:1] + values[2:], levels[:1] + levels[2:]
-    return describe_default(values, levels, lambda value: spell_in_node(setting, value))
-
-
-def declare_option(setting: Setting, levels: list[str]) -> str:
-    texts = [setting.text, setting.node_text, describe_node_default(setting, levels)]
+def declare_option(setting: Setting) -> str:
+    texts = [setting.text, setting.node_text, describe_node_default(setting)]
     lines = textwrap.wrap(" ".join(filter(None, texts)), 150, break_on_hyphens=False)
     comment = f"/** {lines[0]} */" if len(lines) == 1 else "\n   * ".join(["/**", *lines]) + "\n   */"
     kind = TYPESCRIPT.get(setting.type) or " | ".join(spell_in_node(setting, word) for word in setting.words)
@@ -51,13 +42,7 @@ def select_for_node(settings: list[Setting]) -> list[Setting]:
 
 
 def node_types(settings: list[Setting]) -> dict[str, str]:
-    return {"settings": "\n".join(declare_option(setting, find_levels(settings)) for setting in select_for_node(settings))}
-
-
-def only_selects_older_level(setting: Setting) -> bool:
-    """Tells whether each of its values is some level's default. createIdem() sets ask_rule together with its level."""
-    defaults = set(find_node_defaults(setting))
-    return setting.name == "ask_rule" or (len(defaults) > 1 and defaults == set(setting.words or ["on", "off"]))
+    return {"settings": "\n".join(declare_option(setting) for setting in select_for_node(settings))}
 
 
 def node_unions(settings: list[Setting], tables: dict[str, list[Row]]) -> dict[str, str]:
@@ -71,7 +56,6 @@ def node_unions(settings: list[Setting], tables: dict[str, list[Row]]) -> dict[s
         "errors": unite(sorted(of_package + of_admin)),
         "warnings": unite(sorted(row.get("node_code", row["code"]) for row in tables["warnings"] if "node" in row or "embedded" in row)),
         "contracts": unite(["off", *(row["name"] for row in tables["node_contracts"])]),
-        "older": unite(setting.option for setting in select_for_node(settings) if only_selects_older_level(setting)),
     }
 
 
@@ -83,8 +67,9 @@ def node_checks(settings: list[Setting]) -> dict[str, str]:
 def adapter_header(settings: list[Setting]) -> dict[str, str]:
     def describe(setting: Setting) -> str:
         values = " or ".join(map(json.dumps, setting.words)) or f"a {setting.type}"
-        default = describe_default(setting.defaults["adapter"], find_levels(settings), json.dumps)
+        default = describe_default(setting.defaults["adapter"], json.dumps)
         return textwrap.fill(f"{values}. {setting.text} {default}", 108, break_on_hyphens=False,
                              initial_indent=f" *   {setting.name:18}", subsequent_indent=" *" + " " * 21)
 
-    return {"settings": "\n".join(describe(setting) for setting in settings if setting.is_named_in("adapter") and not setting.in_adapter)}
+    return {"settings": "\n".join(describe(setting) for setting in settings if setting.is_named_in("adapter") and not setting.in_adapter
+                                  and setting.name != "defaults")}

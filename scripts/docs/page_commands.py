@@ -18,7 +18,7 @@ SHARED = {"Store": ("get", "[for the store](#options-for-the-store)"),
           "Filters": ("list", "[the filters](#filters)")}
 # Terms of the help texts that another page explains.
 TERMS = {"pins": "concepts.md#pins", "fast path": "operate/postgres.md#the-fast-path", "index of doubts": "operate/monitoring.md#the-index-of-doubts",
-         "a level": "operate/upgrade.md#levels", "whose label": "gateway/settings.md#idempotency_label", "contract acp": "reference/contracts.md",
+         "whose label": "gateway/settings.md#idempotency_label", "contract acp": "reference/contracts.md",
          "/readyz": "gateway/deploy.md#start-and-stop"}
 # The page has these under "Exit status".
 USUAL_STATUS = re.compile(r"Exits with [^.]*\b3 if the store cannot be used[^.]*\.")

@@ -23,8 +23,6 @@ MEANINGS = {
     "idempotency_store_eviction_guard": "1 if Idem is set to refuse new keys when Redis is nearly full, so that Redis evicts none. Otherwise 0.",
     "idempotency_token_keys_trouble":
         "1 while Idem cannot verify JWTs, because its file of signing keys is unusable or lacks a key that tokens use. Otherwise 0.",
-    "idempotency_build_info":
-        "Always 1. The labels give Idem's version and the oldest [`defaults` setting](operate/upgrade.md#levels) of any route, such as `0.5`.",
 }
 
 

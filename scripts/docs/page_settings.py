@@ -1,11 +1,11 @@
-"""The blocks of gateway/settings.md: the head of each entry, the older defaults, and the lines of idem.conf."""
+"""The blocks of gateway/settings.md: the head of each entry, and the lines of idem.conf."""
 import itertools
 import re
 
-from markup import bullets, code, paragraphs, table
+from markup import bullets, code, paragraphs
 from page_commands import Option
 from source_text import Mismatch, read
-from tables import Setting, find_levels
+from tables import Setting
 
 STATUSES = "see [Outcomes](reference/outcomes.md)"
 # The directives that have a syntax of their own: their values, and their default unless settings.def has it.
@@ -15,7 +15,6 @@ OWN_SYNTAX = {
     "answer": ('CODE|default [status=N] [type=TYPE] ["header=NAME: VALUE" …] [without=NAME …] [TEXT] | CODE|default off', ""),
     "contract": ("NAME|off", "`off`"),
     "correctable": ("STATUS … | none", STATUSES),
-    "defaults": ("0.5|0.4|off", "`off`"),
     "docs_url": ("URL", ""),
     "fallback_scope": ("EXPRESSION|off", "`off`"),
     "fingerprint": ("EXPRESSION", '`"$request_method $request_uri"`'),
@@ -95,9 +94,9 @@ def describe_default(name: str, settings: list[Setting]) -> str:
     rows = {each.name: each.defaults for each in settings if "module" in each.defaults}
     if name not in rows:
         return OWN_SYNTAX[name][1]
-    gateway, module = (code(rows[name][host][-1]) for host in ("serve", "module"))
+    gateway, module = (code(rows[name][host] or "") for host in ("serve", "module"))
     if name == "stream":
-        return f"{gateway}, with `linger={rows['linger']['serve'][-1]}`"
+        return f"{gateway}, with `linger={rows['linger']['serve']}`"
     return gateway if gateway == module else f"{gateway}. Default in nginx: {module}"
 
 
@@ -111,20 +110,9 @@ def describe_entry(name: str, values: str, context: str, default: str) -> str:
     return paragraphs(head, bullets([f"Route: {options}", f"nginx: `{f'{name_directive(name)} {values}'.strip()};`{context}"]))
 
 
-def describe_older_defaults(settings: list[Setting]) -> str:
-    directives = list_directives(settings)
-    rows = []
-    for each in settings:
-        gateway, module = each.defaults.get("serve", []), each.defaults.get("module", [])
-        if each.name in directives and max(len(set(gateway)), len(set(module))) > 1:
-            cells = [code(value) + (f" (nginx: {code(in_nginx)})" if in_nginx != value else "") for value, in_nginx in zip(gateway, module)]
-            rows.append([f"[`{each.name.replace('_', '-')}`](#{name_directive(each.name)})", *cells])
-    return table(["setting", "no `defaults` line", *(code(f"defaults {level}") for level in find_levels(settings)[1:])], sorted(rows))
-
-
 def entries(settings: list[Setting]) -> dict[str, str]:
     return {name: describe_entry(name, values, context, describe_default(name, settings))
-            for name, (values, context) in list_directives(settings).items()} | {"older defaults": describe_older_defaults(settings)}
+            for name, (values, context) in list_directives(settings).items()}
 
 
 def describe_own_line(option: Option, names: set[str]) -> str:

@@ -55,21 +55,17 @@ list_hosts(unsigned hosts)
 	return list;
 }
 
-/* Returns, for each of these hosts, the list of its defaults by level. */
+/* Returns, for each of these hosts, its default or null. */
 static json_t *
 list_defaults(unsigned hosts, const char *name)
 {
 	json_t *all = json_object();
 
-	for (unsigned bit = 0; bit < sizeof host_names / sizeof *host_names; bit++) {
-		const char *values[] = {IDEM_LEVEL_NAMES, NULL};
-
-		if ((hosts >> bit & 1) == 0)
-			continue;
-		for (unsigned level = 0; idem_level_names[level] != NULL; level++)
-			values[level] = idem_default_find(1U << bit, level, name);
-		require(json_object_set_new(all, host_names[bit], list_words(values)) == 0);
-	}
+	for (unsigned bit = 0; bit < sizeof host_names / sizeof *host_names; bit++)
+		if ((hosts >> bit & 1) != 0)
+			require(json_object_set_new(all, host_names[bit],
+			                            json_pack("s?", idem_default_find(1U << bit, name))) ==
+			        0);
 	return all;
 }
 
@@ -123,13 +119,13 @@ print_warnings(void)
 {
 	for (const struct idem_warning_row *row = idem_warnings; row < idem_warnings + IDEM_WARN_COUNT; row++)
 		print_row("warnings",
-		          json_pack("{ss ss ss ss sb ss ss* ss* so* ss* ss* ss* so* ss* ss* so*}", "name",
+		          json_pack("{ss ss ss ss sb ss* ss* so* ss* ss* ss* so* ss* ss* so*}", "name",
 		                    row->name, "code", row->code, "harm", idem_harm_names[row->harm],
-		                    "cured_by", row->cured_by, "is_listed", row->is_listed, "level",
-		                    IDEM_NEWEST_LEVEL, "node_code", row->node_code, "lead", row->lead,
-		                    "cause", spell_for_node(row->cause), "subject", row->subject, "detail",
-		                    row->detail, "gateway", row->gateway, "node", spell_for_node(row->node),
-		                    "adapter", row->adapter, "embedded", row->embedded, "file",
+		                    "cured_by", row->cured_by, "is_listed", row->is_listed, "node_code",
+		                    row->node_code, "lead", row->lead, "cause", spell_for_node(row->cause),
+		                    "subject", row->subject, "detail", row->detail, "gateway", row->gateway,
+		                    "node", spell_for_node(row->node), "adapter", row->adapter, "embedded",
+		                    row->embedded, "file",
 		                    word_for_file((enum idem_warning)(row - idem_warnings))));
 }
 

@@ -4,7 +4,6 @@ import json
 import pathlib
 import re
 import subprocess
-from collections.abc import Callable
 from typing import Any
 
 Row = dict[str, Any]
@@ -25,7 +24,7 @@ class Setting:
     words: list[str]
     min: str | None
     max: str | None
-    defaults: dict[str, list[str]]  # for each host that has the setting, by level; empty if there is no default
+    defaults: dict[str, str | None]  # for each host that has the setting
     unnamed_in: list[str]
     in_adapter: str | None
     has_directive: bool
@@ -39,15 +38,3 @@ class Setting:
 
     def is_named_in(self, host: str) -> bool:
         return host in self.defaults and host not in self.unnamed_in
-
-
-def find_levels(settings: list[Setting]) -> list[str]:
-    return next(setting.words for setting in settings if setting.name == "defaults")
-
-
-def describe_levels(values: list[str], levels: list[str], spell: Callable[[str], str]) -> str:
-    """Gives the recommended level's value, and then those that differ from it."""
-    names = ["without a level", *(f"at {level}" for level in levels[1:])]
-    older = [f"{' or '.join(name for name, each in zip(names, values) if each == value)}: {spell(value)}"
-             for value in dict.fromkeys(values) if value != values[-1]]
-    return spell(values[-1]) + (f" ({'; '.join(older)})" if older else "")

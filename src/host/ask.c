@@ -75,8 +75,7 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 	 * A 404 or a 5xx usually means that ask()'s own request has failed, and is not the attempt's
 	 * response.
 	 */
-	if (exchange->route->settings.ask_proof != IDEM_PROOF_STATUS &&
-	    evidence.configured == IDEM_JUDGED_NONE && (evidence.status == 404 || evidence.status >= 500))
+	if (evidence.configured == IDEM_JUDGED_NONE && (evidence.status == 404 || evidence.status >= 500))
 		evidence.configured = IDEM_JUDGED_UNKNOWN;
 	if (!idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence)))
 		return IDEM_HTTP_FOUND_DOUBT;

@@ -178,7 +178,7 @@ find_resumption(const struct idem_exchange *exchange, const struct idem_response
 	struct idem_field field;
 	bool has_events = false;
 
-	if (!exchange->route->settings.resumes || last_id.len == 0 || exchange->has_outer)
+	if (last_id.len == 0 || exchange->has_outer)
 		return 0;
 	while (idem_response_next(&run, &field)) {
 		if (IS_NAMED(field.name, "Content-Encoding"))
@@ -196,8 +196,7 @@ find_unwanted_coding(const struct idem_exchange *exchange, const struct idem_res
 	struct idem_bytes run = record->field_run;
 	struct idem_field field;
 
-	while (exchange->route->settings.decodes_replays && record->body.len > 0 &&
-	       idem_response_next(&run, &field))
+	while (record->body.len > 0 && idem_response_next(&run, &field))
 		if (IS_NAMED(field.name, "Content-Encoding") &&
 		    !idem_http_accepts_coding(find_field(exchange->head.fields, "Accept-Encoding"),
 		                              field.value))

@@ -1,6 +1,4 @@
 /* Turns the settings of a route into its rules. */
-#include <idem/outcome.h>
-
 #include "../http/submit.h"
 #include "exchange.h"
 
@@ -10,17 +8,6 @@ choose_doubt_rule(const struct idem_settings *settings)
 	if (settings->sends_claim || settings->retries_doubts || settings->is_repeatable)
 		return IDEM_HTTP_DOUBT_RETRY;
 	return settings->asks ? IDEM_HTTP_DOUBT_ASK : IDEM_HTTP_DOUBT_REJECT;
-}
-
-static struct idem_judge_rules
-choose_outcomes(const struct idem_settings *settings)
-{
-	const struct idem_outcome_rules *old = &idem_outcome_rules_default;
-
-	if (!settings->has_old_statuses)
-		return idem_judge_rules_default;
-	return (struct idem_judge_rules){.unknown = {old->unknown, old->unknown_count},
-	                                 .not_executed = {old->retryable, old->retryable_count}};
 }
 
 static void
@@ -47,7 +34,6 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 {
 	uint64_t max_keyless_response = idem_http_limit_keyless_response(settings);
 
-	route->lacks_level = settings->level == IDEM_UNSET;
 	route->settings = *settings;
 	idem_settings_complete(&route->settings);
 	settings = &route->settings;
@@ -55,7 +41,7 @@ idem_route_configure(struct idem_route *route, const struct idem_settings *setti
 	route->rules = (struct idem_http_rules){
 		.settings = settings,
 		.key = IDEM_KEY_RULES_DEFAULT,
-		.outcomes = choose_outcomes(settings),
+		.outcomes = idem_judge_rules_default,
 		.login_pages = settings->login_pages,
 		.in_doubt = choose_doubt_rule(settings),
 		.hidden = route->hidden,

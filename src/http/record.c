@@ -50,7 +50,7 @@ idem_http_note_field(const struct idem_http_rules *rules, struct idem_field fiel
 bool
 idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
 {
-	return rules->settings->keeps_redirects && (evidence->status == 307 || evidence->status == 308);
+	return !rules->releases_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
 /*

@@ -129,7 +129,7 @@ idem_http_take_redirect(const struct idem_http_rules *rules, const struct idem_h
 			keep_redirect(rules, evidence);
 		return;
 	}
-	if (!rules->settings->keeps_redirects || (evidence->status != 301 && changes_only_query(redirect)))
+	if (rules->releases_redirects || (evidence->status != 301 && changes_only_query(redirect)))
 		return;
 	if (leads_to_result(redirect, evidence->status))
 		idem_guard_note_result_page(guard, redirect->location);

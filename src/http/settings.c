@@ -235,6 +235,10 @@ idem_setting_explain(const struct idem_setting *row, enum idem_host host, char *
 	const char *quote = (host & IDEM_HOSTS_GATEWAY) != 0 ? "" : "\"";
 	size_t len = 0;
 
+	if (row->expected != NULL) {
+		(void)snprintf(why, size, "must be %s", row->expected);
+		return;
+	}
 	switch (row->type) {
 	case IDEM_SETTING_FLAG:
 		(void)snprintf(why, size, "must be \"on\" or \"off\"");
@@ -253,11 +257,8 @@ idem_setting_explain(const struct idem_setting *row, enum idem_host host, char *
 		(void)snprintf(why, size, "must be a size from %s%s%s to %s%s%s", quote, row->min, quote,
 		               quote, row->max, quote);
 		break;
-	case IDEM_SETTING_NUMBER:
-		(void)snprintf(why, size, "must be between %s and %s", row->min, row->max);
-		break;
 	default:
-		(void)snprintf(why, size, "must be %s", row->expected);
+		(void)snprintf(why, size, "must be between %s and %s", row->min, row->max);
 	}
 }
 

@@ -1,8 +1,6 @@
 /* Combines a route's lists of statuses with the default ones. */
 #include "statuses.h"
 
-#include <idem/outcome.h>
-
 #include "fields.h"
 
 uint16_t
@@ -49,24 +47,13 @@ subtract(struct idem_statuses list, struct idem_statuses other, uint16_t room[ID
 }
 
 struct idem_judge_rules
-idem_http_merge_statuses(struct idem_status_lists *lists, bool are_independent)
+idem_http_merge_statuses(struct idem_status_lists *lists)
 {
-	const struct idem_outcome_rules *old = &idem_outcome_rules_default;
-	bool is_changed = lists->retryable.entries != NULL || lists->unknown.entries != NULL;
 	struct idem_judge_rules rules = idem_judge_rules_default;
 
-	rules.trust_retry_after = !is_changed;
-	if (are_independent) {
-		rules.unknown = subtract(rules.unknown, lists->retryable, lists->usual_unknown);
-		rules.not_executed = subtract(rules.not_executed, lists->unknown, lists->usual_retryable);
-	} else if (is_changed) {
-		/*
-		 * Use version 0.1's default lists, so that a configuration for that version keeps its
-		 * meaning.
-		 */
-		rules.unknown = (struct idem_statuses){old->unknown, old->unknown_count};
-		rules.not_executed = (struct idem_statuses){old->retryable, old->retryable_count};
-	}
+	rules.trust_retry_after = lists->retryable.entries == NULL && lists->unknown.entries == NULL;
+	rules.unknown = subtract(rules.unknown, lists->retryable, lists->usual_unknown);
+	rules.not_executed = subtract(rules.not_executed, lists->unknown, lists->usual_retryable);
 	rules.unknown = subtract(rules.unknown, lists->correctable, lists->usual_unknown);
 	rules.not_executed = subtract(rules.not_executed, lists->correctable, lists->usual_retryable);
 	if (lists->unknown.entries != NULL)

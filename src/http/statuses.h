@@ -20,10 +20,7 @@ struct idem_status_lists {
 /* Reads a status from 200 to 599, or a class such as "4xx", as an entry of a list.  0: it is neither. */
 uint16_t idem_http_parse_status(struct idem_bytes word);
 
-/*
- * The result points into *lists.  If are_independent is false, giving one of the lists "unknown" and
- * "retryable" also changes the default of the other (see the setting status_lists).
- */
-struct idem_judge_rules idem_http_merge_statuses(struct idem_status_lists *lists, bool are_independent);
+/* The result points into *lists. */
+struct idem_judge_rules idem_http_merge_statuses(struct idem_status_lists *lists);
 
 #endif

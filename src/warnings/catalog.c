@@ -168,7 +168,6 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
 		{"{detail2}", .value = get_line(detail, 2)},
 		{"{detail3}", .value = get_line(detail, 3)},
 		{"{detail4}", .value = get_line(detail, 4)},
-		{"{level}", .value = idem_bytes_of(IDEM_NEWEST_LEVEL)},
 		{0},
 	};
 	const char *cause = choose_text(host, row->file.cause, row->cause);

@@ -11,7 +11,7 @@
 struct idem_setting_use {
 	const struct idem_settings *given; /* without defaults */
 	const struct idem_settings *final; /* the effective settings, with defaults */
-	bool asks, has_token, has_json_key;
+	bool asks;
 	const struct idem_body_rules *body; /* the adapter's body rules, or NULL */
 };
 

@@ -94,9 +94,26 @@ hold_warning(struct idem_bridge *bridge, const struct idem_reply *reply)
 	bridge->warnings_len += size;
 }
 
+/* Names the setting behind scope-missing, unless the program has chosen that refusal itself. */
+static void
+advise_on_anonymous(struct idem_bridge *bridge)
+{
+	struct idem_service *service = bridge->service;
+
+	if (bridge->lacks_caller && service->given.refuses_anonymous == IDEM_UNSET)
+		idem_service_report_seldom(service, &service->no_caller_ms,
+		                           "A request without a caller got scope-missing. If all such "
+		                           "requests should share their "
+		                           "keys, set \"anonymous\" to \"share\", which unlike a new scope "
+		                           "also finds their stored "
+		                           "responses.");
+	bridge->lacks_caller = false;
+}
+
 void
 idem_bridge_log_warnings(struct idem_bridge *bridge)
 {
+	advise_on_anonymous(bridge);
 	for (size_t at = 0; at < bridge->warnings_len; at += strlen(bridge->warnings + at) + 1)
 		idem_service_report(bridge->service, bridge->warnings + at);
 	free(bridge->warnings);
@@ -136,6 +153,8 @@ idem_bridge_take_reply(struct idem_bridge *bridge, const struct idem_reply *repl
 		return;
 	}
 	bridge->step = reply->type;
+	bridge->lacks_caller = reply->code != NULL &&
+	                       strcmp(reply->code, idem_problem_name(IDEM_PROBLEM_SCOPE_MISSING)) == 0;
 	if (reply->coding.len > 0)
 		respond_decoded(bridge, *reply, respond);
 	else if (reply->type == IDEM_REPLY_RELEASE || reply->type == IDEM_REPLY_REPLACE)

@@ -11,10 +11,11 @@
 #include "service.h"
 
 struct idem_bridge {
-	const struct idem_service *service;
+	struct idem_service *service;
 	struct idem_exchange exchange;
-	bool shares_keys; /* the route has caller=shared, so all callers have one scope */
-	bool lacks_key;   /* the request has no key, so it passes unguarded */
+	bool shares_keys;  /* the route has caller=shared, so all callers have one scope */
+	bool lacks_key;    /* the request has no key, so it passes unguarded */
+	bool lacks_caller; /* the request got scope-missing, which is not logged yet */
 	/* requests with this HTTP method rarely have a key, so a missing key causes no warning */
 	bool is_usually_keyless;
 

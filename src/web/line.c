@@ -30,7 +30,6 @@ static const struct {
 	{"outcome", STATE_OUTCOME, NULL},
 	{"retryable", "call idem_mhd_set_rules()", STATE_OUTCOME},
 	{"scope", "set settings.scope", "pass the user to idem_web_begin()"},
-	{"statuses", "call idem_mhd_set()", STATE_OUTCOME},
 	{"unknown", "call idem_mhd_set_rules()", STATE_OUTCOME},
 };
 

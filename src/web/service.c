@@ -7,16 +7,13 @@
 
 #define REPORT_EVERY_MS 60000
 
-/*
- * Without a report() callback, writes to stderr.  The libmicrohttpd adapter writes there only if the setting
- * "defaults" selects a level, because the program may have reused stderr's file descriptor.
- */
+/* Without a report() callback, writes to stderr. */
 void
 idem_service_report(const struct idem_service *service, const char *sentence)
 {
 	if (service->report != NULL)
 		service->report(service->report_data, sentence);
-	else if (service->route.is_web || service->route.settings.level != IDEM_LEVEL_OFF)
+	else
 		(void)fprintf(stderr, "idem: %s\n", sentence);
 }
 

@@ -37,6 +37,8 @@ struct idem_service {
 
 	struct route *routes;    /* the most specific first */
 	bool guards_only_routes; /* at least one route is not "off" */
+
+	atomic_ulong no_caller_ms; /* when a request without a caller was last reported */
 };
 
 /* Each of the following files uses only the files listed before it. */

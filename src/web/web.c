@@ -39,7 +39,6 @@ init_service(struct idem_service *service, struct idem *idem)
 	/* callers are unverified, unless idem_web_begin() is given a user */
 	given->trust = IDEM_TRUSTS_UNVERIFIED;
 	given->has_labels = true;
-	given->has_old_statuses = false;
 }
 
 int
@@ -51,7 +50,8 @@ idem_web_new(struct idem *idem, const char *defaults, struct idem_web **ret_web,
 	if (web == NULL)
 		return lack_memory(why, cap);
 	init_service(&web->service, idem);
-	rc = idem_web_set(web, "defaults", defaults, why, cap);
+	idem_route_configure(&web->service.route, &web->service.given);
+	rc = defaults != NULL ? idem_web_set(web, "defaults", defaults, why, cap) : IDEM_OK;
 	if (rc == IDEM_OK)
 		*ret_web = web;
 	else

@@ -4,7 +4,7 @@
 static bool
 is_pinned(void)
 {
-	return (life.cast == CREDENTIALS || life.cast == HOSTS) && !life.met_old_node;
+	return (life.cast == CREDENTIALS || life.cast == HOSTS) && !life.met_pinless_node;
 }
 
 void
@@ -23,8 +23,7 @@ check_execution(const struct node *node)
 static void
 check_refusal(const char *code)
 {
-	require(strcmp(code, "key-reused") != 0 || life.met_old_node,
-	        "a retry or a redirected request is taken for another one");
+	require(strcmp(code, "key-reused") != 0, "a retry or a redirected request is taken for another one");
 	require(life.is_rough || life.fault_rate > 0 || has_any_effect() || strcmp(code, "in-progress") == 0,
 	        "a request is refused for good, although nothing has run or failed");
 	if (strcmp(code, "caller-changed") != 0)

@@ -543,7 +543,7 @@ TEST_F(an_inner_decision_about_doubts_replaces_the_outer_one)
 
 TEST_F(the_uri_decides_what_a_store_can_do)
 {
-	const char *const *options = LIST("defaults", "0.5", "transaction", "on");
+	const char *const *options = LIST("transaction", "on");
 
 	assert_string_equal(check(IDEM_USE_REQUESTS, "memory:", NOTHING, options), "");
 	assert_has(get_value("replica_fault"), "the option local_store");

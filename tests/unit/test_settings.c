@@ -12,25 +12,15 @@ TEST(each_default_is_a_valid_setting)
 
 	for (unsigned host = 1; host <= IDEM_HOST_JOB; host *= 2) {
 		idem_settings_init(&settings, host);
-		for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++)
-			for (unsigned level = 0; (row->hosts & host) != 0 && idem_level_names[level] != NULL;
-			     level++) {
-				const char *value = idem_default_find(host, level, row->name);
+		for (const struct idem_setting *row = idem_setting_rows; row->name != NULL; row++) {
+			const char *value = idem_default_find(host, row->name);
 
-				assert_ptr_equal(idem_setting_find(host, idem_bytes_of(row->name)), row);
-				if (value != NULL && !idem_setting_read(row, idem_bytes_of(value), &settings))
-					fail_msg("%s %s", row->name, value);
-			}
-	}
-}
-
-TEST(what_a_level_changes_has_a_reason_and_a_default_without_the_level)
-{
-	for (const struct idem_default *row = idem_defaults; row->name != NULL; row++) {
-		assert_true((row->reason != NULL) == (row->level != IDEM_LEVEL_OFF));
-		for (unsigned host = 1; host <= IDEM_HOST_JOB; host *= 2)
-			assert_true((row->hosts & host) == 0 ||
-			            idem_default_find(host, IDEM_LEVEL_OFF, row->name) != NULL);
+			if ((row->hosts & host) == 0)
+				continue;
+			assert_ptr_equal(idem_setting_find(host, idem_bytes_of(row->name)), row);
+			if (value != NULL && !idem_setting_read(row, idem_bytes_of(value), &settings))
+				fail_msg("%s %s", row->name, value);
+		}
 	}
 }
 

@@ -70,7 +70,6 @@ set_up(void **state)
 	world.driver.name = "test";
 	world.route = (struct idem_route){.driver = &world.driver, .reply = ignore_reply, .end = ignore_end};
 	idem_settings_init(&world.settings, IDEM_HOST_NODE);
-	world.settings.level = IDEM_LEVEL_0_5;
 	return 0;
 }
 

@@ -37,7 +37,7 @@ main()
 	char why[1024];
 
 	if (idem_open("memory:?size=4m", nullptr, &idem, why, sizeof why) != IDEM_OK ||
-	    idem_web_new(idem, "0.5", &web, why, sizeof why) != IDEM_OK ||
+	    idem_web_new(idem, NULL, &web, why, sizeof why) != IDEM_OK ||
 	    idem_web_route(web, "POST /*", why, sizeof why) != IDEM_OK) {
 		std::cerr << why << std::endl;
 		return 1;

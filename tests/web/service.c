@@ -191,7 +191,7 @@ main(int argc, char **argv)
 	struct idem *idem;
 
 	if (argc < 4 || idem_open(argv[3], NULL, &idem, why, sizeof why) != IDEM_OK ||
-	    idem_web_new(idem, "off", &web, why, sizeof why) != IDEM_OK ||
+	    idem_web_new(idem, NULL, &web, why, sizeof why) != IDEM_OK ||
 	    !configure(web, argv + 4, argc - 4, why, sizeof why)) {
 		(void)fprintf(stderr, "%s\n", why);
 		return 2;

@@ -31,7 +31,7 @@ set_up(void **state)
 	executions = 0;
 	assert_int_equal(unsetenv("KUBERNETES_SERVICE_HOST"), 0);
 	assert_ok(idem_open("memory:?size=4m", NULL, &idem, why, sizeof why));
-	assert_ok(idem_web_new(idem, "0.5", &web, why, sizeof why));
+	assert_ok(idem_web_new(idem, NULL, &web, why, sizeof why));
 	idem_web_set_report(web, report, NULL);
 	return 0;
 }
@@ -186,9 +186,9 @@ TEST_F(no_refusal_names_the_adapter)
 		assert_int_equal(idem_web_route(web, line, why, sizeof why), IDEM_E_INVALID);
 		assert_without_adapter(why);
 	}
-	assert_int_equal(idem_web_new(idem, NULL, &web, why, sizeof why), IDEM_E_INVALID);
-	assert_int_equal(idem_web_new(idem, "9", &web, why, sizeof why), IDEM_E_INVALID);
-	assert_says(why, "0.5");
+	assert_int_equal(idem_web_new(idem, "0.4", &web, why, sizeof why), IDEM_E_INVALID);
+	assert_int_equal(idem_web_new(idem, "off", &web, why, sizeof why), IDEM_E_INVALID);
+	assert_says(why, "must be removed");
 }
 
 TEST(no_warning_names_the_adapter)
@@ -196,8 +196,8 @@ TEST(no_warning_names_the_adapter)
 	struct idem_wording wording;
 
 	for (enum idem_warning each = 0; each < IDEM_WARN_COUNT; each++) {
-		/* A web has no claims, and always has a level. */
-		if (each == IDEM_WARN_NO_RECORD || each == IDEM_WARN_LEVEL_MISSING)
+		/* A web has no claims. */
+		if (each == IDEM_WARN_NO_RECORD)
 			continue;
 		idem_warning_word_at(each, IDEM_HOST_ADAPTER, &(struct idem_particulars){.is_web = true},
 		                     &wording);
