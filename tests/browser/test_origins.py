@@ -47,7 +47,7 @@ def start(host, origin, directory):
     if host == "gateway":
         (directory / "idem.conf").write_text(find_recipe("text", "cors").replace("https://shop.example", origin))
         with (Program(["node", "express.js"], {**find_modules(), "ORIGIN": origin, "IDEM_STORE_URI": ""}) as api,
-              Served(directory, "--config", directory / "idem.conf", "--defaults", "0.5", upstream=f"http://127.0.0.1:{api.port}", scope=None) as gateway):
+              Served(directory, "--config", directory / "idem.conf", upstream=f"http://127.0.0.1:{api.port}", scope=None) as gateway):
             yield gateway
     else:
         command, environment = prepare(host)

@@ -42,7 +42,6 @@ SERVER = """
     location = /reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
     location = /retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
     location /late/ {{
-        idempotency_defaults 0.5;
         proxy_read_timeout {read_timeout:.0f}ms;
         location = /late/reject {{ idempotency keys; proxy_pass http://127.0.0.1:{port}; }}
         location = /late/retry  {{ idempotency keys; idempotency_in_doubt retry; proxy_pass http://127.0.0.1:{port}; }}
@@ -51,7 +50,6 @@ SERVER = """
 # Requests without a key must cut this lease down to checker.FORM_LEASE.
 FORMS = """
     location /form/ {{
-        idempotency_defaults 0.5;
         idempotency_lease 1m;
         location = /form/edits   {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}
         location = /form/creates {{ idempotency keys; idempotency_contract double-submit; idempotency_edits off; proxy_pass http://127.0.0.1:{port}; }}

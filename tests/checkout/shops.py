@@ -45,7 +45,7 @@ class Shop:
             self.start()
             if way.endswith("+gateway"):
                 (directory / "idem.conf").write_text(f"lease {lease}\nroute POST /checkout repeatable=on ttl=30d\n")
-                self.gateway = stack.enter_context(Served(directory, "--config", directory / "idem.conf", "--store", store, "--defaults", "0.5",
+                self.gateway = stack.enter_context(Served(directory, "--config", directory / "idem.conf", "--store", store,
                                                           upstream=f"http://127.0.0.1:{self.port}", scope="$http_x_user"))
             self.stack = stack.pop_all()
 

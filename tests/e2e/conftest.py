@@ -15,7 +15,7 @@ import pytest
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 pytest.register_assert_rewrite("harness.on_server")
 
-from harness import apps, level  # noqa: E402
+from harness import anonymous, apps  # noqa: E402
 from harness.browser import Browser  # noqa: E402
 from harness.clock import Clock  # noqa: E402
 from harness.gateway import Gateway, version  # noqa: E402
@@ -102,7 +102,7 @@ def pytest_collection():
 
 
 def pytest_runtest_setup(item):
-    level.select(item)
+    anonymous.select(item)
     if item.get_closest_marker("root") and os.geteuid() != 0:
         pytest.fail('this test needs root: run "sudo make ci"', pytrace=False)
 
@@ -146,7 +146,7 @@ def key():
 
 @pytest.fixture
 def plain_key(key):
-    """A key that does not count as random, so that level 0.5 lets several callers use it."""
+    """A key that does not count as random, so that several callers can use it."""
     return f"{key}-1"
 
 

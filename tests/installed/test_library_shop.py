@@ -52,7 +52,7 @@ def open_shop(program, uris, tmp_path, monkeypatch, sanitizer, store, mode):
     monkeypatch.setenv("UBSAN_OPTIONS", "halt_on_error=1")
 
     def start(**settings):
-        shop = Service(tmp_path, mode, uris(store), ROUTES, defaults="0.5", **settings)
+        shop = Service(tmp_path, mode, uris(store), ROUTES, **settings)
         shop.command[0] = program(sanitizer)
         shops.callback(shop.stop)
         return shop.start()

@@ -204,7 +204,7 @@ def test_an_unguarded_upload_is_not_buffered(open_shop):
 @matrix(DURABLE)
 def test_with_a_gateway_on_the_same_store_600_racing_requests_run_100_keys_once_each(open_shop, uris, store, tally, tmp_path):
     location = f"location / {{ idempotency keys; idempotency_scope $user verified; proxy_pass http://127.0.0.1:{tally.port}; }}"
-    http = f'idempotency_defaults 0.5; idempotency_store keys "{uris(store)}"; map $http_authorization $user {{ "{ALICE[1]}" alice; }}'
+    http = f'idempotency_store keys "{uris(store)}"; map $http_authorization $user {{ "{ALICE[1]}" alice; }}'
     shop, gateway = open_shop(), Gateway(tmp_path, location, http).start()
     try:
         for answers in race([shop, gateway] * 3, [str(uuid.uuid4()) for _ in range(100)]):

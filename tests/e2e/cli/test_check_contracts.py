@@ -51,7 +51,7 @@ def test_idem_passes(behind_idem, directives, work):
 
 @pytest.mark.parametrize("contract", ["off", "stripe"])
 def test_a_retry_that_gets_caller_changed_passes(behind_idem, contract):
-    report = behind_idem(f"idempotency_defaults 0.5; idempotency_contract {contract};", *ALICE, *CHARGE, *CALLERS, work=0)
+    report = behind_idem(f"idempotency_contract {contract};", *ALICE, *CHARGE, *CALLERS, work=0)
     assert {"renewed", "other-caller"} <= report.passed and "caller-changed" in report.evidence["renewed"], report
 
 

@@ -50,7 +50,6 @@ def test_a_full_store_cannot_be_used(serve, server, key):
 PAGE = "location /idem/ { idempotency_status; }"
 
 
-@pytest.mark.level("0.5")
 def test_every_warning_is_shown_once_without_changing_the_exit_code(guarded, key):
     gateway = guarded("idempotency_scope X-Api-Key; idempotency_label $uri;", PAGE)
     request(gateway, "/a/ann@example.com", key)
@@ -125,7 +124,7 @@ def test_a_problem_ends_when_its_line_is_corrected_and_reloaded(user):
 
 @pytest.mark.extra
 @pytest.mark.parametrize("code, options, cure", [
-    pytest.param("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"], marks=pytest.mark.level("0.5")),
+    pytest.param("store-volatile", ["--appendonly", "no"], ["appendonly", "yes"]),
     ("store-too-small", ["--maxmemory", "20mb"], ["maxmemory", "100000gb"])], ids=["volatile", "too small"])
 def test_a_warning_about_redis_ends_with_its_cure_without_a_reload(serve, code, options, cure):
     def is_shown():

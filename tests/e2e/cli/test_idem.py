@@ -18,7 +18,6 @@ import redis as redis_client
 from harness.client import Http1, request
 from harness.gateway import ROOT
 from harness.idem import IDEM, Store, at_a_terminal, idem
-from harness.level import lost_status
 from harness.redis import Redis
 from harness.stores import ON_SERVER, STORE, line_to, own_server, store_line
 from harness.tools import tool
@@ -636,7 +635,7 @@ def test_no_response_tells_the_terminal_what_to_do(guarded):
 def test_a_request_that_was_not_executed_is_executed_by_the_next_retry(guarded, tally, key):
     gateway = guarded()
     store = Store(gateway)
-    assert request(gateway, "/a?drop=1", key).status == lost_status()
+    assert request(gateway, "/a?drop=1", key).status == 502
     assert request(gateway, "/a?drop=1", key).status == 409
     store("resolve", "--retry", key, code=1, stdin=subprocess.DEVNULL)
     assert "pass --yes" in idem.said and request(gateway, "/a?drop=1", key).status == 409

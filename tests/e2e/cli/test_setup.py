@@ -114,7 +114,7 @@ def test_five_answers_give_a_gateway_that_observes_until_one_line_is_changed(sit
     assert lines_of(conf) >= {"defaults 0.5", "route POST /charges", f"store lmdb:{tmp_path}/keys"}
 
     for guards in (False, True):
-        with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+        with Served(tmp_path, scope=None, own_store=False) as gateway:
             got = [request(gateway, "/charges", f"{guards}-{key}", headers=bearer(SIGNER.token(iss=site.url + "/"))) for _ in range(2)]
             assert [each.replayed for each in got] == [False, guards] and request(gateway, "/charges").status == 200
         conf.write_text(conf.read_text().replace("observe on", "observe off"))
@@ -146,7 +146,7 @@ def test_a_pasted_prefix_is_not_sent_twice(site, tmp_path, key, whoami, credenti
     assert code == 0 and 'the caller is "xK3"' in screen and "hunter2" not in screen and "would get /parse/parse" in screen
     assert f"POST /parse/classes/{{class}} is sent to {site.url}/parse/classes/{{class}}\r" in screen
     assert lines_of(tmp_path / "idem.conf") >= {f"upstream {site.url}", "caller whoami /parse/users/me /objectId"}
-    with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+    with Served(tmp_path, scope=None, own_store=False) as gateway:
         got = [request(gateway, "/parse/classes/Order", key, headers=[("X-App", "shop"), ("X-Session-Token", "hunter2")]) for _ in range(2)]
     assert [(each.status, each.replayed) for each in got] == [(200, False), (200, True)] and "whoami-guest" not in gateway.said()
 
@@ -168,7 +168,7 @@ def test_the_doctor_objects_to_a_doubled_prefix_that_the_gateway_still_serves(si
     conf = tmp_path / "idem.conf"
     conf.write_text(conf.read_text().replace(site.url, site.url + "/parse"))
     assert f"warning  POST /parse/classes/{{class}} is sent to {site.url}/parse/parse/classes/{{class}}, which" in idem("doctor", "idem.conf")
-    with Served(tmp_path, "--defaults", "0.5", scope=None, own_store=False) as gateway:
+    with Served(tmp_path, scope=None, own_store=False) as gateway:
         request(gateway, "/parse/classes/Order", key, headers=[("Authorization", "ann")])
     assert site.seen[-1][:2] == ("POST", "/parse/parse/classes/Order")
 
@@ -184,7 +184,7 @@ def test_each_route_with_a_doubled_prefix_is_named_or_counted(site, tmp_path):
 def test_the_store_of_a_second_api_is_no_mistake(site, tmp_path):
     for name in ("first", "second"):
         idem("setup", site.url, "--yes", "-c", f"{name}.conf", "--store", f"lmdb:{name}", *listeners())
-        with Served(tmp_path, "--config", f"{name}.conf", "--defaults", "0.5", scope=None, own_store=False):
+        with Served(tmp_path, "--config", f"{name}.conf", scope=None, own_store=False):
             pass
     assert "ok       store: the store is empty" in idem("doctor", "second.conf")
     assert "another store next to it" in idem("doctor", "lmdb:second")
@@ -232,7 +232,7 @@ def test_the_gateway_of_that_file_sends_the_probe_and_a_route_may_have_its_own(s
     idem("setup", site.url, "--yes", "--observe", "off", "--host", "shop.example", "--store", "lmdb:keys", *listeners(),
          "--route", "POST /charges", "--route", "POST /bills probe=/anybody", "--route", "POST /notes probe=off")
     site.seen.clear()
-    with Served(".", "--defaults", "0.5", scope=None, own_store=False) as gateway:
+    with Served(".", scope=None, own_store=False) as gateway:
         for path in ("/charges", "/bills", "/notes"):
             request(gateway, path, f"{path}-{key}", headers=[("Authorization", "ann")])
     assert [path for _, path, _ in site.seen] == ["/health", "/charges", "/anybody", "/bills", "/notes"]

@@ -13,7 +13,7 @@ from harness.outcomes import describe
 from harness.redis import redis
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.parametrize("engine", ENGINES), pytest.mark.level("0.5")]
+pytestmark = pytest.mark.parametrize("engine", ENGINES)
 
 
 @pytest.fixture

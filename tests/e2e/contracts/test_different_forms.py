@@ -10,8 +10,6 @@ from harness.hooks import also_in_node, start_shop
 from harness.manual import find_recipe
 from harness.recipes import serve_lines
 
-pytestmark = pytest.mark.level("0.5")
-
 ONLY = "idempotency_fingerprint_body json only=/amount;"
 SIGNED_IN = f"{ALICE}; idem_visitor={'1' * 15}"
 PART = b'--b\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'

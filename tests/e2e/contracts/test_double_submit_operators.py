@@ -4,7 +4,7 @@ import pytest
 from harness.clicks import RAN, RENEWED, RENEWING, REPLAYED, send
 from harness.idem import idem, uri
 
-pytestmark = [pytest.mark.level("0.5"), pytest.mark.disk_only]
+pytestmark = pytest.mark.disk_only
 FORMS = "idempotency_contract double-submit; proxy_http_version 1.1; idempotency_window 1h;"
 
 

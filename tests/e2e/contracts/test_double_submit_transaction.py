@@ -11,7 +11,7 @@ from harness.stores import schema
 from harness.transactions import RETRY, Session
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.level("0.5"), pytest.mark.postgres_only]
+pytestmark = pytest.mark.postgres_only
 
 
 @pytest.fixture

@@ -6,8 +6,6 @@ from harness.clicks import RAN, REPLAYED, send
 from harness.hooks import also_in_node, start_application
 from harness.manual import find_recipe
 
-pytestmark = pytest.mark.level("0.5")
-
 LINES = find_recipe("text", "form-webhook")
 OPTIONS = {"contract": "standard-webhooks", "eventId": "form=notify_id", "ignore": ["/notify_time", "/sign"],
            "outcome": "({ body }) => (String(body).trim() === 'fail' ? 'not-executed' : undefined)"}
@@ -18,7 +16,7 @@ def receiver(engine, serve, tally, tmp_path):
     if engine:
         return start_application(engine, tally, OPTIONS)
     (tmp_path / "idem.conf").write_text(LINES)
-    return serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5", scope=None).ready()
+    return serve("--config", str(tmp_path / "idem.conf"), scope=None).ready()
 
 
 def deliver(host, tally, body, answer=b"success"):

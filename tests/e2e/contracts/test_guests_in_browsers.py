@@ -15,7 +15,7 @@ from harness.status import status, store
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.sweep, pytest.mark.disk_only, pytest.mark.level("0.5")]
+pytestmark = [pytest.mark.sweep, pytest.mark.disk_only]
 each_application = pytest.mark.parametrize("name", ["django", "express", "rails", "node package"])
 
 BUTTON = 25, 18
@@ -40,7 +40,7 @@ def start_shop(serve, tally, tmp_path):
             return put_behind_caddy(app, lambda count: status(app)["requestsInFlight"] == 2 * count)
         page = types.SimpleNamespace(port=free_port())
         (tmp_path / "idem.conf").write_text(f"defaults 0.5\ntrusted-proxy 127.0.0.1\nstatus 127.0.0.1:{page.port}\n{settings}\n{ROUTES}")
-        gateway = serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5", upstream=f"http://127.0.0.1:{port}", scope=None).ready()
+        gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{port}", scope=None).ready()
         return put_behind_caddy(gateway, lambda count: store(page)["waiting"] == count)
 
     def put_behind_caddy(upstream, has_waiters):

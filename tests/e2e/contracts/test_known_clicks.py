@@ -7,8 +7,6 @@ from harness.clicks import ALICE, BOB, RAN, RENEWED, REPLAYED, post, send
 from harness.hooks import start_shop
 from harness.outcomes import describe
 
-pytestmark = pytest.mark.level("0.5")
-
 GUEST = "sessionid=guest-0123456789abcdef"
 VISITOR = "idem_visitor=0123456789abcdef0123456789abcdef"
 # The header stands for the answer of whoami. Unlike X-User, it is not compared with that of the first click.

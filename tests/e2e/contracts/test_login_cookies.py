@@ -6,8 +6,6 @@ import pytest
 from harness.clicks import ALICE, RAN, RENEWING, REPLAYED, post, send
 from harness.hooks import also_in_node, start_shop
 
-pytestmark = pytest.mark.level("0.5")
-
 ID = "5f" * 16
 JWT = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiI3In0.c2lnbmF0dXJl"
 VISITOR = "idem_visitor=" + "1" * 15

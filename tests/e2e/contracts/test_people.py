@@ -7,8 +7,6 @@ from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, s
 from harness.hooks import also_in_node, start_shop
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.level("0.5")
-
 GUEST = "sessionid=guest-0123456789abcdef"
 CLEARS = "h=Set-Cookie:sessionid=%3BMax-Age=0"
 REDIRECTS = "status=302&h=Location:/next"

@@ -12,8 +12,6 @@ from harness.gateway import ROOT
 from harness.hooks import also_in_node, start_shop
 from harness.idem import idem
 
-pytestmark = pytest.mark.level("0.5")
-
 BALANCER = "lb=" + "5f" * 32
 ONE, OTHER = "idem_visitor=" + "1" * 15, "idem_visitor=" + "2" * 15
 WORDPRESS = f"wordpress_logged_in_{'c' * 32}=alice%7C1800000000%7Cabcdef"

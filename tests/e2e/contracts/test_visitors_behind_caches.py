@@ -9,7 +9,7 @@ import pytest
 from harness.fronts import start_varnish
 from harness.manual import read
 
-pytestmark = [pytest.mark.sweep, pytest.mark.disk_only, pytest.mark.level("0.5")]
+pytestmark = [pytest.mark.sweep, pytest.mark.disk_only]
 
 PUBLIC = ["/style.css?h=Cache-Control:max-age=600", "/news?h=Cache-Control:public,max-age=600"]
 PRIVATE = "/offers?h=Cache-Control:private"
@@ -55,7 +55,7 @@ def start_site(serve, nginx, tmp_path_factory):
     def start(cookie="on", varnish=None, cache=""):
         directory = tmp_path_factory.mktemp("site")
         (directory / "idem.conf").write_text(f"trusted-proxy 127.0.0.1\nvisitor-cookie {cookie}\nroute POST /orders contract=double-submit\n")
-        gateway = serve("--config", str(directory / "idem.conf"), "--defaults", "0.5", directory=directory, scope=None).ready()
+        gateway = serve("--config", str(directory / "idem.conf"), directory=directory, scope=None).ready()
         if varnish is None:
             # One worker stores a response before it reads the next request.
             return nginx(f"location / {{ proxy_cache pages; {cache} proxy_pass http://127.0.0.1:{gateway.port}; }}",

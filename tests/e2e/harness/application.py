@@ -17,7 +17,6 @@ import pathlib
 import subprocess
 import tempfile
 
-from . import level
 from .client import Http1
 from .ports import free_port
 from .wait import wait_until
@@ -27,7 +26,6 @@ class Application:
     def __init__(self, directory, form, uri, environment=(), **config):
         self.directory, self.port = pathlib.Path(tempfile.mkdtemp(dir=directory)), free_port()
         self.config = {"form": form, "uri": uri, "port": self.port, "options": {}, "routes": {}, **config}
-        self.config["options"] = {**level.settings(), **self.config["options"]}
         self.environment, self.process = dict(environment), None
 
     @staticmethod

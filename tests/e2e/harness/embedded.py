@@ -3,7 +3,7 @@ import os
 import re
 import subprocess
 
-from . import level
+from . import anonymous
 from .client import Http1
 from .gateway import BUILD
 from .ports import free_port
@@ -16,8 +16,7 @@ class Service:
     """mode: how its daemon serves. uri: of its store. routes: for idem_mhd_route(). settings: see set() in service.c."""
 
     def __init__(self, directory, mode, uri, routes=(), **settings):
-        if "defaults" not in settings:
-            settings = {**level.settings(names_callers="account" in settings or "scope_required" in settings), **settings}
+        settings = {**anonymous.settings(names_callers="account" in settings or "scope_required" in settings), **settings}
         self.log = os.path.join(str(directory), "service.log")
         self.command = [PROGRAM, mode, None, uri, *(f"route={line}" for line in routes), *(f"{name}={value}" for name, value in settings.items())]
         self.process = None

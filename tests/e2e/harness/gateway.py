@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 
-from . import level
+from . import anonymous
 from .ports import free_ports
 from .stores import placed, store_line
 from .wait import wait_until
@@ -53,7 +53,7 @@ http {{
                      'wait=$idempotency_wait_time store=$idempotency_store_time '
                      'type=$sent_http_content_type location=$sent_http_location';
     access_log {dir}/access.log story;
-    {level} {http}
+    {anonymous} {http}
     server {{
         listen 127.0.0.1:{port}{spread};
         {http2}
@@ -88,7 +88,7 @@ class Gateway:
 
     def write(self):
         parts = dict(self.parts, http=placed(self.parts["http"], self.dir))
-        text = FRAME.format(module=MODULE, dir=self.dir, port=self.port, level=level.directives(parts["http"] + parts["server"]),
+        text = FRAME.format(module=MODULE, dir=self.dir, port=self.port, anonymous=anonymous.directives(parts["http"] + parts["server"]),
                             http2=HTTP2.format(self.port2), user="user root;" if os.getuid() == 0 else "", **parts)
         with open(self.path("nginx.conf"), "w", encoding="utf-8") as out:
             out.write(text)

@@ -42,10 +42,6 @@ def build_program(name):
 class GoService(Application):
     """config: see tests/go/service/main.go."""
 
-    def __init__(self, directory, form, uri, **config):
-        super().__init__(directory, form, uri, **config)
-        self.config["options"].setdefault("defaults", "off")  # The package's own default is the recommended level.
-
     def prepare(self):
         return [build_program("service")], {**os.environ, **HALTING}
 

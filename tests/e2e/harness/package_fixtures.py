@@ -4,13 +4,8 @@ import uuid
 
 import pytest
 
-from . import level
 from .postgres import postgres
 from .redis import redis
-
-
-def pytest_runtest_setup(item):
-    level.select(item)
 
 
 @pytest.fixture

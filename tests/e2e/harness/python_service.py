@@ -32,7 +32,6 @@ class PythonService(Application):
     def __init__(self, directory, form, uri, **config):
         framework, server = (SETUPS | RARE_SETUPS)[form.removesuffix("-oldest")]
         super().__init__(directory, form, uri, framework=framework, server=server, **config)
-        self.config["options"].setdefault("defaults", "off")  # The package's own default is the recommended level.
 
     def prepare(self):
         versions = "oldest" if self.config["form"].endswith("-oldest") else "newest"

@@ -12,7 +12,7 @@ EXAMPLES = {path.name: path.read_text("utf-8") for folder in ("callers", "contra
 def serve_lines(serve, directory, lines):
     """Starts a gateway whose idem.conf has these lines, with the fixture serve."""
     (directory / "idem.conf").write_text(lines)
-    return serve("--config", str(directory / "idem.conf"), "--defaults", "0.5", scope=None).ready()
+    return serve("--config", str(directory / "idem.conf"), scope=None).ready()
 
 
 def start_recipe(nginx, name, backend, changes=None, server="", **parts):

@@ -3,7 +3,7 @@ import os
 import signal
 import subprocess
 
-from . import level
+from . import anonymous
 from .gateway import MODULE, children
 from .idem import IDEM
 from .ports import free_ports
@@ -29,9 +29,8 @@ class Served:
             words += ["--set", f"server listen=127.0.0.1:{self.port} reuseport"]
         if os.geteuid() == 0 and user:
             words += ["--user", user]
-        if "--defaults" not in words:
-            for name, value in level.settings(names_callers=scope != "$http_authorization").items():
-                words += ["--defaults", value] if name == "defaults" else ["--set", f"{name}={value}"]
+        for name, value in anonymous.settings(names_callers=scope != "$http_authorization").items():
+            words += ["--set", f"{name}={value}"]
         if scope:
             words += ["--scope", scope]
         if own_store and "--store" not in words:

@@ -1,10 +1,9 @@
 """Reads the entries of docs/gateway/settings.md, and applies that page's rules for spelling a setting."""
 import re
 
-from .manual import find_table, read
+from .manual import read
 
 ENTRIES = dict(re.findall(r"^### (idempotency\w*)\n(.*?)(?=^##)", read("docs/gateway/settings.md"), re.M | re.S))
-LEVELS = ["off", "0.4", "0.5"]
 
 
 def read_head(entry):
@@ -28,11 +27,8 @@ def read_directive(entry):
     return syntax, context or "http, server, location"
 
 
-def read_defaults(level, in_nginx=False):
-    """Returns the default of each directive that shows one, at this level."""
+def read_defaults(in_nginx=False):
+    """Returns the default of each directive that shows one."""
     texts = {name: read_head(entry)[1] for name, entry in ENTRIES.items()}
-    if level != LEVELS[-1]:
-        for name, cells in re.findall(r"\(#(\w+)\) \| (.*) \|", find_table("| setting | no `defaults` line |")):
-            texts[name] = cells.split(" | ")[LEVELS.index(level)]
     values = {name: re.match("`([^`]*)`", text.split("nginx: ")[-1 if in_nginx else 0]) for name, text in texts.items()}
     return {name: value[1] for name, value in values.items() if value}

@@ -39,10 +39,10 @@ def host(request, guarded, tally, tmp_path):
         yield types.SimpleNamespace(port=gateway.port, store=store, count=tally.count, kill=lambda: gateway.kill_worker(gateway.workers()[0]))
         return
     if request.param == "node":
-        options = {"defaults": "0.5", "doubtCaller": True, "lease": "500ms", "scope": "(req) => ({ verified: req.headers['x-account'] })"}
+        options = {"doubtCaller": True, "lease": "500ms", "scope": "(req) => ({ verified: req.headers['x-account'] })"}
         service = NodeService(tmp_path, "express5", store, options=options).start()
     else:
-        service = Service(tmp_path, "threads", store, defaults="0.5", doubt_caller="on", lease_ms=500, account=1, trust=1).start()
+        service = Service(tmp_path, "threads", store, doubt_caller="on", lease_ms=500, account=1, trust=1).start()
     yield types.SimpleNamespace(port=service.port, store=store, count=service.count, kill=getattr(service, "kill", service.stop))
     service.stop()
 
@@ -87,7 +87,7 @@ def test_the_longest_clues_are_listed_whole_and_are_not_public(guarded):
 
 @pytest.mark.parametrize("settings, names", [
     ("idempotency_defaults 0.4; idempotency_scope $http_x_account verified;", []),
-    ("idempotency_defaults 0.5; idempotency_scope $http_x_account verified;", ["request_id", "trace_id"]),
+    ("idempotency_scope $http_x_account verified;", ["request_id", "trace_id"]),
     ("idempotency_doubt_caller on; idempotency_request_ids off; idempotency_scope $http_x_account;", []),
     (KEEP + "proxy_set_header x-request-id $request_id; proxy_set_header traceparent ''; if ($args) {}", ["request_id", "caller"]),
     (KEEP + "proxy_set_header X-Request-Id $pid-$msec;", ["trace_id", "caller"]),
@@ -109,7 +109,7 @@ def test_looking_for_the_id_does_not_change_it(guarded, tally, key):
 
 def test_the_gateway_gives_a_request_without_an_id_the_one_of_its_log(serve, tally, tmp_path):
     store = f"lmdb:{tmp_path}/keys?size=16m"
-    gateway = serve("--defaults", "0.5", "--store", store, "--log-format", "json", "--set", "/plain request_ids=keep").ready()
+    gateway = serve("--store", store, "--log-format", "json", "--set", "/plain request_ids=keep").ready()
     for key, headers in (("added", []), ("own", [ID]), ("plain", [])):
         request(gateway, f"/{key}?status=504", key, headers=[("Authorization", "alice"), *headers])
     found = {doubt["client_key"]: doubt.get("request_id") for doubt in list_doubts(store)}

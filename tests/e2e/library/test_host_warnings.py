@@ -161,7 +161,7 @@ def test_an_adapter_with_a_level_and_no_callback_prints_what_the_store_says(star
 
 
 def at_level(kind, settings=None):
-    return "idempotency_defaults 0.5;" + (settings or "") if kind == "module" else {"defaults": "0.5", **(settings or {})}
+    return "idempotency_defaults 0.5;" + (settings or "") if kind == "module" else {**(settings or {})}
 
 
 OF_ACCOUNT = "idempotency_scope $http_x_account;"

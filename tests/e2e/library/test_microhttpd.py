@@ -6,7 +6,6 @@ import threading
 
 import pytest
 
-from harness import level
 from harness.client import Http1, request
 from harness.outcomes import WORDS, outcome
 from harness.ports import free_port
@@ -118,7 +117,7 @@ def test_what_nobody_knows_leaves_the_key_in_doubt(serve, key, mode, query):
         with pytest.raises(ConnectionError):
             request(service, "/a?" + query, key)
     refused(request(service, "/a?" + query, key), 409, "outcome-unknown")
-    assert service.count() == 1 and service.warnings() == {"in-doubt", "retry-in-doubt", *level.expect([], without=["level-missing"])}
+    assert service.count() == 1 and service.warnings() == {"in-doubt", "retry-in-doubt", *[]}
 
 
 @EACH_MODE

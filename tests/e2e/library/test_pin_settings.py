@@ -10,7 +10,6 @@ from harness.redis import redis
 from harness.stores import prefix, store_line
 from harness.wait import wait_until
 
-LEVEL = "idempotency_defaults 0.5;"
 CHANGED = "409 caller-changed"
 
 
@@ -21,14 +20,14 @@ def send(gateway, key, token="one", target="/a", host="a.example"):
 @pytest.mark.parametrize("directive, other_host, other_token", [
     ("idempotency_other_host replay;", "200 replayed", CHANGED), ("idempotency_new_credential execute;", CHANGED, "200")])
 def test_each_kind_of_pin_has_its_own_switch(guarded, key, directive, other_host, other_token):
-    gateway = guarded(LEVEL + directive)
+    gateway = guarded(directive)
     assert [send(gateway, "invoice-1", host=host) for host in ("a.example", "b.example")] == ["200", other_host]
     assert [send(gateway, key, token) for token in ("one", "two")] == ["200", other_token]
 
 
 def test_a_retry_that_meets_another_tokens_attempt_keeps_its_own_doubt(guarded, tally, key):
     guard = f"idempotency keys; proxy_pass http://127.0.0.1:{tally.port};"
-    gateway = guarded(server=f"""{LEVEL} idempotency_fingerprint same; idempotency_wait 0;
+    gateway = guarded(server=f"""idempotency_fingerprint same; idempotency_wait 0;
         location /unpinned {{ {guard} idempotency_new_credential execute; }}
         location /retrying {{ {guard} idempotency_in_doubt retry; }}""")
     assert send(gateway, key, target="/unpinned?status=504") == "504"
@@ -49,7 +48,7 @@ def test_resolving_an_encrypted_doubt_renews_its_pin(guarded, key, tmp_path, ope
     for name in "same", "another":
         (tmp_path / name).touch(0o600)
         (tmp_path / name).write_text(secrets.token_hex(32))
-    gateway = guarded(LEVEL + "idempotency_ttl 1h; idempotency_store_checks off;", http=f"{store_line()[:-1]} key_file={tmp_path}/same;")
+    gateway = guarded("idempotency_ttl 1h; idempotency_store_checks off;", http=f"{store_line()[:-1]} key_file={tmp_path}/same;")
     assert send(gateway, key, target="/a?status=504") == "504"
     store = f"{uri(gateway)}&key_file={tmp_path / operator_key}"
     idem("resolve", "--store", store, "--yes", "--done", "-", "--ttl", "10h", "--scope", "one", key, input=b"HTTP/1.1 201 Created\n\npaid")

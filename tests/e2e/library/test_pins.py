@@ -15,7 +15,6 @@ from harness.outcomes import describe
 from harness.status import status
 from harness.wait import wait_until
 
-LEVEL = "idempotency_defaults 0.5;"
 CHANGED, REPLAYED = "409 caller-changed", "201 replayed"
 RESPONSE = b"HTTP/1.1 201 Created\n\npaid"
 
@@ -32,7 +31,7 @@ def count_pins(store):
 @pytest.mark.disk_only
 def test_rejected_requests_do_not_fill_a_store(guarded, key, tmp_path):
     store = f"lmdb:{tmp_path}/small?size=1m&sync=process"
-    gateway = guarded(LEVEL, "location /revoked { idempotency keys; idempotency_defaults 0.5; proxy_pass http://127.0.0.1:$server_port/401; }"
+    gateway = guarded("", "location /revoked { idempotency keys; proxy_pass http://127.0.0.1:$server_port/401; }"
                       "location /401 { return 401; }", http=f"idempotency_store keys {store};")
     assert {send(gateway, str(uuid.uuid4()), target="/revoked") for _ in range(3000)} == {"401"}
     assert count_pins(store) == 0 and send(gateway, key) == "201"
@@ -40,7 +39,7 @@ def test_rejected_requests_do_not_fill_a_store(guarded, key, tmp_path):
 
 @pytest.mark.disk_only
 def test_the_pins_of_many_paths_leave_room_for_every_key(guarded, tmp_path):
-    gateway = guarded(LEVEL, http=f"idempotency_store keys lmdb:{tmp_path}/paths?size=8m&sync=process;")
+    gateway = guarded(http=f"idempotency_store keys lmdb:{tmp_path}/paths?size=8m&sync=process;")
     paths = [f"/{shop}/{product}?status=201" for shop in string.ascii_lowercase for product in "abcdefghijklmnop"]
     assert {send(gateway, str(uuid.uuid4()), target=path) for path in paths} == {"201"}
     assert "is full" not in gateway.log()
@@ -49,7 +48,7 @@ def test_the_pins_of_many_paths_leave_room_for_every_key(guarded, tmp_path):
 @pytest.mark.durable_only
 @pytest.mark.each_store
 def test_only_a_key_that_exists_keeps_its_pin(guarded, own_store):
-    gateway = guarded(LEVEL, **own_store)
+    gateway = guarded(**own_store)
     store = Store(gateway)
     released, forgotten, kept = ([str(uuid.uuid4()), f"order-{number}"] for number in range(3))
     assert [send(gateway, key, target="/a?status=429") for key in released] == ["429"] * 2 and count_pins(store.uri) == 0
@@ -68,7 +67,7 @@ def test_only_a_key_that_exists_keeps_its_pin(guarded, own_store):
 @pytest.mark.each_store
 @pytest.mark.parametrize("key, stranger", [("order-1", {"host": "b.example"}), ("6ac50b84-b7cf-4c53-ac49-cac9a01a84ed", {"token": "two"})], ids=["host", "caller"])
 def test_a_running_key_that_is_forgotten_and_purged_returns_with_its_pin(guarded, own_store, tally, key, stranger):
-    gateway, target = guarded(LEVEL, **own_store), "/a?status=201&gate=bank"
+    gateway, target = guarded(**own_store), "/a?status=201&gate=bank"
     store = Store(gateway)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         first = pool.submit(send, gateway, key, target=target)
@@ -85,7 +84,7 @@ def test_a_running_key_that_is_forgotten_and_purged_returns_with_its_pin(guarded
 @pytest.mark.each_store
 def test_whatever_prolongs_a_key_prolongs_its_pin(guarded, own_store, tally, tmp_path):
     backend, copy = f"proxy_pass http://127.0.0.1:{tally.port}", f"lmdb:{tmp_path}/copy?size=8m"
-    gateway = guarded("idempotency_ttl 6s; idempotency_lease 1s;", f"""{LEVEL} idempotency_fingerprint $args; {admin_location(tmp_path)}
+    gateway = guarded("idempotency_ttl 6s; idempotency_lease 1s;", f"""idempotency_fingerprint $args; {admin_location(tmp_path)}
         location /asking {{ idempotency keys; idempotency_in_doubt ask=/ask; {backend}; }}
         location = /ask {{ {backend}/?status=201; }}""", **own_store)
     store, admin, lost = Store(gateway), Admin(gateway), "/a?status=504"
@@ -111,7 +110,7 @@ def test_whatever_prolongs_a_key_prolongs_its_pin(guarded, own_store, tally, tmp
 
 @pytest.mark.disk_only
 def test_a_copy_reports_a_pin_that_has_changed_hands(guarded, key, tmp_path):
-    gateway, copy = guarded(LEVEL), f"lmdb:{tmp_path}/copy?size=8m"
+    gateway, copy = guarded(), f"lmdb:{tmp_path}/copy?size=8m"
     idem("init", copy)
     for token, code in ("one", 0), ("two", 1):
         send(gateway, key, token, "/a?status=422")
@@ -124,7 +123,7 @@ def test_a_copy_reports_a_pin_that_has_changed_hands(guarded, key, tmp_path):
 @pytest.mark.each_store
 @pytest.mark.parametrize("first, second", [(429, "201"), (422, "201"), (201, CHANGED), (504, CHANGED)])
 def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, second):
-    gateway = guarded(server=f"""{LEVEL} idempotency_fingerprint same; idempotency_wait 30s;
+    gateway = guarded(server=f"""idempotency_fingerprint same; idempotency_wait 30s;
         location /hasty {{ idempotency keys; idempotency_wait 0; proxy_pass http://127.0.0.1:{tally.port}; }}
         location /idem/ {{ idempotency_status; }}""")
     with Http1(gateway.port) as client, concurrent.futures.ThreadPoolExecutor() as pool:
@@ -147,7 +146,7 @@ def test_a_new_token_waits_for_the_first_attempt(guarded, tally, key, first, sec
     ("idempotency_scope mail$http_authorization;", CHANGED),
 ])
 def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, second):
-    gateway = guarded(server=f"""{LEVEL} idempotency_fingerprint same;
+    gateway = guarded(server=f"""idempotency_fingerprint same;
         location /mail {{ idempotency keys; {directives} proxy_pass http://127.0.0.1:{tally.port}; }}""")
     assert [send(gateway, key), send(gateway, key, "two", "/mail?status=201")] == ["201", second]
 
@@ -156,8 +155,8 @@ def test_a_constant_scope_is_no_credential(guarded, tally, key, directives, seco
 @pytest.mark.disk_only
 @pytest.mark.parametrize("scope, second", [('() => "events-of-the-mail-service"', "201"), ("() => `events-of-the-process-${process.pid}`", CHANGED)])
 def test_nor_is_it_in_node(guarded, tmp_path, key, scope, second):
-    gateway = guarded(LEVEL)
-    service = NodeService(tmp_path, "express5", uri(gateway), options={"defaults": "0.5", "scope": scope}).start()
+    gateway = guarded()
+    service = NodeService(tmp_path, "express5", uri(gateway), options={"scope": scope}).start()
     try:
         assert [send(host, key) for host in (gateway, service)] == ["201", second]
     finally:

@@ -11,7 +11,6 @@ from harness.gateway import settle
 from harness.outcomes import describe
 from harness.wait import wait_until
 
-LEVEL = "idempotency_defaults 0.5;"
 CHANGED, REPLAYED, UNKNOWN = "409 caller-changed", "201 replayed", "409 outcome-unknown"
 
 
@@ -19,7 +18,7 @@ CHANGED, REPLAYED, UNKNOWN = "409 caller-changed", "201 replayed", "409 outcome-
 def send(guarded, tally, key):
     """Starts a gateway, and returns a client. Its requests name the backend's answer in a header, which is not compared."""
     def start(directives=""):
-        gateway = guarded(server=f"""{LEVEL} location /shop/ {{ idempotency keys; {directives} proxy_pass http://127.0.0.1:{tally.port}/?$http_script; }}
+        gateway = guarded(server=f"""location /shop/ {{ idempotency keys; {directives} proxy_pass http://127.0.0.1:{tally.port}/?$http_script; }}
             location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?h=Idempotency-Status:302&h=Location:/shop/b; }}""")
 
         def client(path, status=201, to=None, token="one", host="a.example", scheme="http", method="PUT", **more):
@@ -136,7 +135,7 @@ def test_a_cure_that_cannot_work_or_is_too_wide_is_refused(guarded, directive):
 
 
 def test_an_observer_records_a_redirect_before_its_client_can_follow(nginx, tally, key):
-    gateway = nginx(f"{LEVEL} location / {{ idempotency keys observe; proxy_buffering off; proxy_pass http://127.0.0.1:{tally.port}; }}")
+    gateway = nginx(f"location / {{ idempotency keys observe; proxy_buffering off; proxy_pass http://127.0.0.1:{tally.port}; }}")
     with Http1(gateway.port) as client:
         client.send("/a?status=301&h=Location:/b&sse=1&h=Content-Type:text/html", key, headers=[("Authorization", "one")])
         wait_until(tally.count)

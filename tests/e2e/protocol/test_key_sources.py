@@ -7,7 +7,6 @@ import zlib
 import pytest
 
 from harness.client import request
-from harness.level import expect
 
 pytestmark = pytest.mark.memory_only("the store is not the subject")
 
@@ -67,7 +66,7 @@ def test_a_key_needs_all_its_parts(guarded, tally):
     assert "lacks part 1" in refused(event(gateway, None, "1"), "key-missing")
     assert "part" not in refused(event(gateway, None, None), "key-missing")
     for pair in (("", "1"), ("a", "")):
-        refused(event(gateway, *pair), expect("key-missing", without="key-invalid"))
+        refused(event(gateway, *pair), "key-missing")
     for pair in (({}, "1"), ("a", 1.5)):
         refused(event(gateway, *pair), "key-invalid")
     assert tally.count() == 0

@@ -6,7 +6,6 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import Store, idem
-from harness.level import expect
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
 UUID = "8e03978e-40d5-43dd-bc93-6894a57f9324"
@@ -117,7 +116,7 @@ def test_the_key_may_be_a_member_of_the_body(guarded, tally):
         problem(request(gateway, "/hook", body=body), 400, "key-missing")
     for body in (b'{"event": {"id": {}}}', b'{"event": {"id": "a b"}}'):
         problem(request(gateway, "/hook", body=body), 400, "key-invalid")
-    problem(request(gateway, "/hook", body=b'{"event": {"id": ""}}'), 400, expect("key-missing", without="key-invalid"))
+    problem(request(gateway, "/hook", body=b'{"event": {"id": ""}}'), 400, "key-missing")
     assert tally.count("/hook") == 2
 
 
@@ -131,7 +130,7 @@ def test_the_digest_of_the_body_makes_a_key_for_clients_that_send_none(guarded, 
 
 def test_other_methods_never_claim_a_key(guarded, tally, key):
     gateway = guarded()
-    methods = ["GET", "OPTIONS", *expect([], without=["PUT", "DELETE"])]
+    methods = ["GET", "OPTIONS", *[]]
     for method in methods:
         request(gateway, "/a", key, method=method, body=b"" if method == "PUT" else None)
     assert not request(gateway, "/a", key).replayed

@@ -8,7 +8,6 @@ import pytest
 
 from harness.client import request
 from harness.gateway import version
-from harness.level import expect, lost_status
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.stores import store_line
@@ -59,7 +58,7 @@ def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key
 def test_an_execution_without_a_whole_answer_leaves_the_key_in_doubt(guarded, tally, key, version, buffering,
                                                                      script, status):
     gateway = guarded(f"proxy_buffering {buffering};")
-    assert request(gateway, "/a?" + script, key, version).status == (status or lost_status())
+    assert request(gateway, "/a?" + script, key, version).status == (status or 502)
     retry = request(gateway, "/a?" + script, key, version)
     assert retry.status == 409 and code(retry) == "outcome-unknown" and retry.get("Retry-After") is None
     assert tally.count("/a") == 1
@@ -76,7 +75,7 @@ def test_half_a_success_leaves_a_doubt_whatever_its_status_and_method(guarded, t
 
 def test_a_timeout_after_the_request_was_sent_leaves_the_key_in_doubt(guarded, tally, key):
     gateway = guarded("proxy_read_timeout 300ms; idempotency_late 0;")
-    assert request(gateway, "/a?gate=never", key).status == expect(504, without=409)
+    assert request(gateway, "/a?gate=never", key).status == 504
     assert code(request(gateway, "/a?gate=never", key)) == "outcome-unknown"
     assert tally.count("/a") == 1
 
@@ -140,7 +139,7 @@ def test_over_tls_a_handshake_is_no_request(nginx, tls_tally, tmp_path, key):
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
     for _ in range(2):
         assert request(gateway, "/distrusted", key + "2").status == 502
-    assert request(gateway, "/b?drop=1", key + "3").status == lost_status()
+    assert request(gateway, "/b?drop=1", key + "3").status == 502
     assert code(request(gateway, "/b?drop=1", key + "3")) == "outcome-unknown"
     assert tls_tally.count() == 2
 

@@ -10,7 +10,6 @@ import uuid
 import pytest
 
 from harness.client import request
-from harness.level import lost_status
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.wait import wait_until
@@ -99,7 +98,7 @@ def gateway(nginx, backend):
 
 def is_released(gateway, key, target="/"):
     first, retry = (request(gateway, target, key) for _ in range(2))
-    assert (first.status, retry.status) in ((502, 200), (lost_status(), 409)) and not retry.replayed
+    assert (first.status, retry.status) in ((502, 200), (502, 409)) and not retry.replayed
     assert problem(retry) in (None, "outcome-unknown")
     return retry.status == 200
 

@@ -5,7 +5,6 @@ import re
 
 from harness.client import Http1, request
 from harness.gateway import NGINX, children
-from harness.level import lost_status
 from harness.served import Served
 from harness.status import LOCATION, store
 from harness.stores import store_line
@@ -22,7 +21,7 @@ def claims(gateway):
 def test_a_key_that_another_caller_took_first_is_still_free(guarded, tally, key):
     gateway = guarded()
     request(gateway, "/a", key + "-done", headers=MALLORY)
-    assert request(gateway, "/a?rst=1", key + "-doubt", headers=MALLORY).status == lost_status()
+    assert request(gateway, "/a?rst=1", key + "-doubt", headers=MALLORY).status == 502
     with Http1(gateway.port) as running:
         running.send("/a?gate=g", key + "-running", headers=MALLORY)
         wait_until(lambda: tally.count() == 3)

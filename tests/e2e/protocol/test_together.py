@@ -9,7 +9,6 @@ import pytest
 
 from harness.client import Http1, Http2, request
 from harness.gateway import alive, freeze, open_files, settle, sleeps_in, unread
-from harness.level import lost_status
 from harness.load import code
 from harness.wait import wait_until
 
@@ -183,7 +182,7 @@ def test_responses_that_come_together_stay_apart(guarded, tally, key):
     assert {uri: len(answers[uri].body) for uri in kept} == kept
     assert all(again[uri].replayed and again[uri].body == answers[uri].body for uri in kept)
     assert (answers[long].status, len(answers[long].body)) == (200, 300000)
-    assert [answers[uri].status for uri in (cut, dropped)] == [lost_status()] * 2
+    assert [answers[uri].status for uri in (cut, dropped)] == [502] * 2
     assert [code(again[uri]) for uri in (long, cut, dropped)] == ["response-not-kept"] + 2 * ["outcome-unknown"]
     assert tally.count() == len(keys)
 

@@ -15,7 +15,6 @@ from harness.client import Http1, request
 from harness.counts import counts
 from harness.gateway import BUILD, settle
 from harness.idem import idem, uri
-from harness.level import lost_status
 from harness.load import code
 from harness.ports import free_ports
 from harness.postgres import postgres
@@ -244,7 +243,7 @@ def test_a_record_that_makes_no_sense_is_not_sent(charging, service, key):
         postgres().sql(rf"UPDATE {service.schema}.cells SET payload = '\x01ffff'")
         service.open("g")
         answer = first.read()
-    assert code(answer) == "outcome-unknown" and json.loads(answer.body)["status"] == lost_status()
+    assert code(answer) == "outcome-unknown" and json.loads(answer.body)["status"] == 502
     assert "cannot be read" in gateway.log()
 
 

@@ -10,7 +10,6 @@ import socket
 import uuid
 
 from harness.client import Http1, Http2, Response
-from harness.level import expect
 
 from .backend import DECLINED, MARK, Reply
 from .generator import MAX_RESPONSE, SIGNER
@@ -77,7 +76,7 @@ class Trial:
     def __init__(self, name, has_random_key, route, backend, guarded, plain):
         self.name, self.route, self.backend, self.guarded, self.plain = name, route, backend, guarded, plain
         self.key = str(uuid.uuid4()) if has_random_key else name
-        self.is_pinned = expect(has_random_key, without=False)
+        self.is_pinned = has_random_key
         self.random = random.Random(name)
         self.locations = {location.name: location for location in route.locations}
         self.shared = any(location.shared for location in route.locations if location.role)
@@ -156,7 +155,7 @@ class Trial:
     def replaces_4xx(self, now):
         """After one backend's answer, a refusal by another or by access control leaves a doubt. Level 0.5 answers that with 502."""
         statuses = [visit.reply.status for visit in now.visits if self.locations[visit.location].guarded]
-        if not statuses or not expect(now.response.status == 502, without=False):
+        if not statuses or not now.response.status == 502:
             return False
         return 429 in statuses[1:] or self.without_guard(now.caller, now.script).response.status in (401, 403)
 
@@ -228,7 +227,7 @@ class Trial:
             assert now.problem != "outcome-unknown", "in doubt although nothing was executed"
         expected = [None, "outcome-unknown", "response-not-kept", *["key-reused"] * self.shared, *["token-invalid"] * self.lacks_scope(now)]
         if now.caller == "anonymous" and not all(location.shared for location in self.route.locations if location.role):
-            expected += expect(["scope-missing"], without=[])
+            expected += ["scope-missing"]
         assert now.problem in expected or self.meets_pin(now), "an unexpected error"
 
     def caches_nothing(self):

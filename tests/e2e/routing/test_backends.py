@@ -6,7 +6,6 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import version as nginx_version
-from harness.level import expect
 from harness.outcomes import problem
 from harness.raw import RawBackend
 from harness.stores import store_line
@@ -75,7 +74,7 @@ def test_a_reset_during_an_upload_is_no_clean_end(before, key):
 def test_a_malformed_body_is_answered_like_a_cut_one(before, key, buffering, version, doubt, status):
     gateway = before(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\nzz\r\n0\r\n\r\n",
                      f"proxy_buffering {buffering}; idempotency_in_doubt {doubt};")
-    assert [request(gateway, "/a", key, version).status for _ in range(2)] == [expect(502, without=status), status]
+    assert [request(gateway, "/a", key, version).status for _ in range(2)] == [502, status]
 
 
 @pytest.mark.parametrize("extra,status", [("", 409), ("idempotency_in_doubt retry;", 502), ("idempotency_in_doubt ask=/ask;", 502),

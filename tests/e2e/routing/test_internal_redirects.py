@@ -4,7 +4,6 @@ import json
 import pytest
 
 from harness.client import request
-from harness.level import expect
 from harness.stores import store_line
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
@@ -259,7 +258,7 @@ def test_a_second_backend_that_refuses_does_not_deny_the_first_one(nginx, tally,
         location / {{ idempotency keys; proxy_intercept_errors on; error_page 404 = @b;
                       proxy_pass http://127.0.0.1:{tally.port}; }}
         location @b {{ rewrite ^ /b?status=429 break; proxy_pass http://127.0.0.1:{tally.port}; }}""")
-    assert request(gateway, "/a?status=404", key).status == expect(502, without=429)
+    assert request(gateway, "/a?status=404", key).status == 502
     assert json.loads(request(gateway, "/a?status=404", key).body)["code"] == "outcome-unknown"
     assert tally.count("/a") == tally.count("/b") == 1
 

@@ -5,7 +5,6 @@ import pytest
 
 from harness import status
 from harness.client import Http1, Http2, request
-from harness.level import lost_status
 from harness.outcomes import problem
 from harness.ports import free_port
 from harness.served import Served
@@ -154,7 +153,7 @@ def with_spare(site, spare, first):
 def test_a_request_that_may_have_been_executed_gets_to_no_spare(site, tally, key, spare, fault, first, retry, version):
     gateway = with_spare(site, spare, "proxy_pass http://app;")
     request(gateway, "/idle?keep=1", key + "-idle")
-    assert [request(gateway, f"/a?{fault}", key, version).status for _ in range(2)] == [first or lost_status(), retry]
+    assert [request(gateway, f"/a?{fault}", key, version).status for _ in range(2)] == [first or 502, retry]
     assert [each.path for each in tally.requests] == ["/idle", "/a"] and "is not allowed to send the request again" in gateway.log()
 
 

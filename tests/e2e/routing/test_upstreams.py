@@ -10,7 +10,6 @@ import h2.events
 import pytest
 
 from harness.client import Http1, Http2, request
-from harness.level import lost_status
 from harness.ports import free_port
 from harness.raw import CGI_PARAMS, RawBackend, make_fastcgi_record
 from harness.tools import Server, tool
@@ -219,6 +218,6 @@ def test_a_grpc_call_without_its_end_is_in_doubt(nginx, key, begun, reset):
 
     threading.Thread(target=serve, daemon=True).start()
     gateway = nginx(f"location / {{ idempotency keys; grpc_pass grpc://127.0.0.1:{listener.getsockname()[1]}; }}")
-    assert request(gateway, "/pay.Api/Charge", key, 2).status == lost_status()
+    assert request(gateway, "/pay.Api/Charge", key, 2).status == 502
     assert json.loads(request(gateway, "/pay.Api/Charge", key, 2).body)["code"] == "outcome-unknown"
     listener.close()

@@ -62,7 +62,7 @@ class Shop(Server):
     @contextlib.contextmanager
     def behind_gateway(self, settings):
         """Yields the port of "idem serve", and a function that returns the codes of its new warnings."""
-        words = ["--defaults", "0.5", "--set", "silence=store-too-small", *(word for setting in settings for word in ("--set", setting))]
+        words = ["--set", "silence=store-too-small", *(word for setting in settings for word in ("--set", setting))]
         with Served(tempfile.mkdtemp(dir=self.directory), *words, upstream=f"http://127.0.0.1:{self.port}", scope=None) as gateway:
             with open(gateway.err, encoding="utf-8") as log:
                 yield types.SimpleNamespace(port=gateway.port, warnings=lambda: set(re.findall(r"\[([a-z]+-[a-z-]+)\]", log.read())))

@@ -20,7 +20,7 @@ from harness.redis import Redis
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.level("0.5"), pytest.mark.waits]
+pytestmark = [pytest.mark.disk_only, pytest.mark.waits]
 
 ROWS = re.findall(r"^\| (.*) \| (.*) \|$", find_table("| at the gateway, the first request |"), re.M)[1:]
 ALICE = [("Authorization", "Bearer alice")]
@@ -33,7 +33,7 @@ class Customer:
         self.serve, self.tally, self.key, self.gateway = serve, tally, str(uuid.uuid4()), None
 
     def start(self, *words, **options):
-        self.gateway = self.serve("--defaults", "0.5", *words, scope=None, **options).ready()
+        self.gateway = self.serve(*words, scope=None, **options).ready()
 
     def send(self, query="", **more):
         return describe(request(self.gateway, f"/charges?{query}", self.key, headers=ALICE, **more))
@@ -190,7 +190,7 @@ def demo(serve, tmp_path):
     lines = f"defaults 0.5\nupstream http://127.0.0.1:{port}\nstore lmdb:{tmp_path}/keys\nmodule {MODULE}\nworkers 1\n"
     (tmp_path / "idem.conf").write_text(lines + "user root\n" * (os.getuid() == 0))
     (tmp_path / "idem.conf").chmod(0o600)
-    gateway = serve("--defaults", "0.5", upstream=f"http://127.0.0.1:{port}", scope=None).ready()
+    gateway = serve(upstream=f"http://127.0.0.1:{port}", scope=None).ready()
     ports = {"9000": port, "8080": gateway.port, "8090": free_port(), "8091": free_port()}
     environment = os.environ | {"PATH": f"{os.path.dirname(IDEM)}:{os.environ['PATH']}", "TMPDIR": str(tmp_path), "no_proxy": "*"}
 

@@ -10,8 +10,6 @@ from harness.outcomes import describe, outcome
 from harness.recipes import serve_lines
 from harness.senders import LINES
 
-pytestmark = pytest.mark.level("0.5")
-
 ALICE = [("Authorization", "Bearer alice")]
 
 

@@ -36,7 +36,7 @@ LOST = "?drop=1"
 def serve(tmp_path, tally):
     def start(*words, upstream_path=""):
         page = SimpleNamespace(port=free_port())
-        served = Served(tmp_path, "--defaults", "0.5", "--store", "memory:", "--log-format", "json", "--status", f"127.0.0.1:{page.port}",
+        served = Served(tmp_path, "--store", "memory:", "--log-format", "json", "--status", f"127.0.0.1:{page.port}",
                         *words, upstream=f"http://127.0.0.1:{tally.port}{upstream_path}", scope=None)
         served.page = page
         return served
@@ -148,7 +148,7 @@ def test_ordinary_options_are_logged_in_full(serve):
 
 
 def test_a_refused_or_printed_setting_is_masked():
-    words = ["serve", "--defaults", "0.5", "--module", MODULE, "-u", "http://127.0.0.1:1", "--store", "memory:", "--print-config", "--set"]
+    words = ["serve", "--module", MODULE, "-u", "http://127.0.0.1:1", "--store", "memory:", "--print-config", "--set"]
     for setting, expected in (("ttl=1h", 0), ("ttl=1h;", 2), ("", 2)):
         code, seen = at_a_terminal(*words, f"/in/{HEX} {setting}")
         assert code == expected and HEX not in seen

@@ -17,8 +17,6 @@ from harness.outcomes import describe
 from harness.recipes import serve_lines
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.level("0.5")
-
 LINES = find_recipe("text", "take-turns")
 HANDLERS = find_recipe("python", "fulfil.py")
 WEBHOOK_OK, RETURN_OK = "204", "303"

@@ -12,7 +12,6 @@ import pytest
 from harness.client import request
 from harness.gateway import MODULE, ROOT
 from harness.idem import IDEM, idem
-from harness.level import lost_status
 from harness.load import code
 from harness.served import Served
 
@@ -296,7 +295,7 @@ def test_half_an_answer_is_no_answer(tmp_path, key, family, words):
     finally:
         api.close()
         shutil.rmtree(place)
-    assert (first.status, retry.status, code(retry)) == (lost_status(), 409, "outcome-unknown")
+    assert (first.status, retry.status, code(retry)) == (502, 409, "outcome-unknown")
     head, = api.heads
     assert head.startswith("POST /orders HTTP/1.1\r\n") and "\r\nConnection:" not in head and "\r\nHost: gateway\r\n" in head
 

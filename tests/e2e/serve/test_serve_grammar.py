@@ -26,7 +26,7 @@ ALICE = [("Authorization", "Bearer alice")]
 def serve(tmp_path, tally):
     def start(text, **more):
         (tmp_path / "idem.conf").write_text(f"upstream http://127.0.0.1:{tally.port}\n{text}\n")
-        return Served(tmp_path, "--config", str(tmp_path / "idem.conf"), "--defaults", "0.5", scope=None, **more)
+        return Served(tmp_path, "--config", str(tmp_path / "idem.conf"), scope=None, **more)
     return start
 
 
@@ -310,7 +310,7 @@ def test_a_file_that_would_mislead_is_warned_of(tmp_path, text, said):
     (["PUT /a contract=double-submit", "POST /a"], "the contract of PUT /a stops no double submit"),
     (["PUT /* contract=double-submit", "POST /a window=3s contract=double-submit", "POST /b"], "")])
 def test_a_route_that_stops_no_double_submit_is_warned_of(lines, said):
-    printed = idem("serve", "-u", "http://a", "--defaults", "0.5", "--window", "9s", *(f"--route={line}" for line in lines), "--print-config")
+    printed = idem("serve", "-u", "http://a", "--window", "9s", *(f"--route={line}" for line in lines), "--print-config")
     assert [said in line for line in printed.splitlines() if line.startswith("#") and "double" in line] == [True] * bool(said)
 
 

@@ -22,7 +22,7 @@ def serve(tmp_path, tally, monkeypatch):
 
     def start(text, *words, **more):
         (tmp_path / "idem.conf").write_text(f"upstream http://127.0.0.1:{tally.port}\n{text}\n")
-        return Served(tmp_path, "--config", "idem.conf", "--defaults", "0.5", *words, scope=None, **more)
+        return Served(tmp_path, "--config", "idem.conf", *words, scope=None, **more)
     return start
 
 

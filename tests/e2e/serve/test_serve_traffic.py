@@ -9,7 +9,6 @@ import grpc
 import pytest
 
 from harness.client import Http1, request
-from harness.level import expect
 from harness.load import code
 from harness.served import Served
 from harness.streams import Backend, Reader
@@ -28,7 +27,7 @@ def header(name, value):
 
 def without_own(headers):
     added = [(name, value) for name, value in headers if name.lower() == "x-request-id" and len(value) == 32]
-    headers = [each for each in headers if each not in expect(added, without=[])]
+    headers = [each for each in headers if each not in added]
     return sorted((name.lower(), value) for name, value in headers if name.lower() not in OWN)
 
 
@@ -192,7 +191,7 @@ def test_a_proxy_on_a_unix_socket_can_be_trusted(serve, tally, open_place):
 
 def test_the_timeout_is_the_one_that_was_asked_for(serve, tally, key):
     served = serve("--upstream-timeout", "300ms", "--set", "/slow proxy_read_timeout=1m").ready()
-    assert code(request(served, "/a?gate=late", key)) == expect("in-progress", without="outcome-unknown")
+    assert code(request(served, "/a?gate=late", key)) == "in-progress"
     tally.open("late")
     assert request(served, "/slow?sleep=0.6", key + "2").status == 200
 

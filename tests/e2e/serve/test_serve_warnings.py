@@ -13,7 +13,7 @@ from harness.ports import free_port
 from harness.served import IDEM
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.disk_only, pytest.mark.level("0.5")]
+pytestmark = pytest.mark.disk_only
 
 HOOKS = ["--contract", "/hooks github-webhooks"]
 REQUIRED = ["--set", "/ scope=$http_a required"]

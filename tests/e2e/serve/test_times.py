@@ -13,8 +13,6 @@ from harness.outcomes import describe
 from harness.recipes import serve_lines
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.level("0.5")
-
 DEFAULTS = dict(re.findall(r"^\| `([\w-]+)` \| `(\w+)` \|", find_table("| setting | default | says how long |"), re.M))
 ALICE = [("Authorization", "Bearer alice")]
 with_and_without = pytest.mark.parametrize("is_raised", [False, True], ids=["default", "raised"])

@@ -85,7 +85,7 @@ class Run:
                                   own=self.choose(node), script=self.choose(self.case.script)).start()
             self.cleanup.callback(program.stop)
             return program
-        settings = {"defaults": "0.5", "silence": " ".join(self.silenced), **dict(word.split("=", 1) for word in shlex.split(self.choose(adapter)))}
+        settings = {"silence": " ".join(self.silenced), **dict(word.split("=", 1) for word in shlex.split(self.choose(adapter)))}
         with mock.patch.dict(os.environ, environment):
             program = Service(tempfile.mkdtemp(dir=self.directory), "threads", uri, **{name: value for name, value in settings.items() if value}).start()
         self.cleanup.callback(program.kill)
@@ -183,6 +183,6 @@ def through_gateway(step: Step, server: str) -> Step:
     """The gateway shares the store. PASS leads to the program."""
     def take(run: Run) -> None:
         gateway = run.nginx(run.choose(server).replace("PASS", f"proxy_pass http://127.0.0.1:{run.program.port};"),
-                            http=f"idempotency_defaults 0.5; idempotency_store keys {run.uri};", workers=1)
+                            http=f"idempotency_store keys {run.uri};", workers=1)
         run.take(step, gateway)
     return take

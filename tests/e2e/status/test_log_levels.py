@@ -5,7 +5,6 @@ import pytest
 
 from harness.client import Http1, request
 from harness.gateway import owner_of_upstream
-from harness.level import lost_status
 from harness.load import code
 from harness.stores import SMALL, store_line
 from harness.tools import ask_briefly, stopped
@@ -27,7 +26,7 @@ def stock(guarded):
 
 def test_a_doubt_and_each_refusal_for_it(stock, key):
     gateway = stock()
-    assert request(gateway, "/a?rst=1", key).status == lost_status()
+    assert request(gateway, "/a?rst=1", key).status == 502
     assert code(request(gateway, "/a?rst=1", key)) == "outcome-unknown"
     (_, doubt), (_, refusal) = gateway.logged()
     assert "is in doubt: attempt 1 was sent" in doubt and 'answered "outcome-unknown" for key' in refusal

@@ -11,7 +11,7 @@ from harness.ports import free_ports
 from harness.status import LOCATION, status
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.memory_only("the page is the same for every store"), pytest.mark.level("0.5")]
+pytestmark = pytest.mark.memory_only("the page is the same for every store")
 
 ALICE = [("Authorization", "Bearer alice")]
 NGINX_WORDS = r"\b_\b|[Ss]tore keys|\bserver\b|bypass|\blease|nginx"

@@ -5,7 +5,7 @@ from harness.client import request
 from harness.status import LOCATION, samples, status
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.level("0.5")]
+pytestmark = pytest.mark.memory_only("no store is concerned")
 
 
 def find(gateway, metric):

@@ -21,7 +21,6 @@ from harness.tools import tool
 from harness.wait import wait_until
 from warning_cases import ADMIN_TOKEN, AT_START, IN_REQUESTS, SIGNER, WORDS, Case, call, choose, make_call, preload_network_disk, read_table
 
-pytestmark = pytest.mark.level("0.5")
 in_memory = pytest.mark.memory_only("no store is concerned")
 
 ECHO = load_module("ngx_http_echo")

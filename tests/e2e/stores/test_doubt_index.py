@@ -32,7 +32,7 @@ class Site:
 
     def __init__(self, stack, guarded, directory, setup):
         self.stack, self.guarded, self.options = stack, guarded, ""
-        self.level = "idempotency_defaults 0.5; idempotency_anonymous share;" if setup == "level-0.5" else ""
+        self.level = "idempotency_anonymous share;" if setup == "level-0.5" else ""
         if setup == "encrypted":
             (directory / "key").touch(0o600)
             (directory / "key").write_text(secrets.token_hex(32) + "\nencrypt-labels\n")

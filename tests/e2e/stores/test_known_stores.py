@@ -14,8 +14,6 @@ from harness.stores import PATIENT
 from harness.wait import wait_until
 from harness.workers import PID_LOCATION, ask_for_worker, connect_to_each_worker, recovers
 
-pytestmark = pytest.mark.level("0.5")
-
 SECRET = "4eC39HqLyjWD"
 
 

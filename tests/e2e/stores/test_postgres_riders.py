@@ -13,7 +13,7 @@ from harness.outcomes import describe
 from harness.postgres import Pooler, Postgres
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.postgres_only, pytest.mark.level("0.5")]
+pytestmark = pytest.mark.postgres_only
 
 APPLIED, WITH_RIDER = 1, 4
 SCHEMA = "s" * 63  # The longest name makes the longest statements.

@@ -15,7 +15,7 @@ from harness.ports import free_port
 from harness.redis import Redis
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.redis_only, pytest.mark.level("0.5")]
+pytestmark = pytest.mark.redis_only
 
 RELEASED_RIGHTS = """~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish +subscribe
     +unsubscribe +ping +wait +info +select +asking +scan +zadd +zrem +zscore +zrangebyscore +zremrangebyscore""".split()

@@ -12,7 +12,7 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the tests name their stores")
 
-LEVEL = "idempotency_defaults 0.5; idempotency_anonymous share;"
+LEVEL = "idempotency_anonymous share;"
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from harness.outcomes import describe
 from harness.redis import QUICK, Cluster, Redis, Watched, following
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.redis_only, pytest.mark.level("0.5")]
+pytestmark = pytest.mark.redis_only
 
 CHANGED = "409 caller-changed"
 PIN = b"idem pin, no key".hex().encode()

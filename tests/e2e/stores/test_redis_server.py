@@ -9,7 +9,6 @@ import pytest
 
 from harness.client import Http1, request
 from harness.idem import idem
-from harness.level import expect
 from harness.load import code
 from harness.on_server import refuses, works
 from harness.redis import QUICK, Redis, linked
@@ -175,7 +174,7 @@ def test_a_database_has_its_own_keys(served, redis, tally, key):
         assert not request(gateway, "/a", key).replayed and request(gateway, "/a", key).replayed
         assert tally.count("/a") == n + 1
     keyspace = server.cli("INFO", "keyspace")
-    cells = expect(3, without=1)  # the record, and the pins of its caller and its route
+    cells = 3  # the record, and the pins of its caller and its route
     assert all(f"db{number}:keys={cells}," in keyspace for number in (0, 3, 5))
 
 
@@ -393,7 +392,7 @@ def test_a_server_that_is_emptied_while_a_request_runs_gets_its_answer_all_the_s
         server.cli("FLUSHALL")
         # The lease is renewed, and the claim is there again, with its pin if it has one.
         wait_until(lambda: server.records(""), 5, "the claim to come back")
-        assert len(server.cells("")) >= expect(2, without=1)
+        assert len(server.cells("")) >= 2
         assert code(request(gateway, "/a?gate=" + key, key)) == "in-progress"
         server.cli("FLUSHALL")
         tally.open(key)

@@ -15,7 +15,7 @@ from harness.manual import find_section
 from harness.status import LOCATION, store
 from harness.stores import ON_SERVER, STORE, line_to, own_server
 
-pytestmark = [pytest.mark.each_store, pytest.mark.level("0.5")]
+pytestmark = pytest.mark.each_store
 
 MANUAL = find_section("Size a store")
 Row = collections.namedtuple("Row", "above cell margin example")

@@ -14,7 +14,6 @@ from harness.tokens import Signer, bearer, publish
 
 pytestmark = pytest.mark.redis_only
 
-LEVEL = "idempotency_defaults 0.5;"
 HEADERS = [("Authorization", "alice"), ("Host", "shop.example")]
 RANDOM_KEY = "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed"
 # The first half of an id.
@@ -35,27 +34,27 @@ def read_cells(gateway):
     pytest.param("idempotency_scope $http_authorization unverified;", "k1", "2ee65c37400d37907fa4f29876383148d2d25c934b80862c2e28fabb740579c1", id="unverified"),
 ])
 def test_a_key_keeps_its_id(guarded, directives, key, expected):
-    gateway = guarded(LEVEL + directives)
+    gateway = guarded(directives)
     assert request(gateway, "/pay", key, body=b'{"account": "a b"}', headers=HEADERS).status == 200
     assert expected in read_cells(gateway)
 
 
 def test_a_rejected_caller_keeps_its_id(guarded, tally):
     gateway = guarded("deny all; error_page 403 = @rejected;",
-                      f"{LEVEL} location @rejected {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}")
+                      f"location @rejected {{ idempotency keys; proxy_pass http://127.0.0.1:{tally.port}; }}")
     assert request(gateway, "/pay", "k1", headers=HEADERS).status == 200
     assert "3f2607363e623da3e5125f61f4a265c2add080d59ff54f93bb5d04f88702e7f7" in read_cells(gateway)
 
 
 def test_the_caller_of_a_token_keeps_its_id(guarded, tmp_path):
     signer = Signer("HS256")
-    gateway = guarded(f"{LEVEL} idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};")
+    gateway = guarded(f"idempotency_token {publish(tmp_path / 'jwks.json', signer.jwk)};")
     assert request(gateway, "/pay", "k1", headers=bearer(signer.token(iss="https://login.example/%#", sub="alice"))).status == 200
     assert "b3a70b92224dc18ddc934c0a015a7e1275b27ceb555747f910a8b2a2c792e200" in read_cells(gateway)
 
 
 def test_the_caller_of_whoami_keeps_its_id(guarded):
-    gateway = guarded(LEVEL + 'idempotency_whoami /me?text=[17,42] /1;')
+    gateway = guarded('idempotency_whoami /me?text=[17,42] /1;')
     assert request(gateway, "/pay", "k1", headers=HEADERS).status == 200
     assert "e570281bf985de82236d72eb30e1cda040da872751f8d7def27490cedb795486" in read_cells(gateway)
 
@@ -69,7 +68,7 @@ def test_a_second_request_of_a_lenient_method_keeps_its_id(guarded):
 
 def test_a_request_within_another_gateways_execution_keeps_its_id(guarded):
     """The token and the id follow from the owner in the outer lock's tag, which is otherwise random."""
-    gateway = guarded(LEVEL)
+    gateway = guarded()
     lock = f"idem/1 {bytes(range(16)).hex()} locked {'0' * 64} attempt={1:010} lease={600_000:015} retain={900_000:015}\n"
     redis().cli("SET", f"{prefix(gateway.dir)}{ALICE}:{ALICE_K1[32:]}", lock, "PX", "900000")
     assert request(gateway, "/pay", "k1", headers=[*HEADERS, ("Idempotency-Execution", "16e08cf9b02f813a616ba5e5c3790858")]).status == 200
@@ -83,7 +82,7 @@ def test_a_request_within_another_gateways_execution_keeps_its_id(guarded):
     pytest.param("k1", "0f564863ca31e84df0a9b79c35ce17b2", "010000004547d49f55b7878417c0232609248ee200000000958c881000000000", id="route"),
 ])
 def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
-    gateway = guarded(LEVEL + "idempotency_namespace shop;")
+    gateway = guarded("idempotency_namespace shop;")
     assert request(gateway, "/pay", key, body=b"{}", headers=HEADERS).status == 200
     assert read_cells(gateway)[PIN + pin] == content
 
@@ -124,7 +123,7 @@ def test_each_caller_of_idem_conf_keeps_its_scope(tmp_path, tally):
     }
     routes = [f'--route=POST /{number} caller="{caller}"' for number, caller in enumerate(scopes)]
     headers = [*HEADERS, ("X-Tenant", "acme"), ("Cookie", "sid=alice; app.sid=alice")]
-    with Served(tmp_path, f"--upstream=http://127.0.0.1:{tally.port}", "--defaults", "0.5", *routes, scope=None) as gateway:
+    with Served(tmp_path, f"--upstream=http://127.0.0.1:{tally.port}", *routes, scope=None) as gateway:
         for number in range(len(scopes)):
             assert request(gateway, f"/{number}", f"k{number}", headers=headers).status == 200
         found = re.findall(r'id=(\w{32}).*"k(\d)', "\n".join(gateway.logged(len(scopes))))
