@@ -212,7 +212,7 @@ class Scene(contextlib.ExitStack):
         done = subprocess.run([IDEM, "setup", *words], cwd=directory, capture_output=True, text=True, check=False)
         assert done.returncode == 0 and re.search("\nprobe (/health|off)\n", file.read_text()), done.stdout + done.stderr
         file.write_text(re.sub(r"\n(listen|workers) .*", "", file.read_text()))  # Served chooses the port and the workers.
-        return ["--config", str(file), "--defaults", "0.5"]
+        return ["--config", str(file)]
 
     @staticmethod
     def kill_gateway(gateway):
@@ -235,10 +235,9 @@ class Scene(contextlib.ExitStack):
         return repeats
 
     def list_warnings(self):
-        """The codes in the log of the last gateway. One setup has no level on purpose, and one event a wrong probe."""
+        """The codes in the log of the last gateway. One event has a wrong probe on purpose."""
         codes = re.findall(r"\[([a-z]+(?:-[a-z]+)+)\]$", self.gateway.said(), re.M)
-        codes = [code for code in codes if code != "probe-wrong" or not (self.dir / "sick").exists()]
-        return [code for code in codes if code != "level-missing" or self.texts["gateway"] != PLAIN["gateway"]]
+        return [code for code in codes if code != "probe-wrong" or not (self.dir / "sick").exists()]
 
     def log(self):
         return (self.dir / "log").read_text()

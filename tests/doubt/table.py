@@ -5,7 +5,7 @@ import concurrent.futures
 from events import DEPLOYMENTS, GRACEFUL, ROWS, STOP_START
 from scene import ASKING, NO_PROBE, PLAIN, RECIPES, SET_UP, Scene
 
-SETUPS = {"no level": PLAIN, "`--defaults 0.5`": {**PLAIN, "gateway": PLAIN["gateway"] + " --defaults 0.5"}, "0.5 and recipes": RECIPES,
+SETUPS = {"`late 0`": {**PLAIN, "gateway": PLAIN["gateway"] + " --late 0"}, "defaults": PLAIN, "recipes": RECIPES,
           "`idem setup`": SET_UP, "`idem setup` without its probe": NO_PROBE, "`idem setup` and `ask=`": ASKING}
 
 
@@ -45,7 +45,7 @@ def measure(names):
 
 
 def targets(rows):
-    """Yields whether each target was met, and its figures. Events that cause no doubt without a level prove nothing."""
+    """Yields whether each target was met, and its figures. Events that cause no doubt in the first setup prove nothing."""
     twice = [name for name, row in rows.items() if any(counts["twice"] for counts in row)]
     yield not twice, "No key is executed twice" + (f": it happened in {', '.join(twice)}." if twice else ".")
     warnings = sorted({name for counts in total(rows.values()) for name in counts if name.startswith("warning")})
@@ -57,10 +57,10 @@ def targets(rows):
         yield before > 0 and after * 100 <= 7 * before, f"The probe leaves at most 7% of the doubts in the row {name}: {after} of {before}."
     if "late" in rows:
         before, *after = (counts["doubts"] for counts in rows["late"])
-        yield before > 0 and not any(after), f"No late response is lost under 0.5: {sum(after)}, against {before}."
+        yield before > 0 and not any(after), f"No late response is lost: {sum(after)}, against {before} with late 0."
     if deployments := [rows[name] for name in DEPLOYMENTS if name in rows]:
         _, before, _, after, *_ = (counts["doubts"] for counts in total(deployments))
-        yield before > 0 and after * 100 <= 3 * before, f"The file of idem setup leaves at most 3% of 0.5's doubts in deployments: {after} of {before}."
+        yield before > 0 and after * 100 <= 3 * before, f"The file of idem setup leaves at most 3% of the defaults' doubts in deployments: {after} of {before}."
     blocked = total(rows.values())[-1]["doubts"]
     yield not blocked, f"With ask=, no customer stays blocked: {blocked}."
     if graceful := [rows[name] for name in GRACEFUL if name in rows]:

@@ -25,7 +25,6 @@ daemon off; master_process off; pid nginx.pid; error_log stderr;
 events {{}}
 http {{
     {temp} access_log off;
-    idempotency_defaults 0.5;
     idempotency_store keys memory:;
     server {{
         listen 127.0.0.1:{port};
@@ -72,7 +71,7 @@ def start(shop):
         Server(scene, PROXIES[proxy](scene.dir, inner, shop.port, proxy_setting), inner)
         if host == "serve":
             (scene.dir / "idem.conf").write_text(f"upstream http://127.0.0.1:{inner}\n{recipe}\n")
-            words = ["--config", str(scene.dir / "idem.conf"), "--defaults", "0.5"]
+            words = ["--config", str(scene.dir / "idem.conf")]
             sets = [f"--set={name}={value}" for name, value in settings.items()]
             return scene.enter_context(Served(scene.dir, *words, *sets, "--store", "memory:", scope=None))
         directives = "".join(f"idempotency_{name} {value};" for name, value in settings.items())

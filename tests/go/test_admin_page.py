@@ -18,7 +18,7 @@ COMMANDS = {name.removeprefix("go-admin-"): find_recipe("sh", name) for name in 
 
 def test_the_commands_resolve_doubts(tmp_path, monkeypatch):
     monkeypatch.setenv("IDEM_ADMIN_TOKEN", secrets.token_hex(32))
-    service = GoService(tmp_path, "go", "memory:", options={"defaults": "0.5"}, caller="user").start()
+    service = GoService(tmp_path, "go", "memory:", caller="user").start()
 
     def run(name, **variables):
         environment = {**os.environ, "ADMIN": f"http://127.0.0.1:{service.port}/idem", **variables}

@@ -26,7 +26,7 @@ def start(tmp_path):
     services = []
 
     def start_service(uri, options=(), caller="user", **config):
-        services.append(GoService(tmp_path, "go", uri, options={"defaults": "0.5", **dict(options)}, caller=caller, **config))
+        services.append(GoService(tmp_path, "go", uri, options=dict(options), caller=caller, **config))
         return services[-1].start()
 
     yield start_service
@@ -46,7 +46,7 @@ def test_1000_keys_that_race_between_go_and_a_gateway_run_once_each(start, uri, 
         barrier.wait(60)
         return request(host, "/a", key, headers=[("Authorization", "alice"), ("Content-Type", "application/octet-stream")], body=key.encode().ljust(length))
 
-    with (Served(tmp_path, "--store", uri, "--defaults", "0.5", upstream=f"http://127.0.0.1:{backend.port}") as gateway,
+    with (Served(tmp_path, "--store", uri, upstream=f"http://127.0.0.1:{backend.port}") as gateway,
           concurrent.futures.ThreadPoolExecutor(16) as clients):
         races = []
         for number in range(1000):

@@ -266,7 +266,7 @@ class TrappingService(GoService):
 
 @pytest.mark.parametrize("store", ["postgres"])
 def test_a_trap_refuses_requests_and_the_next_request_opens_the_store_again(uri, key, tmp_path, request):
-    service = TrappingService(tmp_path, "go", uri, options={"defaults": "0.5", "lease": "1s"}, caller="user").start()
+    service = TrappingService(tmp_path, "go", uri, options={"lease": "1s"}, caller="user").start()
     request.addfinalizer(service.stop)
     assert describe(service.post("/a", f"done-{key}")) == "201"
     with service.send("/a?gate", f"running-{key}") as running:

@@ -27,7 +27,7 @@ def start(tmp_path, database):
     def start_service(form, store, own_database=None):
         kind = GoService if form == "go" else PythonService
         service = kind(tmp_path, form, "memory:" if store == "memory" else database.uri("idem") + "&timeout=10s", caller="user",
-                       options={"defaults": "0.5", "login_page": "/login", "required": False},
+                       options={"login_page": "/login", "required": False},
                        database=own_database or describe_postgres(form, database))
         stack.callback(service.start().stop)
         return service

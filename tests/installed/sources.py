@@ -71,9 +71,9 @@ def results():
 
 
 def usual_defaults():
-    """The module's defaults without a level, by the names of their directives."""
-    rows = re.findall(r'USUAL\(IDEM_HOSTS_(?:ALL|HTTP|GATEWAY), "(\w+)", "([^"]+)"', engine_source("../http/defaults.c"))
-    rows += [(row["name"], row["defaults"]["module"][0]) for row in table("settings") if "module" in row["defaults"]]
+    """The module's defaults, by the names of their directives."""
+    rows = re.findall(r'\{IDEM_HOSTS_GATEWAY, "(\w+)", "([^"]+)"', engine_source("../http/defaults.c"))
+    rows += [(row["name"], row["defaults"]["module"]) for row in table("settings") if "module" in row["defaults"]]
     return {"idempotency_" + name: value for name, value in rows}
 
 

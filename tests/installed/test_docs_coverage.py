@@ -23,11 +23,11 @@ def sections():
 
 
 def told_defaults():
-    """Each default without a level, as a directive. Those of the lists of statuses are in outcomes.md."""
-    values = read_defaults("off", in_nginx=True)
+    """Each default, as a directive. Those of the lists of statuses are in outcomes.md."""
+    values = read_defaults(in_nginx=True)
     for name, outcome in LISTS.items():
         values[name] = re.search(rf"^\| `{outcome}` \|.*\| ([\d, ]+) \|$", read("docs/reference/outcomes.md"), re.M)[1].replace(",", "")
-    values["idempotency_retryable"] = "307 308 " + values["idempotency_retryable"]  # The page shows level 0.5, which records them.
+    values["idempotency_retryable"] = "307 308 " + values["idempotency_retryable"]  # The page has their own rule.
     return {name: f"{name} {value};" for name, value in values.items()}
 
 

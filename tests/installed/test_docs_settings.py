@@ -66,7 +66,7 @@ def test_each_word_of_a_choice_is_taken_as_a_line_and_on_a_route(place, tmp_path
 
 def test_each_default_is_taken_as_a_line_and_on_a_route(tmp_path):
     lines = []
-    for name, default in read_defaults("0.5").items():
+    for name, default in read_defaults().items():
         line, entry = name.removeprefix("idempotency_").replace("_", "-"), ENTRIES[name]
         if name not in ("idempotency", "idempotency_scope", "idempotency_token", "idempotency_whoami"):  # "caller" sets these.
             lines += [f"{line} {default}\n"]
@@ -74,11 +74,3 @@ def test_each_default_is_taken_as_a_line_and_on_a_route(tmp_path):
     assert len(lines) > 90
     code, said = serve_check("".join(lines), tmp_path)
     assert code == 0, said
-
-
-def test_the_defaults_of_released_levels_stay():
-    rows = {row["name"] + " " + host: values[:3] for row in sources.table("settings") for host, values in row["defaults"].items()}
-    for line in read("tests/installed/released_defaults.txt").splitlines():
-        if not line.startswith("#"):
-            name, hosts, *values = line.split(" | ")
-            assert {host: rows[f"{name} {host}"] for host in hosts.split()} == dict.fromkeys(hosts.split(), values), name

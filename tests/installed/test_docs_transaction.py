@@ -37,7 +37,7 @@ def service(server, monkeypatch):
 
 def configure_gateway(text, directory, port, backend):
     path = directory / "idem.conf"
-    path.write_text(f"defaults 0.5\nlisten 127.0.0.1:{port}\nupstream http://127.0.0.1:{backend}\n{text}", encoding="utf-8")
+    path.write_text(f"listen 127.0.0.1:{port}\nupstream http://127.0.0.1:{backend}\n{text}", encoding="utf-8")
     return [IDEM, "serve", "--config", path, *OF_THIS_MACHINE]
 
 

@@ -91,8 +91,6 @@ CASES = {
     "http-1.0": Case("speaks HTTP/1.0", "proxy_http_version 1.0;", "`proxy_http_version 1.1`;", script="chunked=1"),
     "keepalive": Case("keeps idle connections", "proxy_pass http://app; | | upstream app { server 127.0.0.1:PORT; keepalive 2; }",
                       "proxy_pass http://app; | | upstream app { server 127.0.0.1:PORT; keepalive 2; `keepalive_timeout` 1s; }"),
-    "503-listed": Case("status 503 releases", "idempotency_unknown 5xx;", "idempotency_unknown 5xx 503; #`add 503 to that list`"),
-    "503-retryable": Case("status 503 releases", "idempotency_unknown 5xx;", "idempotency_unknown 5xx; `idempotency_retryable` 429;"),
     # the warnings that the status page and idem doctor repeat
     "token-expires": Case("a token that expires", "", "`idempotency_token /path/to/jwks.json issuer=ISSUER audience=AUDIENCE;` "
                           "FORMER $http_authorization;", AUDIENCES),
@@ -118,7 +116,8 @@ CASES = {
                           "TOKEN try_files /none @app; | location @app { idempotency keys; `idempotency_token` /path/to/jwks.json; "
                           "FORMER $http_authorization; PASS }", TOKENS),
     # the error log
-    "session": Case("sets a session cookie", "", "`idempotency_hide_header Set-Cookie`;", script="h=Set-Cookie:PHPSESSID=1"),
+    "session": Case("sets a session cookie", "idempotency_session_cookies replay;",
+                    "idempotency_session_cookies replay; `idempotency_hide_header Set-Cookie`;", script="h=Set-Cookie:PHPSESSID=1"),
     "clean-close": Case("recorded without its body", "", "`idempotency_clean_close on`;", script="eof=1"),
     "events": Case("scope of these events", "idempotency_namespace $uri body;",
                    "idempotency_namespace $uri body; `idempotency_token` /path/to/jwks.json; FORMER `$http_authorization`;", TOKENS),
@@ -145,8 +144,6 @@ def choose_marks(name):
     """Advice that changes no scope in use is left to the sweep."""
     if "FORMER" not in CASES[name].after:
         yield pytest.mark.sweep
-    if name in ("503-listed", "503-retryable", "session"):
-        yield pytest.mark.level("off", reason="level 0.5 has independent lists of statuses, and hides session cookies")
 
 
 @pytest.mark.parametrize("case", [pytest.param(case, id=name, marks=[*choose_marks(name)]) for name, case in CASES.items()])
@@ -199,7 +196,7 @@ def test_the_modules_advice_cures_and_opens_no_leak(nginx, tally, tmp_path, case
     if case is CASES["dash-meant"]:  # The store compares the spelling of scopes, and its warning allows for that.
         harmless = "unless the new value gives the same"
     assert not re.search(rf"\[(warn|error)\](?!.*{harmless}).*(idempotency|guarded)", gateway.log()[seen:])
-    # Level 0.5 refuses everybody, Alice included, while the scope's variable is misspelled.
+    # Everybody is refused, Alice included, while the scope's variable is misspelled.
     assert failed or old.status in (400, 401) or refusals >= refused
     if "FORMER" in case.after:  # an old record is found, and is no more exposed than it was
         again, leaks, _ = meet("old", old_login)

@@ -61,7 +61,7 @@ def test_a_session_that_changes_between_two_tries_is_one_caller(recipe, applicat
 @pytest.mark.parametrize("has_caller", [False, True], ids=["without the line", "as printed"])
 def test_a_poll_between_two_clicks_orders_twice_unless_devise_names_the_user(serve, application, tmp_path, has_caller):
     app, lines = application("devise_app.rb"), find_recipe("text", "signed-in-clicks").replace("/orders", "/charges")
-    (tmp_path / "idem.conf").write_text("defaults 0.5\n" + (lines if has_caller else lines.replace("caller", "#caller")))
+    (tmp_path / "idem.conf").write_text(lines if has_caller else lines.replace("caller", "#caller"))
     gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{app.port}", scope=None).ready()
     alice, bob = (cookies(request(gateway, f"/login?user={user}", method="GET", body=None)) for user in ("alice", "bob"))
     polled = cookies(request(gateway, "/news", method="GET", body=None, headers=alice))

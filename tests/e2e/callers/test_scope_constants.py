@@ -16,7 +16,7 @@ def start(nginx, tally):
     def start_gateway(server, store="memory:?size=1m"):
         for word, text in {**WORDS, "PASS": f"proxy_pass http://127.0.0.1:{tally.port};"}.items():
             server = server.replace(word, text)
-        return nginx(f"idempotency_defaults off; idempotency keys; {server} location /login {{ return 204; }}",
+        return nginx(f"idempotency_anonymous share; idempotency_new_credential execute; idempotency_other_host replay; idempotency keys; {server} location /login {{ return 204; }}",
                      http=f"idempotency_store keys {store}; {MAPS}", workers=1)
 
     return start_gateway

@@ -24,7 +24,7 @@ MAP = r'map $http_cookie $sid { "~connect\.sid=([^;]+)" $1; }'
 
 def send(gateway, target="/a", headers=(), times=25):
     for _ in range(times):
-        request(gateway, target, f"key-{next(NUMBERS)}", headers=headers)  # at level 0.5, a random key needs no warning
+        request(gateway, target, f"key-{next(NUMBERS)}", headers=headers)  # a random key needs no warning
 
 
 def warned(gateway):

@@ -55,14 +55,7 @@ def test_every_warning_is_shown_once_without_changing_the_exit_code(guarded, key
     request(gateway, "/a/ann@example.com", key)
     for text in run_doctors(gateway, 0):
         assert text.count("[scope-constant]") == text.count("[label-sensitive]") == 1
-        assert "no warnings" not in text and "level-missing" not in text
-
-
-@pytest.mark.level("off", reason="the level is what has been forgotten")
-def test_a_forgotten_level_is_named_once(guarded):
-    for text in run_doctors(guarded("", PAGE), 0):
-        line, = (line for line in text.splitlines() if "idempotency_defaults 0.5" in line)
-        assert line.startswith("warning") and "executed again" in line
+        assert "no warnings" not in text
 
 
 def list_troubles(text):

@@ -69,19 +69,18 @@ def test_the_file_accepts_every_line_that_a_cure_prints(user):
     assert check_lines(user, list_cures()) > 50
 
 
-@pytest.mark.parametrize("level", ["0.5", "off"])
 @pytest.mark.parametrize("lines, advice", [
     (["route POST /pay"], 'add "former-caller header Authorization" for one ttl'),
     (["caller whoami /me /id"], '"log-format json"'),
     ([CALLER, "observe off"], '"required off"')], ids=["no caller", "whoami", "guard"])
-def test_the_summary_of_a_start_has_lines_that_the_file_accepts(user, level, lines, advice):
+def test_the_summary_of_a_start_has_lines_that_the_file_accepts(user, lines, advice):
     user.write_file(*lines)
     file = user.home / "idem.conf"
-    text = file.read_text().replace("log-format json\n", "").replace("defaults 0.5", f"defaults {level}").replace("observe on\n", "")
+    text = file.read_text().replace("log-format json\n", "").replace("observe on\n", "")
     file.write_text(text if "observe" in text else text + "observe on\n")
     with user.gateway("idem serve --config idem.conf 2> errors"):
         wait_until(lambda: advice in (user.home / "errors").read_text())
-    said = [line for line in (user.home / "errors").read_text().splitlines() if line.startswith("idem: ") and "[level-missing]" not in line]
+    said = [line for line in (user.home / "errors").read_text().splitlines() if line.startswith("idem: ")]
     assert [line for line in said if WORDS_OF_NGINX.search(line)] == []
     assert check_lines(user, said) > 0
 

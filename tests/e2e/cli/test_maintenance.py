@@ -71,7 +71,6 @@ def test_a_customer_is_found_and_erased(site, tmp_path):
     assert run_recipe(site, "find-customer", scope) == "" and pay("43") == "200 replayed"
 
 
-@pytest.mark.level("off", reason="requests that name no caller share the empty scope")
 def test_a_forgotten_scope_erases_nothing(guarded, site):
     gateway = guarded(http="idempotency_store keys lmdb:keys?size=8m;")
     site.write(f"store lmdb:{gateway.dir}/keys")

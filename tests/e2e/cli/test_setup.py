@@ -111,7 +111,7 @@ def test_five_answers_give_a_gateway_that_observes_until_one_line_is_changed(sit
     assert {method for method, *_ in site.seen} == {"GET", "HEAD"} and sorted(os.listdir()) == ["idem.conf", "idem.secret"]
     conf = tmp_path / "idem.conf"
     assert token[-20:] not in screen + conf.read_text() and "$" not in conf.read_text()
-    assert lines_of(conf) >= {"defaults 0.5", "route POST /charges", f"store lmdb:{tmp_path}/keys"}
+    assert lines_of(conf) >= {"route POST /charges", f"store lmdb:{tmp_path}/keys"}
 
     for guards in (False, True):
         with Served(tmp_path, scope=None, own_store=False) as gateway:

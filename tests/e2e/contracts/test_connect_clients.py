@@ -30,7 +30,7 @@ def test_each_status_and_each_own_answer_means_what_it_does_in_grpc(nginx, sdk, 
                **dict.fromkeys((CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE), (FAILED_PRECONDITION, "outcome-unknown"))}
     if protocol == "connect" and not stream:
         retries[PERMISSION_DENIED] = 2  # It comes as a 403.
-        firsts = {CANCELLED: retries[CANCELLED]}  # It comes as a 499, which doubt_status replaces.
+        firsts = {CANCELLED: retries[CANCELLED]}  # It comes as a 499, which Idem replaces.
     for status in range(1, 17):
         first = firsts.get(status, (status, "from the bank"))
         assert [call(status, f"{key}-{status}") for _ in range(3)] == [first, *[retries.get(status, first)] * 2]

@@ -48,14 +48,13 @@ def test_stripe_gets_its_charge_after_a_lost_answer(payments, node, tally):
         assert results(client) == [{"id": "ch_1", "replayed": True}] and tally.count() == 1
 
 
-@pytest.mark.parametrize("level, result, executions", [("0.4", {"id": "ch_1", "replayed": False}, 2),
-                                                       ("0.5", {"error": "StripeAPIError", "status": 500, "code": "idempotency_outcome_unknown"}, 1)])
-def test_stripe_retries_its_own_key_with_a_rotated_secret(payments, node, tally, monkeypatch, level, result, executions):
-    gateway = payments(extra=f"idempotency_contract stripe; idempotency_defaults {level};")
+def test_stripe_retries_its_own_key_with_a_rotated_secret(payments, node, tally, monkeypatch):
+    gateway = payments(extra="idempotency_contract stripe;")
     results(node("stripe-charge.js", gateway.port, 2, "", 100))
     monkeypatch.setenv("TEST_STRIPE_KEY", "sk_test_rotated")
-    assert results(node("stripe-charge.js", gateway.port, 2, *tally.requests[0].header("Idempotency-Key"), 100)) == [result]
-    assert tally.count() == executions
+    assert results(node("stripe-charge.js", gateway.port, 2, *tally.requests[0].header("Idempotency-Key"), 100)) == [
+        {"error": "StripeAPIError", "status": 500, "code": "idempotency_outcome_unknown"}]
+    assert tally.count() == 1
 
 
 def test_stripe_repeats_a_duplicate_until_it_gets_the_charge(payments, node, tally, key):

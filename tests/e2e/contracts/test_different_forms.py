@@ -69,7 +69,7 @@ def test_a_general_ignore_applies_without_a_key(shop):
 
 
 def test_a_route_of_idem_conf_can_have_its_own_only(serve, tmp_path):
-    (tmp_path / "idem.conf").write_text("""defaults 0.5
+    (tmp_path / "idem.conf").write_text("""
 fingerprint-body json only=/amount
 route POST /a contract=double-submit
 route POST /own contract=double-submit fingerprint-body="json only=/amount"

@@ -39,7 +39,7 @@ def start_shop(serve, tally, tmp_path):
         if name == "node package":
             return put_behind_caddy(app, lambda count: status(app)["requestsInFlight"] == 2 * count)
         page = types.SimpleNamespace(port=free_port())
-        (tmp_path / "idem.conf").write_text(f"defaults 0.5\ntrusted-proxy 127.0.0.1\nstatus 127.0.0.1:{page.port}\n{settings}\n{ROUTES}")
+        (tmp_path / "idem.conf").write_text(f"trusted-proxy 127.0.0.1\nstatus 127.0.0.1:{page.port}\n{settings}\n{ROUTES}")
         gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{port}", scope=None).ready()
         return put_behind_caddy(gateway, lambda count: store(page)["waiting"] == count)
 

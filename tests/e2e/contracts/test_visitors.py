@@ -221,13 +221,13 @@ def test_a_location_can_go_without_the_cookie_and_other_servers_have_none(shop, 
 
 @pytest.mark.parametrize("name", ["sid", "connect.sid"])
 def test_idem_serve_gives_the_cookie_only_to_guests_on_any_page(serve, tmp_path, name):
-    (tmp_path / "idem.conf").write_text(f"defaults 0.5\ncaller cookie {name}\nroute POST /a contract=double-submit\n")
+    (tmp_path / "idem.conf").write_text(f"caller cookie {name}\nroute POST /a contract=double-submit\n")
     gateway = serve("--config", str(tmp_path / "idem.conf"), scope=None).ready()
     assert [len(visit(gateway, NEW_SESSION, cookie)) for cookie in (None, f"{name}={'a' * 20}")] == [1, 0]
 
 
 def test_idem_conf_can_turn_the_cookie_off(serve, tmp_path):
-    (tmp_path / "idem.conf").write_text("defaults 0.5\nvisitor-cookie off\nroute POST /a contract=double-submit edits=off\n")
+    (tmp_path / "idem.conf").write_text("visitor-cookie off\nroute POST /a contract=double-submit edits=off\n")
     gateway = serve("--config", str(tmp_path / "idem.conf")).ready()
     assert visit(gateway, NEW_SESSION) == [] and "[warn]" not in gateway.said()
 

@@ -279,5 +279,5 @@ def caught_up(master):
 
 @functools.cache
 def redis():
-    """The one that all stories share. Level 0.5 would warn of one without an append-only file."""
+    """The one that all stories share. Idem would warn of one without an append-only file."""
     return Redis("--appendonly", "yes")

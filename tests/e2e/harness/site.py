@@ -23,7 +23,7 @@ class Site:
         upstream = [] if any(line.startswith("upstream ") for line in lines) else [f"upstream http://127.0.0.1:{self.tally.port}"]
         user = ["user root"] if os.geteuid() == 0 else []
         (self.home / "idem.conf").write_text("\n".join(
-            ["defaults 0.5", *upstream, f"listen 127.0.0.1:{self.port}", "workers 4", *user, *store, *lines, ""]))
+            [*upstream, f"listen 127.0.0.1:{self.port}", "workers 4", *user, *store, *lines, ""]))
 
     def start(self, *lines, flags=()):
         self.write(*lines)

@@ -86,7 +86,6 @@ def test_the_longest_clues_are_listed_whole_and_are_not_public(guarded):
 
 
 @pytest.mark.parametrize("settings, names", [
-    ("idempotency_defaults 0.4; idempotency_scope $http_x_account verified;", []),
     ("idempotency_scope $http_x_account verified;", ["request_id", "trace_id"]),
     ("idempotency_doubt_caller on; idempotency_request_ids off; idempotency_scope $http_x_account;", []),
     (KEEP + "proxy_set_header x-request-id $request_id; proxy_set_header traceparent ''; if ($args) {}", ["request_id", "caller"]),

@@ -67,8 +67,8 @@ def start(guarded, tmp_path):
     """Returns a host, and a function that reads its log."""
     services = []
 
-    def start_host(kind, settings=None, store="memory:?size=4m", needs_level=False):
-        silence = "store-too-small" + " level-missing" * (not needs_level)
+    def start_host(kind, settings=None, store="memory:?size=4m"):
+        silence = "store-too-small"
         if kind == "module":
             directives = (settings or "").replace("JWKS", str(publish(tmp_path / "jwks.json", SIGNER.jwk)))
             gateway = guarded(directives, http=f"idempotency_store keys {store}; idempotency_silence {silence};")
@@ -112,14 +112,6 @@ def test_a_mistake_is_reported_once_in_the_words_of_its_host(start, kind, mistak
     assert ("POST /a" in line) == (kind != "module" and mistake.code not in ("store-filling", "label-sensitive"))
 
 
-@pytest.mark.level("off", reason="the missing level is the subject")
-@pytest.mark.parametrize("settings, codes", [({}, ["level-missing"]), ({"defaults": "off"}, []), ({"defaults": "0.5"}, [])])
-def test_an_adapter_without_a_level_says_so_once(start, settings, codes):
-    host, log = start("adapter", settings, needs_level=True)
-    send(host, [("", "NEW", ALICE)] * 2)
-    assert list_codes(log()) == codes
-
-
 @pytest.mark.parametrize("kind", ["module", *EMBEDDED])
 def test_aliases_and_strangers_raise_no_warning(start, kind):
     host, log = start(kind, OPTIONAL[kind])
@@ -152,16 +144,11 @@ def test_retries_that_a_crash_has_left_in_doubt_are_reported(start, kind, tmp_pa
     assert list_codes(log()) == ["retry-in-doubt"] and "gateway-died" in log()
 
 
-@pytest.mark.parametrize("level, is_printed", [("off", False), ("0.4", True)])
-def test_an_adapter_with_a_level_and_no_callback_prints_what_the_store_says(start, level, is_printed):
+def test_an_adapter_without_a_callback_prints_what_the_store_says(start):
     port = free_port()
-    host, log = start("adapter", {"defaults": level, "mute": 1}, store=f"redis://127.0.0.1:{port}")
+    host, log = start("adapter", {"mute": 1}, store=f"redis://127.0.0.1:{port}")
     send(host, [("", "k", ALICE)])
-    assert (bool(log()), str(port) in log()) == (is_printed, is_printed)
-
-
-def at_level(kind, settings=None):
-    return "idempotency_defaults 0.5;" + (settings or "") if kind == "module" else {**(settings or {})}
+    assert str(port) in log()
 
 
 OF_ACCOUNT = "idempotency_scope $http_x_account;"
@@ -177,7 +164,7 @@ in_node = functools.partial(pytest.param, "node", marks=pytest.mark.extra)
     ("module", "idempotency_namespace $uri;", "namespace"),
     ("module", "idempotency_fingerprint $uri;", "fingerprint"),
     ("module", OF_ACCOUNT + "idempotency_former_scope $http_authorization;", None),
-    ("module", OF_ACCOUNT + "idempotency_store_checks off;", None),
+    ("module", OF_ACCOUNT + "idempotency_silence settings-changed;", None),
     ("module", "idempotency_scope $http_authorization required; idempotency_ttl 7d;", None),
     ("module", "idempotency_fingerprint_body off;", "fingerprint"),
     in_node({"scope": "(req) => `shop:${req.user.id}`"}, "scope"),
@@ -188,7 +175,7 @@ in_node = functools.partial(pytest.param, "node", marks=pytest.mark.extra)
 ])
 def test_a_change_that_hides_records_is_reported_once(start, tmp_path, kind, settings, changed):
     for number, each in enumerate([None, settings, settings]):
-        host, log = start(kind, at_level(kind, each), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        host, log = start(kind, each, store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
         before = len(log())
         send(host, [(f"/{number}", "NEW", [*ALICE, ("X-Account", "account" + "s" * number)])])
         host.stop()
@@ -208,7 +195,7 @@ def test_a_change_that_hides_records_is_reported_once(start, tmp_path, kind, set
 ])
 def test_another_spelling_of_a_variable_is_no_change(start, tmp_path, directive, first, second, is_same):
     for scope in first, second:
-        host, log = start("module", at_level("module", f"idempotency_{directive} '{scope}';"), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        host, log = start("module", f"idempotency_{directive} '{scope}';", store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
         send(host, [("", "NEW", [("A", "1"), ("AB", "2")])])
         host.stop()
     assert list_codes(log()) == ([] if is_same else ["settings-changed"])
@@ -217,7 +204,7 @@ def test_another_spelling_of_a_variable_is_no_change(start, tmp_path, directive,
 @pytest.mark.parametrize("namespace, codes", [("idempotency_namespace shop;", ["settings-changed"]), ("", [])])
 def test_a_service_notices_the_namespace_of_a_gateway(start, tmp_path, namespace, codes):
     for kind, settings in ("module", namespace), ("adapter", None):
-        host, log = start(kind, at_level(kind, settings), store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
+        host, log = start(kind, settings, store=f"lmdb:{tmp_path}/keys?size=8m&sync=process")
         send(host, [("", "NEW", ALICE)])
     assert list_codes(log()) == codes
 
@@ -227,7 +214,7 @@ def test_a_service_notices_the_namespace_of_a_gateway(start, tmp_path, namespace
 def test_a_redis_that_would_restart_empty_is_reported(start, kind, appends, codes):
     redis = Redis("--appendonly", appends)
     try:
-        host, log = start(kind, at_level(kind), store=f"redis://127.0.0.1:{redis.port}")
+        host, log = start(kind, store=f"redis://127.0.0.1:{redis.port}")
         send(host, [(path, "NEW", ALICE) for path in ("/one", "/two")])
         assert list_codes(log()) == codes
     finally:
@@ -245,6 +232,6 @@ def test_a_report_that_blocks_stops_no_other_request(start):
 
 def test_an_unknown_code_is_refused_with_the_known_ones(nginx):
     code, said = nginx("idempotency_silence token-expired;", run=False).test()
-    assert code != 0 and "token-expires, often-empty" in said and "lists-coupled" in said
+    assert code != 0 and "token-expires, often-empty" in said and "redirect-released" in said
     done = subprocess.run([PROGRAM, "threads", "0", "memory:", "silence=token-expired"], input="", capture_output=True, text=True, check=False)
     assert done.returncode != 0 and "token-expires, often-empty" in done.stderr

@@ -8,7 +8,6 @@ import uuid
 
 import pytest
 
-from harness import level
 from harness.application import Application
 from harness.client import Http1, request
 from harness.embedded import Service, WebService
@@ -16,7 +15,7 @@ from harness.go_service import GoService
 from harness.idem import Store, uri
 from harness.languages import LANGUAGES, find_language, list_forms
 from harness.outcomes import describe
-from harness.python_service import BLOCKING_FORMS, FORMS as PYTHON_FORMS, PythonService
+from harness.python_service import BLOCKING_FORMS, PythonService
 from harness.stores import STORE
 from harness.tokens import ISSUER, Signer, bearer, publish
 from harness.wait import wait_until
@@ -26,31 +25,27 @@ PAIRS = [pair for pair in itertools.product(("module", "adapter"), repeat=2) if 
 SHARED = pytest.mark.durable_only
 
 DOCS = "https://example.com/keys"
-# The same configurations, as each host spells them. Those that name no level get the harness's.
+# The same configurations, as each host spells them.
 PROFILES = {
     "strict": ("idempotency_hide_header X-Secret; idempotency_max_response 1k;", {"hide": "X-Secret", "max_response": 1024}),
     "lax": (f"idempotency_required off; idempotency_in_doubt retry; idempotency_scope $http_authorization required; idempotency_docs_url {DOCS};"
             "idempotency_conflict_status 429; idempotency_retry_after 2500ms;",
             {"required": 0, "retry": 1, "scope_required": 1, "docs_url": DOCS, "conflict": 429, "retry_after_ms": 2500}),
     "own lists": ("idempotency_unknown 500;", {"unknown": 500}),
-    "no level": ("", {"rules": None}),
-    "level 0.4": ("idempotency_defaults 0.4;", {"defaults": "0.4", "rules": None}),
-    "level 0.5": ("idempotency_defaults 0.5;", {"defaults": "0.5", "rules": None}),
+    "defaults": ("idempotency_anonymous refuse;", {"anonymous": "refuse", "rules": None}),  # as without the harness
     "ask": ("idempotency_in_doubt ask=/ledger;", {"ask": "ledger"}),
     "ask strictly": ("idempotency_in_doubt ask=/ledger; idempotency_ask_proof strict;", {"ask": "ledger"}),  # the adapter lacks it
     "repeatable": ("idempotency_repeatable on;", {"routes": ["POST /a repeatable=on"]}),
     "webhooks": ("idempotency_contract stripe-webhooks;", {"routes": ["POST /a contract=stripe-webhooks"]}),
     "ignore": ("idempotency_fingerprint_body json ignore=/sign;", {"ignore": "/sign"}),
-    "late": ("idempotency_defaults 0.5; proxy_read_timeout 100ms;", {"defaults": "0.5"}),
+    "late": ("proxy_read_timeout 100ms;", {}),
 }
 # For the packages of all languages, with the driver's names. Their webhooks have tests of their own.
 PACKAGE_PROFILES = {
     "strict": {"hide_headers": ["X-Secret"], "max_response": "1k"},
     "lax": {"required": False, "in_doubt": "retry", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
     "own lists": {"outcome": True},
-    "no level": {},
-    "level 0.4": {"defaults": "0.4"},
-    "level 0.5": {"defaults": "0.5"},
+    "defaults": {},
     "ask": {"ask": True},
     "ask strictly": {"ask": True, "ask_proof": "strict"},
     "repeatable": {"repeatable": True},
@@ -63,10 +58,9 @@ WEB_PROFILES = {
     "strict": {"hide_headers": "X-Secret", "max_response": "1k"},
     "lax": {"required": "off", "in_doubt": "retry", "anonymous": "refuse", "docs_url": DOCS, "conflict_status": 429, "retry_after": "2500ms"},
     "ignore": {"routes": ["POST /a ignore=/sign"]},
-    **{name: PROFILES[name][1] for name in ("own lists", "no level", "level 0.4", "level 0.5", "repeatable", "webhooks")},
+    **{name: PROFILES[name][1] for name in ("own lists", "defaults", "repeatable", "webhooks")},
 }
 FIRST_FORMS, OTHER_FORMS = list_forms(STORE)
-LEVELS = ("level 0.4", "level 0.5")
 ALICE, BOB = ("Authorization", "Bearer alice"), ("Authorization", "Bearer bob")
 OUTER = ("Idempotency-Attempt", "1")  # the client is another Idem
 
@@ -99,14 +93,10 @@ class Scenario:
     profile: str | tuple = "strict"
     only: str = "module adapter package"
     but: tuple = ()
-    level: str = None  # the harness's, if the scenario holds only there
 
     def applies(self, profile, form):
         profiles = [self.profile] if isinstance(self.profile, str) else self.profile
         return profile in profiles and form not in self.but
-
-    def fits(self, profile, form):
-        return self.applies(profile, form) and self.level in (None, level.current)
 
 
 def told(answer, word, **more):
@@ -185,16 +175,16 @@ SCENARIOS = [
     Scenario("an outer Idem is told what only our lists say", "status=500", [told("500", "unknown"), Step("409 outcome-unknown")], 1, "own lists"),
     Scenario("an outer Idem is told that a later attempt proves nothing", "status=504", [told("504", None), told("504", "unknown")], 2, "lax"),
 
-    *(Scenario(f"a {status} is executed", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step("422 key-reused", body=b"[]")], 1, LEVELS)
+    *(Scenario(f"a {status} is executed", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step("422 key-reused", body=b"[]")], 1, "defaults")
       for status in (200, 302, 303, 402, 404, 406, 409, 500, 501)),
-    *(Scenario(f"a {status} is refused", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step(f"{status}", body=b"[]")], 2, LEVELS)
+    *(Scenario(f"a {status} is refused", f"status={status}", [Step(f"{status}"), Step(f"{status} replayed"), Step(f"{status}", body=b"[]")], 2, "defaults")
       for status in (400, 422)),
-    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, LEVELS)
+    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, "defaults")
       for status in (401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511)),
-    *(Scenario(f"a {status} is unknown", f"status={status}", [Step(f"{status}"), Step(DOUBT)], 1, LEVELS) for status in (502, 503, 504, 520, 527, 530)),
-    Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, LEVELS),
-    Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, LEVELS),
-    Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, LEVELS),
+    *(Scenario(f"a {status} is unknown", f"status={status}", [Step(f"{status}"), Step(DOUBT)], 1, "defaults") for status in (502, 503, 504, 520, 527, 530)),
+    Scenario("a 4xx that leaves a doubt becomes a 5xx", "status=408", [Step("504 outcome-unknown"), Step(DOUBT)], 1, "defaults"),
+    Scenario("the backend's word leaves a doubt", "status=201&" + says("unknown"), [Step("201", SILENT), Step(DOUBT)], 1, "defaults"),
+    Scenario("a stream is replayed, or resumed", STREAM, [Step("200"), Step("200 replayed"), resumes("1", EVENTS[1]), resumes("9", None)], 1, "defaults"),
     Scenario("what asking finds is recorded", "status=504", [Step("504"), asks("201 replayed", 201), asks("201 replayed", 200)], 1, "ask"),
     Scenario("asking can show that nothing was done", "status=504", [Step("504"), asks("504", 404, "not-executed"), asks("504", 200, "not-executed")], 3, "ask"),
     Scenario("a lookup must say that it has found the execution", "status=504",
@@ -240,18 +230,15 @@ SCENARIOS = [
     Scenario("a field with a dot is not ignored", "status=201", [posts("201", b"sign=1&sign.to=a"), posts(REUSED, b"sign=1&sign.to=b")], 1, "ignore"),
     Scenario("another type is no form", "status=201", [posts("201", b"sign=1", "text/plain"), posts(REUSED, b"sign=2", "text/plain")], 1, "ignore"),
 
-    # What level 0.5 changes.
-    Scenario("a new credential is executed", "status=201", [Step("201"), Step("201", headers=(BOB,))], 2, ("no level", "level 0.4")),
-    Scenario("a new credential is refused", "status=201", [Step("201"), Step("409 caller-changed", headers=(BOB,)), Step("201 replayed")], 1, "level 0.5"),
-    Scenario("a new credential is executed after a 401", "status=401", [Step("401"), Step("401", headers=(BOB,))], 2, "level 0.5"),
-    Scenario("another host gets the replay", "status=201", [on_host("201", "a"), on_host("201 replayed", "b")], 1, "level 0.4"),
-    Scenario("another host is refused", "status=201", [on_host("201", "a"), on_host("409 caller-changed", "b"), on_host("201 replayed", "a")], 1, "level 0.5"),
+    # Ordinary mistakes.
+    Scenario("a new credential is refused", "status=201", [Step("201"), Step("409 caller-changed", headers=(BOB,)), Step("201 replayed")], 1, "defaults"),
+    Scenario("a new credential is executed after a 401", "status=401", [Step("401"), Step("401", headers=(BOB,))], 2, "defaults"),
+    Scenario("another host is refused", "status=201", [on_host("201", "a"), on_host("409 caller-changed", "b"), on_host("201 replayed", "a")], 1, "defaults"),
     *(Scenario(f"a {method} is guarded if it has a key", "status=201",
-               [Step("201", method=method), Step("201 replayed", method=method), Step("201", method=method, key=None)], 2, "level 0.5") for method in ("PUT", "DELETE")),
-    Scenario("an anonymous caller is refused", "status=201", [Step("400 scope-missing", headers=())], 0, "level 0.5"),
-    *(Scenario(f"a {status} is not executed", f"status={status}", [Step(f"{status}")] * 2, 2, "level 0.4") for status in (307, 308)),
-    *(Scenario(f"a {status} is recorded", f"status={status}&h=Location:/b", [Step(f"{status}"), Step(f"{status} replayed")], 1, "level 0.5") for status in (307, 308)),
-    Scenario("no session is replayed", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201", {"Set-Cookie": "sid=1"}), Step("201 replayed", {"Set-Cookie": None})], 1, "level 0.5"),
+               [Step("201", method=method), Step("201 replayed", method=method), Step("201", method=method, key=None)], 2, "defaults") for method in ("PUT", "DELETE")),
+    Scenario("an anonymous caller is refused", "status=201", [Step("400 scope-missing", headers=())], 0, "defaults"),
+    *(Scenario(f"a {status} is recorded", f"status={status}&h=Location:/b", [Step(f"{status}"), Step(f"{status} replayed")], 1, "defaults") for status in (307, 308)),
+    Scenario("no session is replayed", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201", {"Set-Cookie": "sid=1"}), Step("201 replayed", {"Set-Cookie": None})], 1, "defaults"),
 
     # The differences that stay.
     Scenario("a refusal names a key's two lines, unless a Request has joined them", "status=201",
@@ -259,27 +246,17 @@ SCENARIOS = [
     Scenario("a ledger's outage keeps the doubt", "status=504",
              [Step("504"), asks(DOUBT, 503), asks(DOUBT, 429), asks(DOUBT, 503, "not-executed"), asks("201 replayed", 201)], 1, "ask", "module package"),
     Scenario("the adapter's ask states its outcome, whatever the status", "status=504", [Step("504"), asks("503 replayed", 503)], 1, "ask", "adapter"),
-    Scenario("a gateway reads the status of the question", "status=504", [Step("504"), asks(DOUBT, 500), asks("504", 404)], 2, "ask", "module", level="off"),
-    Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module", level="0.5"),
-    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", only, (*PYTHON_FORMS, "go"), at)
-      for status in (404, 500) for only, at in (("adapter", None), ("package", "off"))),
-    *(Scenario(f"a package takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "package", level="0.5")
+    Scenario("a gateway takes no status for proof", "status=504", [Step("504"), asks(DOUBT, 500), asks(DOUBT, 404)], 1, "ask", "module"),
+    *(Scenario(f"a function returns the attempt's own {status}", "status=504", [Step("504"), asks(f"{status} replayed", status)], 1, "ask", "adapter")
+      for status in (404, 500)),
+    *(Scenario(f"a package takes a function's {status} for a failed lookup", "status=504", [Step("504"), asks(DOUBT, status)], 1, "ask", "package")
       for status in (404, 500)),
     Scenario("a late response is recorded; the adapter has no timeout", "status=201&gate=1&text=late",
              [Step("504 in-progress", is_gated=True), Step("201 replayed", content=b"late")], 1, "late", "module package", BLOCKING_FORMS),
-    Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, LEVELS, "module"),
-    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, LEVELS, "adapter package"),
-    Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, LEVELS, "module"),
-    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), resumes("1", None)], 1, "level 0.4", "package"),
-    Scenario("a package refuses anonymous callers", "status=201", [Step("400 scope-missing", headers=())], 0, LEVELS, "package"),
-    Scenario("the others give them one scope", "status=201", [Step("201", headers=()), Step("201 replayed", headers=())], 1, "level 0.4", "module adapter"),
-    Scenario("a package replays no session", "status=201&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": None})], 1, LEVELS, "package"),
-    Scenario("the others replay it", "status=201&text=a&h=Set-Cookie:sid=1", [Step("201"), Step("201 replayed", {"Set-Cookie": "sid=1"})], 1, "level 0.4", "module adapter"),
-    Scenario("the adapter has the statuses of 0.1", "status=503", [Step("503")] * 2, 2, "no level", "adapter", (WEB,)),
-    Scenario("the module passes a 408 on", "status=408", [Step("408"), Step(DOUBT)], 1, "no level", "module"),
-    Scenario("a package replaces a 408, as at level 0.4", "status=408", [Step("504 outcome-unknown")], 1, "no level", "package"),
-    Scenario("a package resumes, as at level 0.4", STREAM, [Step("200"), resumes("1", EVENTS[1])], 1, "no level", "package"),
-    Scenario("the others replay a whole stream", STREAM, [Step("200"), resumes("1", None)], 1, "no level", "module adapter"),
+    Scenario("a gateway reads grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step(DOUBT)], 1, "defaults", "module"),
+    Scenario("the others ignore grpc-status", "status=200&h=grpc-status:14", [Step("200"), Step("200 replayed")], 1, "defaults", "adapter package"),
+    Scenario("a gateway resumes a compressed stream", STREAM + "&gz=1", [Step("200"), resumes("1", EVENTS[1])], 1, "defaults", "module"),
+    Scenario("the others replay it whole", STREAM + "&h=Content-Encoding:gzip", [Step("200"), Step("200 replayed", headers=(ALICE, ("Last-Event-ID", "1"), ("Accept-Encoding", "gzip")))], 1, "defaults", "package"),
 ]
 
 
@@ -332,7 +309,7 @@ def list_cases():
     for form, profile in itertools.product([None, WEB, *FIRST_FORMS, *OTHER_FORMS], PROFILES):
         if form and profile not in (WEB_PROFILES if form == WEB else PACKAGE_PROFILES):
             continue
-        marks = [pytest.mark.level("off" if profile == "no level" else level.DEFAULT)]
+        marks = []
         if form not in (None, WEB):
             marks.append(pytest.mark.extra if form in FIRST_FORMS else pytest.mark.sweep)
             if form.endswith("-oldest"):
@@ -374,7 +351,7 @@ def test_both_hosts_follow_the_same_rules(hosts, profile, form):
     both = start_profile(hosts, profile, form)
     kinds = {"module": "module", "adapter": "adapter" if form in (None, WEB) else "package"}
     results = {(scenario.name, *pair): play(scenario, both, pair) for scenario in SCENARIOS for pair in PAIRS
-               if scenario.fits(profile, form) and all(kinds[host] in scenario.only for host in pair)}
+               if scenario.applies(profile, form) and all(kinds[host] in scenario.only for host in pair)}
     wrong = [f"{case}: {seen} instead of {wanted}" for case, (seen, wanted) in results.items() if seen != wanted]
     assert results and not wrong, "\n".join(wrong)
 
@@ -409,7 +386,7 @@ def test_the_adapter_and_a_gateway_find_each_others_events_even_if_compressed(ho
 @pytest.mark.parametrize("mode", ["raw", "json"])
 @with_packages("express5")
 def test_a_form_that_was_recorded_whole_is_replayed(hosts, guarded, form, mode):
-    """With "json", the record is the one that 0.6 makes in spite of ignore=."""
+    """With "json", the record is like those that 0.6 stored in spite of ignore=."""
     both = start_profile(hosts, "ignore", form)
     both.earlier = guarded(f"idempotency_fingerprint_body {mode};", http=f"idempotency_store keys {uri(both.module)};")
     for host, steps in itertools.product(("module", "adapter"), (

@@ -52,12 +52,9 @@ def test_the_handler_has_the_last_word(serve, mode):
     assert [outcome(service, f"/a?word={word}") for word in WORDS] == WORDS
 
 
-@pytest.mark.level("off", reason="the statuses of 0.1")
-def test_the_statuses_of_the_first_version_hold_until_rules_are_set(serve):
-    targets = [f"/a?status={status}" for status in (403, 422, 503)]
-    old, new = serve(), serve(rules=1)
-    assert [outcome(old, target) for target in targets] == ["executed", "executed", "not-executed"]
-    assert [outcome(new, target) for target in targets] == ["not-executed", "refused", "unknown"]
+def test_the_statuses_are_those_of_the_gateway(serve):
+    service = serve()
+    assert [outcome(service, f"/a?status={status}") for status in (403, 422, 503)] == ["not-executed", "refused", "unknown"]
 
 
 @EACH_MODE
@@ -96,8 +93,7 @@ def test_a_retry_gets_the_same_bytes(serve, key, mode, query):
 
 
 @EACH_MODE
-@pytest.mark.parametrize("status", [401, 408, 425, 429, 503])
-@pytest.mark.level("off", reason="the statuses of 0.1")
+@pytest.mark.parametrize("status", [401, 403, 425, 429])
 def test_what_the_service_says_it_did_not_do_is_executed_again(serve, key, mode, status):
     service = serve(mode)
     for n in (1, 2):
@@ -117,7 +113,7 @@ def test_what_nobody_knows_leaves_the_key_in_doubt(serve, key, mode, query):
         with pytest.raises(ConnectionError):
             request(service, "/a?" + query, key)
     refused(request(service, "/a?" + query, key), 409, "outcome-unknown")
-    assert service.count() == 1 and service.warnings() == {"in-doubt", "retry-in-doubt", *[]}
+    assert service.count() == 1 and service.warnings() == {"in-doubt", "retry-in-doubt"}
 
 
 @EACH_MODE

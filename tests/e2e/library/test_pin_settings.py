@@ -48,9 +48,9 @@ def test_resolving_an_encrypted_doubt_renews_its_pin(guarded, key, tmp_path, ope
     for name in "same", "another":
         (tmp_path / name).touch(0o600)
         (tmp_path / name).write_text(secrets.token_hex(32))
-    gateway = guarded("idempotency_ttl 1h; idempotency_store_checks off;", http=f"{store_line()[:-1]} key_file={tmp_path}/same;")
+    gateway = guarded("idempotency_ttl 1h;", http=f"{store_line()[:-1]} key_file={tmp_path}/same;")
     assert send(gateway, key, target="/a?status=504") == "504"
     store = f"{uri(gateway)}&key_file={tmp_path / operator_key}"
     idem("resolve", "--store", store, "--yes", "--done", "-", "--ttl", "10h", "--scope", "one", key, input=b"HTTP/1.1 201 Created\n\npaid")
     hours_left = [round(left_ms / 3_600_000) for _, value, left_ms in redis().cells(prefix(gateway.dir)) if value.startswith(b"idem/1 ")]
-    assert hours_left == [10, 10]
+    assert sorted(hours_left) == [1, 10, 10]  # the route's pin, the caller's pin and the record

@@ -1,4 +1,4 @@
-"""At level 0.5, a client follows a redirect with its key, and no retry repeats the work before it."""
+"""A client follows a redirect with its key, and no retry repeats the work before it."""
 import functools
 import re
 import select

@@ -16,7 +16,6 @@ from harness.wait import wait_until
 BOTH = pytest.mark.parametrize("version", [1, 2])
 BUFFERING = pytest.mark.parametrize("buffering", ["on", "off"])
 NOT_DONE = "status=404&h=Idempotency-Outcome:not-executed"
-BY_STATUS = pytest.mark.level("off", reason="at level 0.5, no status proves that nothing was executed")
 
 
 @pytest.fixture
@@ -92,14 +91,6 @@ def test_the_response_may_have_had_any_status(asking, key, version, told):
     first, second = request(gateway, "/a", key, version), request(gateway, "/a", key, version)
     assert first.status == told and first.replayed and len(first.body) == 50
     assert second.same_as(first) and first.get("Idempotency-Status") is None
-
-
-@BY_STATUS
-def test_a_status_that_says_that_it_was_not_done_is_executed(asking, tally, key):
-    gateway = asking("h=Idempotency-Status:429")
-    doubt(gateway, key)
-    assert request(gateway, "/a", key).status == 200
-    assert tally.count("/a") == 2
 
 
 def test_the_question_has_what_the_request_had_and_no_body(asking, tally, key):
@@ -238,13 +229,12 @@ def test_a_question_without_an_answer_is_still_unknown(asking, tally, key):
     "error_page 404 =200 /empty; proxy_intercept_errors on; proxy_pass http://127.0.0.1:TALLY/x?status=404&;",
     "deny all; return 404;", "rewrite ^ /asked last;", "proxy_pass http://127.0.0.1:TALLY/x?h=X-Accel-Redirect:/gone&;",
 ])
-@BY_STATUS
 def test_only_the_backend_itself_tells(guarded, tally, key, place):
     """What nginx makes itself says nothing of the key: a location that is not there must not lead to an execution."""
     place = place.replace("TALLY", str(tally.port))
     gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri;",
                       server=f"location = /asked {{ {place or 'root /nowhere;'} }} location = /empty {{ return 200; }}"
-                             f"location = /gone {{ proxy_pass http://127.0.0.1:{tally.port}/gone?status=404; }}")
+                             f"location = /gone {{ proxy_pass http://127.0.0.1:{tally.port}/gone?{NOT_DONE}; }}")
     doubt(gateway, key)
     assert code(request(gateway, "/a", key)) == "outcome-unknown"
     assert tally.count("/a") == 1
@@ -381,15 +371,14 @@ def test_observing_asks_nobody(nginx, tally, key):
     assert tally.count("/a") == 2 and tally.count("/asked") == 0
 
 
-@BY_STATUS
 def test_asks_are_counted_by_answer(asking, tally, key):
     """The script of the question is the client's, so that each answer comes once."""
     asked = f"location = /asked {{ proxy_pass http://127.0.0.1:{tally.port}/asked?status=$http_x_told&; }}"
     gateway = asking(server="location /idem { idempotency_status; } " + asked)
-    for told in ("201", "404", "500"):
-        doubt(gateway, key + told)
-        request(gateway, "/a", key + told, headers=[("X-Told", told)])
-        request(gateway, "/a", key + told, headers=[("X-Told", "500")])
+    for number, told in enumerate(["201", NOT_DONE.removeprefix("status="), "500"]):
+        doubt(gateway, f"{key}-{number}")
+        request(gateway, "/a", f"{key}-{number}", headers=[("X-Told", told)])
+        request(gateway, "/a", f"{key}-{number}", headers=[("X-Told", "500")])
     wait_until(lambda: server(gateway)["asks"] == {"executed": 1, "not_executed": 1, "unknown": 2})
     assert metric(gateway, "idempotency_asks_total", store="keys", zone="_", answer="executed") == 1
     assert metric(gateway, "idempotency_asks_total", store="keys", zone="_", answer="unknown") == 2
@@ -433,32 +422,7 @@ def mapped(outcome):
     return store_line() + f"map $status $outcome {{ 404 {outcome}; 202 {outcome}; }}"
 
 
-@pytest.mark.parametrize("script,extra,outcome", [
-    ("", "idempotency_outcome $outcome;", "unknown"),
-    ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "executed"), ("", "idempotency_unknown 404 502;", "''"), ("", "idempotency_unknown 4xx 502;", "''"),
-    ("h=Idempotency-Outcome:unknown", "idempotency_outcome $outcome;", "not-executed"), ("h=Idempotency-Outcome:executed", "", "''")])
-@BY_STATUS
-def test_a_404_that_is_declared_unknown_or_executed_keeps_the_doubt(asking, tally, key, script, extra, outcome):
-    gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
-    doubt(gateway, key)
-    assert code(request(gateway, "/a", key)) == "outcome-unknown"
-    assert tally.count("/a") == 1 and tally.count("/asked") == 1
-
-
-@pytest.mark.parametrize("script,extra,outcome", [
-    ("", "idempotency_retryable 3xx 4xx 500; idempotency_unknown 408 5xx;", "''"),  # as in the webhook contracts
-    ("", "idempotency_correctable 404;", "''"), ("", "idempotency_outcome $outcome;", "''"), ("", "idempotency_outcome $outcome;", "executed"),
-    ("", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "not-executed"),
-    ("h=Idempotency-Outcome:not-executed", "idempotency_outcome $outcome; idempotency_unknown 404 502;", "unknown")])
-@BY_STATUS
-def test_any_other_404_executes_the_retry(asking, tally, key, script, extra, outcome):
-    gateway = asking(f"status=404&{script}", extra, http=mapped(outcome))
-    doubt(gateway, key)
-    assert request(gateway, "/a", key).status == 200 and tally.count("/a") == 2
-
-
 @pytest.mark.parametrize("directive", ["idempotency_outcome $outcome;", "idempotency_unknown 202 404;"])
-@BY_STATUS
 def test_the_location_that_asks_can_declare_an_answer_unknown(guarded, tally, key, directive):
     gateway = guarded("idempotency_in_doubt ask=/asked; idempotency_fingerprint $uri; idempotency_outcome $harmless;",
                       f"location = /asked {{ {directive} proxy_pass http://127.0.0.1:{tally.port}/asked?$http_x_script; }}",

@@ -89,12 +89,11 @@ def test_the_adapter_does_not_pass_a_waiting_duplicate_when_the_store_dies(stack
 @pytest.mark.parametrize("directives,wanted", [
     ("", {**dict.fromkeys(CDN, "unknown"), 519: "executed", 528: "executed"}),
     ("idempotency_correctable 521;", {521: "refused", 524: "unknown"}),
-    ("idempotency_retryable 521;", {521: "not-executed", 524: "executed"}),
-    ("idempotency_retryable 5xx;", {521: "not-executed"}),
+    ("idempotency_retryable 521;", {521: "not-executed", 524: "unknown"}),
+    ("idempotency_retryable 5xx;", {519: "not-executed", 521: "unknown"}),
     ("idempotency_unknown 524;", {521: "executed", 524: "unknown"}),
 ])
-@pytest.mark.level("off", reason="coupled lists of statuses")
-def test_the_errors_of_a_cdn_are_unknown_unless_lists_are_set(guarded, directives, wanted):
+def test_the_errors_of_a_cdn_are_unknown_unless_a_list_says_otherwise(guarded, directives, wanted):
     gateway = guarded(directives)
     assert {status: outcome(gateway, f"/a?status={status}") for status in wanted} == wanted
 

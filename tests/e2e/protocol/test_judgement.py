@@ -14,15 +14,14 @@ NOT_EXECUTED = [307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425,
 
 @pytest.mark.parametrize("directives,executed,refused,not_executed,unknown", [
     ("", [200, 302, 402, 404, 406, 409, 500], [400, 422], NOT_EXECUTED, [408, 502, 503, 504, "502&h=Retry-After:1"]),
-    ("idempotency_retryable 409;", [307, 401, 408, 503, LATER], [400], [409], [502, 504]),
-    ("idempotency_unknown 500;", [307, 403, 502], [422], [401, 408, 425, 429, 503], [500]),
-    ("idempotency_unknown 503;", [502], [], [408], [503, LATER]),
-    ("idempotency_retryable 400 5xx;", [429], [422], [400, 500, 503, 599], [502, 504]),
+    ("idempotency_retryable 409;", [307, 401], [400], [409], [408, 502, 503, LATER, 504]),
+    ("idempotency_unknown 500;", [408, 502, 503], [422], [307, 401, 403, 425, 429], [500]),
+    ("idempotency_unknown 503;", [408, 502], [], [429], [503, LATER]),
+    ("idempotency_retryable 400 5xx;", [429], [422], [400, 500, 599], [502, 503, 504]),
     ("idempotency_retryable 501; idempotency_unknown 5xx;", [499], [], [501], [500, 503]),
     ("idempotency_correctable none;", [400, 422], [], [403, LATER], [503]),
     ("idempotency_correctable 403 4xx;", [500], [402, 403, 422], [429], [408]),
 ])
-@pytest.mark.level("off", reason="coupled lists of statuses")
 def test_statuses_mean_what_the_lists_say(guarded, directives, executed, refused, not_executed, unknown):
     gateway = guarded(directives)
     wanted = {status: word for word, some in zip(WORDS, (executed, refused, not_executed, unknown)) for status in some}

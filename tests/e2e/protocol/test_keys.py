@@ -130,7 +130,7 @@ def test_the_digest_of_the_body_makes_a_key_for_clients_that_send_none(guarded, 
 
 def test_other_methods_never_claim_a_key(guarded, tally, key):
     gateway = guarded()
-    methods = ["GET", "OPTIONS", *[]]
+    methods = ["GET", "OPTIONS"]
     for method in methods:
         request(gateway, "/a", key, method=method, body=b"" if method == "PUT" else None)
     assert not request(gateway, "/a", key).replayed

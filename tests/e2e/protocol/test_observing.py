@@ -54,7 +54,7 @@ def test_a_client_that_gives_up_and_retries_is_logged_as_under_the_guard(modes, 
 def test_an_observed_client_gets_what_it_would_without_idem(modes, tally, tmp_path, buffering):
     tally.bodies.update(short=b"a short body", long=bytes(3000000))
     (tmp_path / "file").write_text("a file")
-    gateway = modes(f"idempotency_defaults 0.4; proxy_buffering {buffering}; location = /file {{ root {tmp_path}; }}")
+    gateway = modes(f"proxy_buffering {buffering}; location = /file {{ root {tmp_path}; }}")
 
     def received(target, key):
         with Http1(gateway.port) as client:

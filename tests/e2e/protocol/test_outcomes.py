@@ -39,7 +39,7 @@ def test_a_whole_answer_is_kept_and_replayed(guarded, tally, key, version, buffe
 
 @BOTH
 @BUFFERING
-@pytest.mark.parametrize("status", [pytest.param(307, marks=pytest.mark.level("off")), 401, 403, 425, 429])
+@pytest.mark.parametrize("status", [401, 403, 425, 429])
 def test_a_backend_that_says_it_did_not_do_it_is_asked_again(guarded, tally, key, version, buffering, status):
     gateway = guarded(f"proxy_buffering {buffering};")
     for n in (1, 2):
@@ -199,9 +199,8 @@ def test_return_answers_before_the_guard(nginx, key):
     assert request(gateway, "/a", key).body != request(gateway, "/a", key).body
 
 
-@pytest.mark.level("off", reason="the directive alone")
-def test_with_doubt_status_5xx_only_retries_get_a_4xx(guarded, tally):
-    gateway = guarded(f"""idempotency_doubt_status 5xx;
+def test_of_a_doubt_only_retries_get_a_4xx(guarded, tally):
+    gateway = guarded(f"""
         location /slow {{ proxy_read_timeout 100ms; proxy_pass http://127.0.0.1:{tally.port}; }}
         location /own {{ idempotency_answer outcome-unknown status=500; proxy_pass http://127.0.0.1:{tally.port}; }}""")
     for number, (target, status) in enumerate([
@@ -215,6 +214,6 @@ def test_with_doubt_status_5xx_only_retries_get_a_4xx(guarded, tally):
 
 
 @BOTH
-def test_with_doubt_status_5xx_a_doubt_that_is_retried_is_no_4xx_either(guarded, key, version):
-    gateway = guarded("idempotency_doubt_status 5xx; idempotency_in_doubt retry; idempotency_fingerprint $uri;")
+def test_a_doubt_that_is_retried_is_no_4xx_either(guarded, key, version):
+    gateway = guarded("idempotency_in_doubt retry; idempotency_fingerprint $uri;")
     assert [request(gateway, f"/a?status={status}", key, version).status for status in (408, 401, 201)] == [502, 401, 201]

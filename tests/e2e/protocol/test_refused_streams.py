@@ -153,7 +153,7 @@ def test_without_the_directive_only_a_goaway_releases_the_key(nginx, backend):
 def test_haproxy_refuses_a_stream_that_was_executed_so_no_default_believes_it(nginx, tally, tmp_path, key):
     port = free_port()
     (tmp_path / "haproxy.cfg").write_text(f"listen api\n mode http\n bind 127.0.0.1:{port} proto h2\n server one 127.0.0.1:{tally.port}\n")
-    gateway = nginx("location / { idempotency keys; idempotency_defaults 0.4; grpc_pass grpc://api; }", workers=1,
+    gateway = nginx("location / { idempotency keys; grpc_pass grpc://api; }", workers=1,
                     http=f"idempotency_store keys memory:; upstream api {{ server 127.0.0.1:{port}; keepalive 2; }}")
     with subprocess.Popen(["haproxy", "-db", "-f", tmp_path / "haproxy.cfg"]) as haproxy:
         try:

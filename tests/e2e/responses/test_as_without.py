@@ -37,14 +37,15 @@ def told(response):
 ])
 def test_responses_of_all_kinds(nginx, tally, key, extra):
     # The backend closes cleanly: some of its answers end so. And every status is recorded, also a 307.
-    # It also compresses for clients that do not accept that.
-    gateway = nginx("idempotency_clean_close on; idempotency_replay_coding recorded; idempotency_retryable none; idempotency_unknown none;" +
+    gateway = nginx("idempotency_clean_close on; idempotency_retryable none; idempotency_unknown none;" +
                     "".join(f"location /{name}/ {{ {guard} {extra} proxy_pass http://127.0.0.1:{tally.port}/; }}"
                             for name, guard in (("with", "idempotency keys;"), ("without", ""))))
     chooser = random.Random(extra)
     for n in range(30):
         target, version = "/a?" + script(chooser), chooser.choice([1, 2])
-        headers = chooser.choice([[], [("Accept-Encoding", "gzip")]])
+        # A replay is unpacked for a client that does not accept gzip, so such a client gets none unless nginx unpacks it anyway.
+        accepts_gzip = chooser.choice([False, True]) or ("gz=1" in target and extra != "gunzip on;")
+        headers = [("Accept-Encoding", "gzip")] * accepts_gzip
         without, first, again = (request(gateway, place + target, f"{key}-{n}", version, headers=headers)
                                  for place in ("/without", "/with", "/with"))
         assert told(first) == told(without), target

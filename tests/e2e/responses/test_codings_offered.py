@@ -23,10 +23,8 @@ OFFERS = {
 }
 
 
-@pytest.mark.parametrize("setting", ["idempotency_defaults 0.5;", "idempotency_defaults 0.4; idempotency_contract stripe;",
-                                     "idempotency_defaults 0.4; idempotency_contract acp;"])
-def test_the_backend_is_offered_gzip_exactly_if_the_client_accepts_it(guarded, tally, key, setting):
-    gateway = guarded(setting)
+def test_the_backend_is_offered_gzip_exactly_if_the_client_accepts_it(guarded, tally, key):
+    gateway = guarded()
     for number, (lines, coding) in enumerate(OFFERS.items()):
         request(gateway, "/", f"{key}-{number}", headers=[("Authorization", "alice"), *(("Accept-Encoding", line) for line in lines)])
         assert tally.requests[number].header("Accept-Encoding") == [coding] * len(lines), lines

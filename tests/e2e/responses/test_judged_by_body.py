@@ -88,7 +88,7 @@ def test_the_first_matching_rule_decides(guarded, tally):
 
 
 def test_a_body_that_cannot_be_read_releases_no_key(guarded, tally):
-    gateway = guarded(RULES + "idempotency_max_response 8k; idempotency_replay_coding recorded;")
+    gateway = guarded(RULES + "idempotency_max_response 8k;")
     for body, script, expected in [
         (RETRY, "h=Content-Encoding:br", "executed"),
         (RETRY + b"Fatal error", "", "executed"),
@@ -158,13 +158,13 @@ def test_a_late_response_is_judged_by_its_body(guarded, tally, key):
 
 def test_the_answer_to_a_question_is_judged_by_its_body(guarded, tally):
     """Like a 429, "busy" may mean that the question was not executed."""
-    gateway = guarded(RULES + "idempotency_in_doubt ask=/ask; idempotency_ask_proof status;", f"""
+    gateway = guarded(RULES + "idempotency_in_doubt ask=/ask;", f"""
         location /ask {{ internal; idempotency_outcome unknown body=/pending; proxy_pass http://127.0.0.1:{tally.port}/ask?is=it&$http_script; }}""")
     for tally.bodies["it"], script, expected in [
         (b"{}", "status=200", (True, 1)),
         (BUSY, "status=200", (False, 1)),
         (BUSY, "h=Idempotency-Outcome:not-executed", (False, 2)),
-        (BUSY, "status=404", (False, 2)),
+        (BUSY, "status=404", (False, 1)),
         (b'{"pending":1}', "status=200", (False, 1)),
         (b'{"pending":1}', "status=404&h=Content-Encoding:br", (False, 1)),
     ]:

@@ -153,14 +153,14 @@ class Trial:
                 or self.route.reads_early and "before the token was verified" in self.guarded.log())
 
     def replaces_4xx(self, now):
-        """After one backend's answer, a refusal by another or by access control leaves a doubt. Level 0.5 answers that with 502."""
+        """After one backend's answer, a refusal by another or by access control leaves a doubt. Idem answers that with 502."""
         statuses = [visit.reply.status for visit in now.visits if self.locations[visit.location].guarded]
-        if not statuses or not now.response.status == 502:
+        if not statuses or now.response.status != 502:
             return False
         return 429 in statuses[1:] or self.without_guard(now.caller, now.script).response.status in (401, 403)
 
     def meets_pin(self, now):
-        """Level 0.5 has refused it, and was right: another caller's request with this random key has reached a backend."""
+        """Idem has refused it, and was right: another caller's request with this random key has reached a backend."""
         return (now.problem == "caller-changed" and self.is_pinned
                 and any(each.caller != now.caller and (each.visits or self.stalls) for each in self.history))
 

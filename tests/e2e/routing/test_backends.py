@@ -77,14 +77,12 @@ def test_a_malformed_body_is_answered_like_a_cut_one(before, key, buffering, ver
     assert [request(gateway, "/a", key, version).status for _ in range(2)] == [502, status]
 
 
-@pytest.mark.parametrize("extra,status", [("", 409), ("idempotency_in_doubt retry;", 502), ("idempotency_in_doubt ask=/ask;", 502),
-                                          ("error_page 502 /ask;", 502)])
-@pytest.mark.level("off", reason="with a level, the first caller always gets a 5xx")
-def test_the_first_caller_is_told_of_a_doubt_that_no_retry_ends(guarded, key, extra, status):
+@pytest.mark.parametrize("extra,code", [("", "outcome-unknown"), ("idempotency_in_doubt retry;", None), ("idempotency_in_doubt ask=/ask;", None),
+                                        ("error_page 502 /ask;", None)])
+def test_the_first_caller_is_told_of_a_doubt_that_no_retry_ends(guarded, key, extra, code):
     gateway = guarded(extra + "add_header X-Status $status always;", "location /ask { add_header X-Status $status always; return 200; }")
     first = request(gateway, "/a?rst=1", key)
-    assert (first.status, first.get("X-Status")) == (status, str(status))
-    assert status == 502 or first.body == request(gateway, "/a?rst=1", key).body
+    assert (first.status, first.get("X-Status"), problem(first)) == (502, "502", code)
 
 
 def test_a_request_that_is_refused_is_not_asked_for_its_body(guarded):
@@ -106,9 +104,8 @@ def test_idle_connections_without_a_time_of_their_own_are_warned_of(nginx, upstr
 @pytest.mark.parametrize("cookie,extra,lines", [("PHPSESSID=1", "", 1), ("x=1%3B%20HttpOnly", "", 1), ("theme=dark", "", 0),
                                                 ("access_token=1", "", 1), ("XSRF-TOKEN=1", "", 0),
                                                 ("sid=%3B%20HttpOnly", "", 0), ("sid=1", "idempotency_hide_header Set-Cookie;", 0)])
-@pytest.mark.level("off", reason="level 0.5 records no session")
 def test_a_recorded_session_is_warned_of_once(guarded, key, cookie, extra, lines):
-    gateway = guarded(extra, workers=1)
+    gateway = guarded("idempotency_session_cookies replay;" + extra, workers=1)
     for n in "12":
         request(gateway, f"/a?h=Set-Cookie:{cookie}", key + n)
     assert gateway.log().count("sets a session cookie") == lines

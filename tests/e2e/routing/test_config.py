@@ -85,7 +85,7 @@ BAD = [
     ("location", "idempotency_retryable 5xx; idempotency_unknown 5xx;", ['"5xx"', "idempotency_unknown"]),
     ("location", "idempotency_retryable 400; idempotency_correctable 400;", ["400", "idempotency_correctable"]),
     ("location", "idempotency_outcome done;", ["idempotency_outcome", "done", "not-executed"]),
-    ("location", "idempotency_status_lists coupled; idempotency_retryable 502;", ["502", "idempotency_retryable", "idempotency_unknown"]),
+    ("location", "idempotency_retryable 429 502;", ["502", "idempotency_retryable", "idempotency_unknown"]),
     ("location", "idempotency_in_doubt guess;", ["idempotency_in_doubt", "guess", '"reject", "retry" or "ask=URI"']),
     ("location", "idempotency_in_doubt ask=status;", ["idempotency_in_doubt", "ask=status", 'begin with "/"']),
     ("location", "idempotency_in_doubt ask=@status;", ["idempotency_in_doubt", "ask=@status", 'begin with "/"']),
@@ -194,9 +194,6 @@ def test_a_good_value_is_accepted_at_every_level_without_a_warning(nginx, where,
 
 @pytest.mark.parametrize("text,words", [
     ("proxy_next_upstream error non_idempotent;", ["proxy_next_upstream ... non_idempotent", "twice"]),
-    ("idempotency_status_lists coupled; idempotency_unknown 500 502 504;", ["status 503 releases"]),
-    ("idempotency_status_lists independent; idempotency_retryable 429 504;", ["status 502 or 504 releases"]),
-    ("idempotency_status_lists coupled; idempotency_unknown 5xx;", ["status 503 releases"]),
     ("error_page 429 = @other;", ["error_page 429", "@other", "second backend"]),
     ("idempotency_scope everybody;", ["idempotency_scope", "everybody", "share"]),
     ("idempotency_key $http_Idempotency-Key;", ['"idempotency_key"', '"$http_Idempotency"', 'write "$http_idempotency_key"']),

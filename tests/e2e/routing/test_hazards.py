@@ -136,7 +136,6 @@ def test_a_503_of_a_proxy(guarded, key, script, codes):
 
 @pytest.mark.parametrize("directives, code", [
     ("error_page 429 = @other;", "second-backend"), ("proxy_http_version 1.0;", "old-http"),
-    ("idempotency_status_lists coupled; idempotency_unknown 502;", "lists-coupled"),
     ("idempotency_key body=/id; idempotency_required off;", "key-unreadable"), ("idempotency_whoami /me?text=[0] /0;", "whoami-guest")])
 def test_a_warning_of_the_module_has_a_code_that_silences_it(guarded, key, directives, code):
     for silenced in "none", code:

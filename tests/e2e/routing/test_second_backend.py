@@ -65,7 +65,7 @@ def test_the_warning_is_given_exactly_where_both_backends_execute(site, tally):
 def test_each_executed_status_but_404_is_named(site):
     gateway = site("location / { error_page 307 400 402 404 406 408 410 502 = @app; proxy_pass http://app; }", run=False)
     assert [status for status, _ in WARNING.findall(gateway.test()[1])] == ["402", "406", "410"]
-    cures = {"idempotency_correctable 400 422 402 406 410", *[]}
+    cures = {"idempotency_correctable 400 422 402 406 410"}
     assert set(re.findall(r'set "(.*?)"', gateway.test()[1])) == cures
 
 

@@ -187,7 +187,7 @@ def demo(serve, tmp_path):
     """Returns a gateway before the demo's API, and a function that runs the guide's commands in its directory."""
     port = free_port()
     api = Server([f"{BUILD}/examples/demo/payments", str(port)], port)
-    lines = f"defaults 0.5\nupstream http://127.0.0.1:{port}\nstore lmdb:{tmp_path}/keys\nmodule {MODULE}\nworkers 1\n"
+    lines = f"upstream http://127.0.0.1:{port}\nstore lmdb:{tmp_path}/keys\nmodule {MODULE}\nworkers 1\n"
     (tmp_path / "idem.conf").write_text(lines + "user root\n" * (os.getuid() == 0))
     (tmp_path / "idem.conf").chmod(0o600)
     gateway = serve(upstream=f"http://127.0.0.1:{port}", scope=None).ready()

@@ -106,7 +106,7 @@ def test_only_encrypted_labels_may_hold_a_token(serve, tmp_path, line, warns):
 
 
 def test_a_rare_webhook_is_warned_of_at_once(serve):
-    with serve("--defaults", "0.5") as served:
+    with serve() as served:
         for number, path in enumerate([*["/a"] * 101, f"/{BOT}"]):
             assert request(served, path, str(number), headers=[("Authorization", "a")]).status == 200
     assert "label-sensitive" in served.said()

@@ -56,7 +56,7 @@ def notes(*words, **more):
 
 def keeps_callers_apart(served, *paths, alice=ALICE, bob=BOB):
     for path in paths:
-        key = f"{uuid.uuid4()}-order"  # not a random key, which level 0.5 refuses to another credential
+        key = f"{uuid.uuid4()}-order"  # not a random key, which Idem refuses to another credential
         first, retry, other, nobody = (request(served, quote(path), key, headers=who) for who in (alice, alice, bob, []))
         assert (first.status, retry.replayed, other.status, other.replayed) == (200, True, 200, False), path
         assert nobody.status in (400, 401) and not nobody.replayed, path
@@ -118,7 +118,6 @@ def test_webhooks_are_freed_from_a_scope_that_needs_whoami(serve, tally):
 
 
 @pytest.mark.parametrize("step", [0, 1])
-@pytest.mark.level("off", reason="level 0.5 has other notes")
 def test_the_advice_for_a_new_scope_keeps_the_records(serve, key, step):
     whoami = ["--whoami", "/me header=X-User", "--set", "/me set=$args h=X-User:$http_authorization"]
     before, after = [[], whoami, [*whoami, "--scope", "$host $idempotency_user"]][step:step + 2]
@@ -230,7 +229,6 @@ def test_a_place_that_cannot_have_a_directive_is_omitted(serve, text):
 # Callers
 
 
-@pytest.mark.level("off", reason="level 0.5 has other notes")
 def test_the_notes_on_the_default_scope_name_options_that_work(serve, tokens):
     with serve(scope=None) as served:
         said = wait_until(lambda: "--token URL" in served.said() and served.said())

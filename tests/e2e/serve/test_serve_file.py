@@ -146,7 +146,6 @@ OPTIONS = {
     "admin-tls-key": ("/one", "/two", 'ssl_certificate_key "/one";', 'ssl_certificate_key "/two";', "--admin-tls", "/c", *ADMIN),
     "scope": ("$http_one", "$http_two required", 'idempotency_scope "$http_one";', 'idempotency_scope "$http_two" required;'),
     "set": ("ttl=1h", "idempotency_ttl=2h", "idempotency_ttl 1h;", "idempotency_ttl 2h;"),
-    "defaults": ("0.4", "off", "idempotency_defaults 0.4;", "idempotency_defaults off;"),
     "contract": ("acp", "/a draft", "idempotency_contract acp;", "idempotency_contract draft;"),
     "status": ("127.0.0.1:81", "127.0.0.1:82", 'listen "127.0.0.1:81";', 'listen "127.0.0.1:82";'),
     "admin": ("127.0.0.1:81", "127.0.0.1:82", 'listen "127.0.0.1:81";', 'listen "127.0.0.1:82";', "--admin-token-file", "/t"),

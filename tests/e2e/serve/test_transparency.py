@@ -1,4 +1,4 @@
-"""Level 0.5 stays out of the way: real clients get from real applications what they would get without Idem.
+"""Idem stays out of the way: real clients get from real applications what they would get without Idem.
 
 Each row is played twice, directly and through a guard. All its attempts have one key. shops.py describes the paths.
 """

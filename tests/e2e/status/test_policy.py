@@ -24,7 +24,7 @@ def told(gateway, target="/policy"):
     return json.loads(answer.body)
 
 
-@pytest.mark.level("off", reason="the defaults without a level")
+@pytest.mark.as_written
 def test_the_defaults_are_told(guarded):
     said = told(guarded(server=POLICY))
     problems = said.pop("problems")

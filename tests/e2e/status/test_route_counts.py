@@ -1,4 +1,4 @@
-"""The status page and the metrics show the version, the level and each route."""
+"""The status page and the metrics show the version and each route."""
 import pytest
 
 from harness.client import request
@@ -19,15 +19,14 @@ def test_routes_are_counted_by_their_names_and_never_by_a_path(nginx, tally):
     for path in "/a", "/a", "/a/b", "/users/1", "/users/2":
         request(gateway, path, path)
     wait_until(lambda: sum(sum(route["requests"].values()) for route in status(gateway)["routes"]) == 5)
-    assert [(route["route"], route["level"], route["requests"]["executed"]) for route in status(gateway)["routes"]] == [
-        ("/a", "0.5", 2), ("/hooks/***", "0.5", 0), (r"^/users/\d+$", "0.5", 2)]
+    assert [(route["route"], route["requests"]["executed"]) for route in status(gateway)["routes"]] == [
+        ("/a", 2), ("/hooks/***", 0), (r"^/users/\d+$", 2)]
     assert [(labels["route"], labels["mode"], labels["result"], value) for labels, value in find(gateway, "idempotency_route_requests_total")] == [
         ("/a", "guard", "executed", 2), ("/a", "guard", "replayed", 1), (r"^/users/\d+$", "observe", "executed", 2)]
 
 
-@pytest.mark.parametrize("level", ["0.5", "0.4", "off"])
-def test_the_oldest_level_is_shown_and_a_chosen_one_is_no_mistake(guarded, level):
-    gateway = guarded("idempotency_defaults 0.5;", LOCATION + f"location /old {{ idempotency keys; idempotency_defaults {level}; }}")
+def test_the_version_is_shown(guarded):
+    gateway = guarded("", LOCATION)
     shown = status(gateway)
-    assert (shown["level"], shown["warnings"]) == (level, [])
-    assert find(gateway, "idempotency_build_info") == [({"version": shown["version"], "level": level}, 1)]
+    assert shown["warnings"] == []
+    assert find(gateway, "idempotency_build_info") == [({"version": shown["version"]}, 1)]

@@ -12,7 +12,6 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.memory_only("the tests name their stores")
 
-LEVEL = "idempotency_anonymous share;"
 
 
 @pytest.fixture
@@ -26,7 +25,7 @@ def server(tmp_path):
 
 
 def test_each_worker_loads_them_before_its_first_request(guarded, server, tmp_path):
-    gateway = guarded(LEVEL, http=f"idempotency_store keys rediss://127.0.0.1:{server}?ca={tmp_path}/crt timeout=10s;", workers=2)
+    gateway = guarded(http=f"idempotency_store keys rediss://127.0.0.1:{server}?ca={tmp_path}/crt timeout=10s;", workers=2)
 
     def all_have_connected():
         with open("/proc/net/tcp", encoding="ascii") as table:
@@ -40,5 +39,5 @@ def test_verify_none_does_not_read_them(guarded, server, key, tmp_path):
     bundle = tmp_path / "bundle"
     os.mkfifo(bundle)  # Reading it would block the worker.
     with open(bundle, "r+b", buffering=0):
-        gateway = guarded(LEVEL, main=f"env SSL_CERT_FILE={bundle};", http=f"idempotency_store keys rediss://127.0.0.1:{server}?verify=none timeout=10s;")
+        gateway = guarded(main=f"env SSL_CERT_FILE={bundle};", http=f"idempotency_store keys rediss://127.0.0.1:{server}?verify=none timeout=10s;")
         assert request(gateway, "/", key).status == 200

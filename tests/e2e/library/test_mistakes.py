@@ -1,8 +1,9 @@
-"""One table of ordinary mistakes, for every host. With level 0.5 alone they are harmless, and with 0.4 all is as released."""
+"""One table of ordinary mistakes, for every host. With the defaults they are harmless."""
 import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import subprocess
 import urllib.parse
 import uuid
@@ -20,7 +21,8 @@ from harness.stores import STORE
 from harness.transactions import RETRY, TARGET, Execution
 from harness.wait import wait_until
 
-LEVEL = "idempotency_defaults 0.5;"
+pytestmark = pytest.mark.as_written
+
 NODE = pytest.param("node", marks=pytest.mark.extra)
 CHANGED, REPLAYED, REUSED = "409 caller-changed", "201 replayed", "422 key-reused"
 DONE, MOVED = "/a?status=201", "/b?status=201"
@@ -39,32 +41,32 @@ def invoice(host, **more):
     return step(key="UUID-invoice", host=host, **more)
 
 
-# A name, requests, their answers at 0.4, and at 0.5 if those differ. An answer without "replayed" or a code is an execution.
+# A name, requests, and their answers. An answer without "replayed" or a code is an execution.
 ROWS = [
-    ("a renewed token", [step(), step("two"), step("two"), step()], ["201", "201", REPLAYED, REPLAYED], ["201", CHANGED, CHANGED, REPLAYED]),
-    ("Stripe's key", [step(token, "stripe-node-retry-UUID") for token in "ab"], ["201"] * 2, ["201", CHANGED]),
-    ("a UUID of version 7", [step(token, "01941F29-7C00-7ABC-8DEF-0123456789AB") for token in "ab"], ["201"] * 2, ["201", CHANGED]),
-    ("a renewed token after a doubt", [step(token, target="/a?status=504") for token in "ab"], ["504"] * 2, ["504", CHANGED]),
-    ("a renewed token after a 401", [step(token, target="/a?status=401") for token in "aba"], ["401"] * 3, None),
-    ("a renewed token after a refusal", [step(token, target="/a?status=422") for token in "ab"], ["422"] * 2, None),
-    ("two callers' order-1", [step(token, "order-1") for token in "ab"], ["201"] * 2, None),
-    ("a derived UUID", [step(token, str(uuid.uuid5(uuid.NAMESPACE_URL, "1"))) for token in "ab"], ["201"] * 2, None),
-    ("one UUID with two requests", [step(), step("two", body=b"[]")], ["201"] * 2, None),
-    *((f"a {method} with a key", [step(method=method)] * 2, ["201"] * 2, ["201", REPLAYED]) for method in ("PUT", "DELETE")),
-    ("a PUT without a key or a caller", [step(None, None, method="PUT")] * 2, ["201"] * 2, None),
-    ("another tenant", [invoice("a.example"), invoice("b.example"), invoice("a.example")], ["201", REPLAYED, REPLAYED], ["201", CHANGED, REPLAYED]),
-    ("another address", [invoice(host) for host in ("a.example", "WWW.a.example:81", "10.0.0.2", "[::1]:80", "replica-2", "idem-1.idem.shop.svc")], ["201", *[REPLAYED] * 5], None),
-    ("an alias with a random key", [step(), step(host="b.example")], ["201", REPLAYED], None),
-    ("another tenant after a 429", [invoice(host, target="/a?status=429") for host in ("a.example", "b.example")], ["429"] * 2, None),
-    ("a redirect after the work", [step(target=redirect(DONE))] * 2, ["307"] * 2, ["307", "307 replayed"]),
-    ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", REUSED, REPLAYED], ["307", "201", "307 replayed", REPLAYED]),
-    ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", "307", "201"], ["307", REUSED, REUSED]),
-    ("a redirect behind a proxy that strips a prefix", [step(target=redirect("/api/v1" + DONE)), step()], ["307", "201"], None),
+    ("a renewed token", [step(), step("two"), step("two"), step()], ["201", CHANGED, CHANGED, REPLAYED]),
+    ("Stripe's key", [step(token, "stripe-node-retry-UUID") for token in "ab"], ["201", CHANGED]),
+    ("a UUID of version 7", [step(token, "01941F29-7C00-7ABC-8DEF-0123456789AB") for token in "ab"], ["201", CHANGED]),
+    ("a renewed token after a doubt", [step(token, target="/a?status=504") for token in "ab"], ["504", CHANGED]),
+    ("a renewed token after a 401", [step(token, target="/a?status=401") for token in "aba"], ["401"] * 3),
+    ("a renewed token after a refusal", [step(token, target="/a?status=422") for token in "ab"], ["422"] * 2),
+    ("two callers' order-1", [step(token, "order-1") for token in "ab"], ["201"] * 2),
+    ("a derived UUID", [step(token, str(uuid.uuid5(uuid.NAMESPACE_URL, "1"))) for token in "ab"], ["201"] * 2),
+    ("one UUID with two requests", [step(), step("two", body=b"[]")], ["201"] * 2),
+    *((f"a {method} with a key", [step(method=method)] * 2, ["201", REPLAYED]) for method in ("PUT", "DELETE")),
+    ("a PUT without a key or a caller", [step(None, None, method="PUT")] * 2, ["201"] * 2),
+    ("another tenant", [invoice("a.example"), invoice("b.example"), invoice("a.example")], ["201", CHANGED, REPLAYED]),
+    ("another address", [invoice(host) for host in ("a.example", "WWW.a.example:81", "10.0.0.2", "[::1]:80", "replica-2", "idem-1.idem.shop.svc")], ["201", *[REPLAYED] * 5]),
+    ("an alias with a random key", [step(), step(host="b.example")], ["201", REPLAYED]),
+    ("another tenant after a 429", [invoice(host, target="/a?status=429") for host in ("a.example", "b.example")], ["429"] * 2),
+    ("a redirect after the work", [step(target=redirect(DONE))] * 2, ["307", "307 replayed"]),
+    ("a redirect that is followed", [step(target=redirect(DONE)), step()] * 2, ["307", "201", "307 replayed", REPLAYED]),
+    ("another request after a redirect", [step(target=redirect("/b")), step(target=redirect("/b"), body=b"[]"), step()], ["307", REUSED, REUSED]),
+    ("a redirect behind a proxy that strips a prefix", [step(target=redirect("/api/v1" + DONE)), step()], ["307", "201"]),
     *((f"a PATCH that follows a {code}", [step(target=target, method="PATCH") for target in (redirect(MOVED, code), MOVED) * 2],
-       [code, REUSED, f"{code} replayed", REUSED], [code, "201", f"{code} replayed", REPLAYED]) for code in ("301", "302")),
+       [code, "201", f"{code} replayed", REPLAYED]) for code in ("301", "302")),
     *((f"a form and curl -X after a {code}", [step(target=redirect(MOVED, code)), *(step(target=MOVED, body=body) for body in (b"a=1", b"", b""))],
-       [code, *[REUSED] * 3], [code, REUSED, "201", REPLAYED]) for code in ("302", "303")),
-    ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2, None),
+       [code, REUSED, "201", REPLAYED]) for code in ("302", "303")),
+    ("a redirect to the same resource", [step(target=redirect("#top"))] * 2, ["307"] * 2),
 ]
 
 
@@ -73,16 +75,16 @@ def start(guarded, serve, tally, tmp_path):
     """Returns a host, which can count its executions and show its log."""
     services = []
 
-    def start_host(kind, level, **settings):
+    def start_host(kind, **settings):
         if kind == "module":
-            host = guarded(f"idempotency_defaults {level};")
+            host = guarded()
             host.said = host.log
         elif kind == "serve":
-            host = serve("--defaults", level, scope=None).ready()
+            host = serve(scope=None).ready()
         else:
             store = "memory:" if STORE == "memory" else uri(guarded())
-            services.append(NodeService(tmp_path, "express5", store, routes={"/b": {}}, options={"defaults": level, **settings}) if kind == "node" else
-                            Service(tmp_path, "pool", store, **settings, defaults=level))
+            services.append(NodeService(tmp_path, "express5", store, routes={"/b": {}}, options=settings) if kind == "node" else
+                            Service(tmp_path, "pool", store, **settings))
             return services[-1].start()
         host.count = tally.count
         return host
@@ -97,44 +99,49 @@ def send(host, key, /, **parts):
 
 
 @pytest.mark.each_store
-@pytest.mark.parametrize("level", ["0.4", "0.5"])
 @pytest.mark.parametrize("kind", ["module", "serve", "adapter", NODE])
-def test_the_level_alone_makes_each_mistake_harmless(start, kind, level):
-    host = start(kind, level)
-    for name, steps, released, safe in ROWS:
-        key, before, wanted = str(uuid.uuid4()), host.count(), level == "0.5" and safe or released
+def test_the_defaults_make_each_mistake_harmless(start, kind):
+    host = start(kind)
+    for name, steps, wanted in ROWS:
+        key, before = str(uuid.uuid4()), host.count()
         answers = [describe(request(host, **{**each, "key": each["key"] and each["key"].replace("UUID", key)})) for each in steps]
         assert (answers, host.count() - before) == (wanted, sum(answer.isdigit() for answer in wanted)), name
-    assert ("[caller-changed]" in host.said()) == (level == "0.5") and "[host-ignored]" in host.said()
+    assert "[caller-changed]" in host.said() and "[host-ignored]" in host.said()
 
-    shares_scope = level == "0.4" and kind in ("module", "adapter")
-    assert describe(send(host, str(uuid.uuid4()), token=None)) == ("201" if shares_scope else "400 scope-missing")
+    assert describe(send(host, str(uuid.uuid4()), token=None)) == "400 scope-missing"
     cookies = [send(host, "login", target="/a?text=a&h=Set-Cookie:sid=1").get("Set-Cookie") for _ in range(2)]
-    assert cookies == ["sid=1", "sid=1" if level == "0.4" and kind != "node" else None]
+    assert cookies == ["sid=1", None]
+
+
+@pytest.mark.parametrize("kind", ["module", "adapter"])
+def test_the_log_names_the_setting_that_admits_requests_without_a_caller(start, key, kind):
+    host = start(kind)
+    assert [describe(send(host, key, token=None)) for _ in range(2)] == ["400 scope-missing"] * 2
+    assert wait_until(lambda: re.search(r'scope-missing.*anonymous\W+(to )?"?share', host.said()))
 
 
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_curl_follows_a_chain_of_redirects_and_each_link_runs_once(start, key, kind):
-    host = start(kind, "0.5")
+    host = start(kind)
     command = ["curl", "-fsSL", "--noproxy", "*", "-d", "1", "-H", "Authorization: a", "-H", f"Idempotency-Key: {key}",
                f"http://127.0.0.1:{host.port}{redirect(redirect('/a?text=arrived'))}"]
     assert [subprocess.check_output(command) for _ in range(3)] == [b"arrived"] * 3 and host.count() == 3
 
 
 def test_a_redirect_can_be_followed_if_both_targets_have_one_fingerprint(guarded, key):
-    gateway = guarded(LEVEL + "idempotency_fingerprint $request_method;")
+    gateway = guarded("idempotency_fingerprint $request_method;")
     assert [describe(send(gateway, key, target=target)) for target in (redirect(DONE), DONE) * 2] == ["307", "201", "307 replayed", REPLAYED]
 
 
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_after_a_slash_redirect_a_retry_at_the_first_uri_is_replayed(start, kind):
-    host = start(kind, "0.5")
+    host = start(kind)
     for paths in ("/a/", "/a"), ("/a", "/a/"):
         assert [describe(send(host, paths[0], target=path + "?status=201")) for path in paths] == ["201", REPLAYED]
 
 
 def test_a_doubt_that_was_resolved_at_the_other_uri_keeps_its_caller(guarded, tally):
-    gateway, key = guarded(LEVEL + "idempotency_fingerprint_body json; idempotency_in_doubt ask=/ask;",
+    gateway, key = guarded("idempotency_fingerprint_body json; idempotency_in_doubt ask=/ask;",
                            f"location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?status=201; }}"), str(uuid.uuid4())
     assert [describe(send(gateway, key, token=token, target=path + "?status=504", body=b'{"b": 1, "a": 2}'))
             for token, path in [("a", "/a/"), ("a", "/a"), ("b", "/a/")]] == ["504", REPLAYED, CHANGED]
@@ -142,7 +149,7 @@ def test_a_doubt_that_was_resolved_at_the_other_uri_keeps_its_caller(guarded, ta
 
 @pytest.mark.postgres_only
 def test_a_transaction_replays_no_session_and_is_warned_of_its_redirect(guarded, tally, key):
-    gateway = guarded(LEVEL + RETRY + "idempotency_anonymous share;")
+    gateway = guarded(RETRY + "idempotency_anonymous share;")
     with contextlib.ExitStack() as stack:
         execution = Execution(gateway, tally, key, stack)
         execution.begin_work()
@@ -155,14 +162,14 @@ def test_a_transaction_replays_no_session_and_is_warned_of_its_redirect(guarded,
 
 
 def test_a_redirect_is_followed_through_two_guards_on_one_store(guarded, key):
-    gateway = guarded(LEVEL, f"location /outer {{ idempotency keys; {LEVEL} proxy_pass http://127.0.0.1:$server_port/a?$args; }}")
+    gateway = guarded("", "location /outer { idempotency keys; proxy_pass http://127.0.0.1:$server_port/a?$args; }")
     targets = redirect("/outer?status=201").replace("/a?", "/outer?"), "/outer?status=201"
     assert [describe(send(gateway, key, target=target)) for target in targets * 2] == ["307", "201", "307 replayed", REPLAYED]
 
 
 @pytest.mark.disk_only
 def test_an_operator_is_led_from_a_redirect_to_its_target(guarded):
-    gateway = guarded(LEVEL)
+    gateway = guarded()
     for target in redirect("/b?status=504"), "/b?status=504":
         send(gateway, "k", target=target)
     idem("get", "-s", uri(gateway), "--scope", "one", "k", code=None)
@@ -171,8 +178,8 @@ def test_an_operator_is_led_from_a_redirect_to_its_target(guarded):
 
 @pytest.mark.each_store
 def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
-    gateway = guarded(LEVEL)
-    other = None if STORE == "memory" else Service(tmp_path, "pool", uri(gateway), defaults="0.5").start()
+    gateway = guarded()
+    other = None if STORE == "memory" else Service(tmp_path, "pool", uri(gateway)).start()
     try:
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
             for _ in range(100):
@@ -185,11 +192,11 @@ def test_one_of_three_racing_tokens_executes(guarded, tally, tmp_path):
 
 
 @pytest.mark.parametrize("directives, key, second", [
-    ("idempotency_new_credential refuse;", "UUID", CHANGED),
-    (LEVEL + "idempotency_new_credential execute;", "UUID", "201"),
-    (LEVEL + "idempotency_random_keys all;", "V1StGXR8_Z5jdHi6B", CHANGED),
-    (LEVEL + "idempotency_scope $http_authorization verified;", "UUID", "201"),
-    (LEVEL + "idempotency_namespace $http_authorization;", "UUID", "201"),
+    ("", "UUID", CHANGED),
+    ("idempotency_new_credential execute;", "UUID", "201"),
+    ("idempotency_random_keys all;", "V1StGXR8_Z5jdHi6B", CHANGED),
+    ("idempotency_scope $http_authorization verified;", "UUID", "201"),
+    ("idempotency_namespace $http_authorization;", "UUID", "201"),
 ])
 def test_settings_decide_what_a_new_credential_means(guarded, directives, key, second):
     gateway, key = guarded(directives), key.replace("UUID", str(uuid.uuid4()))
@@ -198,7 +205,7 @@ def test_settings_decide_what_a_new_credential_means(guarded, directives, key, s
 
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_keys_that_are_mistaken_for_the_other_kind_are_warned_of(start, kind):
-    host = start(kind, "0.5")
+    host = start(kind)
     for key, second in ("order-2026-12-000123456", "201"), ("dailyBonusClaimForToday", "201"), (f"stripe-node-retry-{uuid.uuid4()}", CHANGED), (str(uuid.uuid4()), CHANGED):
         assert [describe(send(host, key, token=token)) for token in "ab"] == ["201", second]
     assert [describe(send(host, "V1StGXR8_Z5jdHi6B", token=token, body=token.encode())) for token in "ab"] == ["201"] * 2
@@ -214,7 +221,7 @@ def test_keys_that_are_mistaken_for_the_other_kind_are_warned_of(start, kind):
     *((prefix + "6ac50b84-b7cf-4c53-ac49-cac9a01a84ed", "key-shared", "new_credential execute") for prefix in ("join-", "")),
 ])
 def test_the_cure_of_such_a_warning_ends_it(guarded, key, code, cure):
-    before, after = (guarded(LEVEL + directive) for directive in ("", f"idempotency_{cure};"))
+    before, after = (guarded(directive) for directive in ("", f"idempotency_{cure};"))
     answers = [[describe(send(gateway, key, token=token)) for token in "abc"] for gateway in (before, after)]
     all_run, one_runs = ["201"] * 3, ["201", CHANGED, CHANGED]
     assert answers == ([one_runs, all_run] if code == "key-shared" else [all_run, one_runs])
@@ -222,7 +229,7 @@ def test_the_cure_of_such_a_warning_ends_it(guarded, key, code, cure):
 
 
 def test_a_refused_retry_does_not_run_when_the_scope_is_cured(guarded):
-    same = LEVEL + "idempotency_fingerprint $args;"
+    same = "idempotency_fingerprint $args;"
     gateway, key = guarded(same + """location /cured { idempotency keys; proxy_pass http://unix:/nonexistent;
         idempotency_scope $host verified; idempotency_former_scope $http_authorization; }"""), str(uuid.uuid4())
     assert describe(send(gateway, key)) == "201"
@@ -231,35 +238,22 @@ def test_a_refused_retry_does_not_run_when_the_scope_is_cured(guarded):
 
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
 def test_behind_a_proxy_the_forwarded_host_counts(start, kind):
-    host = start(kind, "0.5")
+    host = start(kind)
     assert [describe(request(host, DONE, "invoice-1", headers=[("Authorization", "a"), ("Host", name), ("X-Forwarded-Host", forwarded)]))
             for name, forwarded in [("10.0.0.1", "a.example"), ("10.0.0.1", "b.example"), ("b.example", "a.example"), ("api", "A.example:443, c")]] == [
         "201", CHANGED, CHANGED, REPLAYED]
 
 
 def test_a_contract_never_says_that_the_first_callers_request_was_rejected(guarded):
-    gateway, key = guarded(LEVEL + "idempotency_contract stripe;"), str(uuid.uuid4())
+    gateway, key = guarded("idempotency_contract stripe;"), str(uuid.uuid4())
     _, answer = (send(gateway, key, token=token) for token in "ab")
     assert (answer.status, json.loads(answer.body)["error"]["type"], answer.get("Stripe-Should-Retry")) == (500, "api_error", "false")
 
 
 @pytest.mark.durable_only
-def test_a_retry_is_replayed_during_a_switch_in_both_directions(guarded, tmp_path):
-    gateway = guarded(LEVEL)
-    old = Service(tmp_path, "pool", uri(gateway), defaults="0.4").start()
-    try:
-        for hosts in (gateway, old), (old, gateway):
-            for key in str(uuid.uuid4()), f"{uuid.uuid4()}-invoice":
-                assert [describe(send(host, key)) for host in hosts] == ["201", REPLAYED]
-        assert [describe(send(host, "k", target=target)) for host in (gateway, old) for target in (redirect(DONE), DONE)] == ["307", "201", "307 replayed", REPLAYED]
-    finally:
-        old.stop()
-
-
-@pytest.mark.durable_only
 @pytest.mark.each_store
 def test_operators_see_only_keys_and_a_release_frees_the_request(guarded, tmp_path):
-    gateway, key, copy = guarded(LEVEL, LOCATION), str(uuid.uuid4()), f"lmdb:{tmp_path}/copy?size=8m"
+    gateway, key, copy = guarded("", LOCATION), str(uuid.uuid4()), f"lmdb:{tmp_path}/copy?size=8m"
     assert [describe(send(gateway, each)) for each in (key, "order-1")] == ["201"] * 2
     assert len(idem("list", "--json", uri(gateway)).splitlines()) == 2
     wait_until(lambda: (status(gateway)["stores"][0]["keys"] or {}).get("done") == 2)
@@ -267,7 +261,7 @@ def test_operators_see_only_keys_and_a_release_frees_the_request(guarded, tmp_pa
     idem("init", copy)
     assert idem("copy", uri(gateway), copy).startswith("2 keys copied")
     assert "2 keys are stored" in idem("doctor", copy, code=None)
-    moved = Service(tmp_path, "pool", copy, defaults="0.5").start()
+    moved = Service(tmp_path, "pool", copy).start()
     try:
         assert describe(send(moved, key, token="two")) == describe(send(moved, "order-1", host="b.example")) == CHANGED
     finally:
@@ -276,10 +270,9 @@ def test_operators_see_only_keys_and_a_release_frees_the_request(guarded, tmp_pa
     assert [describe(send(gateway, key, token=token)) for token in ("two", "one")] == ["201", CHANGED]
 
 
-@pytest.mark.parametrize("level, script, executions", [("0.4", "status=404", 2), ("0.5", "status=404", 1), ("0.5", "h=Idempotency-Status:429", 1),
-                                                       ("0.5", "status=404&h=Idempotency-Outcome:not-executed", 2)])
-def test_a_missing_route_does_not_prove_that_nothing_was_executed(guarded, tally, key, level, script, executions):
-    gateway = guarded(f"idempotency_defaults {level}; idempotency_in_doubt ask=/ask;", f"location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?{script}; }}")
+@pytest.mark.parametrize("script, executions", [("status=404", 1), ("h=Idempotency-Status:429", 1), ("status=404&h=Idempotency-Outcome:not-executed", 2)])
+def test_a_missing_route_does_not_prove_that_nothing_was_executed(guarded, tally, key, script, executions):
+    gateway = guarded("idempotency_in_doubt ask=/ask;", f"location = /ask {{ proxy_pass http://127.0.0.1:{tally.port}/?{script}; }}")
     for _ in range(2):
         send(gateway, key, target="/a?status=504")
     assert (tally.count("/a"), "check that the route exists" in gateway.log()) == (executions, executions == 1)
@@ -288,25 +281,22 @@ def test_a_missing_route_does_not_prove_that_nothing_was_executed(guarded, tally
 @pytest.mark.extra
 @pytest.mark.parametrize("found", [404, 500])
 def test_the_error_of_a_lookup_is_not_recorded(start, key, found):
-    host = start("node", "0.5", ask=f"() => ({{ status: {found} }})")
+    host = start("node", ask=f"() => ({{ status: {found} }})")
     assert [describe(send(host, key, target="/a?status=504")) for _ in range(2)] == ["504", "409 outcome-unknown"]
 
 
-@pytest.mark.parametrize("level, directive, released", [("0.4", "unknown 500 502 504", {503}), ("0.5", "unknown 500 502 504", {403}),
-                                                        ("0.5", "unknown 403", set()), ("0.5", "retryable 503", {503})])
-def test_one_list_of_statuses_does_not_change_another(guarded, level, directive, released):
-    gateway = guarded(f"idempotency_defaults {level}; idempotency_{directive};")
+@pytest.mark.parametrize("directive, released", [("unknown 500 502 504", {403}), ("unknown 403", set()), ("retryable 503", {503})])
+def test_one_list_of_statuses_does_not_change_another(guarded, directive, released):
+    gateway = guarded(f"idempotency_{directive};")
     assert {code for code in (403, 503) if [describe(send(gateway, str(code), target=f"/a?status={code}")) for _ in range(2)][1].isdigit()} == released
-    assert ("503 releases its key" in gateway.test()[1]) == (level == "0.4")
 
 
-@pytest.mark.parametrize("level", ["0.4", "0.5"])
 @pytest.mark.parametrize("kind", ["module", "adapter", NODE])
-def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind, level):
-    host, text, coding = start(kind, level), "a" * 2000, "deflate" if kind == "adapter" else "gzip"
+def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind):
+    host, text, coding = start(kind), "a" * 2000, "deflate" if kind == "adapter" else "gzip"
     for accepted, is_packed in (coding, True), ("deflate, GZIP;q=0.5", True), ("*", True), (None, False), (f"br, {coding};q=0.0, *", False):
         answer = request(host, f"/zipping?gz=1&text={text}", key, headers=[("Authorization", "a"), *([("Accept-Encoding", accepted)] if accepted else [])])
-        assert answer.get("Content-Encoding") == (coding if is_packed or level == "0.4" else None)
+        assert answer.get("Content-Encoding") == (coding if is_packed else None)
         assert (zlib.decompress(answer.body, 47) if answer.get("Content-Encoding") else answer.body) == text.encode()
     assert host.count() == 1
 
@@ -319,35 +309,34 @@ def test_a_replay_has_a_coding_that_its_client_accepts(start, key, kind, level):
     pytest.param("node", "NODE_ENV", "production", "localStore", marks=pytest.mark.extra),
 ])
 def test_among_replicas_a_memory_store_must_be_chosen_on_purpose(guarded, tmp_path, monkeypatch, kind, variable, value, cure):
-    def launch(level, allowed=False):
+    def launch(allowed=False):
         if kind == "node":
-            options = {"defaults": level, **({"localStore": "allow"} if allowed else {})}
+            options = {"localStore": "allow"} if allowed else {}
             NodeService(tmp_path, "route", "memory:", options=options, environment={variable: value}).start().stop()
             return
         monkeypatch.setenv(variable, value)
         if kind == "adapter":
-            Service(tmp_path, "pool", "memory:", **({"local_store": "allow"} if allowed else {}), defaults=level).start().stop()
+            Service(tmp_path, "pool", "memory:", **({"local_store": "allow"} if allowed else {})).start().stop()
         else:
-            guarded(f"idempotency_defaults {level};" + "idempotency_local_store allow;" * allowed)
+            guarded("idempotency_local_store allow;" * allowed)
 
-    launch("0.4")
-    launch("0.5", allowed=True)
+    launch(allowed=True)
     with pytest.raises(AssertionError, match=cure):
-        launch("0.5")
+        launch()
 
 
 @pytest.mark.memory_only("no store is opened")
 def test_under_kubernetes_idem_serve_has_no_default_store(monkeypatch):
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
-    words = ["serve", "-u", "http://127.0.0.1:1", "--print-config", "--defaults"]
-    idem(*words, "0.5", code=2)
-    assert "--store" in idem.said and "lmdb:" in idem(*words, "0.5", "--set", "local_store=allow")
-    assert "lmdb:" in idem(*words, "0.4") and "lmdb:" in idem(*words, "0.5", "--store", "lmdb:/data")
+    words = ["serve", "-u", "http://127.0.0.1:1", "--print-config"]
+    idem(*words, code=2)
+    assert "--store" in idem.said and "lmdb:" in idem(*words, "--set", "local_store=allow")
+    assert "lmdb:" in idem(*words, "--store", "lmdb:/data")
 
 
 @pytest.mark.disk_only
 def test_a_first_start_prints_no_error_and_a_put_is_not_sent_again(serve, tally):
-    host = serve("--defaults", "0.5", scope=None).ready()
+    host = serve(scope=None).ready()
     assert describe(send(host, "first", target="/a?keep=1&status=201")) == "201"
     assert "a new, empty one" in host.said() and "[error]" not in host.said()
     assert describe(send(host, "second", target="/b?drop=1", method="PUT")) == "502 outcome-unknown" and tally.count("/b") == 1
@@ -364,7 +353,7 @@ def tell_terminal(*words):
 
 @pytest.mark.disk_only
 def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
-    gateway = guarded(LEVEL + "idempotency_label $http_idempotency_key;")
+    gateway = guarded("idempotency_label $http_idempotency_key;")
     for token in "ab":
         send(gateway, "order-1", token=token, target="/a?status=504")
         assert ("several callers" in tell_terminal("list", "--label", "order-1", uri(gateway))) == (token == "b")
@@ -375,7 +364,7 @@ def test_operators_are_warned_of_equal_keys_and_of_a_young_doubt(guarded):
 @pytest.mark.disk_only
 def test_a_purge_frees_the_room_of_pins_and_keeps_those_of_other_keys(guarded, tmp_path):
     store, kept = f"lmdb:{tmp_path}/small?size=1m&sync=process", str(uuid.uuid4())
-    gateway, counts = guarded(LEVEL, http=f"idempotency_store keys {store};"), []
+    gateway, counts = guarded(http=f"idempotency_store keys {store};"), []
     send(gateway, kept, token="kept")
     for _ in range(2):
         counts.append(next(n for n in range(5000) if send(gateway, f"{uuid.uuid4()}{'-1' * (n % 2)}").status != 201))
