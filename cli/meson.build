@@ -111,6 +111,7 @@ idem_command = executable('idem', [
     'serve/rotation.c',
     'serve/route.c',
     'serve/run.c',
+    'serve/schema.c',
     'serve/running.c',
     'serve/same_store.c',
     'serve/samples.c',

@@ -1,31 +1,16 @@
 /* idem init: what a store needs before its first request. */
 #include <stdio.h>
-#include <string.h>
 
 #include "client/trial.h"
 #include "init/init.h"
 #include "io/message.h"
 #include "runner/command.h"
-#include "schema/server.h"
 
 static struct init_options options;
 
 static void
-take_schema_version(const char *text, struct argp_state *state)
-{
-	options.schema_version = strlen(text) == 1 ? text[0] - '0' : 0;
-	if (options.schema_version < postgres_oldest_schema_version ||
-	    options.schema_version > postgres_schema_version)
-		argp_error(state, "--schema-version must be %d or %d", postgres_oldest_schema_version,
-		           postgres_schema_version);
-}
-
-static void
 prepare(const struct arguments *arguments, struct argp_state *state)
 {
-	if (options.schema_version != 0 && arguments->store.kind != NULL &&
-	    !store_is(&arguments->store, "postgres"))
-		argp_error(state, "--schema-version applies only to PostgreSQL stores");
 	if (options.single_statement && !options.print)
 		argp_error(state, "--single-statement needs --print");
 	if (options.single_statement && arguments->store.kind != NULL &&
@@ -111,20 +96,11 @@ const struct command command_init = {
                      .text = &options.role},
                     {"service", 0, "ROLE", "Let this PostgreSQL role call idem.finish()",
                      .text = &options.service},
-                    {"schema-version", 0, "N",
-                     "Version of the PostgreSQL schema: 3 (default), or 2 if your API calls the SQL "
-                     "functions of Idem 0.1",
-                     .take = take_schema_version},
                     {"upgrade", 0, NULL,
-                     "Upgrade the PostgreSQL schema. This cannot be undone: add --print to see first what "
+                     "Upgrade an outdated PostgreSQL schema. This cannot be undone: add --print to see first "
+                     "what "
                      "your API must change",
                      .flag = &options.upgrade},
-                    /* The next two are optional parts, which leave the schema's version as it is. */
-                    {"fast-path", 0, NULL,
-                     "Add the fast path, a set of faster SQL functions, to a PostgreSQL schema",
-                     .flag = &options.fast_path},
-                    {"doubt-index", 0, NULL, "Add the index of doubts to a PostgreSQL schema",
-                     .flag = &options.doubt_index},
                     {"print", 0, NULL, "Only print the SQL or the Redis ACL command", .flag = &options.print},
                     {"single-statement", 0, NULL,
                      "With --print, write the SQL as one statement without COMMIT, for a migration tool",

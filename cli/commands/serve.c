@@ -84,6 +84,8 @@ check(const struct serve *serve)
 {
 	int code = serve_check(serve);
 
+	if (code == EXIT_DONE && !serve_check_schema(serve))
+		code = EXIT_STORE;
 	if (code == EXIT_DONE && serve->config != NULL)
 		(void)control_tell_differences(serve->config, say_difference, NULL);
 	return code;

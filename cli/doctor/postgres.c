@@ -38,20 +38,14 @@ check_version(struct findings *findings, struct postgres_server *server)
 static bool
 check_schema(struct findings *findings, struct postgres_server *server)
 {
-	int version = 0;
-	enum schema_is is = postgres_server_look(server, &version);
-	bool usable = is == SCHEMA_THERE && version >= postgres_oldest_schema_version &&
-	              version <= postgres_schema_version;
+	enum schema_is is = postgres_server_look(server);
+	bool usable = is == SCHEMA_CURRENT;
 	const char *advice = usable ? postgres_server_advise_fast_path(server) : NULL;
 
 	if (usable)
-		found_ok(findings, "the schema \"%s\" has version %d", server->schema, version);
-	else if (is == SCHEMA_THERE)
-		found_problem(
-			findings,
-			version < postgres_schema_version ? "run idem init STORE --upgrade" : "upgrade Idem",
-			"the schema \"%s\" has version %d, but this Idem supports versions %d and %d",
-			server->schema, version, postgres_oldest_schema_version, postgres_schema_version);
+		found_ok(findings, "the schema \"%s\" has version %d", server->schema, server->version);
+	else if (is == SCHEMA_OUTDATED || is == SCHEMA_TOO_NEW)
+		found_problem(findings, NULL, "%s", server->why);
 	else if (is == SCHEMA_UNKNOWN)
 		found_problem(findings,
 		              "to grant access, run idem init STORE --role ROLE, with the schema's owner as "
@@ -144,19 +138,15 @@ check_user(struct findings *findings, struct postgres_server *server)
 static void
 check_doubt_index(struct findings *findings, struct postgres_server *server)
 {
-	static const char cure[] = "run idem init STORE --doubt-index --role ROLE as the schema's owner";
+	static const char cure[] = "run idem init --role ROLE as the schema's owner";
 	char statement[192], usable[8];
 
 	(void)snprintf(statement, sizeof statement,
-	               "SELECT has_function_privilege(to_regproc('\"%s\".sync_doubts'), 'EXECUTE')",
+	               "SELECT has_function_privilege(to_regproc('\"%s\".update_doubts'), 'EXECUTE')",
 	               server->schema);
 	if (ask(findings, server, statement, usable, sizeof usable) && usable[0] != 't')
-		found_warning(findings, cure, "%s the index of doubts, so keys in doubt are found slowly",
-		              usable[0] == 'f' ? "the role may not use" : "the schema lacks");
-	else if ((server->extras & EXTRA_DOUBT_INDEX) == EXTRA_SYNC_DOUBTS)
 		found_warning(findings, cure,
-		              "the schema has an older index of doubts, which gateways stop using once the "
-		              "index grows large");
+		              "the role may not use the index of doubts, so keys in doubt are found slowly");
 }
 
 /* Gateways may not read the table; somebody who may is told how much there is. */

@@ -57,8 +57,8 @@ func describeGateway(r *http.Request) host {
 
 var schemaName = regexp.MustCompile(`^\w+$`)
 
-// statement records a response. In version 2 of Idem's schema, the SQL function finish() returns
-// nothing, and fails for an empty claim. So the WHERE clause skips the call if the claim is empty.
+// statement records a response. The WHERE clause skips the call if the claim is empty, because the
+// SQL function finish() would only add its own warning.
 const statement = `SELECT "%s".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $1::text <> ''`
 
 // Finish writes the response for r into Idem's store, within tx. Then commit tx, and only then send the

@@ -8,8 +8,7 @@ const { gates } = require("./shared");
 
 /** @type {(tx: object, claim: string, response: import(".").RecordedResponse, options?: Options) => Promise<boolean>} */
 async function record(tx, claim, response, options) {
-  // In version 2 of Idem's schema, the SQL function finish() returns nothing, and fails for an empty claim. So the
-  // WHERE clause skips the call if the claim is empty.
+  // The WHERE clause skips the call if the claim is empty, because finish() would only add its own warning.
   const sql = `SELECT "${schemaOf(options)}".finish($1::text, $2::integer, $3::jsonb, $4::bytea) WHERE $5::text <> ''`;
   await query(tx, sql, [claim, ...valuesOf(response), claim]);
   gates.get(tx)?.noteRecord?.(); // noteRecord() may be missing if an older copy of this package made the Gate object.

@@ -239,8 +239,7 @@ IDEM_API int idem_call_set_cause(struct idem_call *call, const char *cause) IDEM
  */
 IDEM_API int idem_call_claimed(const struct idem_call *call, struct idem_claim *ret_claim) IDEM_MUST_CHECK;
 
-/* Returns idem_postgres_schema_version() at the time of the claim, for claim_sent in idem/judge.h.  Never
- * fails. */
+/* Returns idem_postgres_schema_version() at the time of the claim.  Never fails. */
 IDEM_API unsigned idem_call_schema_version(const struct idem_call *call) IDEM_MUST_CHECK;
 
 /*

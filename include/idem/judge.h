@@ -84,9 +84,7 @@ struct idem_evidence {
  *   status                    as the rules say
  *
  * With claim_sent, a 5xx is unknown unless the rules say "not executed", and so are gRPC's UNKNOWN, ABORTED,
- * INTERNAL and DATA_LOSS, because frameworks send these after a failed transaction.  Leave claim_sent false
- * on version 2 of the PostgreSQL schema (idem_postgres_schema_version()), where a backend may commit without
- * finish().
+ * INTERNAL and DATA_LOSS, because frameworks send these after a failed transaction.
  *
  * With earlier_doubt, "not executed" becomes "unknown", and "refused" becomes "executed": the response is
  * kept, and no other request may take the key.

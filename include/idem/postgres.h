@@ -132,9 +132,9 @@ IDEM_API int idem_postgres_usage(struct idem_store *store,
                                  struct idem_postgres_usage *ret_usage) IDEM_MUST_CHECK;
 
 /*
- * Returns the schema's version, 2 or 3, as of the store's last answer.  Right after a claim, it is the
- * version that the claim was made on.  Returns 0 before the first answer, and if store is of another kind or
- * encrypts.  It sends nothing to the server.  Call it on the store's thread.
+ * Returns the schema's version, which is 3: a store refuses any other.  Returns 0 until the store has
+ * connected, and if store is of another kind or encrypts.  It sends nothing to the server.  Call it on the
+ * store's thread.
  */
 IDEM_API unsigned idem_postgres_schema_version(struct idem_store *store) IDEM_MUST_CHECK;
 

@@ -27,7 +27,7 @@ struct pg_conn; /* libpq's PGconn */
 
 /*
  * Records the response under the claim, as part of the transaction that is open on conn.  Make this its last
- * statement, because the key's row stays locked until COMMIT.  On schema 3, the server ends a session that
+ * statement, because the key's row stays locked until COMMIT.  The server ends a session that
  * then idles for longer than the setting idem.commit_timeout (2 s by default).
  *
  * schema is the store's schema, or NULL for "idem".  The role of conn needs the rights that "idem init

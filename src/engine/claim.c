@@ -8,7 +8,7 @@
  *   45      4  attempt
  *   49      8  ttl in milliseconds
  *
- * Numbers are big-endian.  postgres-2.sql reads it too.
+ * Numbers are big-endian.  PostgreSQL's read_claim() reads it too.
  */
 #include <string.h>
 

@@ -53,14 +53,11 @@ idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct ide
 	return !rules->releases_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
-/*
- * With version 2 of the PostgreSQL schema, act as if the claim had not been sent.  Backends for that version
- * may commit without calling the SQL function finish(), so a missing record does not prove a rollback.
- */
 void
 idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
 {
-	evidence->claim_sent = schema != 2;
+	(void)schema;
+	evidence->claim_sent = true;
 }
 
 /*
@@ -156,7 +153,7 @@ idem_http_is_rolled_back(const struct idem_http_rules *rules, const struct idem_
 bool
 idem_http_expects_record(unsigned schema, const struct idem_evidence *evidence, enum idem_judgement outcome)
 {
-	if (schema < 3 || outcome != IDEM_JUDGED_EXECUTED)
+	if (schema == 0 || outcome != IDEM_JUDGED_EXECUTED)
 		return false;
 	return evidence->grpc ? evidence->grpc_status == 0
 	                      : evidence->status / 100 == 2 || evidence->status == 303;

@@ -10,8 +10,7 @@ struct init_options {
 	const struct store_uri *uri;
 	uint64_t timeout_ms;
 	const char *role, *service; /* NULL: not given */
-	int schema_version;         /* 0: not given */
-	bool upgrade, fast_path, doubt_index, print;
+	bool upgrade, print;
 	bool single_statement; /* with "print": print the SQL as one DO statement */
 
 	FILE *out; /* gets the SQL, or what was done */

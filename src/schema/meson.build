@@ -1,7 +1,6 @@
 # For the command and for Node's addon.  The library leaves it out.
 schema = []
-foreach name, file : {'schema_text': 'schema.sql', 'schema_2_text': 'postgres-2.sql', 'schema_3_text': 'postgres-3.sql',
-    'schema_fast_text': 'postgres-fast.sql', 'schema_doubts_text': 'postgres-doubts.sql'}
+foreach name, file : {'schema_text': 'schema.sql', 'upgrade_text': 'upgrade.sql'}
   schema += custom_target(name,
     input: ['embed.py', '../stores/postgres' / file],
     output: name + '.c',

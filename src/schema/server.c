@@ -8,7 +8,7 @@
 /* What the URI says is the store's to know. */
 #include "../stores/postgres/internal.h"
 
-const int postgres_schema_version = SCHEMA_VERSION, postgres_oldest_schema_version = GATEWAY_VERSION;
+const int postgres_schema_version = SCHEMA_VERSION;
 
 static bool
 fail(struct postgres_server *server, const char *message)
@@ -112,8 +112,9 @@ postgres_server_run(struct postgres_server *server, const char *statements)
 	return done;
 }
 
+/* Asks for the version of a schema of Idem's.  is_current is the result of IS_SCHEMA_CURRENT. */
 static enum schema_is
-ask_version(struct postgres_server *server, int *ret_version)
+judge_version(struct postgres_server *server, bool is_current)
 {
 	char statement[128];
 	PGresult *result;
@@ -123,66 +124,57 @@ ask_version(struct postgres_server *server, int *ret_version)
 	result = postgres_server_ask(server, statement);
 	if (result == NULL)
 		return SCHEMA_UNKNOWN;
-	*ret_version = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
+	server->version = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
 	PQclear(result);
-	return SCHEMA_THERE;
+	if (server->version < 1)
+		return SCHEMA_FOREIGN;
+	if (server->version > SCHEMA_VERSION) {
+		(void)snprintf(
+			server->why, sizeof server->why,
+			"the schema \"%s\" has version %d, but this Idem needs version %d: upgrade Idem, "
+			"or create another schema with ?schema=NAME",
+			server->schema, server->version, SCHEMA_VERSION);
+		return SCHEMA_TOO_NEW;
+	}
+	if (server->version == SCHEMA_VERSION && is_current)
+		return SCHEMA_CURRENT;
+	idem_postgres_explain_outdated(server->schema, server->why, sizeof server->why);
+	return SCHEMA_OUTDATED;
 }
 
 enum schema_is
-postgres_server_look(struct postgres_server *server, int *ret_version)
+postgres_server_look(struct postgres_server *server)
 {
-	enum schema_is is = SCHEMA_MISSING;
 	char statement[1024];
 	PGresult *result;
+	bool exists, is_idems, is_current;
 
 	/* The catalogue may be read by everybody. */
-	(void)snprintf(
-		statement, sizeof statement,
-		"SELECT EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
-		"AND p.proname = 'schema_version' AND p.pronargs = 0), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_fast'), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'sync_doubts'), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'swap_one'), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
-		"AND p.proname IN ('swap_fast', 'swap_one', 'swap_many', 'claim_one') "
-		"AND NOT has_function_privilege(p.oid, 'EXECUTE')), "
-		"EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
-		"AND p.proname = 'update_doubts'), "
-		"(SELECT count(DISTINCT p.proname) = 2 FROM pg_proc p WHERE p.pronamespace = n.oid "
-		"AND p.proname IN ('swap_many', 'claim_one')) "
-		"FROM pg_namespace n WHERE n.nspname = '%s'",
-		server->schema);
+	(void)snprintf(statement, sizeof statement,
+	               "SELECT EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
+	               "AND p.proname = 'schema_version' AND p.pronargs = 0), " IS_SCHEMA_CURRENT ", "
+	               "EXISTS (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid "
+	               "AND p.proname IN ('swap_one', 'swap_many', 'claim_one') "
+	               "AND NOT has_function_privilege(p.oid, 'EXECUTE')) "
+	               "FROM pg_namespace n WHERE n.nspname = '%1$s'",
+	               server->schema);
 	result = postgres_server_ask(server, statement);
 	if (result == NULL)
 		return SCHEMA_UNKNOWN;
-	if (PQntuples(result) > 0) {
-		is = PQgetvalue(result, 0, 0)[0] == 't' ? SCHEMA_THERE : SCHEMA_FOREIGN;
-		server->extras = (PQgetvalue(result, 0, 1)[0] == 't' ? EXTRA_SWAP_FAST : 0) |
-		                 (PQgetvalue(result, 0, 2)[0] == 't' ? EXTRA_SYNC_DOUBTS : 0) |
-		                 (PQgetvalue(result, 0, 3)[0] == 't' ? EXTRA_SWAP_ONE : 0) |
-		                 (PQgetvalue(result, 0, 5)[0] == 't' ? EXTRA_UPDATE_DOUBTS : 0) |
-		                 (PQgetvalue(result, 0, 6)[0] == 't' ? EXTRA_RIDERS : 0);
-		server->is_fast_path_denied = PQgetvalue(result, 0, 4)[0] == 't';
-	}
+	exists = PQntuples(result) > 0;
+	is_idems = exists && PQgetvalue(result, 0, 0)[0] == 't';
+	is_current = exists && PQgetvalue(result, 0, 1)[0] == 't';
+	server->is_fast_path_denied = exists && PQgetvalue(result, 0, 2)[0] == 't';
 	PQclear(result);
-	return is == SCHEMA_THERE ? ask_version(server, ret_version) : is;
+	if (!exists)
+		return SCHEMA_MISSING;
+	return is_idems ? judge_version(server, is_current) : SCHEMA_FOREIGN;
 }
 
 const char *
 postgres_server_advise_fast_path(const struct postgres_server *server)
 {
-	if (!(server->extras & EXTRA_SWAP_FAST))
-		return "the schema lacks the optional fast path: idem init STORE --fast-path halves the "
-		       "server's work under load";
-	if (!(server->extras & EXTRA_SWAP_ONE))
-		return "the schema has an older fast path: idem init STORE --fast-path halves the server's "
-		       "work at low load, with the schema's owner in STORE";
-	if (!(server->extras & EXTRA_RIDERS))
-		return "the schema has an older fast path: idem init STORE --fast-path lets a key and its "
-		       "pin "
-		       "share one commit, with the schema's owner in STORE";
-	if (server->is_fast_path_denied)
-		return "this role may not use the whole fast path: idem init STORE --role ROLE grants it, "
-		       "with the schema's owner in STORE";
-	return NULL;
+	if (!server->is_fast_path_denied)
+		return NULL;
+	return "this role may not use the fast path: run init --role ROLE as the schema's owner";
 }

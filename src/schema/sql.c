@@ -1,9 +1,9 @@
 /*
- * schema.sql without psql: its variables and conditions are carried out here.
+ * schema.sql and upgrade.sql without psql: their variables and conditions are carried out here.
  *
  * psql need not be there where a gateway is, and what is printed is to be read, and run, by any client.  Of
- * psql's language the file uses "\if :{?NAME}", "\else", "\endif", "\set", "\ir" of a step, and :"NAME",
- * and no nesting of conditions.
+ * psql's language the files use "\if :{?NAME}", "\else", "\endif", "\set", "\unset", "\ir" of the schema, and
+ * :"NAME", and no nesting of conditions.
  */
 #include "sql.h"
 
@@ -11,31 +11,36 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server.h"
+#include "../stores/postgres/internal.h"
 
 /* Made of the files. */
-extern const char schema_text[], schema_2_text[], schema_3_text[], schema_fast_text[], schema_doubts_text[];
-
-/* Each leads from the version that is its index to the next. */
-static const char *const steps[] = {schema_text, schema_2_text, schema_3_text};
+extern const char schema_text[], upgrade_text[];
 
 struct reader {
 	const struct schema_words *words;
 	FILE *out;
 	bool inside, wanted; /* of a condition; and what is read now is to be written */
-	bool of_rights;
+	bool of_rights, wants_only_rights;
 };
 
 /* ---- names ---- */
 
+static bool
+text_is(const char *start, size_t len, const char *text)
+{
+	return len == strlen(text) && memcmp(start, text, len) == 0;
+}
+
 static const char *
 value_of(const struct schema_words *words, const char *name, size_t len)
 {
-	if (len == strlen("schema") && memcmp(name, "schema", len) == 0)
+	if (text_is(name, len, "schema"))
 		return words->schema;
-	if (len == strlen("gateway") && memcmp(name, "gateway", len) == 0)
+	if (text_is(name, len, "is_upgrade"))
+		return words->action == SCHEMA_UPGRADE ? "yes" : NULL;
+	if (text_is(name, len, "gateway"))
 		return words->gateway;
-	return len == strlen("service") && memcmp(name, "service", len) == 0 ? words->service : NULL;
+	return text_is(name, len, "service") ? words->service : NULL;
 }
 
 /* As PostgreSQL quotes it. */
@@ -51,19 +56,13 @@ put_name(FILE *out, const char *name)
 	(void)fputc('"', out);
 }
 
-static bool
-line_is(const char *line, size_t len, const char *text)
-{
-	return len == strlen(text) && memcmp(line, text, len) == 0;
-}
-
 static void
 put_line(struct reader *reader, const char *line, size_t len)
 {
 	const char *end = line + len;
+	bool is_begin = text_is(line, len, "BEGIN;");
 
-	if (reader->words->single_statement &&
-	    (line_is(line, len, "BEGIN;") || line_is(line, len, "COMMIT;")))
+	if (reader->words->single_statement && (is_begin || text_is(line, len, "COMMIT;")))
 		return;
 	while (line < end) {
 		const char *name = line + 2, *close;
@@ -79,6 +78,9 @@ put_line(struct reader *reader, const char *line, size_t len)
 		}
 	}
 	(void)fputc('\n', reader->out);
+	/* Settings are local to the transaction, because a pooler gives the session to others. */
+	if (is_begin && reader->words->lock_timeout_ms > 0)
+		(void)fprintf(reader->out, "SET LOCAL lock_timeout = %d;\n", reader->words->lock_timeout_ms);
 }
 
 /* ---- conditions ---- */
@@ -90,37 +92,15 @@ take_if(struct reader *reader, const char *name, size_t len)
 
 	reader->inside = true;
 	reader->wanted = value_of(reader->words, name, name_len) != NULL;
-	reader->of_rights = strncmp(name, "schema}", 7) != 0;
+	reader->of_rights = text_is(name, name_len, "gateway") || text_is(name, name_len, "service");
 }
 
 static void read_all(struct reader *reader, const char *text);
 
 static void
-read_extras(struct reader *reader, unsigned extras)
-{
-	if (reader->words->rights_only)
-		extras &= reader->words->has_extras;
-	if (extras & EXTRA_SWAP_FAST)
-		read_all(reader, schema_fast_text);
-	if (extras & EXTRA_DOUBT_INDEX)
-		read_all(reader, schema_doubts_text);
-}
-
-/* The newest step ends with the optional parts.  An older version gets them in place of the next step. */
-static void
-read_step(struct reader *reader, long version)
-{
-	if (version <= reader->words->to_version)
-		read_all(reader, steps[version - 1]);
-	else if (version == reader->words->to_version + 1)
-		read_extras(reader, EXTRAS_ALL);
-}
-
-static void
 take_command(struct reader *reader, const char *line, size_t len)
 {
-	static const char begin[] = "\\if :{?", other[] = "\\ir postgres-", fast[] = "\\ir postgres-fast",
-			  doubts[] = "\\ir postgres-doubts";
+	static const char begin[] = "\\if :{?";
 
 	if (strncmp(line, begin, strlen(begin)) == 0)
 		take_if(reader, line + strlen(begin), len - strlen(begin));
@@ -128,12 +108,8 @@ take_command(struct reader *reader, const char *line, size_t len)
 		reader->wanted = !reader->wanted;
 	else if (strncmp(line, "\\endif", 6) == 0)
 		reader->inside = reader->of_rights = false;
-	else if (strncmp(line, fast, strlen(fast)) == 0)
-		read_extras(reader, EXTRA_FAST_PATH);
-	else if (strncmp(line, doubts, strlen(doubts)) == 0)
-		read_extras(reader, EXTRA_DOUBT_INDEX);
-	else if (strncmp(line, other, strlen(other)) == 0)
-		read_step(reader, strtol(line + strlen(other), NULL, 10));
+	else if (text_is(line, len, "\\ir postgres.sql"))
+		read_all(reader, schema_text);
 }
 
 static void
@@ -145,34 +121,21 @@ read_all(struct reader *reader, const char *text)
 		if (line[0] == '\\')
 			take_command(reader, line, len);
 		else if ((!reader->inside || reader->wanted) &&
-		         (!reader->words->rights_only || reader->of_rights))
+		         (!reader->wants_only_rights || reader->of_rights))
 			put_line(reader, line, len);
 		line += len + (line[len] == '\n');
 	}
 }
 
-/* A part of the files, as one transaction.  Settings are local to it: a pooler gives the session to others.
- */
+/* Writes only the lines that give the roles their rights, as one transaction. */
 static void
-read_part(struct reader *reader)
+put_grants(struct reader *reader)
 {
-	static const char begin[] = "BEGIN;", search_path[] = "SET LOCAL search_path = :\"schema\", pg_temp;",
-			  commit[] = "COMMIT;";
-	const struct schema_words *words = reader->words;
-
-	put_line(reader, begin, strlen(begin));
-	if (words->lock_timeout_ms > 0)
-		(void)fprintf(reader->out, "SET LOCAL lock_timeout = %d;\n", words->lock_timeout_ms);
-	if (words->rights_only) {
-		put_line(reader, search_path, strlen(search_path));
-		read_all(reader, schema_text);
-	} else if (words->extras_only != 0) {
-		read_extras(reader, words->extras_only);
-	} else {
-		for (size_t i = (size_t)words->from_version; i < sizeof steps / sizeof *steps; i++)
-			read_step(reader, (long)i + 1);
-	}
-	put_line(reader, commit, strlen(commit));
+	read_all(reader, "BEGIN;\nSET LOCAL search_path = :\"schema\", pg_temp;");
+	reader->wants_only_rights = true;
+	read_all(reader, schema_text);
+	reader->wants_only_rights = false;
+	read_all(reader, "COMMIT;");
 }
 
 /* ---- a single statement ---- */
@@ -199,46 +162,20 @@ put_change(struct reader *reader)
 {
 	const struct schema_words *words = reader->words;
 
-	if (words->extras_only != 0) {
-		read_part(reader); /* These files can be repeated. */
-		return;
-	}
-	if (words->from_version > 0) {
-		(void)fprintf(reader->out, "IF \"%s\".schema_version() < %d THEN\n", words->schema,
-		              words->to_version);
-		read_part(reader);
-	} else {
+	if (words->action == SCHEMA_CREATE) {
 		read_all(reader, "IF to_regnamespace(':\"schema\"') IS NULL THEN");
 		read_all(reader, schema_text);
 		read_all(reader, "ELSIF to_regprocedure(':\"schema\".schema_version()') IS NULL THEN\n"
 		                 "RAISE 'the schema :\"schema\" exists but is not Idem''s: "
-		                 "choose another name with ?schema=NAME in the URI';");
+		                 "choose another name with ?schema=NAME in the URI';\n"
+		                 "END IF;");
 	}
+	(void)fprintf(reader->out, "IF NOT " IS_SCHEMA_CURRENT " THEN\n", words->schema);
+	if (words->action == SCHEMA_UPGRADE)
+		read_all(reader, upgrade_text);
+	else
+		read_all(reader, "RAISE 'the schema :\"schema\" is outdated: run init --upgrade first';");
 	read_all(reader, "END IF;");
-}
-
-/* Writes the grants for all parts of the schema that the server turns out to have. */
-static void
-put_grants(const struct reader *reader)
-{
-	static const struct {
-		const char *condition, *text;
-	} parts[] = {
-		{"schema_version() >= 3", schema_3_text},
-		{"to_regproc('swap_fast') IS NOT NULL", schema_fast_text},
-		{"to_regproc('sync_doubts') IS NOT NULL", schema_doubts_text},
-	};
-	struct schema_words words = *reader->words;
-	struct reader rights = {.words = &words, .out = reader->out};
-
-	words.rights_only = true;
-	words.to_version = postgres_oldest_schema_version;
-	read_part(&rights);
-	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
-		(void)fprintf(rights.out, "IF %s THEN\n", parts[i].condition);
-		read_all(&rights, parts[i].text);
-		(void)fputs("END IF;\n", rights.out);
-	}
 }
 
 /*
@@ -258,11 +195,6 @@ put_statement(struct reader *reader)
 	            "BEGIN\n",
 	            reader->out);
 	put_change(reader);
-	(void)fprintf(reader->out,
-	              "IF \"%s\".schema_version() < %d THEN\n"
-	              "RAISE 'the schema \"%s\" is older than version %d: run init --upgrade first';\n"
-	              "END IF;\n",
-	              words->schema, words->oldest_version, words->schema, words->oldest_version);
 	if (words->gateway != NULL || words->service != NULL)
 		put_grants(reader);
 	(void)fputs("PERFORM set_config('role', former_role, true);\n"
@@ -287,10 +219,10 @@ schema_sql(const struct schema_words *words)
 		return NULL;
 	if (words->single_statement)
 		put_statement(&reader);
-	else if (words->rights_only || words->extras_only != 0 || words->from_version > 0)
-		read_part(&reader);
+	else if (words->action == SCHEMA_GRANT)
+		put_grants(&reader);
 	else
-		read_all(&reader, schema_text);
+		read_all(&reader, words->action == SCHEMA_UPGRADE ? upgrade_text : schema_text);
 	failed = ferror(reader.out) != 0;
 	if (fclose(reader.out) != 0 || failed) {
 		free(text);

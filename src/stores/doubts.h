@@ -20,10 +20,7 @@ void idem_scan_select_doubts(struct idem_store *store, struct idem_scan *scan);
  */
 const char *idem_doubt_index_advice(struct idem_store *store);
 
-/*
- * Tells whether the index of doubts is unusable because the user lacks rights, or the schema lacks SQL
- * functions.  Only an operator can add those.
- */
+/* Tells whether the index of doubts is unusable because the user lacks rights, which an operator must add. */
 bool idem_doubt_index_is_denied(struct idem_store *store);
 
 /* What an open store does for the index of doubts.  Each role after INDEX_WRITER is a writer too. */

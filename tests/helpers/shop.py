@@ -50,7 +50,6 @@ SERVICES, UNDER_MIDDLEWARE = ([f"{program}-{variant}" for program, (*_, variants
 IN_MAKE_TEST = ("flask-psycopg2", "go-pq", "php-native")
 
 OTHER_SCHEMA = "other"
-OLD_SCHEMA = "old"
 
 # A service's transaction passes three points at which a test can hold it: "work", "finish" and "commit".
 TABLES = """
@@ -93,7 +92,6 @@ class Database(Postgres):
         super().__init__()
         self.need("idem")
         self.need(OTHER_SCHEMA)
-        self.need(OLD_SCHEMA, version=2)
         self.sql(TABLES)
         self.connection = connect(self, "owner")
         self.connection.autocommit = True
@@ -134,11 +132,9 @@ class Shop:
         origins, cors = cors_recipe() if program in MIDDLEWARE else ("", "")
         self.gateway = Gateway(
             directory, f"""{cors} location / {{ idempotency keys; {guard} }}
-                location /echo {{ if ($arg_schema = {OLD_SCHEMA}) {{ rewrite ^ /old last; }} idempotency other; {guard} }}
-                location /old {{ rewrite ^ /echo break; idempotency old; {guard} }}""", workers=1,
+                location /echo {{ idempotency other; {guard} }}""", workers=1,
             http=f"""{origins} idempotency_store keys {database.uri("idem")} timeout=10s;
-                     idempotency_store other {database.uri(OTHER_SCHEMA)} timeout=10s;
-                     idempotency_store old {database.uri(OLD_SCHEMA)} timeout=10s;""").start()
+                     idempotency_store other {database.uri(OTHER_SCHEMA)} timeout=10s;""").start()
 
     def begin_story(self):
         self.key = str(uuid.uuid4())

@@ -10,7 +10,7 @@ from drivers import ALCHEMY, INSERT
 from harness.client import Http1
 from harness.gateway import Gateway
 from harness.node import NodeService
-from shop import OLD_SCHEMA, OTHER_SCHEMA, services
+from shop import OTHER_SCHEMA, services
 
 ROUTES = {
     "keys": "idempotency_login_page /login?next= https://id.example/auth;",
@@ -109,14 +109,14 @@ def front(shop, tmp_path):
     """Starts a gateway with ROUTES, whose requests script the answer of the shop's /echo."""
     gateways = []
 
-    def start(claim="$idempotency_claim", schema=OTHER_SCHEMA, more="", http=""):
+    def start(claim="$idempotency_claim", more="", http=""):
         locations = "".join(f"""location /{name} {{ idempotency keys; {lines} idempotency_in_doubt retry; {more}
             proxy_set_header Idempotency-Claim {claim}; proxy_set_header Content-Type application/octet-stream;
             proxy_set_body " $http_x_answer\\n"; proxy_http_version 1.1; idempotency_clean_close on;
-            proxy_pass http://127.0.0.1:{shop.port}/echo?schema={schema}&$http_x_query; }}""" for name, lines in ROUTES.items())
+            proxy_pass http://127.0.0.1:{shop.port}/echo?schema={OTHER_SCHEMA}&$http_x_query; }}""" for name, lines in ROUTES.items())
         (directory := tmp_path / f"gateway-{len(gateways)}").mkdir()
         gateways.append(Gateway(directory, locations, workers=1,
-                                http=f"{http} idempotency_store keys {shop.database.uri(schema)} timeout=10s;").start())
+                                http=f"{http} idempotency_store keys {shop.database.uri(OTHER_SCHEMA)} timeout=10s;").start())
         return gateways[-1]
 
     yield start
@@ -261,11 +261,6 @@ def test_a_sign_up_is_also_kept_with_the_rules_that_version_0_7_sends(shop, fron
     port = front(more="proxy_set_header Idempotency-Rollback $older;",
                  http='map $http_idempotency_rollback $older { "~^(.*?) login(:[^,]*)" "$1 location$2"; }').port
     assert find_surprises(port, shop.database, [("keys", 302, TO_LOGIN, IF_UNWRITTEN)]) == []
-
-
-@services()
-def test_it_also_works_on_schema_2(shop, front):
-    assert follow(front(schema=OLD_SCHEMA).port, shop.database, "stripe", 400, "no") == RUNS
 
 
 @services()

@@ -126,7 +126,7 @@ retry_gets(uint16_t port, const char *url, const char *key, const char *text)
 	return strstr(answer, text) != NULL;
 }
 
-TEST(a_handler_need_not_finish_its_claim_until_schema_2_is_upgraded)
+TEST(a_handler_that_does_not_finish_its_claim_is_reported_once)
 {
 	static const char replayed[] = "Idempotent-Replayed: true";
 	struct idem_mhd_settings settings;
@@ -137,7 +137,6 @@ TEST(a_handler_need_not_finish_its_claim_until_schema_2_is_upgraded)
 	char uri[200], why[512];
 
 	postgres_server_start(&server, NULL);
-	assert_true(postgres_server_make_schema_2(&server));
 	(void)snprintf(uri, sizeof uri, "postgres://gateway@/postgres?host=%s&port=%u", server.directory,
 	               server.port);
 	assert_ok(idem_open(uri, NULL, &idem, why, sizeof why));
@@ -146,11 +145,6 @@ TEST(a_handler_need_not_finish_its_claim_until_schema_2_is_upgraded)
 	settings.report = count_report;
 	settings.report_cls = &reports;
 	assert_true(daemon_start(&daemon, "pool", 0, idem, &settings, NULL));
-	assert_true(retry_gets(daemon.port, "/rolls-back", "a", replayed));
-	assert_true(retry_gets(daemon.port, "/forgets", "b", replayed));
-	assert_int_equal(atomic_load(&reports), 0);
-
-	assert_true(postgres_server_upgrade_schema(&server));
 	assert_true(retry_gets(daemon.port, "/rolls-back", "c", "outcome-unknown"));
 	assert_true(retry_gets(daemon.port, "/forgets", "d", replayed));
 	assert_true(retry_gets(daemon.port, "/forgets", "e", replayed));

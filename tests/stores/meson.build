@@ -78,10 +78,8 @@ foreach name : ['postgres', 'redis']
 endforeach
 test('redis in batches', programs['server'], args: 'redis-batches', suite: ['stores', 'redis', 'extra'], timeout: 300, priority: 10)
 test('pooled postgres', programs['pooled_postgres'], suite: ['stores', 'postgres', 'extra'], timeout: 300, priority: 10)
-foreach variant : ['schema-2', 'no-fast-path', 'no-swap-one']
-  test('pooled postgres ' + variant, programs['pooled_postgres'], args: variant,
-    suite: ['stores', 'postgres', variant == 'schema-2' ? 'sweep' : 'extra'], timeout: 300, priority: 10)
-endforeach
+test('pooled postgres no-fast-path', programs['pooled_postgres'], args: 'no-fast-path',
+  suite: ['stores', 'postgres', 'extra'], timeout: 300, priority: 10)
 
 # The test's own functions replace the C library's, in shared libraries too: writes for LMDB, malloc(3) for libpq.
 interposed = ['-Wl,--export-dynamic']

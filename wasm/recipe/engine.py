@@ -93,7 +93,7 @@ def list_sources(*more: str) -> bytes:
 def embed_texts(tree: pathlib.Path) -> None:
     write_all(tree, {"texts/idem_contract_texts.h": run("sh", "contracts/embed.sh", cwd=tree)})
     for path in tree.glob("src/stores/postgres/*.sql"):
-        name = path.stem.replace("postgres-", "schema_") + "_text"
+        name = f"{path.stem}_text"
         run(sys.executable, "src/schema/embed.py", path, name, f"texts/{name}.c", cwd=tree)
 
 

@@ -27,9 +27,8 @@ func wordReport(sentence []byte) string {
 		return string(sentence)
 	}
 	message := result.Text()
-	// If the message mentions "idem init", add the equivalent Go command. Skip that if the message
-	// shows options, which only the gateway's command accepts.
-	if strings.Contains(message, "idem init") && !strings.Contains(message, "idem init STORE --") {
+	// If the message mentions "idem init", add the equivalent Go command.
+	if strings.Contains(message, "idem init") {
 		message += ` (in Go, "idem init" is "go run idem.invalid/middleware/idem/cmd/idem-middleware init")`
 	}
 	return message

@@ -116,7 +116,7 @@ final class Database
         if (!$this->db->inTransaction()) {
             throw new \LogicException('idem: the connection is in autocommit mode: begin a transaction before the work, and commit last');
         }
-        // In version 2 of the schema, finish() has no result and refuses an empty claim.
+        // With an empty claim, finish() would only add its own warning.
         $sql = "SELECT \"$this->schema\".finish(?::text, ?::integer, ?::jsonb, ?::bytea) WHERE ?::text <> ''";
         $statement = $this->prepare($sql);
         $statement->bindValue(1, $record->claim());

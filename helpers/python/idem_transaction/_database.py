@@ -36,8 +36,7 @@ def finish(db: Any, claim: str | None, status: int, headers: Headers, body: byte
     require("body", body, bytes | bytearray | memoryview | str | None, "bytes or a str")
     fields = encode_headers(headers)
     refuse_autocommit(db)
-    # In version 2 of Idem's schema, the SQL function finish() returns nothing, and fails for an empty claim. So the
-    # WHERE clause skips the call if the claim is empty.
+    # The WHERE clause skips the call if the claim is empty, because finish() would only add its own warning.
     query(db, f'''SELECT "{schema}".finish(CAST(:claim AS text), CAST(:status AS integer), CAST(:headers AS jsonb), CAST(:body AS bytea))
         WHERE length(CAST(:claim AS text)) > 0''', {
         "claim": claim,

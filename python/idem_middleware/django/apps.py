@@ -34,8 +34,9 @@ def _create_schema(using: str, verbosity: int, stdout: TextIO | None = None, **_
         role = database["OPTIONS"].get("assume_role") or database["USER"] or "ROLE"
         schema = dict(parse_qsl(setting.uri_options)).get("schema")
         uri = f"'URI?schema={schema}'" if schema else "URI"
+        reason = error.args[1].replace("run init ", "run manage.py idem init ")
         raise CommandError(
-            f"idem: your migrations are applied, but Idem's schema is not ready: {error.args[1]}\n"
+            f"idem: your migrations are applied, but Idem's schema is not ready: {reason}\n"
             "If the role lacks a right, run this once with an administrator's URI: "
             f"manage.py idem init --role {shlex.quote(role)} {uri}"
         ) from None

@@ -2,9 +2,9 @@
  * Sends the waiting compare-and-swaps as one statement when a connection is free.  They share one round trip
  * and one commit, so batches grow with the load.
  *
- * If the schema has the fast path, the common steps form batches of their own for swap_many(), which also
- * writes the riders of claims.  A batch of one step goes to swap_one(), or with a rider to claim_one().  An
- * older fast path has swap_fast() for batches, and takes no riders.
+ * The common steps take the fast path: they form batches of their own for swap_many(), which also writes the
+ * riders of claims.  A batch of one step goes to swap_one(), or with a rider to claim_one().  A step that the
+ * fast path declines, or in which it fails, is repeated with swap().
  *
  * Equal claims in a batch share one step, so that their response is fetched once.  The first is the leader,
  * and the others follow it.  All began before the statement, so no answer is older than its request.
@@ -143,8 +143,8 @@ is_fast(const struct call *call)
 	const struct swap *swap = (const struct swap *)call;
 	const struct idem_io *io = call->io;
 
-	if (((const struct postgres_shared *)call->core)->survey.last_usable == FUNCTION_SWAP ||
-	    swap->declined || swap->alone)
+	if (!((const struct postgres_shared *)call->core)->survey.may_use_fast_path || swap->declined ||
+	    swap->alone)
 		return false;
 	if (!idem_tag_is_zero(&io->expect))
 		return io->write.state == IDEM_STORED;
@@ -154,13 +154,9 @@ is_fast(const struct call *call)
 static enum function
 choose_fast_function(const struct batch *batch)
 {
-	enum function last_usable = batch->store->shared.survey.last_usable;
-
-	if (batch->steps == 1 && last_usable >= FUNCTION_CLAIM_ONE && find_rider(batch->calls[0]) != NULL)
-		return FUNCTION_CLAIM_ONE;
-	if (batch->steps == 1 && last_usable >= FUNCTION_SWAP_ONE)
-		return FUNCTION_SWAP_ONE;
-	return last_usable >= FUNCTION_SWAP_MANY ? FUNCTION_SWAP_MANY : FUNCTION_SWAP_FAST;
+	if (batch->steps > 1)
+		return FUNCTION_SWAP_MANY;
+	return find_rider(batch->calls[0]) != NULL ? FUNCTION_CLAIM_ONE : FUNCTION_SWAP_ONE;
 }
 
 static bool
@@ -210,7 +206,6 @@ gather_calls(struct batch *batch)
 	struct call *next = TAILQ_FIRST(&core->waiting);
 	const struct swap *steps[BATCH_MAX];
 	bool fast = is_fast(next);
-	bool takes_riders = fast && batch->store->shared.survey.last_usable >= FUNCTION_SWAP_MANY;
 
 	for (size_t i = 0; i < COLUMNS; i++)
 		idem_postgres_column_begin(&batch->columns[i], types[i].element);
@@ -235,7 +230,7 @@ gather_calls(struct batch *batch)
 			continue;
 		steps[batch->steps++] = swap;
 		put_call(batch, call);
-		put_rider(batch->columns, takes_riders ? find_rider(call) : NULL);
+		put_rider(batch->columns, fast ? find_rider(call) : NULL);
 		if (alone)
 			break;
 	}
@@ -263,19 +258,12 @@ has_all_columns(const struct batch *batch)
 	"'synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply' ELSE 'on' END,"     \
 	"true) IS NOT NULL THEN $16 END"
 
-/*
- * Each answer tells the schema's version, so the first claim after an upgrade follows the new one.  Unlike a
- * call of schema_version(), looking for a table of version 3 needs no privilege.
- */
-#define SELECT_FROM_SCHEMA "SELECT *, pg_catalog.to_regclass('\"%1$s\".leases') IS NOT NULL FROM \"%1$s\""
-
 static const char *const statements[] = {
-	[FUNCTION_SWAP] = SELECT_FROM_SCHEMA ".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")",
-	[FUNCTION_SWAP_FAST] =
-		SELECT_FROM_SCHEMA ".swap_fast($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13," PATIENCE ")",
+	[FUNCTION_SWAP] =
+		"SELECT * FROM \"%s\".swap($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13," PATIENCE ")",
 	[FUNCTION_SWAP_ONE] = "SELECT \"%s\".swap_one($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$16)",
 	[FUNCTION_SWAP_MANY] =
-		SELECT_FROM_SCHEMA ".swap_many($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$14,$15," PATIENCE ")",
+		"SELECT * FROM \"%s\".swap_many($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$13,$14,$15," PATIENCE ")",
 	[FUNCTION_CLAIM_ONE] = "SELECT \"%s\".claim_one($1,$2,$4,$6,$7,$8,$9,$10,$11,$13,$14,$15,$16)",
 };
 
@@ -505,7 +493,7 @@ settle_call(struct batch *batch, struct call *call, const PGresult *result, int 
 static bool
 find_rows(const struct batch *batch, const PGresult *result, int rows[BATCH_MAX])
 {
-	if (PQnfields(result) != SWAP_FIELDS ||
+	if (PQnfields(result) != CELL_FIELDS ||
 	    (batch->function == FUNCTION_SWAP && PQntuples(result) != (int)batch->steps))
 		return false;
 	for (size_t i = 0; i < batch->steps; i++)
@@ -535,9 +523,6 @@ settle_batch(struct batch *batch, const PGresult *result)
 	}
 	if (PQntuples(result) > 0 && idem_postgres_get_int8(result, PQntuples(result) - 1, FIELD_AT, &at_us))
 		idem_postgres_link_set_clock(&batch->link, at_us);
-	if (PQntuples(result) > 0)
-		batch->store->shared.schema_version =
-			idem_postgres_is_true(result, 0, FIELD_IS_VERSION_3) ? 3 : 2;
 	batch->count = 0;
 	for (size_t i = 0; i < count; i++)
 		settle_call(batch, batch->calls[i], result, rows[((struct swap *)batch->calls[i])->step]);
@@ -614,8 +599,7 @@ handle_error(struct batch *batch, const PGresult *result)
 	trouble = classify_error(result);
 	if (batch->function != FUNCTION_SWAP && (trouble == TROUBLE_SCHEMA || trouble == TROUBLE_RIGHTS)) {
 		/* If more than this function is gone, swap() will report it. */
-		if (shared->survey.last_usable >= batch->function)
-			shared->survey.last_usable = batch->function - 1;
+		shared->survey.may_use_fast_path = false;
 		requeue_all(batch, false, IDEM_E_UNAVAILABLE);
 		return;
 	}

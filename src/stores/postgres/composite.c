@@ -26,17 +26,21 @@ read_int4(struct reader *reader, int32_t *ret)
 	return true;
 }
 
-/* The binary form is the number of fields, then each field's type, length (-1 for NULL) and bytes. */
+/*
+ * The binary form is the number of fields, then each field's type, length (-1 for NULL) and bytes.  The type
+ * swapped_one ends with a field that is not needed.
+ */
 static bool
 add_row(PGresult *rows, struct reader reader)
 {
 	int32_t count, type, len;
 
-	if (!read_int4(&reader, &count) || count != SWAP_FIELDS)
+	if (!read_int4(&reader, &count) || count != CELL_FIELDS + 1)
 		return false;
 	for (int field = 0; field < count; field++) {
-		if (!read_int4(&reader, &type) || !read_int4(&reader, &len) || len < -1 ||
-		    len > reader.left || PQsetvalue(rows, 0, field, reader.at, len) == 0)
+		if (!read_int4(&reader, &type) || !read_int4(&reader, &len) || len < -1 || len > reader.left)
+			return false;
+		if (field < CELL_FIELDS && PQsetvalue(rows, 0, field, reader.at, len) == 0)
 			return false;
 		if (len > 0) {
 			reader.at += len;
@@ -49,13 +53,13 @@ add_row(PGresult *rows, struct reader reader)
 PGresult *
 idem_postgres_expand_composite(const PGresult *result)
 {
-	PGresAttDesc fields[SWAP_FIELDS] = {0};
+	PGresAttDesc fields[CELL_FIELDS] = {0};
 	PGresult *rows;
 
 	if (PQntuples(result) != 1 || PQnfields(result) != 1)
 		return NULL;
 	rows = PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK);
-	if (rows != NULL && PQsetResultAttrs(rows, SWAP_FIELDS, fields) != 0 &&
+	if (rows != NULL && PQsetResultAttrs(rows, CELL_FIELDS, fields) != 0 &&
 	    (PQgetisnull(result, 0, 0) != 0 ||
 	     add_row(rows, (struct reader){PQgetvalue(result, 0, 0), PQgetlength(result, 0, 0)})))
 		return rows;

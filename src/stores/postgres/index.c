@@ -1,4 +1,4 @@
-/* Sends the messages of the index of doubts (../server/index.h) to the functions of postgres-doubts.sql. */
+/* Sends the messages of the index of doubts (../server/index.h) to the functions of schema.sql. */
 #include <endian.h>
 #include <poll.h>
 #include <string.h>
@@ -44,9 +44,7 @@ static void
 send_message(struct link *link)
 {
 	const struct index_message message = idem_index_compose(link->base.core);
-	const char *statement = link->shared->survey.has_index_steps
-	                                ? "SELECT * FROM \"%s\".update_doubts($1,$2,$3,$4,$5,$6)"
-	                                : "SELECT * FROM \"%s\".sync_doubts($1,$2,$3,$4,$5,$6)";
+	const char *statement = "SELECT * FROM \"%s\".update_doubts($1,$2,$3,$4,$5,$6)";
 	const uint64_t search = htobe64(message.search);
 	const uint8_t beats = message.beats, missed = message.missed;
 	const struct parameter parameters[] = {
@@ -58,7 +56,7 @@ send_message(struct link *link)
 		{OID_BYTEA, message.ids, message.count * sizeof *message.ids},
 	};
 
-	if (!link->shared->survey.has_index)
+	if (!link->shared->survey.may_use_index)
 		idem_index_finish_sync(link->base.core, INDEX_DENIED, 0);
 	else if (idem_postgres_send(link, finish_sync, statement, 6, parameters) != IDEM_OK)
 		idem_index_fail_sync(link->base.core, NULL);

@@ -11,7 +11,7 @@
  *   connect.c        connects to the newest primary, on threads
  *   statement.c      sends a statement over a link, and tells how it ended
  *   link.c           makes a connection, and checks its server
- *   survey.c         checks for lost data, missing rights and the optional functions
+ *   survey.c         checks for lost data and for missing rights
  *   hints.c          wakes watches, by LISTEN or by polling
  *   batch.c          sends many compare-and-swaps as one statement
  *   scan.c           lists all cells or the doubts, page by page
@@ -36,9 +36,19 @@
 #include "../server/store.h"
 #include "uri.h"
 
-/* These are the newest schema, and the oldest one that works.  In both, greet() returns the latter number. */
+/* These are the results of the SQL functions schema_version() and greet(). */
 #define SCHEMA_VERSION 3
 #define GATEWAY_VERSION 2
+/*
+ * An SQL condition, in which %1$s stands for the schema: it is true unless the schema needs an upgrade.  The
+ * version does not tell that, because the fast path and the index of doubts were added within version 3.
+ * gateway_version() came with that version.  The condition reads only the catalog, so it needs no privileges.
+ */
+#define IS_SCHEMA_CURRENT                                                                                    \
+	"(SELECT pg_catalog.count(DISTINCT proname) OPERATOR(pg_catalog.=) 11 FROM pg_catalog.pg_proc "      \
+	"WHERE pronamespace OPERATOR(pg_catalog.=) pg_catalog.to_regnamespace('\"%1$s\"') "                  \
+	"AND proname OPERATOR(pg_catalog.=) ANY ('{gateway_version,swap_fast,swap_one,swap_many,claim_one,"  \
+	"doubt_index_state,sync_doubts,search_doubts,list_doubts,update_doubts,page_doubts}'))"
 /* All connections but one are closed when they have had no work for this long. */
 #define IDLE_MS 10000
 
@@ -70,6 +80,8 @@ void idem_postgres_join_lines(const char *message, char *line, size_t cap);
 void idem_postgres_explain_connection(const PGconn *conn, char *why, size_t cap);
 /* Tells whether a valid login has failed at the role's or the database's limit of connections. */
 bool idem_postgres_is_at_limit(const char *message);
+/* Writes why a schema is refused, and the command that upgrades it. */
+void idem_postgres_explain_outdated(const char *schema, char *why, size_t cap);
 /* Writes why the server has refused a statement, and the fix if one is known. */
 void idem_postgres_explain(const struct postgres_shared *shared, const PGresult *result, char *why,
                            size_t cap);
@@ -169,22 +181,12 @@ struct witness {
 /* A store keeps the witness that the last survey found, and the newest one since. */
 enum { WITNESS_FOUND, WITNESS_NEWEST, WITNESSES };
 
-/* The functions that run compare-and-swaps, in the order of the schema.  All but swap() are its fast path. */
-enum function {
-	FUNCTION_SWAP,
-	FUNCTION_SWAP_FAST,
-	FUNCTION_SWAP_ONE,
-	FUNCTION_SWAP_MANY,
-	FUNCTION_CLAIM_ONE
-};
-
 struct survey {
 	struct witness witnesses[WITNESSES];
 	int64_t started_us, table_file; /* when the server was started, and the file of the cells */
 	uint64_t next_ms;
-	enum function last_usable; /* the role may call this one, and all before it */
-	bool has_index;
-	bool has_index_steps; /* update_doubts() and page_doubts(), which Idem 0.4.0 did not install */
+	bool may_use_fast_path; /* the role has the rights, and its isolation level fits */
+	bool may_use_index;     /* the role has the rights for the index of doubts */
 };
 
 /* Sends a survey.  The link must be free, or greeting: it then comes up after the answer. */
@@ -239,8 +241,7 @@ struct postgres_shared {
 	struct lineage newest;               /* the newest primary so far; older ones are refused */
 	char newest_server[SERVER_NAME_MAX]; /* the address of that primary */
 	struct survey survey;
-	bool has_worked;         /* a link has been up, so uri.schema can no longer change */
-	unsigned schema_version; /* as the last batch found it, or 0 before the first answer */
+	bool has_worked; /* a link has been up, so uri.schema can no longer change */
 };
 
 void idem_postgres_link_init(struct link *link, struct postgres_shared *shared,
@@ -352,11 +353,8 @@ int idem_postgres_get_cell(const PGresult *result, int row, struct idem_cell *re
 
 /* ---- composite ---- */
 
-/* The answer to a batch has one more field. */
-enum { FIELD_IS_VERSION_3 = CELL_FIELDS, SWAP_FIELDS };
-
 /*
- * Turns a result with one composite value into a new one with SWAP_FIELDS fields, which has no row if the
+ * Turns a result with one composite value into a new one with CELL_FIELDS fields, which has no row if the
  * value is NULL.  The caller clears it.  Returns NULL if the value is invalid, or memory is short.
  */
 PGresult *idem_postgres_expand_composite(const PGresult *result);
@@ -387,6 +385,9 @@ enum {
 	COLUMN_RIDER_RETAIN,
 	COLUMNS
 };
+
+/* The functions that run compare-and-swaps.  All but swap() are the fast path. */
+enum function { FUNCTION_SWAP, FUNCTION_SWAP_ONE, FUNCTION_SWAP_MANY, FUNCTION_CLAIM_ONE };
 
 /* A compare-and-swap in progress. */
 struct swap {

@@ -54,22 +54,13 @@ report_settings(struct link *link, const PGresult *result)
 		            link->base.server, PQgetvalue(result, 0, 3));
 }
 
-static void
-explain_version(const struct link *link, int32_t version, char *why, size_t cap)
-{
-	(void)snprintf(why, cap,
-	               "the schema \"%s\" has version %d, but this Idem supports versions %d and %d: %s",
-	               link->shared->uri.schema, (int)version, GATEWAY_VERSION, SCHEMA_VERSION,
-	               version < GATEWAY_VERSION ? "run idem init --upgrade" : "upgrade Idem");
-}
-
 static bool
 check_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 {
 	int32_t version, process;
 	int64_t at_us;
 
-	if (PQntuples(result) != 1 || PQnfields(result) < 7 ||
+	if (PQntuples(result) != 1 || PQnfields(result) < 8 ||
 	    !idem_postgres_get_int4(result, 0, 0, &version)) {
 		(void)snprintf(why, cap,
 		               "the schema \"%s\" is not one of Idem's: create another with idem init and "
@@ -77,8 +68,13 @@ check_greeting(struct link *link, const PGresult *result, char *why, size_t cap)
 		               link->shared->uri.schema);
 		return false;
 	}
-	if (version != GATEWAY_VERSION) {
-		explain_version(link, version, why, cap);
+	if (version > GATEWAY_VERSION) {
+		(void)snprintf(why, cap, "the schema \"%s\" is newer than this Idem: upgrade Idem",
+		               link->shared->uri.schema);
+		return false;
+	}
+	if (!idem_postgres_is_true(result, 0, PQnfields(result) - 1)) {
+		idem_postgres_explain_outdated(link->shared->uri.schema, why, cap);
 		return false;
 	}
 	if (!idem_postgres_get_int8(result, 0, 1, &at_us) ||
@@ -125,7 +121,9 @@ handle_greeting(struct link *link, enum ending ending, const PGresult *result)
 static void
 greet(struct link *link)
 {
-	if (idem_postgres_send(link, handle_greeting, "SELECT * FROM \"%s\".greet()", 0, NULL) != IDEM_OK)
+	static const char statement[] = "SELECT *, " IS_SCHEMA_CURRENT " FROM \"%1$s\".greet()";
+
+	if (idem_postgres_send(link, handle_greeting, statement, 0, NULL) != IDEM_OK)
 		idem_postgres_fail(link, "out of memory");
 }
 

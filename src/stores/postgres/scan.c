@@ -6,9 +6,6 @@
 
 #define PAGE_CELLS 256
 #define SEARCH_BLOCKS "256"
-#define SELECT_DOUBTS(function)                                                                              \
-	"SELECT l.*, s FROM \"%1$s\".doubt_index_state() s "                                                 \
-	"LEFT JOIN \"%1$s\"." function "($1,$2,$3) l ON true ORDER BY 1, 2"
 
 /* A cursor begins with the last id that was read.  These flags follow it. */
 #define HAS_ID_AT IDEM_ID_LEN
@@ -140,8 +137,8 @@ static int
 send_list(struct link *link, const uint8_t *cursor)
 {
 	static const char all[] = "SELECT * FROM \"%s\".list($1,$2,$3)";
-	const char *doubts = link->shared->survey.has_index_steps ? SELECT_DOUBTS("page_doubts")
-	                                                          : SELECT_DOUBTS("list_doubts");
+	static const char doubts[] = "SELECT l.*, s FROM \"%1$s\".doubt_index_state() s "
+				     "LEFT JOIN \"%1$s\".page_doubts($1,$2,$3) l ON true ORDER BY 1, 2";
 	/* An empty scope or key comes before all others. */
 	size_t key_len = cursor[HAS_ID_AT] != 0 ? IDEM_ID_LEN / 2 : 0;
 	size_t scope_len = cursor[ONE_SCOPE_AT] != 0 ? IDEM_ID_LEN / 2 : key_len;
@@ -162,7 +159,7 @@ idem_postgres_page_send(struct batch *batch)
 	const uint8_t *cursor = page->scan->cursor;
 	int rc;
 
-	if (cursor[SCAN_MODE_AT] != SCAN_ALL && !batch->store->shared.survey.has_index)
+	if (cursor[SCAN_MODE_AT] != SCAN_ALL && !batch->store->shared.survey.may_use_index)
 		rc = idem_index_note_state(page->core, INDEX_DENIED);
 	else if (cursor[SCAN_MODE_AT] == SCAN_SEARCH)
 		rc = idem_postgres_send(&batch->link, listed,

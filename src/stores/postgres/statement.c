@@ -53,7 +53,7 @@ int
 idem_postgres_send(struct link *link, statement_ended *ended, const char *text, int count,
                    const struct parameter *parameters)
 {
-	char whole[4096]; /* with a long schema name, the statement of survey.c fills over half of this */
+	char whole[4096]; /* the longest statement, that of survey.c, fills less than half of this */
 	Oid types[COLUMNS + 1];
 	const char *values[COLUMNS + 1];
 	int lengths[COLUMNS + 1], formats[COLUMNS + 1];

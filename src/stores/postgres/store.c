@@ -78,8 +78,8 @@ static const struct protocol protocol = {
 	.watchers_size = sizeof(struct lock_watchers),
 	.payload_max = IDEM_POSTGRES_PAYLOAD_MAX,
 	.has_deadlines = true,
-	.index_cure = "the index of doubts cannot be used, so keys in doubt are found slowly: run \"idem "
-		      "init STORE --doubt-index --role ROLE\" as the schema's owner",
+	.index_cure = "the index of doubts cannot be used, so keys in doubt are found slowly: run idem init "
+		      "--role ROLE as the schema's owner",
 	.open = open_store,
 	.close = close_store,
 	.retire = idem_postgres_retire,
@@ -125,5 +125,7 @@ idem_postgres_usage(struct idem_store *base, struct idem_postgres_usage *ret_usa
 unsigned
 idem_postgres_schema_version(struct idem_store *base)
 {
-	return base->ops == &protocol.ops ? ((const struct postgres_store *)base)->shared.schema_version : 0;
+	const struct postgres_store *store = (const struct postgres_store *)base;
+
+	return base->ops == &protocol.ops && store->shared.has_worked ? SCHEMA_VERSION : 0;
 }

@@ -1,6 +1,6 @@
 /*
  * Asks the server about things that can change while a store is open: whether it has lost data, whether
- * responses can be recorded, and which optional functions the schema has.  Each new connection asks before
+ * responses can be recorded, and which functions the role may call.  Each new connection asks before
  * its first call.  After that, the store asks every few seconds.
  */
 #include <stdio.h>
@@ -11,46 +11,32 @@
 #include "internal.h"
 
 #define SURVEY_MS 4000
-/* A low estimate of how fast sync_doubts() reads the index.  The real speed is at least twice as high. */
-#define INDEX_BYTES_PER_MS 2048
 #define HALF_ID (IDEM_ID_LEN / 2)
 
 enum {
-	HAS_FAST_PATH,
+	MAY_USE_FAST_PATH,
 	CAN_RECORD,
 	FIRST_WITNESS,
 	STARTED = FIRST_WITNESS + WITNESSES,
 	TABLE_FILE,
-	HAS_INDEX,
-	HAS_SWAP_ONE,
-	HAS_INDEX_STEPS,
-	HAS_SWAP_MANY,
-	HAS_CLAIM_ONE,
-	INDEX_BYTES,
+	MAY_USE_INDEX,
 	FIELDS
 };
 
+#define MAY_CALL(function)                                                                                   \
+	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\"." function "'), 'EXECUTE')"
+#define MAY_CALL_FAST_PATH MAY_CALL("swap_one") " AND " MAY_CALL("swap_many") " AND " MAY_CALL("claim_one")
+
 static const char statement[] =
-	"SELECT pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_fast'), 'EXECUTE') "
+	"SELECT " MAY_CALL_FAST_PATH " "
 	"AND pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.=) 'read committed', "
 	"NOT EXISTS (SELECT FROM pg_catalog.pg_proc "
 	"WHERE oid OPERATOR(pg_catalog.=) pg_catalog.to_regproc('\"%1$s\".swap') "
 	"AND NOT pg_catalog.has_any_column_privilege(proowner, '\"%1$s\".cells', 'UPDATE')), "
 	"(SELECT tag FROM \"%1$s\".list($1, $2, 1)), "
 	"(SELECT tag FROM \"%1$s\".list($3, $4, 1)), "
-	"pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint, "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".sync_doubts'), 'EXECUTE'), "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_one'), 'EXECUTE'), "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), 'EXECUTE'), "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".swap_many'), 'EXECUTE'), "
-	"pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".claim_one'), 'EXECUTE'), "
-	/*
-         * Read the index's size only if check_index() needs it.  pg_relation_size() blocks while the table is
-         * locked, as during VACUUM FULL.
-         */
-	"CASE WHEN pg_catalog.has_function_privilege(pg_catalog.to_regproc('\"%1$s\".update_doubts'), "
-	"'EXECUTE') IS NOT TRUE "
-	"THEN pg_catalog.pg_relation_size(pg_catalog.to_regclass('\"%1$s\".doubt_keys')) END";
+	"pg_catalog.pg_postmaster_start_time(), "
+	"pg_catalog.pg_relation_filenode('\"%1$s\".cells')::bigint, " MAY_CALL("update_doubts");
 
 /* ---- lost data ---- */
 
@@ -131,36 +117,6 @@ check_data(struct link *link, const PGresult *result, int64_t started_us)
 
 /* ---- the answer ---- */
 
-/*
- * Decides whether the index of doubts can be used.  The SQL functions of Idem 0.4.0 read the whole index in
- * one statement, so they are not used once the index is so large that requests could time out.
- */
-static void
-check_index(struct postgres_shared *shared, const PGresult *result)
-{
-	int64_t bytes;
-	bool is_small = idem_postgres_get_int8(result, 0, INDEX_BYTES, &bytes) &&
-	                (uint64_t)bytes <= INDEX_BYTES_PER_MS * shared->core.options.timeout_ms;
-
-	shared->survey.has_index_steps = idem_postgres_is_true(result, 0, HAS_INDEX_STEPS);
-	shared->survey.has_index =
-		idem_postgres_is_true(result, 0, HAS_INDEX) && (shared->survey.has_index_steps || is_small);
-}
-
-static enum function
-find_last_usable(const PGresult *result)
-{
-	if (!idem_postgres_is_true(result, 0, HAS_FAST_PATH))
-		return FUNCTION_SWAP;
-	if (!idem_postgres_is_true(result, 0, HAS_SWAP_ONE))
-		return FUNCTION_SWAP_FAST;
-	if (!idem_postgres_is_true(result, 0, HAS_SWAP_MANY))
-		return FUNCTION_SWAP_ONE;
-	if (!idem_postgres_is_true(result, 0, HAS_CLAIM_ONE))
-		return FUNCTION_SWAP_MANY;
-	return FUNCTION_CLAIM_ONE;
-}
-
 /* Acts on the server's answer.  Returns false if this function has ended the link's connection. */
 static bool
 apply_answer(struct link *link, const PGresult *result)
@@ -177,8 +133,8 @@ apply_answer(struct link *link, const PGresult *result)
 		idem_postgres_fail(link, why);
 		return false;
 	}
-	link->shared->survey.last_usable = find_last_usable(result);
-	check_index(link->shared, result);
+	link->shared->survey.may_use_fast_path = idem_postgres_is_true(result, 0, MAY_USE_FAST_PATH);
+	link->shared->survey.may_use_index = idem_postgres_is_true(result, 0, MAY_USE_INDEX);
 	(void)idem_postgres_get_int8(result, 0, STARTED, &started_us);
 	check_data(link, result, started_us);
 	/*

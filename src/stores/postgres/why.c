@@ -97,6 +97,15 @@ idem_postgres_explain(const struct postgres_shared *shared, const PGresult *resu
 	}
 }
 
+void
+idem_postgres_explain_outdated(const char *schema, char *why, size_t cap)
+{
+	(void)snprintf(why, cap,
+	               "the schema \"%s\" is outdated: run idem init --upgrade as its owner; if your own SQL "
+	               "calls finish(), first add --print to see what must change",
+	               schema);
+}
+
 /* It recognizes the error by its text, so it works only if the server's messages are in English. */
 bool
 idem_postgres_is_at_limit(const char *message)

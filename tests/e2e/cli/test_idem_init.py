@@ -8,12 +8,11 @@ import uuid
 
 import pytest
 
-from harness.client import Http1, request
+from harness.client import request
 from harness.idem import Store, idem
 from harness.manual import find_text
 from harness.postgres import SCHEMA, postgres
 from harness.redis import redis
-from harness.wait import wait_until
 
 
 @pytest.fixture
@@ -66,73 +65,14 @@ def described_functions(schema):
         WHERE pronamespace = '{schema}'::regnamespace ORDER BY 1, 2""").replace(schema, "NAME")
 
 
-def make_version(schema, version, *more):
-    """The steps up to that version."""
-    with open(SCHEMA, encoding="ascii") as text:
-        steps = re.sub(r"\\ir postgres-(\d).sql", lambda step: f"\\i '{step_to(step[1])}'" * (int(step[1]) <= version), text.read())
-    postgres().psql("-v", "gateway=gateway", "-v", "schema=" + schema, *more, "-f", "-", input=steps)
-
-
-def step_to(version):
-    return SCHEMA.replace("schema.", f"postgres-{version}.")
-
-
-@pytest.mark.postgres_only
-def test_a_schema_of_version_1_is_refused_until_it_is_upgraded(schema):
-    make_version(schema, 1)
-    assert idem("init", owners(schema), code=1) == ""
-    assert "has version 1: add --upgrade to upgrade it to version 3" in idem.said
-    idem("list", "--store", postgres().uri(schema), code=3)
-    assert "has version 1, but this Idem supports versions 2 and 3: run idem init --upgrade" in idem.said
-    assert "from version 1 to 3" in idem("init", "--upgrade", owners(schema))
-    idem("stats", "--store", postgres().uri(schema))
-
-
-@pytest.mark.postgres_only
-@pytest.mark.parametrize("by", ["idem", "printed", "psql"])
-def test_a_schema_of_version_2_works_and_is_upgraded_under_a_running_gateway(guarded, tally, schema, by):
-    """Its owner is no superuser, and another role upgrades it."""
-    postgres().sql(f"CREATE ROLE {by}_maker; GRANT CREATE ON DATABASE postgres TO {by}_maker")
-    maker = ("-v", "service=service", "-c", f"SET ROLE {by}_maker")
-    make_version(schema, 2, *maker)
-    assert idem("init", owners(schema), "--service", "service") == f'the schema "{schema}" exists, version 2\n'
-    gateway = guarded("proxy_set_header Idempotency-Claim $idempotency_claim;",
-                      http=f"idempotency_store keys {postgres().uri(schema)} timeout=10s;")
-    first = request(gateway, "/a", "kept")
-    with Http1(gateway.port) as running:
-        running.send("/b?gate=g", "running")
-        claim, = wait_until(lambda: tally.seen("/b"))[0].header("Idempotency-Claim")
-        if by == "idem":
-            first_line, *_, last_line = idem("init", "--upgrade", owners(schema)).splitlines()
-            assert first_line == f'upgraded the schema "{schema}" from version 2 to 3'
-            assert last_line == f'the schema "{schema}" exists, version 3'
-        elif by == "psql":
-            postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3))
-        else:
-            postgres().psql("-f", "-", input=idem("init", "--print", "--upgrade", owners(schema)))
-        assert postgres().sql(f"SET ROLE service; SELECT {schema}.finish('{claim}', 201, NULL, 'paid')") == "t"
-        tally.open("g")
-        assert running.read().body == b"paid"
-    again = request(gateway, "/a", "kept")
-    assert again.replayed and again.same_as(first)
-    new = schema[:-4] + "new1"
-    make_version(new, 3, *maker)
-    described = [described_functions(name) for name in (schema, new)]
-    postgres().sql(f"DROP SCHEMA {new} CASCADE")
-    assert described[0] == described[1]
-    assert request(gateway, "/a", "key").status == 200 and request(gateway, "/a", "key").replayed
-
-
 @pytest.mark.postgres_only
 def test_an_upgrade_is_made_once_and_as_a_whole(schema):
-    make_version(schema, 1)
+    postgres().make_schema(schema, 1)
     idem("init", "--upgrade", "--service", "nobody_at_all", owners(schema), code=3)
     assert 'role "nobody_at_all" does not exist' in idem.said
     assert postgres().sql(f"SELECT {schema}.schema_version()") == "1"
     idem("init", "--upgrade", owners(schema))
     assert idem("init", "--upgrade", owners(schema)) == f'the schema "{schema}" exists, version 3\n'
-    failed = postgres().psql("-1", "-v", "schema=" + schema, "-f", step_to(3), check=False)
-    assert failed == "" and postgres().sql(f"SELECT {schema}.schema_version()") == "3"
 
 
 @pytest.mark.postgres_only
@@ -153,7 +93,7 @@ def test_what_is_something_else_stays_as_it_is(schema):
     assert "is not Idem's: choose another name with ?schema=NAME" in idem.said
     postgres().sql(f"CREATE FUNCTION {schema}.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 99'")
     idem("init", owners(schema), code=1)
-    assert "has version 99, but this Idem supports versions 2 and 3" in idem.said
+    assert "has version 99, but this Idem needs version 3" in idem.said
     assert postgres().sql(f"SELECT count(*) FROM pg_class WHERE relnamespace = '{schema}'::regnamespace") == "0"
 
 

@@ -39,8 +39,7 @@ def describe(schema):
         FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = '{schema}' ORDER BY 1""").replace(schema, "NAME")
 
 
-@pytest.mark.parametrize(("version", "words"), [
-    (None, ""), (None, "--schema-version 2"), (3, ""), (2, ""), (2, "--upgrade"), (2, "--fast-path"), (2, "--doubt-index")])
+@pytest.mark.parametrize(("version", "words"), [(None, ""), (3, ""), (3, "--upgrade"), (2, "--upgrade")])
 def test_it_gives_the_functions_and_grants_of_init_and_can_be_repeated(schema, version, words):
     if version:
         for name in (schema, f"{schema}_live"):
@@ -82,7 +81,7 @@ def test_a_schema_that_does_not_fit_is_refused(schema, migration):
         migration.execute(f"CREATE SCHEMA {schema}; {statement(schema)}")
     migration.connection.rollback()
     postgres().make_schema(schema, 1)
-    with pytest.raises(psycopg2.Error, match="older than version 2: run init --upgrade"):
+    with pytest.raises(psycopg2.Error, match="is outdated: run init --upgrade"):
         migration.execute(statement(schema))
 
 

@@ -19,6 +19,7 @@ from .ports import free_port
 from .wait import wait_until
 
 SCHEMA = os.path.join(os.path.dirname(__file__), "..", "..", "..", "src", "stores", "postgres", "schema.sql")
+OLDER = pathlib.Path(__file__).with_name("postgres_older.sql")
 
 # Debian has a directory for each version, and none of them in PATH. What is there of psql begins with a search for the
 # right one, which takes longer than a statement. IDEM_POSTGRES names another directory.
@@ -37,10 +38,6 @@ BEGIN
 END $$;
 CREATE TRIGGER is_full BEFORE INSERT ON {schema}.cells FOR EACH ROW EXECUTE FUNCTION {schema}.full();
 """
-
-
-def step_to(version):
-    return SCHEMA.replace("schema.", f"postgres-{version}.")
 
 
 def place():
@@ -152,10 +149,13 @@ class Postgres:
         self.schemas.add(schema)
 
     def make_schema(self, schema, version, *words):
-        """Runs the steps up to that version; words: for psql."""
-        steps = re.sub(r"\\ir postgres-(\d).sql", lambda step: f"\\i '{step_to(step[1])}'" * (int(step[1]) <= version),
-                       pathlib.Path(SCHEMA).read_text("ascii"))
-        self.psql("-v", "gateway=gateway", "-v", "schema=" + schema, *words, "-f", "-", input=steps)
+        """words: for psql. A schema before version 3 is only good for a refusal or an upgrade."""
+        self.psql("-v", "gateway=gateway", "-v", "schema=" + schema, *words, "-f", SCHEMA)
+        if version < 3:
+            self.downgrade(schema, version, *words)
+
+    def downgrade(self, schema, version, *words):
+        self.psql("-1", "-v", "schema=" + schema, "-v", f"version={version}", *words, "-f", OLDER)
 
     def locking(self, table):
         return self.holding(f"LOCK {table}")

@@ -19,11 +19,12 @@ from harness.stores import STORE
 from harness.tools import store_path, tool
 from harness.wait import wait_until
 
-RELEASED_ACL = """~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish +subscribe
+ACL_WITHOUT_INDEX = """~idem:* &idem:* -@all +eval +evalsha +exists +getrange +set +del +pttl +pexpire +setrange +time +publish +subscribe
     +unsubscribe +ping +wait +info +select +asking +scan +cluster|slots +cluster|nodes +cluster|info""".split()
+INDEX_RIGHTS = "EXECUTE ON FUNCTION idem.doubt_index_state, idem.search_doubts, idem.update_doubts, idem.page_doubts"
 # The status page's own scan of all keys does not get through so many in time.
 LARGE = {"redis": 5000, "postgres": 100000}.get(STORE, 500000)
-SETUPS = {"redis": ["cluster", "sentinel", "sharding"], "postgres": ["schema-2", "pooler"]}.get(STORE, [])
+SETUPS = {"redis": ["cluster", "sentinel", "sharding"], "postgres": ["pooler"]}.get(STORE, [])
 LEASE = 3
 
 
@@ -55,15 +56,15 @@ class Site:
         self.server = self.own(Redis())
         if setup in ("sharding", "no-scan"):
             self.server = self.own(Sharding(self.server, self.own(Redis()), scans=setup == "sharding"))
-        if setup == "released":
-            self.server.cli("ACL", "SETUSER", "gateway", "on", ">secret", *RELEASED_ACL)
-        return f"redis://{'gateway:secret@' * (setup == 'released')}127.0.0.1:{self.server.port}"
+        if setup == "denied":
+            self.server.cli("ACL", "SETUSER", "gateway", "on", ">secret", *ACL_WITHOUT_INDEX)
+        return f"redis://{'gateway:secret@' * (setup == 'denied')}127.0.0.1:{self.server.port}"
 
     def start_postgres(self, setup):
         self.server = self.own(Postgres("shared_buffers=128MB"))
-        self.server.need("idem", version=2 if setup in ("schema-2", "released") else 3)
-        if setup == "schema-2":
-            idem("init", "--doubt-index", self.server.uri("idem", "owner"))
+        self.server.need("idem")
+        if setup == "denied":
+            self.server.sql(f"REVOKE {INDEX_RIGHTS} FROM gateway")
         return f"postgres://gateway@127.0.0.1:{(self.own(Pooler(self.server)) if setup == 'pooler' else self.server).port}/postgres"
 
     def gateway(self, workers=1):
@@ -85,7 +86,7 @@ class Site:
                    else self.server.sql("SELECT count(*) FROM idem.doubt_heartbeats"))
 
     def drop_ids(self):
-        """The index is as if a version before 0.4 had left the doubts."""
+        """The index is as if a writer without the rights for it had left the doubts."""
         if STORE == "redis":
             self.server.cli("ZREMRANGEBYSCORE", "idem:doubts", "-inf", "(0")
         else:
@@ -164,39 +165,20 @@ def add_indexed_doubts(server, count):
         INSERT INTO idem.doubt_index (expires, built) VALUES (now() + '5 minutes', now())""")
 
 
-def go_back_to_0_4_0(server):
-    server.sql("DROP FUNCTION IF EXISTS idem.update_doubts, idem.page_doubts")
-
-
 @pytest.mark.slow
 @pytest.mark.postgres_only
 def test_one_call_checks_one_page_of_the_index(site_with):
     site = site_with()
     add_indexed_doubts(site.server, 1000)
     site.server.sql("DELETE FROM idem.cells WHERE key NOT IN (SELECT key FROM idem.cells ORDER BY key DESC LIMIT 3)")
-    for function in ("update_doubts", "sync_doubts"):  # today's gateway, and one of 0.4.0 beside it
-        site.server.sql(f"SELECT idem.{function}('a', false, false, 'offer', 0, '')")
+    site.server.sql("SELECT idem.update_doubts('a', false, false, 'offer', 0, '')")
     assert site.server.sql("SELECT count(*) FROM idem.page_doubts('', '', 100)") == "100" and site.indexed() == 900
     assert "3 keys are in doubt" in idem("doctor", site.uri, code=None) and site.indexed() == 3
 
 
-@pytest.mark.slow
-@pytest.mark.postgres_only
-def test_the_index_of_0_4_0_works_and_the_commands_say_how_to_update_it(site_with):
-    site = site_with()
-    owner = site.server.uri("idem", "owner")
-    go_back_to_0_4_0(site.server)
-    leave_doubts(site.gateway(), 110)
-    wait_until(lambda: site.indexed() == 110)
-    for said in (idem("doctor", site.uri, code=None), idem("init", site.uri, "--doubt-index"), idem("init", owner, "--role", "gateway")):
-        assert "an older index of doubts" in said
-    assert "older index" not in idem("init", owner, "--doubt-index") + idem("doctor", site.uri, code=None)
-    assert site.server.sql("SET ROLE gateway; SELECT count(*) FROM idem.page_doubts('', '', 256)") == "110"
-
-
 @pytest.mark.sweep
 @pytest.mark.postgres_only
-@pytest.mark.parametrize("index", ["current", "lost", "of 0.4.0"])
+@pytest.mark.parametrize("index", ["current", "lost"])
 def test_a_large_index_is_counted_and_emptied_while_one_connection_serves_requests(site_with, guarded, index):
     def serve_until(condition):
         deadline = time.monotonic() + 180
@@ -214,13 +196,7 @@ def test_a_large_index_is_counted_and_emptied_while_one_connection_serves_reques
     add_indexed_doubts(site.server, 300000)
     if index == "lost":
         site.server.sql("TRUNCATE idem.doubt_keys, idem.doubt_index")
-    if index == "of 0.4.0":
-        go_back_to_0_4_0(site.server)
     gateway = guarded("", LOCATION, workers=1, http=f"idempotency_store keys {site.uri}?connections=1 timeout=1s;")
-    if index == "of 0.4.0":
-        serve_until(lambda: "--doubt-index" in gateway.log())
-        assert not store(gateway)["doubts"]["exact"]
-        idem("init", "--doubt-index", site.server.uri("idem", "owner"))
     serve_until(lambda: shows(300000))
     if index == "current":
         site.server.sql("DELETE FROM idem.cells WHERE state = 'doubt'")
@@ -322,12 +298,11 @@ def test_a_gateway_that_could_not_add_its_doubts_does_not_call_its_count_exact(s
     site = site_with()
     site.server.sql("INSERT INTO idem.doubt_index (expires, built) VALUES ('infinity', now())")
     site.server.sql("ALTER TABLE idem.doubt_heartbeats ADD CHECK (process <> 'missed')")  # so it cannot ask for a search
-    functions = "EXECUTE ON FUNCTION idem.doubt_index_state, idem.sync_doubts, idem.search_doubts, idem.list_doubts"
-    site.server.sql(f"REVOKE {functions} FROM gateway")
+    site.server.sql(f"REVOKE {INDEX_RIGHTS} FROM gateway")
     (gateway,) = site.start(1)
     wait_until(lambda: "cannot be used" in gateway.log(), 60)
     leave_doubts(gateway, 3)
-    site.server.sql(f"GRANT {functions} TO gateway")
+    site.server.sql(f"GRANT {INDEX_RIGHTS} TO gateway")
     wait_until(lambda: "cannot update the index" in gateway.log(), 90)
     wait_until(lambda: settle(1) or "cannot be used" not in str(store(gateway)["doubts"]["advice"]))
     assert "may lack keys" in str(store(gateway)["doubts"]["advice"])
@@ -390,7 +365,6 @@ def test_a_failover_of_the_index_causes_a_search(site_with):
     leave_doubts(gateway, 60)
     wait_for_doubts([gateway], {"reset": 60})
     master = site.server.holder("idem:doubts")
-    master.cli("ZADD", "idem:doubts", str(2 ** 51), "next-search")  # none is planned
     master.cli("ZREMRANGEBYSCORE", "idem:doubts", "-inf", "(0")  # as if the replica had missed them
     replica = next(each for each in site.server.servers if f"master_port:{master.port}" in each.cli("INFO", "replication"))
     replica.cli("CLUSTER", "FAILOVER")
@@ -420,17 +394,16 @@ def test_a_lost_index_is_built_again_and_drops_finished_keys(site_with):
 
 @pytest.mark.waits
 @pytest.mark.server_only
-@pytest.mark.parametrize("keys", [0, 100000], ids=["by the patrol", "by another search"])
-def test_doubts_that_nobody_has_added_are_found(site_with, keys):
+def test_doubts_that_nobody_has_added_are_found(site_with):
     site = site_with()
-    (gateway,) = site.start(1, keys)
+    (gateway,) = site.start(1, 0)
     wait_for_doubts([gateway], {})
     leave_doubts(gateway, 60)
     wait_until(lambda: site.indexed() == 60)
     site.drop_ids()
 
     def are_found():
-        request(gateway, "/a", secrets.token_hex(8))  # an idle gateway repeats no search
+        request(gateway, "/a", secrets.token_hex(8))  # an idle gateway patrols more slowly
         settle(0.5)
         return site.indexed() >= 60
 
@@ -440,10 +413,10 @@ def test_doubts_that_nobody_has_added_are_found(site_with, keys):
 @pytest.mark.waits
 @pytest.mark.server_only
 def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_with):
-    site = site_with("released")
+    site = site_with("denied")
     first, second = site.start(2)
     leave_doubts(first, 3)
-    cure = "+zadd +zrem +zscore +zrangebyscore +zremrangebyscore" if STORE == "redis" else "idem init STORE --doubt-index"
+    cure = "+zadd +zrem +zscore +zrangebyscore +zremrangebyscore" if STORE == "redis" else "run idem init --role ROLE"
     wait_until(lambda: cure in first.log())
     wait_for_doubts([first], {"reset": 3}, exact=False)
     assert cure in store(first)["doubts"]["advice"] and cure in idem("doctor", site.uri, code=None)
@@ -452,7 +425,7 @@ def test_without_the_index_the_log_the_status_and_doctor_say_what_to_add(site_wi
         assert "\nz" not in site.server.cli("ACL", "LOG")
         site.server.cli("ACL", "SETUSER", "gateway", *cure.split())
     else:
-        assert "added the index of doubts" in idem("init", "--doubt-index", site.server.uri("idem", "owner"))
+        idem("init", "--role", "gateway", site.server.uri("idem", "owner"))
     wait_for_doubts([first, second], {"reset": 3})
     report = idem("doctor", site.uri, code=None)
     assert store(first)["doubts"]["advice"] is None and cure not in report and "3 keys are in doubt with cause reset" in report

@@ -112,7 +112,7 @@ def test_schema_public_keeps_its_meaning_where_it_holds_the_keys(database, gatew
     database.sql("DROP SCHEMA public")
     database.need("public")
     assert 'the schema "public" exists' in idem("init", database.uri("public", "owner"))
-    assert 'search_path = "public"' in idem("init", "--print", "--fast-path", database.uri("public", "owner"))
+    assert 'search_path = "public"' in idem("init", "--print", "--upgrade", database.uri("public", "owner"))
     gateway = gateway_for(database.uri("public"))
     assert request(gateway, "/charges?status=201", key).status == 201
     assert database.cells("public") and not database.cells("idem")

@@ -1,4 +1,4 @@
-"""The optional fast path of PostgreSQL's schema: it does what swap() does, and comes and goes under running gateways."""
+"""The fast path of PostgreSQL's schema: it does what swap() does, or leaves the step to swap()."""
 import itertools
 import os
 import random
@@ -10,11 +10,10 @@ import pytest
 from harness.client import request
 from harness.idem import idem
 from harness.load import PatientLoad
-from harness.postgres import SCHEMA, Postgres
+from harness.postgres import Postgres
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.postgres_only
-VERSIONS = pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.slow), 3])
 BATCHES = pytest.mark.parametrize("function", ["swap_fast", "swap_many"])
 ALL = "idem.swap_fast, idem.swap_one, idem.swap_many, idem.claim_one"
 
@@ -50,13 +49,13 @@ ARRAYS = "scope key expect tag state attempt lease_ms retain_ms fingerprint payl
 ANSWER = "outcome, tag, state, attempt, lease_ms, retain_ms, fingerprint, payload"
 
 
-def every_step(version):
+def every_step():
     """SQL for a table "steps" with each kind of step for each kind of cell, and for those cells in the schemas a and b."""
     rows, cells = [], []
     for n, (name, expect, state, want, same, late) in enumerate(itertools.product(
             CELLS, ["NULL", CLAIMED, RENEWED, FOREIGN], ["locked", "stored", "doubt", "absent"], *[[True, False]] * 3), 1):
         cell, key = CELLS[name], f"decode(md5('{n}'), 'hex')"
-        if (version == 2 and cell and cell[4]) or (late and (state != "locked" or (cell and cell[0] == "stored"))):
+        if late and (state != "locked" or (cell and cell[0] == "stored")):
             continue
         rows.append(f"('{name}', {key}, {expect}, '{state}', {want}, sha256('{same}'), {late})")
         for schema in "ab" if cell else "":
@@ -81,25 +80,23 @@ def call(function, where="true"):
 
 
 @pytest.mark.slow
-@VERSIONS
 @BATCHES
-def test_the_fast_path_does_what_swap_does_or_nothing(server, version, function):
+def test_the_fast_path_does_what_swap_does_or_nothing(server, function):
     for schema in "ab":
-        server.need(schema, version=version)
-        idem("init", "--fast-path", server.uri(schema, "owner"))
-    server.sql(every_step(version))
+        server.need(schema)
+    server.sql(every_step())
     server.sql(f"""CREATE TABLE expected AS SELECT number, {ANSWER} FROM {call('a.swap')};
         CREATE TABLE fast AS SELECT number, {ANSWER} FROM {call('b.' + function)};
         SELECT FROM {call('b.swap', 'number NOT IN (SELECT number FROM fast)')}""")
     assert server.sql("TABLE fast EXCEPT ALL TABLE expected") == ""
     columns = "key, state, tag, fingerprint, attempt, lease_ms, retain_ms, expires - written, look_at > now(), waited, payload"
-    for query in [f"SELECT {columns} FROM %s.cells", "SELECT key, claim_tag, tag, waited FROM %s.leases"][:version - 1]:
+    for query in [f"SELECT {columns} FROM %s.cells", "SELECT key, claim_tag, tag, waited FROM %s.leases"]:
         assert server.sql(query % "a" + " ORDER BY key") == server.sql(query % "b" + " ORDER BY key")
     done = server.sql("SELECT DISTINCT cell, outcome FROM fast JOIN steps USING (number) WHERE expect IS NOT NULL OR outcome = 1")
     assert set(done.splitlines()) == {"none|1", "claimed|1", "stored|0", "finished|0"}
 
 
-def compare_step_by_step(server, version):
+def compare_step_by_step(server):
     """Gives each step to a.swap_fast() and b.swap_one(), and a declined one to swap(). Returns the outcomes of swap_one()."""
     def arguments(form, but="wait"):
         return ", ".join(form % name for name in ARRAYS if name != but) + ", 1000"
@@ -114,7 +111,7 @@ def compare_step_by_step(server, version):
     server.sql("".join(f"CREATE TABLE {s}.answers (step bigint, LIKE {s}.swapped_one); CREATE TABLE {s}.history (step bigint, cell text);"
                        for s in "ab") + f"DO $$ DECLARE s steps; BEGIN FOR s IN TABLE steps ORDER BY number LOOP {steps} END LOOP; END $$")
     for query in [f"SELECT step, number, at >= written, at IS NULL, {ANSWER} FROM %s.answers", "TABLE %s.history",
-                  "SELECT key, claim_tag, tag, waited FROM %s.leases"][:version]:
+                  "SELECT key, claim_tag, tag, waited FROM %s.leases"]:
         batch, scalar = query % "a", query % "b"
         assert server.sql(f"({batch} EXCEPT ALL {scalar}) UNION ALL ({scalar} EXCEPT ALL {batch}) ORDER BY 1 LIMIT 4") == ""
     return set(server.sql("SELECT DISTINCT outcome, expect IS NULL FROM b.answers a JOIN steps s ON s.number = a.step").split())
@@ -132,23 +129,19 @@ def random_steps(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.sweep), 3])
-def test_swap_one_does_what_swap_fast_does(server, version):
+def test_swap_one_does_what_swap_fast_does(server):
     for schema in "ab":
-        server.need(schema, version=version)
-        idem("init", "--fast-path", server.uri(schema, "owner"))
-    server.sql(every_step(version) + random_steps(os.environ.get("IDEM_TEST_SEED", "1")))
-    assert compare_step_by_step(server, version) == {"0|t", "0|f", "1|t", "1|f"}
-    assert server.sql("SELECT DISTINCT is_version_3 FROM b.answers") == "ft"[version == 3]
+        server.need(schema)
+    server.sql(every_step() + random_steps(os.environ.get("IDEM_TEST_SEED", "1")))
+    assert compare_step_by_step(server) == {"0|t", "0|f", "1|t", "1|f"}
+    assert server.sql("SELECT DISTINCT is_version_3 FROM b.answers") == "t"
 
 
 @pytest.mark.slow
-@VERSIONS
-def test_claim_one_answers_as_swap_one_does(server, version):
+def test_claim_one_answers_as_swap_one_does(server):
     for schema in "ab":
-        server.need(schema, version=version)
-        idem("init", "--fast-path", server.uri(schema, "owner"))
-    server.sql(every_step(version))
+        server.need(schema)
+    server.sql(every_step())
     cell = "s.attempt, s.lease_ms, s.retain_ms, s.fingerprint, s.payload, s.want, s.not_after"
     expected, found = (server.sql(f"""SELECT {ANSWER}, is_version_3 FROM (
             SELECT f.* FROM steps s, {function} f WHERE s.expect IS NULL AND s.state = 'locked' ORDER BY s.number) answers""") for function in [
@@ -197,95 +190,28 @@ def test_of_several_steps_for_one_key_one_is_written(server, function):
     assert server.sql(written) == "1"
 
 
-def fast_calls(server, names="swap_fast|swap_one|swap_many|claim_one"):
-    return int(server.sql(f"SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname ~ '{names}'"))
-
-
-def all_else(server):
-    return server.sql("""SELECT oid, xmin, pg_get_functiondef(oid), proacl FROM pg_proc
-        WHERE pronamespace = 'idem'::regnamespace AND proname NOT IN ('swap_fast', 'swap_one', 'swap_many', 'claim_one') ORDER BY oid""")
+def fast_calls(server):
+    return int(server.sql("SELECT coalesce(sum(calls), 0) FROM pg_stat_user_functions WHERE funcname ~ 'swap_one|swap_many|claim_one'"))
 
 
 @pytest.mark.slow
-@VERSIONS
-def test_the_fast_path_comes_and_goes_under_load(guarded, tally, server, version):
-    server.need("idem", version=version)
-    server.sql(f"DROP FUNCTION IF EXISTS {ALL}")
-    before, owner = all_else(server), server.uri("idem", "owner")
-    assert "lacks the optional fast path: idem init STORE --fast-path" in idem("doctor", server.uri("idem"), code=None)
+def test_the_right_to_the_fast_path_comes_and_goes_under_load(guarded, tally, server):
+    server.need("idem")
+    server.sql(f"REVOKE ALL ON FUNCTION {ALL} FROM gateway")
     gateways = [guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;") for _ in range(2)]
     load = PatientLoad(gateways, clients=4)
     load.go_on()
-    assert "added the fast path" in idem("init", "--fast-path", owner)
-    assert "added the fast path" not in idem("init", "--fast-path", owner)
-    assert all_else(server) == before and server.sql("SELECT idem.schema_version()") == str(version)
+    idem("init", "--role", "gateway", server.uri("idem", "owner"))
     wait_until(lambda: fast_calls(server) > 100, 30)
-    idem("init", "--upgrade", owner)
-    load.go_on()
-    server.sql(f"DROP FUNCTION {ALL}")
+    server.sql(f"REVOKE ALL ON FUNCTION {ALL} FROM gateway")
     load.go_on()
     load.end(tally)
     assert load.refused == 0 and not any(re.search("swap_(fast|one|many)|claim_one", gateway.log()) for gateway in gateways)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("by", ["upgrade", "printed", "psql"])
-def test_the_fast_path_gets_the_owner_and_the_rights_of_swap(server, by):
-    server.sql("CREATE ROLE maker; CREATE ROLE later; GRANT CREATE ON DATABASE postgres TO maker")
-    server.psql("-v", "gateway=gateway", "-v", "service=service", "-c", "SET ROLE maker", "-f", SCHEMA)
-    server.sql(f"DROP FUNCTION {ALL}")
-    owner = server.uri("idem", "owner")
-    if by == "upgrade":
-        idem("init", "--upgrade", owner)
-    elif by == "printed":
-        server.sql(idem("init", "--print", "--fast-path", owner))
-    else:
-        server.psql("-1", "-f", SCHEMA.replace("schema.sql", "postgres-fast.sql"))
-    idem("init", "--role", "later", owner)
-    for name in ("swap", "swap_fast", "swap_one", "swap_many", "claim_one"):
-        assert server.sql(f"SELECT proowner::regrole, proacl FROM pg_proc WHERE proname = '{name}'") == "maker|{maker=X/maker,gateway=X/maker,later=X/maker}"
-
-
-def test_a_role_that_an_older_idem_has_granted_does_without_it(guarded, server, key):
+def test_a_step_that_fails_in_the_fast_path_is_repeated_without_it(guarded, server, key):
     server.need("idem")
-    server.sql("REVOKE ALL ON FUNCTION idem.swap_fast FROM gateway")
-    gateway = guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=5s;")
-    assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
-    assert "permission denied" not in gateway.log()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("loss, cure", [("DROP FUNCTION idem.swap_one", ["--fast-path"]),
-                                        ("REVOKE ALL ON FUNCTION idem.swap_one FROM gateway", ["--role", "gateway"])], ids=["0.3", "denied"])
-def test_gateways_work_without_swap_one_and_the_commands_say_how_to_get_it(guarded, server, loss, cure):
-    def works(gateway, key):
-        assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed
-        assert "swap_one" not in gateway.log()
-
-    server.need("idem")
-    uri, owner = server.uri("idem"), server.uri("idem", "owner")
-    gateway = guarded(http=f"idempotency_store keys {uri} timeout=10s;", workers=1)
-    works(gateway, "with")
-    server.sql(loss)
-    works(gateway, "without")
-    gateway.stop()  # A session reports its calls when it ends.
-    wait_until(lambda: fast_calls(server, "swap_fast") == 3)  # of six steps
-    for command in ("init", "doctor"):
-        assert f"idem init STORE {cure[0]}" in idem(command, uri, code=None)
-    for option in ("--fast-path", "--upgrade"):
-        assert f"idem init STORE {cure[0]}" in idem("init", uri, option)
-    idem("init", owner, "--role", "gateway")
-    idem("init", owner, *cure)
-    assert "fast path" not in idem("init", uri) + idem("doctor", uri, code=None)
-
-
-@pytest.mark.parametrize("function", ["swap_fast", "swap_one"])
-def test_a_step_that_fails_in_the_fast_path_is_repeated_without_it(guarded, server, key, function):
-    """A call that races with DROP FUNCTION can fail with this error."""
-    server.need("idem")
-    if function == "swap_fast":
-        server.sql("DROP FUNCTION idem.swap_one")
-    definition = server.sql(f"SELECT pg_get_functiondef('idem.{function}'::regproc)")
+    definition = server.sql("SELECT pg_get_functiondef('idem.swap_one'::regproc)")
     server.sql(definition.replace("BEGIN", "BEGIN RAISE internal_error USING MESSAGE = 'cache lookup failed';", 1))
     gateway = guarded(http=f"idempotency_store keys {server.uri('idem')} timeout=10s;")
     assert request(gateway, "/a", key).status == 200 and request(gateway, "/a", key).replayed

@@ -73,7 +73,7 @@ def test_nothing_is_left_in_a_pooled_session(served, tally, key, server, pooled)
         return after == before
 
     for words in (["init", new, "--role", "gateway"], ["init", uri, "--role", "gateway", "--service", "service"],
-                  ["init", uri, "--role", "nobody_at_all"], ["init", old, "--fast-path"], ["init", old, "--upgrade"],
+                  ["init", uri, "--role", "nobody_at_all"], ["init", old, "--upgrade"],
                   ["doctor", uri], *([command, "--store", uri] for command in ("list", "stats", "verify"))):
         assert any(keeps_session(words) for _ in range(5)), words
     before = pooler.sql(SESSION)
@@ -301,8 +301,8 @@ def test_a_database_owner_who_is_no_superuser_sets_it_up_through_a_pooler(served
     uri = uri_of(pooled(server, user="renter"), who="renter", more="?schema=rented")
     idem("init", uri, "--role", "gateway")
     server.sql("DROP FUNCTION rented.swap_fast")
+    assert "upgraded" in idem("init", uri, "--upgrade")
     gateway = served(uri_of(pooled(server), more="?schema=rented"))
-    assert "added the fast path" in idem("init", uri, "--fast-path")
     works(gateway, tally, key)
     assert "cannot" not in gateway.log() and "problem " not in idem("doctor", uri, code=None)
 

@@ -228,19 +228,15 @@ def test_a_pin_shares_the_commit_of_its_claim(guarded, server, tmp_path, way):
         assert shares_a_commit(server, start(guarded, uri))
 
 
-@pytest.mark.parametrize("loss, cure", [("DROP FUNCTION {}", ["--fast-path"]), ("REVOKE ALL ON FUNCTION {} FROM gateway", ["--role", "gateway"])],
-                         ids=["0.5", "denied"])
-def test_gateways_work_without_riders_and_the_commands_say_how_to_get_them(guarded, server, loss, cure):
+def test_gateways_work_without_the_right_to_riders_and_the_commands_say_how_to_get_it(guarded, server):
     uri, owner = server.uri(SCHEMA), server.uri(SCHEMA, "owner")
     running = start(guarded, uri)
-    server.sql(loss.format(f"{SCHEMA}.swap_many, {SCHEMA}.claim_one"))
+    server.sql(f"REVOKE ALL ON FUNCTION {SCHEMA}.swap_many, {SCHEMA}.claim_one FROM gateway")
     for gateway in running, start(guarded, uri):
         assert not shares_a_commit(server, gateway) and not re.search("swap_many|claim_one", gateway.log())
-    for words in ["init"], ["init", "--fast-path"], ["init", "--upgrade"]:
-        assert f"idem init STORE {cure[0]}" in idem(*words, uri)
-    assert f"idem init STORE {cure[0]}" in idem("doctor", uri, code=None)
+    for command in ("init", "doctor"):
+        assert "may not use the fast path: run init --role ROLE" in idem(command, uri, code=None)
     idem("init", owner, "--role", "gateway")
-    idem("init", owner, *cure)
     assert "fast path" not in idem("init", uri) + idem("doctor", uri, code=None)
     assert shares_a_commit(server, start(guarded, uri))
 

@@ -1,15 +1,18 @@
-"""Schemas 2 and 3 are both supported, and each keeps the behaviour that it was released with."""
+"""PostgreSQL has one schema. Every older one is refused until it is upgraded."""
 import contextlib
 import pathlib
+import shutil
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
 import pytest
 
-from harness.client import Http1, request
-from harness.gateway import NGINX
+from harness.client import request
+from harness.gateway import MODULE, NGINX
 from harness.idem import idem
-from harness.postgres import postgres
+from harness.ports import free_port
+from harness.postgres import SCHEMA, postgres
 from harness.service import Service
 from harness.status import LOCATION, status
 from harness.wait import wait_until
@@ -22,6 +25,33 @@ FUNCTIONS = r"""SELECT proname || '(' || oidvectortypes(proargtypes) || ') ' || 
         regexp_replace(regexp_replace(prosrc, '--[^\n]*', '', 'g'), '\s+', ' ', 'g'), pg_get_function_arguments(oid),
         pg_get_function_result(oid), provolatile, proisstrict, prosecdef, replace(proconfig::text, current_schema(), ''))), 16)
     FROM pg_proc WHERE pronamespace = current_schema()::regnamespace ORDER BY 1"""
+CATALOG = """SET search_path = {schema};
+    SELECT pg_get_functiondef(oid), proowner::regrole, ARRAY(SELECT unnest(coalesce(proacl, acldefault('f', proowner)))::text ORDER BY 1)
+    FROM pg_proc WHERE pronamespace = '{schema}'::regnamespace ORDER BY 1;
+    SELECT relname, relkind, relpersistence, reloptions, relowner::regrole, relacl, pg_get_viewdef(c.oid), pg_get_indexdef(c.oid),
+        ARRAY(SELECT (attname, format_type(atttypid, atttypmod), attnotnull) FROM pg_attribute WHERE attrelid = c.oid ORDER BY attnum),
+        ARRAY(SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = c.oid ORDER BY 1),
+        ARRAY(SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = c.oid ORDER BY 1)
+    FROM pg_class c WHERE relnamespace = '{schema}'::regnamespace ORDER BY 1;
+    SELECT nspacl FROM pg_namespace WHERE nspname = '{schema}'"""
+
+# Each older schema is a version, or what version 3 lacked.
+NO_RIDERS = "DROP FUNCTION swap_many, claim_one;"
+NO_INDEX_PAGES = "DROP FUNCTION update_doubts, page_doubts;"
+NO_SWAP_ONE = NO_RIDERS + "DROP TYPE swapped_one CASCADE;"
+NO_INDEX = NO_INDEX_PAGES + """DROP FUNCTION doubt_index_state, sync_doubts, search_doubts, list_doubts;
+    DROP TABLE doubt_keys, doubt_heartbeats, doubt_index;"""
+OLDER = {
+    "version 2": 2,
+    "version 1": 1,
+    "no riders": NO_RIDERS,
+    "no riders and no index pages": NO_RIDERS + NO_INDEX_PAGES,
+    "only swap_fast": NO_SWAP_ONE + NO_INDEX,
+    "neither fast path nor index": NO_SWAP_ONE + NO_INDEX + "DROP FUNCTION swap_fast;",
+    "no swap_fast": "DROP FUNCTION swap_fast;",
+    "no index": NO_INDEX,
+}
+REFUSAL = "is outdated: run idem init --upgrade as its owner"
 
 
 @pytest.fixture
@@ -30,11 +60,26 @@ def service():
     backend.schema = "made_" + uuid.uuid4().hex
     yield backend
     backend.close()
-    postgres().sql(f"DROP SCHEMA IF EXISTS {backend.schema} CASCADE")
+    postgres().sql(f"DROP SCHEMA IF EXISTS {backend.schema}, {backend.schema}_new CASCADE")
 
 
 def init(service, *words, **more):
     return idem("init", postgres().uri(service.schema, "owner"), *words, **more)
+
+
+def create(service):
+    init(service, "--role", "gateway", "--service", "service")
+
+
+def degrade(schema, older, *words):
+    if isinstance(OLDER[older], int):
+        postgres().downgrade(schema, OLDER[older], *words)
+    else:
+        postgres().sql(f"SET search_path = {schema}; {OLDER[older]}")
+
+
+def catalog(schema):
+    return postgres().sql(CATALOG.format(schema=schema)).replace(schema, "NAME")
 
 
 def version_of(service):
@@ -42,61 +87,30 @@ def version_of(service):
 
 
 @pytest.fixture
-def gateway_on(nginx, service):
-    def start(version, http=""):
-        init(service, "--schema-version", str(version), "--role", "gateway", "--service", "service")
+def start_gateway(nginx, service):
+    def start():
         return nginx(f"""location / {{
             idempotency keys; idempotency_scope all; idempotency_in_doubt retry;
             proxy_set_header Idempotency-Claim $idempotency_claim; proxy_pass http://127.0.0.1:{service.port}; }}
             location /outer/ {{ idempotency keys; idempotency_scope all; proxy_pass http://127.0.0.1:$server_port/inner?$args; }}
             location /plain {{ idempotency keys; idempotency_scope all; proxy_pass http://127.0.0.1:{service.port}; }}
-            {LOCATION}""", http=f"idempotency_store keys {postgres().uri(service.schema)} timeout=10s; {http}", workers=1)
+            {LOCATION}""", http=f"idempotency_store keys {postgres().uri(service.schema)} timeout=10s;", workers=1)
 
     return start
 
 
-def executions(gateway, service, script="status=500"):
-    """For three tries of a request that its handler does not finish."""
-    path = "/" + uuid.uuid4().hex
-    for _ in range(3):
-        request(gateway, f"{path}?{script}", path)
-    return len(service.seen(path))
-
-
 @pytest.mark.parametrize("script", ["status=500", "h=grpc-status:13"])
-@pytest.mark.parametrize("fast_path", [True, False])
-def test_a_failure_without_finish_is_replayed_until_the_schema_is_upgraded(gateway_on, service, script, fast_path):
-    gateway = gateway_on(2)
-    if not fast_path:
-        postgres().sql(f"DROP FUNCTION {service.schema}.swap_fast")
-    assert executions(gateway, service, script) == 1
-    with Http1(gateway.port) as running:
-        running.send(f"/running?gate=g&{script}", "running")
-        wait_until(lambda: service.seen("/running"))
-        init(service, "--upgrade")
-        assert executions(gateway, service, script) == 3
-        service.open("g")
-        running.read()
-    assert request(gateway, f"/running?gate=g&{script}", "running").replayed, "it was claimed on schema 2"
+def test_a_failure_without_finish_is_retried(start_gateway, service, key, script):
+    create(service)
+    gateway = start_gateway()
+    for _ in range(3):
+        request(gateway, f"/a?{script}", key)
+    assert len(service.seen("/a")) == 3
 
 
-def test_schema_2_can_retry_a_failure_as_schema_3_does(gateway_on, service):
-    gateway = gateway_on(2, "map $status $failed { ~^5 unknown; } idempotency_outcome $failed;")
-    assert executions(gateway, service) == 3
-
-
-@pytest.mark.parametrize("script", ["status=500", "drop=1", "sse=1"])
-def test_on_schema_2_the_record_replaces_the_response(gateway_on, service, key, script):
-    gateway = gateway_on(2)
-    assert request(gateway, f"/a?finish=201&{script}", key).body == f"recorded 201 of {key}".encode()
-    assert "is in doubt" not in gateway.log()
-    service.open("sse")
-
-
-def test_a_success_without_a_record_is_warned_of_on_schema_3(gateway_on, service):
-    gateway = gateway_on(2)
-    request(gateway, "/a", "on-2")
-    init(service, "--upgrade")
+def test_a_success_without_a_record_is_warned_of(start_gateway, service):
+    create(service)
+    gateway = start_gateway()
     for n, target in enumerate(["/plain", "/a?finish=201", "/a?status=402", "/a?status=500", "/a?status=302", "/a?h=grpc-status:5",
                                 "/a?h=Idempotency-Outcome:not-executed"]):
         request(gateway, target, f"harmless-{n}")
@@ -113,8 +127,9 @@ def test_a_success_without_a_record_is_warned_of_on_schema_3(gateway_on, service
 
 @pytest.mark.parametrize("script", ["status=200", "status=303", "len=3000000"])
 @pytest.mark.parametrize("path", ["/a", "/outer/"])
-def test_only_the_handler_that_does_not_finish_is_warned_of(gateway_on, path, script):
-    gateway = gateway_on(3)
+def test_only_the_handler_that_does_not_finish_is_warned_of(start_gateway, service, path, script):
+    create(service)
+    gateway = start_gateway()
     for n in range(3):
         request(gateway, f"{path}?finish=201", f"finished-{n}")
     assert status(gateway)["scope_warnings"] == []
@@ -122,68 +137,120 @@ def test_only_the_handler_that_does_not_finish_is_warned_of(gateway_on, path, sc
     assert (warning["code"], warning["location"]) == ("no-record", "/")
 
 
-def test_nothing_calls_schema_2_outdated(gateway_on, service):
-    gateway = gateway_on(2)
-    request(gateway, "/a?finish=201", "key")
-    said = init(service) + idem("doctor", postgres().uri(service.schema), code=None) + gateway.log()
-    assert "version 2" in said and "upgrade" not in said and "version 3" not in said
-
-
-def functions(schema):
-    return set(postgres().sql(f"SET search_path = {schema}; {FUNCTIONS}").splitlines())
-
-
-@pytest.mark.parametrize("version", ["2", "3", None], ids=["2", "3", "newest"])
-def test_released_functions_are_neither_changed_nor_overloaded(service, version):
-    init(service, *(["--schema-version", version] if version else []))
-    released = {line[2:] for line in RELEASED.read_text("ascii").splitlines() if line[0] == (version or "3")}
+def test_released_functions_are_neither_changed_nor_overloaded(service):
+    init(service)
+    released = set(RELEASED.read_text("ascii").splitlines()[1:])
     names = {line.partition("(")[0] for line in released}
-    found = functions(service.schema)
+    found = set(postgres().sql(f"SET search_path = {service.schema}; {FUNCTIONS}").splitlines())
     new = {line for line in found if line.partition("(")[0] not in names}
-    print("Not released yet:", *(f"{version_of(service)} {line}" for line in sorted(new)), sep="\n")
+    print("Not released yet:", *sorted(new), sep="\n")
     assert found - new == released, "New SQL behaviour gets a new function name."
 
 
-@pytest.mark.parametrize("way", ["printed", "from 1", "printed from 1"])
-def test_every_way_to_schema_2_gives_the_same_functions(service, way):
-    init(service, "--schema-version", "2")
-    expected = functions(service.schema)
-    postgres().sql(f"DROP SCHEMA {service.schema} CASCADE")
-    if "from 1" in way:
-        postgres().make_schema(service.schema, 1)
-    printed = init(service, "--schema-version", "2", *["--upgrade"] * ("from 1" in way), *["--print"] * ("printed" in way))
-    if "printed" in way:
-        postgres().sql(printed)
-    assert functions(service.schema) == expected and any(line.startswith("swap_fast") for line in expected)
+@pytest.mark.parametrize("older", OLDER)
+def test_an_older_schema_executes_nothing_until_it_is_upgraded(start_gateway, service, older):
+    create(service)
+    gateway = start_gateway()
+    first = request(gateway, "/plain", "kept")
+    gateway.stop()
+    degrade(service.schema, older)
+
+    gateway.start()
+    for key in ("kept", "new"):
+        assert request(gateway, "/plain", key).status == 503
+    assert REFUSAL in gateway.log() and len(service.seen("/plain")) == 1
+    assert REFUSAL in idem("doctor", postgres().uri(service.schema), code=3)
+    init(service, "--role", "gateway", code=1)
+    assert "is outdated: run init --upgrade as its owner" in idem.said
+
+    assert init(service, "--upgrade").startswith("upgraded")
+    wait_until(lambda: request(gateway, "/plain", "kept").replayed)
+    assert request(gateway, "/plain", "kept").same_as(first)
+    assert request(gateway, "/plain", "new").status == 200 and len(service.seen("/plain")) == 2
 
 
-def test_a_schema_of_another_version_than_the_one_asked_for_stays(service):
-    init(service, "--schema-version", "2")
-    init(service, "--schema-version", "2", "--upgrade", "--service", "service")
-    init(service, "--schema-version", "3", code=1)
-    assert "--upgrade" in idem.said and version_of(service) == 2
+@pytest.mark.parametrize("way, older", [*(("init", older) for older in OLDER),
+                                        *((way, "version 2") for way in ("printed", "single statement", "psql"))])
+def test_an_upgrade_gives_the_catalog_of_a_new_schema(service, tmp_path, way, older):
+    """The schema's owner is no superuser, and another role upgrades it."""
+    old, new, maker = service.schema, f"{service.schema}_new", f"maker_{uuid.uuid4().hex}"
+    postgres().sql(f"CREATE ROLE {maker}; GRANT CREATE ON DATABASE postgres TO {maker}")
+    as_maker = "-c", f"SET ROLE {maker}"
+    for schema in (old, new):  # Version 1 had no services.
+        postgres().make_schema(schema, 3, *as_maker, *["-v", "service=service"] * (older != "version 1"))
+    degrade(old, older, *as_maker)
+    assert catalog(old) != catalog(new)
+    if way == "init":
+        init(service, "--upgrade")
+    elif way == "psql":
+        shutil.copy(SCHEMA, tmp_path / "postgres.sql")
+        installed = shutil.copy(SCHEMA.replace("schema.sql", "upgrade.sql"), tmp_path / "postgres-upgrade.sql")
+        postgres().psql("-v", f"schema={old}", "-f", installed)
+    else:
+        postgres().sql(init(service, "--upgrade", "--print", *["--single-statement"] * (way != "printed")))
+    assert catalog(old) == catalog(new)
+
+
+def test_an_upgrade_keeps_public_rights_and_the_applications_functions(service):
+    name = service.schema
+    postgres().make_schema(name, 2)
+    postgres().sql(f"""GRANT EXECUTE ON FUNCTION {name}.swap, {name}.finish(text, bytea) TO PUBLIC;
+        CREATE FUNCTION {name}.list() RETURNS integer RETURN 1""")
     init(service, "--upgrade")
-    init(service, "--schema-version", "2", "--upgrade", code=1)
-    assert "cannot be downgraded" in idem.said and version_of(service) == 3
+    public = postgres().sql(f"""SELECT string_agg(proname || '/' || pronargs, ' ') FROM pg_proc
+        WHERE pronamespace = '{name}'::regnamespace AND has_function_privilege('public', oid, 'EXECUTE')""").split()
+    assert {"swap/14", "swap_many/15", "finish/2", "list/0"} <= set(public) and not {"list/3", "check_claim/3"} & set(public)
 
 
-def test_a_schema_version_that_cannot_be_created_is_refused(tmp_path):
-    for version in ("1", "4", "", "2x", "two"):
-        idem("init", "postgres:///x", "--print", "--schema-version", version, code=2)
-        assert "must be 2 or 3" in idem.said
-    idem("init", f"lmdb:{tmp_path}/keys", "--schema-version", "2", code=2)
-    assert "only to PostgreSQL" in idem.said and not (tmp_path / "keys").exists()
+@pytest.mark.parametrize("older", ["version 2", "neither fast path nor index"])
+def test_an_upgrade_waits_for_no_writer(service, older):
+    """If it waited for a service's transaction, all gateways would queue behind it."""
+    name = service.schema
+    create(service)
+    degrade(name, older)
+    views = [f"{name}.current_cells"] * (older != "version 2")
+    with postgres().holding(f"LOCK {', '.join([f'{name}.cells', *views])} IN ROW EXCLUSIVE MODE"):
+        init(service, "--upgrade")
+
+
+def test_replicas_can_upgrade_at_once(service):
+    waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%{}%'".format(service.schema)
+    postgres().make_schema(service.schema, 2, "-v", "service=service")
+    postgres().make_schema(f"{service.schema}_new", 3, "-v", "service=service")
+    with ThreadPoolExecutor() as pool, postgres().locking(f"{service.schema}.cells_readable"):
+        upgrades = [pool.submit(init, service, "--upgrade", "--timeout", "60s") for _ in range(3)]
+        wait_until(lambda: postgres().sql(waiting) == "3", 30)
+    assert all("exists, version 3" in upgrade.result() for upgrade in upgrades)
+    assert catalog(service.schema) == catalog(f"{service.schema}_new")
+
+
+def test_the_check_of_a_gateway_refuses_only_a_schema_that_does_not_fit(service):
+    def check(uri, code):
+        idem("serve", "--upstream", f"http://127.0.0.1:{service.port}", "--listen", f"127.0.0.1:{free_port()}", "--store", uri,
+             "--nginx", NGINX, "--module", MODULE, "--check", code=None)
+        assert idem.code == code, idem.said
+        return idem.said
+
+    uri = postgres().uri(service.schema)
+    assert "schema was not checked" in check("postgres:///postgres?host=/nowhere", 0)
+    assert "schema" not in check(uri, 0)
+    create(service)
+    assert "schema" not in check(uri, 0)
+    degrade(service.schema, "no riders")
+    assert REFUSAL in check(uri, 3)
+    postgres().sql(f"CREATE OR REPLACE FUNCTION {service.schema}.schema_version() RETURNS integer RETURN 4")
+    assert "upgrade Idem" in check(uri, 3)
 
 
 def test_an_upgrade_says_what_services_must_change(service):
-    init(service, "--schema-version", "2")
+    postgres().make_schema(service.schema, 2)
     for said in (init(service, "--upgrade", "--print")[:1000], init(service, "--upgrade")):
         assert all(word in said for word in ("::bytea", "backslashes", "confirm()", "idem.commit_timeout", "5xx", "restart"))
 
 
 def test_an_upgrade_names_all_that_blocks_it(service):
     name = service.schema
-    init(service, "--schema-version", "2", "--role", "gateway")
+    postgres().make_schema(name, 2)
     postgres().sql(f"""CREATE FUNCTION {name}.pay(claim text) RETURNS void BEGIN ATOMIC SELECT {name}.finish(claim, 201, NULL, NULL); END;
         CREATE VIEW {name}.finished AS SELECT {name}.finish('', '')::text;
         CREATE VIEW {name}.harmless AS SELECT * FROM {name}.cells_readable""")
@@ -200,6 +267,9 @@ def test_an_upgrade_names_all_that_blocks_it(service):
     postgres().sql(f"CREATE TABLE {name}.leases ()")
     init(service, "--upgrade", code=3)
     assert '"leases" already exists' in idem.said and "rename or drop" in idem.said and version_of(service) == 2
-    postgres().sql(f"DROP TABLE {name}.leases")
+    postgres().sql(f"DROP TABLE {name}.leases; CREATE FUNCTION {name}.finish(text, integer, jsonb, text) RETURNS boolean RETURN true")
+    init(service, "--upgrade", code=3)
+    assert '"finish(text, integer, jsonb, text)" already exists' in idem.said
+    postgres().sql(f"DROP FUNCTION {name}.finish(text, integer, jsonb, text)")
     init(service, "--upgrade")
     assert version_of(service) == 3

@@ -58,16 +58,12 @@ complaints(struct conformance *fixture)
 	return failed;
 }
 
-/* The default is a new schema: version 3 with the fast path. */
 static bool
-choose_schema(const struct postgres_server *server, const char *variant)
+choose_variant(const struct postgres_server *server, const char *variant)
 {
-	if (strcmp(variant, "schema-2") == 0)
-		return postgres_server_make_schema_2(server);
-	if (strcmp(variant, "no-swap-one") == 0)
-		return strcmp(postgres_server_say(server, "DROP FUNCTION idem.swap_one"), "") == 0;
 	return strcmp(variant, "no-fast-path") == 0 &&
-	       strcmp(postgres_server_say(server, "DROP FUNCTION idem.swap_fast"), "") == 0;
+	       strcmp(postgres_server_say(server, "REVOKE ALL ON FUNCTION idem.swap_one FROM gateway"), "") ==
+	               0;
 }
 
 int
@@ -76,7 +72,7 @@ main(int argc, char **argv)
 	struct pooled_world pooled;
 	struct conformance fixture = {
 		.name = "pooled postgres",
-		.takes_riders = argc == 1 || strcmp(argv[1], "schema-2") == 0,
+		.takes_riders = argc == 1,
 		.unit_ms = 350,
 		.payload_max = (size_t)5 << 20,
 		.open = open_handle,
@@ -88,9 +84,8 @@ main(int argc, char **argv)
 	int failed;
 
 	server_world_make_postgres(&pooled.world, NULL);
-	if (argc > 1 && !choose_schema(&pooled.world.postgres, argv[1])) {
-		(void)fprintf(stderr, "cannot make the schema \"%s\": give schema-2 or no-fast-path\n",
-		              argv[1]);
+	if (argc > 1 && !choose_variant(&pooled.world.postgres, argv[1])) {
+		(void)fprintf(stderr, "cannot set up the variant \"%s\": give no-fast-path\n", argv[1]);
 		server_world_free(&pooled.world);
 		return 2;
 	}

@@ -158,15 +158,12 @@ TEST(a_schema_that_is_missing_or_another_is_named)
 	(void)postgres_server_say(
 		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
 			"AS 'SELECT 3'");
-	assert_says_as(
-		"gateway", "&schema=newer",
-		"the schema \"newer\" has version 3, but this Idem supports versions 2 and 3: upgrade Idem");
-	(void)postgres_server_say(
-		server, "CREATE OR REPLACE FUNCTION newer.gateway_version() RETURNS integer LANGUAGE sql "
-			"AS 'SELECT 1'");
 	assert_says_as("gateway", "&schema=newer",
-	               "the schema \"newer\" has version 1, but this Idem supports versions 2 and 3: run "
-	               "idem init --upgrade");
+	               "the schema \"newer\" is newer than this Idem: upgrade Idem");
+	assert_true(postgres_server_make_schema(server, "older", "gateway"));
+	(void)postgres_server_say(server, "DROP FUNCTION older.claim_one");
+	assert_says_as("gateway", "&schema=older",
+	               "the schema \"older\" is outdated: run idem init --upgrade");
 }
 
 /* The name is a reserved word of SQL. */

@@ -149,6 +149,16 @@ finish_and_cancel(const struct server_scene *scene, const char *claim)
 		                                  "usename = 'owner' AND wait_event = 'SyncRep'");
 }
 
+/* Sends single steps to the function for batches. */
+static const char swap_one_as_batch[] =
+	"DROP FUNCTION idem.swap_one; "
+	"CREATE FUNCTION idem.swap_one(bytea, bytea, bytea, bytea, text, bigint, bigint, bigint, bytea, "
+	"bytea, "
+	"boolean, timestamptz, integer) RETURNS idem.swapped_one LANGUAGE sql AS "
+	"'SELECT *, true FROM idem.swap_many(ARRAY[$1], ARRAY[$2], ARRAY[$3], ARRAY[$4], ARRAY[$5], "
+	"ARRAY[$6], "
+	"ARRAY[$7], ARRAY[$8], ARRAY[$9], ARRAY[$10], ARRAY[$11], ARRAY[$12], NULL, NULL, $13)'";
+
 /* The service itself is told nothing, and its transaction can be seen by all when it is cancelled. */
 static void
 assert_record_waits_for_standby(bool has_swap_one)
@@ -163,8 +173,7 @@ assert_record_waits_for_standby(bool has_swap_one)
 	request = scene_key(&scene);
 	assert_int_equal(actor_claim(&scene.actor, &request, &claim), IDEM_EXECUTE);
 	if (!has_swap_one)
-		assert_string_equal(postgres_server_say(&scene.world.postgres, "DROP FUNCTION idem.swap_one"),
-		                    "");
+		assert_string_equal(postgres_server_say(&scene.world.postgres, "%s", swap_one_as_batch), "");
 	lose_standby(&scene);
 	given.id = request.id;
 	memcpy(given.owner, claim.owner.b, IDEM_TAG_OWNER_LEN);

@@ -281,37 +281,6 @@ postgres_server_make_schema(const struct postgres_server *server, const char *sc
 	return run(server->directory, "psql", words, false);
 }
 
-bool
-postgres_server_make_schema_2(const struct postgres_server *server)
-{
-	/* psql looks for the steps in its working directory when it reads the schema from a pipe. */
-	static const char script[] = "cd \"${1%/*}\" && sed s/postgres-3/postgres-fast/ \"$1\" | "
-				     "\"$2\"psql -X -q -v ON_ERROR_STOP=1 -v gateway=gateway -v "
-				     "service=service -h \"$3\" -p $4 -U owner "
-				     "-c 'DROP SCHEMA idem CASCADE' -f - postgres";
-	char port[16];
-	const char *const words[] = {
-		"sh", "-c", script, "sh", IDEM_POSTGRES_SCHEMA, postgres_programs(), server->directory,
-		port, NULL};
-
-	(void)snprintf(port, sizeof port, "%u", server->port);
-	return run(server->directory, "/bin/sh", words, false);
-}
-
-bool
-postgres_server_upgrade_schema(const struct postgres_server *server)
-{
-	char port[16], file[sizeof IDEM_POSTGRES_SCHEMA + 16];
-	const char *const words[] = {"psql",     "-Xq1", "-v", "ON_ERROR_STOP=1", "-h", server->directory,
-	                             "-p",       port,   "-U", "owner",           "-f", file,
-	                             "postgres", NULL};
-
-	(void)snprintf(port, sizeof port, "%u", server->port);
-	(void)snprintf(file, sizeof file, "%.*spostgres-3.sql",
-	               (int)(sizeof IDEM_POSTGRES_SCHEMA - sizeof "schema.sql"), IDEM_POSTGRES_SCHEMA);
-	return run(server->directory, "psql", words, false);
-}
-
 static void
 take_port(struct postgres_server *server)
 {

@@ -37,11 +37,6 @@ void postgres_server_let_in(const struct postgres_server *server, const char *li
 bool postgres_server_make_schema(const struct postgres_server *server, const char *schema,
                                  const char *gateway);
 
-/* Replaces the schema "idem" by an empty one of version 2, with the fast path.  False: it failed. */
-bool postgres_server_make_schema_2(const struct postgres_server *server);
-/* Upgrades that one to version 3.  False: it failed. */
-bool postgres_server_upgrade_schema(const struct postgres_server *server);
-
 /* One statement as the superuser, with printf's format; the first field of the first row as text ("" for
  * none), in a buffer that the next call takes.  An error is its text; NULL: no connection. */
 const char *postgres_server_say(const struct postgres_server *server, const char *format, ...)

@@ -33,7 +33,7 @@ public final class Idem {
         if (!schema.matches("\\w+")) {
             throw new IllegalArgumentException('"' + schema + "\" is not a schema name: use letters, digits and underscores");
         }
-        // In version 2 of the schema, finish() has no result and refuses an empty claim.
+        // With an empty claim, finish() would only add its own warning.
         sql = "SELECT \"" + schema + "\".finish(?::text, ?::integer, to_jsonb(?::text[]), ?::bytea) WHERE ?::text <> ''";
         confirmSql = "SELECT \"" + schema + "\".confirm(claim) FROM (SELECT ?::text AS claim) AS request WHERE claim <> ''";
     }
