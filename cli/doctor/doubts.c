@@ -79,7 +79,7 @@ doctor_doubts(struct findings *findings, struct client *client)
 	free(keys.items);
 }
 
-/* Skips a store whose status has no JSON members about doubts, as with a gateway before Idem 0.4. */
+/* Skips a store whose status has no JSON members about doubts. */
 void
 doctor_doubts_of_status(struct findings *findings, const json_t *status)
 {

@@ -23,7 +23,7 @@ check_state(struct findings *findings, struct redis_server *node)
 	freeReplyObject(reply);
 }
 
-/* Versions up to 0.2 recommended +cluster. */
+/* An ACL with +cluster also allows CLUSTER RESET. */
 static void
 check_reset(struct findings *findings, struct redis_server *node)
 {

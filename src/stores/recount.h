@@ -2,8 +2,8 @@
  * Decides whether the keys in doubt must be counted again.  Not part of the library's interface.
  *
  * On Redis, a count costs two commands for each doubt.  So a count of many doubts is reused until the index
- * of doubts reports a change ("news"), but at most for two seconds per doubt.  A reused count misses only two
- * kinds of change: those caused by time passing, and those made by Idem 0.8 or older, which reports no news.
+ * of doubts reports a change ("news"), but at most for two seconds per doubt.  A reused count misses only the
+ * changes that are caused by time passing.
  */
 #ifndef IDEM_STORES_RECOUNT_H
 #define IDEM_STORES_RECOUNT_H

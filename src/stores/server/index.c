@@ -274,14 +274,7 @@ finish_page(struct idem_scan *scan)
 	index->failures = scan->status == IDEM_OK ? 0 : index->failures + 1;
 	index->restarts += scan->status == IDEM_OK && memcmp(scan->cursor, start, sizeof start) == 0;
 	if (scan->end) {
-		/*
-		 * The step "repeat" plans another search for doubts, in case an old version of Idem still
-		 * writes without updating the index.  No second search is needed if all cells fit into one
-		 * page, which the slow background scan soon reads.  Nor is one needed with the role
-		 * INDEX_KEEPER, which the packages use, because all versions of the packages update the
-		 * index.
-		 */
-		index->last_step = index->pages > 1 && index->role != INDEX_KEEPER ? "repeat" : "finish";
+		index->last_step = "finish";
 		sync_soon(core);
 	} else if (index->failures == FAILURES_MAX || index->restarts == FAILURES_MAX) {
 		idem_report(&core->reporter, TROUBLE_INDEX, "cannot search for keys in doubt: %s",

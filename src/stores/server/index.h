@@ -9,10 +9,10 @@
  *  - While a process claims keys or may hold a lock, it renews a heartbeat, which lasts 15 seconds.  If a
  *    heartbeat expires, or the index is new, one gateway runs a "search": it reads all cells at full speed,
  *    and adds those that are locked or in doubt.
- *  - Versions before 0.4 add no ids and have no heartbeat.  So each gateway also runs a "patrol": it reads
- *    one page of cells every 12 seconds, or every 45 when idle.  At the faster rate, a full pass takes 14
- *    hours per million keys in Redis, or 100 minutes per GB in PostgreSQL.  In a large store, gateways with
- *    traffic also search again at growing intervals, because old versions may still run during an upgrade.
+ *  - Some writers leave neither ids nor a heartbeat: a user without the rights for the index, a store from
+ *    idem_redis_open() or idem_postgres_open(), and a process that dies before its first heartbeat.  So each
+ *    gateway also runs a "patrol": it reads one page of cells every 12 seconds, or every 45 when idle.  At
+ * the faster rate, a full pass takes 14 hours per million keys in Redis, or 100 minutes per GB in PostgreSQL.
  *
  * An idle process removes its heartbeat, and then sends nothing unless it maintains the index.
  *
@@ -40,7 +40,7 @@ enum index_state {
 	INDEX_UNBUILT,
 	INDEX_INCOMPLETE,
 	INDEX_COMPLETE,
-	INDEX_DENIED, /* the user lacks rights, or the schema lacks the functions */
+	INDEX_DENIED, /* the user lacks rights */
 };
 
 /*
@@ -59,7 +59,6 @@ struct index_message {
 	 * "offer"     create the index, and grant a search if one is needed and none is running
 	 * "continue"  grant the search for 15 seconds more
 	 * "finish"    end the search, and remove the heartbeats that had expired when it began
-	 * "repeat"    like "finish", but also plan another search
 	 * "release"   cancel the search, so that another can begin at once
 	 * "fail"      let the index be used as it is, and grant no search for a minute
 	 */
