@@ -85,9 +85,10 @@ list_gaps(struct report *report)
 	                             "routes, and only callers that it recognizes."
 	                           : "without a key.");
 	mention(list, counts[UNSTOPPABLE], "probable double submit",
-	        "that the contract double-submit misses, because the visitor had no known session, or a "
-	        "cookie, header or address changed. "
-	        "The contract gives browsers a cookie that cures most of these, so observe with it "
+	        "that the contract double-submit misses, because the sender had no verified user and no "
+	        "cookie of Idem's, "
+	        "or a cookie, header or address changed. "
+	        "The contract gives browsers that cookie after a write, so observe with it "
 	        "(docs/guides/double-submit.md).");
 	mention(list, counts[NEW_KEY], "probable duplicate", "under a new key. A retry must keep its key.");
 	mention(list, has_renewals ? counts[NEW_CALLER] : 0, "request",

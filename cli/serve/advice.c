@@ -138,8 +138,8 @@ note_double_submits(struct serve *serve, const struct plan *plan, const struct b
 	 */
 	if (route->caller == CALLER_OF_ROUTE && plan_shares_submits(plan, route))
 		return words_add(&serve->notes,
-		                 "on %s, " SHARED_SUBMITS ": remove caller=shared, or identify each client, "
-		                 "as with caller=\"header X-Device-Id\"",
+		                 "on %s, " SHARED_SUBMITS ": remove caller=shared, or verify each client, "
+		                 "as with caller=\"oidc ISSUER\"",
 		                 line->name);
 	/*
 	 * Only a POST can be a double submit.  Any other method only ends the time window in which a repeated

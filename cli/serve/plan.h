@@ -150,8 +150,7 @@ struct callers plan_get_callers(const struct plan *plan, const struct block *rou
 bool plan_shares_submits(const struct plan *plan, const struct block *route);
 
 #define SHARED_SUBMITS                                                                                       \
-	"a shared caller has no effect on double submits, so requests without a key, a credential or a "     \
-	"session pass unguarded"
+	"a shared caller has no effect on double submits, so only browsers are guarded without a key"
 
 /* Tells whether a --set sends the route elsewhere than to the upstream. */
 bool plan_has_own_backend(const struct block *route);

@@ -257,8 +257,8 @@ passes(struct setup *setup, const struct question *question)
 }
 
 /*
- * Routes with the contract "double-submit" need no "caller" setting, because that contract identifies the
- * caller by itself.
+ * Routes with the contract "double-submit" need no "caller" setting, because that contract recognizes a
+ * browser by Idem's own cookie.
  */
 static bool
 has_only_double_submits(const struct serve *serve)

@@ -297,4 +297,18 @@ ngx_http_idempotency_find_cleanup(ngx_pool_t *pool, ngx_pool_cleanup_pt handler)
 }
 
 
+/*
+ * Tells whether the client's method is other than GET, HEAD and OPTIONS.  GET
+ * is tested in the request line, because "error_page" changes r->method to GET.
+ */
+
+static ngx_inline ngx_uint_t
+ngx_http_idempotency_may_write(ngx_http_request_t *r)
+{
+    return r->unparsed_uri.len && r->request_line.len >= sizeof("GET /")
+           && !(r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
+           && ngx_strncmp(r->request_line.data, "GET ", 4) != 0;
+}
+
+
 #endif /* _NGX_HTTP_IDEMPOTENCY_BASE_H_INCLUDED_ */

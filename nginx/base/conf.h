@@ -373,11 +373,8 @@ struct ngx_http_idempotency_loc_conf_s {
     ngx_flag_t                       lacks_token;
     ngx_http_idempotency_whoami_t   *whoami;   /* or NULL */
 
-    /*
-     * only in a "server" block: its routes that need the visitor cookie, or
-     * NULL
-     */
-    ngx_array_t                     *form_routes;  /* their loc_conf */
+    /* only in a "server" block: one of its routes needs the visitor cookie */
+    ngx_uint_t                       has_form_routes;
 
     ngx_http_idempotency_watch_t    *watch;
     struct idem_warning_set         *silenced;

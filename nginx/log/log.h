@@ -66,20 +66,6 @@ ngx_int_t ngx_http_idempotency_add_log_variables(ngx_conf_t *cf);
      || (conf)->scope_origin >= NGX_HTTP_IDEMPOTENCY_FROM_AUTH)
 
 
-/*
- * Tells whether the client's method is other than GET, HEAD and OPTIONS.  GET
- * is tested in the request line, because "error_page" changes r->method to GET.
- */
-
-static ngx_inline ngx_uint_t
-ngx_http_idempotency_may_write(ngx_http_request_t *r)
-{
-    return r->unparsed_uri.len && r->request_line.len >= sizeof("GET /")
-           && !(r->method & (NGX_HTTP_HEAD|NGX_HTTP_OPTIONS))
-           && ngx_strncmp(r->request_line.data, "GET ", 4) != 0;
-}
-
-
 static ngx_inline void
 ngx_http_idempotency_set_text(ngx_str_t *value, const char *text)
 {

@@ -21,7 +21,7 @@ static ngx_int_t ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
  * For a write request without a key, sets *value to "submit=none" if
  * "idempotency_double_submit" would let the request pass unguarded, and
  * otherwise to "submit=PLACE.SENDER".  Both parts are pseudonyms.  PLACE stands
- * for the caller, host and path.  A duplicate has the same PLACE and SENDER as
+ * for the caller and the host.  A duplicate has the same PLACE and SENDER as
  * its original.  Other requests with the same PLACE count as edits of the
  * original.
  */

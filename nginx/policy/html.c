@@ -179,13 +179,12 @@ ngx_http_idempotency_policy_what(ngx_http_idempotency_text_t *text,
 {
     if (conf->settings.stops_double_submits) {
         ngx_http_idempotency_print(text, "<h2>Without a key</h2>\n<p>A POST "
-                                   "that repeats %s to "
-                                   "the same path gets the same response, "
+                                   "that repeats %s gets the same response, "
                                    "unless that was a 4xx. This holds while "
                                    "the first is running, and then for ",
                                    conf->settings.takes_edits
-                                   ? "its caller's last request"
-                                   : "any request of its caller");
+                                   ? "its caller's last write"
+                                   : "any request of its verified caller");
         ngx_http_idempotency_policy_time(text, conf->settings.window_ms);
         ngx_http_idempotency_print(text, ". The rest of this page is about "
                                    "requests with a key.</p>\n");

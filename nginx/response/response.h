@@ -248,7 +248,7 @@ ngx_int_t ngx_http_idempotency_stream_body(ngx_http_idempotency_exec_t *ex);
 
 /* visitor.c */
 
-ngx_int_t ngx_http_idempotency_add_form_route(ngx_conf_t *cf,
+void ngx_http_idempotency_note_form_route(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf);
 ngx_int_t ngx_http_idempotency_set_visitor_cookie(ngx_http_request_t *r);
 

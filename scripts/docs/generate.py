@@ -49,6 +49,8 @@ def make_blocks(build: pathlib.Path) -> Iterator[tuple[str, dict[str, str]]]:
     yield "docs/gateway/commands.md", page_commands.blocks(build / "cli/idem")
     lines = page_settings.lines(settings, page_commands.read_gateway_lines(build / "cli/idem"))
     yield "docs/gateway/settings.md", page_settings.entries(settings) | lines
+    noise = {f"noise in {kind}": ", ".join(f"`{name}`" for name in sorted(names)) for kind, names in tables["noise"][0].items()}
+    yield "docs/reference/contracts.md", noise
     yield "docs/reference/errors.md", page_codes.errors(tables["problems"])
     yield "docs/operate/monitoring.md", page_metrics.blocks(tables["metrics"])
     yield "docs/packages/options.md", page_options.blocks(settings)

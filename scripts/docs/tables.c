@@ -11,6 +11,7 @@
 #include "src/admin/causes.h"
 #include "src/base/bytes.h"
 #include "src/host/terms.h"
+#include "src/http/noise.h"
 #include "src/http/result.h"
 #include "src/http/settings.h"
 
@@ -168,6 +169,8 @@ main(void)
 	print_warnings();
 	print_node_contracts();
 	print_metrics();
+	print_row("noise", json_pack("{so so}", "headers", list_words(idem_noise_fields), "cookies",
+	                             list_words(idem_noise_cookies)));
 	for (unsigned code = 0; code < IDEM_PROBLEM_COUNT; code++)
 		print_row("problems",
 		          json_pack("{ss si ss}", "name", idem_problem_name(code), "status",

@@ -3,7 +3,7 @@
  *
  * The column "id" shows the two halves of an id: "scope" is the hash of a scope, "pin" is IDEM_PIN_PREFIX,
  * and X(...) is a hash whose input begins with the letter X.  The column "writer" names a .c file in
- * src/engine/. The header guard_submit.h explains aliases, handovers, turns, places and edits.
+ * src/engine/. The header guard_submit.h explains turns and places.
  *
  *   kind          id                       meaning                           lifetime       writer
  *   ------------  -----------------------  --------------------------------  -------------  --------------
@@ -15,14 +15,10 @@
  *   inner pin     pin, I(key, request)     caller's pin behind another Idem  as its key     guard_pin
  *   host's pin    pin, H(key)              the host name that owns a key     as its key     guard_pin
  *   route's pin   pin, path                the settings of its last request  as a key       guard_pin
- *   key's alias   pin, A(key)              a key's id before new cookies     ttl + turn     guard_submit
- *   alias         pin, A(caller)           a caller's id before new cookies  window + turn  guard_submit
- *   handover      pin, V(caller, click)    the earlier id, for one click     window         guard_submit
  *   turn          pin, T(scope, place)     the cell of the latest request    window + turn  guard_submit
- *   last edit     pin, E(browser)          the latest change of a session    window         guard_submit
  *
- * The lifetime "turn" is IDEM_TURN_MS.  An alias that announces a handover lives only for the window.
- * Operators also write keys, and transactions write records.
+ * The lifetime "turn" is IDEM_TURN_MS.  Operators also write keys, and transactions write records.  Versions
+ * up to 0.13 also wrote pins with the letters A, V and E for double submits.  Nothing reads those.
  */
 #ifndef IDEM_ENGINE_CELLS_H
 #define IDEM_ENGINE_CELLS_H
@@ -31,8 +27,8 @@
 #include "pin.h"
 
 /*
- * Tells whether a cell is a pin that belongs to one key, and means nothing without that key.  The kinds
- * "alias", "handover", "turn" and "last edit" belong to no key, but only their short lifetime shows that.  So
+ * Tells whether a cell is a pin that belongs to one key, and means nothing without that key.  A turn
+ * belongs to no key, but only its short lifetime shows that.  So
  * this returns false for every short-lived pin.  Such a pin can be left to expire.
  */
 static inline bool

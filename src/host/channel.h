@@ -203,12 +203,6 @@ enum idem_function {
 	IDEM_FUNCTION_CHECK,
 
 	/*
-	 * Takes the status, has_tls, the target, and the fields of the request and of the response.  Its
-	 * whole output is the result of idem_http_make_visitor_cookie(), which may be empty.
-	 */
-	IDEM_FUNCTION_VISITOR_COOKIE,
-
-	/*
 	 * Takes the flag is_scope, a description such as "the key" for error messages, and a scope or key
 	 * (enum idem_name_form).  It writes an error message, which may be empty.  Then it writes the scope
 	 * or key as bytes, encoded as for a request.  The admin API looks keys up by these bytes.

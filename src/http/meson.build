@@ -10,6 +10,7 @@ http_sources = files(
   'jar.c',
   'key_header.c',
   'next.c',
+  'noise.c',
   'pin.c',
   'probe.c',
   'record.c',

@@ -33,7 +33,7 @@ struct idem_language_row {
 	/* A message includes one of the following phrases by its name in braces, such as {bytes}. */
 	const char *bytes;         /* the language's type for binary data, such as "a Buffer" */
 	const char *helper;        /* the API that records a response in the handler's transaction */
-	const char *name_caller;   /* completes "Name the caller with" */
+	const char *name_caller;   /* the option that names a verified user */
 	const char *return_user;   /* begins the advice to use the logged-in user's id as the scope */
 	const char *mark_harmless; /* what to do with a job's error that has had no effect */
 	const char *protect_row;   /* the API that runs a job in a database transaction */

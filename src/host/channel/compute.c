@@ -1,27 +1,6 @@
 /* The functions that a package can call without a store. */
-#include "../../http/visitor.h"
 #include "../../stores/report.h"
 #include "parts.h"
-
-static void
-make_visitor_cookie(struct idem_bytes in, struct idem_writer *out)
-{
-	struct idem_http_visit visit = {0};
-	struct idem_field *request, *response;
-	char cookie[IDEM_VISITOR_COOKIE_SIZE];
-
-	visit.status = idem_wire_read_number(&in);
-	visit.has_tls = idem_wire_read_number(&in) != 0;
-	visit.target = idem_wire_read_text(&in);
-	request = idem_wire_read_fields(&in, &visit.request);
-	response = idem_wire_read_fields(&in, &visit.response);
-	if (request == NULL || response == NULL || idem_http_make_visitor_cookie(&visit, cookie) != IDEM_OK)
-		out->failed = true;
-	else
-		idem_wire_write_raw(out, cookie, strlen(cookie));
-	free(request);
-	free(response);
-}
 
 static void
 make_name(enum idem_language language, struct idem_bytes in, struct idem_writer *out)
@@ -113,9 +92,6 @@ idem_channel_compute(struct idem_bytes in, struct idem_writer *out)
 	switch (function) {
 	case IDEM_FUNCTION_CHECK:
 		idem_channel_check(language, in, out);
-		break;
-	case IDEM_FUNCTION_VISITOR_COOKIE:
-		make_visitor_cookie(in, out);
 		break;
 	case IDEM_FUNCTION_NAME:
 		make_name(language, in, out);

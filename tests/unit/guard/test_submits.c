@@ -7,7 +7,7 @@
 static struct idem_guard *
 click(struct world *world, char caller, char request)
 {
-	static const struct idem_submit submit = {.window_ms = 60000, .may_have_alias = true};
+	static const struct idem_submit submit = {.window_ms = 60000};
 	static struct host host;
 	const struct idem_guard_setup setup = {
 		.request = {.id = *make_id(caller),
