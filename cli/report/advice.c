@@ -32,9 +32,6 @@ warn_of_limits(struct report *report)
 		    "The logs have %zu secrets, so probable duplicates and changed credentials are missed "
 		    "between gateways and across restarts. Give all gateways the same %s.",
 		    report->secrets.count, report_name_option(report, "log-secret-file"));
-	mention(list, report->old, "line",
-	        "in the format of Idem 0.3 cannot show clients, keyless duplicates or whether the guard was "
-	        "on. Observe again with this version's log format.");
 	mention(list, report->rerouted, "request",
 	        "reached a location by a pattern or a rewrite. Rules for paths may miss it, so apply them to "
 	        "that location.");

@@ -246,8 +246,8 @@ compare_status(struct request *request, const struct trace *before, struct trace
 static bool
 is_parted(const struct entry *entry, const struct trace *before, const struct trace *now)
 {
-	return !entry->lacks_warnings && !entry_has_trait(entry, "random") && before->id != 0 &&
-	       now->id != 0 && before->id != now->id &&
+	return !entry_has_trait(entry, "random") && before->id != 0 && now->id != 0 &&
+	       before->id != now->id &&
 	       (before->caller == now->caller ||
 	        (before->credential == now->credential && !is(entry->credential, "")));
 }
@@ -407,7 +407,7 @@ is_in_window(const struct entry *entry, uint32_t second)
 
 /*
  * Simulates the contract double-submit, to tell whether it would stop a duplicate.  The sender is identified
- * by "submit=" in entry->traits (see nginx/log/submit.c).  Older logs lack that, so their sender is the
+ * by "submit=" in entry->traits (see nginx/log/submit.c).  If a line lacks that, its sender is the
  * caller or the credential.
  */
 static unsigned

@@ -145,44 +145,12 @@ read_time(struct entry *entry)
 	return unix_ms > 0 && unix_ms / 1000 <= UINT32_MAX;
 }
 
-static void
-complete_old(struct entry *entry)
-{
-	const char *result = entry->idempotency;
-
-	entry->mode = is(result, "") || is(result, "bypass") ? "" : "observe";
-	entry->key = entry->id;
-	if (is(result, "missing") || is(result, "invalid"))
-		entry->code = result;
-	else
-		entry->code = is(result, "mismatch")   ? "key-reused"
-		              : is(result, "in_doubt") ? "outcome-unknown"
-		              : is(result, "not_kept") ? "response-not-kept"
-		                                       : "";
-	if (is(result, "in_doubt") && !is(entry->attempt, ""))
-		entry->cause = "unrecorded";
-}
-
-/* Infers the failure from the status, assuming the default body limit and timeout of idem serve. */
-static const char *
-infer_failure(const struct entry *entry)
-{
-	if (is(entry->status, "413") && is(entry->idempotency, ""))
-		return "body-too-large";
-	return is(entry->status, "504") && strtod(entry->seconds, NULL) >= 60 ? "timeout" : "";
-}
-
 bool
 entry_read(char *line, size_t len, struct entry *entry)
 {
 	while ((line = read_object(line, len, entry)) != NULL && entry->idempotency == absent)
 		len = strlen(line);
-	entry->old = entry->mode == absent;
-	if (entry->old)
-		complete_old(entry);
-	entry->lacks_warnings = entry->warnings == absent;
-	if (entry->failure == absent)
-		entry->failure = infer_failure(entry);
+	entry->is_incomplete = entry->mode == absent || entry->failure == absent || entry->warnings == absent;
 	entry->lacks_path = is(entry->uri, "") && !is(entry->failure, "");
 	if (entry->lacks_path)
 		entry->uri = "/";

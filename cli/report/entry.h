@@ -13,13 +13,11 @@ struct entry {
 	const char *time, *client, *method, *uri, *status, *idempotency, *attempt, *id, *mode, *code, *route,
 		*agent, *caller, *auth, *credential, *key, *digest, *cause, *secret_id, *request_id, *seconds,
 		*label, *traceparent;
-	const char *host, *traits, *key_header, *failure, *warnings, *store, *gateway, *settings,
-		*options;    /* since 0.5 */
-	uint32_t second;     /* Unix time */
-	uint64_t hash;       /* equal for copies of one line */
-	bool old;            /* written before 0.4: mode, code and key are inferred */
-	bool lacks_warnings; /* written before 0.5: failure is inferred */
-	bool lacks_path;     /* nginx could not read the request line, and uri is "/" */
+	const char *host, *traits, *key_header, *failure, *warnings, *store, *gateway, *settings, *options;
+	uint32_t second;    /* Unix time */
+	uint64_t hash;      /* equal for copies of one line */
+	bool is_incomplete; /* the line lacks the member "mode", "failure" or "warnings" */
+	bool lacks_path;    /* nginx could not read the request line, and uri is "/" */
 };
 
 /*

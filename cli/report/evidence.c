@@ -8,15 +8,6 @@ judge_files(struct report *report)
 	for (size_t i = 0; i < report->unread.count; i++)
 		(void)report_add_decision(report, "unread", "A file was not read",
 		                          pool_printf("%s.", report->unread.all[i]));
-	if (report->lacking_warnings > 0)
-		(void)report_add_decision(
-			report, "old-log", "Observe with this version's log format",
-			pool_printf("The format of %s lacks the hosts and the gateway's warnings, so "
-		                    "expiring tokens and tenants with equal keys go unnoticed. Upgrade the "
-		                    "gateway, or take the log_format of docs/operate/troubleshooting.md. "
-		                    "Then leave the "
-		                    "older lines out with --since.",
-		                    count_of(report->lacking_warnings, "line")));
 }
 
 /* Returns " WORD --a 1 --b 2", or nothing. */

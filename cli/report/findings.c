@@ -176,7 +176,7 @@ report_note_findings(struct report *report, const struct request *request)
 
 	report_note_warnings(report, request);
 	note_key_header(report, request);
-	report->unrandom_keys += !is(entry->id, "") && !(facts & FACT(SUBMIT)) && !entry->lacks_warnings &&
+	report->unrandom_keys += !is(entry->id, "") && !(facts & FACT(SUBMIT)) &&
 	                         !entry_has_trait(entry, "random") && !is(entry->caller, "");
 	if (request->shares_scope)
 		(void)note(report, request, CREDENTIAL_IGNORED,

@@ -305,5 +305,13 @@ report_read(struct report *report, const struct words *files)
 		if (in->file != stdin)
 			(void)fclose(in->file);
 	}
+	if (report->incomplete > 0) {
+		say("the member \"mode\", \"failure\" or \"warnings\" is missing from %s, so a report would "
+		    "overlook problems: observe again with this version's \"idem serve\", or with the "
+		    "log_format of docs/operate/troubleshooting.md, and leave the older lines out with "
+		    "--since",
+		    count_of(report->incomplete, "line"));
+		return false;
+	}
 	return good;
 }

@@ -176,8 +176,7 @@ struct report {
 	struct words given;     /* the command after "--" */
 	const char *given_file; /* the gateway's file, or NULL */
 
-	uint64_t lines, skipped, repeated, reads, checks, earlier, old, lacking_warnings, rerouted,
-		counts[FACTS];
+	uint64_t lines, skipped, repeated, reads, checks, earlier, incomplete, rerouted, counts[FACTS];
 	struct table routes; /* request counts by method and path, with "{id}" for ids in the path */
 	/*
 	 * the statistics that support the verdict, with one row per gateway route, or per method and path if

@@ -21,7 +21,7 @@ report_hide_secrets(const struct report *report)
 	const struct table *logged = &report->history.settings;
 
 	remember_options(&report->options);
-	/* Version 0.5.0 logged its options without masking the secrets in paths. */
+	/* An older log has the options with the secrets in their paths, and looks like any other. */
 	for (size_t i = 0; i < logged->count; i++)
 		remember_options(&((const struct settings *)logged->rows[i]->data)->options);
 	for (size_t i = 0; i < report->places.count; i++)

@@ -118,8 +118,6 @@ count_request(struct report *report, struct request *request)
 			->counts[REQUESTS]++;
 	if (!is(entry->secret_id, ""))
 		(void)table_get(&report->secrets, entry->secret_id, "", "");
-	report->old += entry->old;
-	report->lacking_warnings += entry->lacks_warnings;
 	if ((facts & FACT(DOUBLED)) && route->counts[DOUBLED] <= EXAMPLES_PER_ROUTE)
 		examples_add(&report->doubled, request, EXAMPLES_MAX);
 	if ((facts & FACT(KEYLESS)) && route->counts[KEYLESS] <= EXAMPLES_PER_ROUTE)
@@ -135,6 +133,10 @@ report_count(struct report *report, const struct entry *entry, uint32_t file)
 
 	if (entry->second < report->since) {
 		report->earlier++;
+		return;
+	}
+	if (entry->is_incomplete) {
+		report->incomplete++;
 		return;
 	}
 	include_second(report, entry->second);

@@ -24,7 +24,7 @@ def line(second=0, zone=0, **members):
         "time": time.isoformat(), "client": "192.0.2.1", "method": "POST", "uri": "/pay", "status": 201, "bytes": 120, "seconds": 0.012,
         "idempotency": "missing", "attempt": "", "traceparent": "", "id": "", "label": "", "mode": "observe", "code": "key-missing", "route": "/",
         "agent": "app", "caller": "ann", "auth": "authorization", "credential": "ann", "key": "", "digest": "d", "cause": "", "secret_id": "s",
-        "request_id": uuid.uuid4().hex, **members}, separators=(",", ":"), ensure_ascii=False) + "\n"
+        "request_id": uuid.uuid4().hex, "failure": "", "warnings": "", **members}, separators=(",", ":"), ensure_ascii=False) + "\n"
 
 
 def keyed(second=0, result="executed", **members):
@@ -87,14 +87,21 @@ def test_compressed_data_in_the_middle_of_a_pipe_is_named():
         assert "Not ready" in idem("report", input=BYTES + packed, code=1) and f"<({command} -dc FILE)" in idem.said
 
 
-def test_a_log_of_0_4_gets_no_all_clear():
-    assert decisions(report([keyed()])) == ["old-log"]
-    assert decisions(report([keyed(), keyed(3600, key="l:36", warnings="")], "--since", "2026-03-01T15:00:00Z")) == []
-    assert decisions(report([keyed(status=504, seconds=60.06), line(status=413, idempotency="", mode="", code="")])) == ["body-too-large", "timeout", "old-log"]
+@pytest.mark.parametrize("member", ["mode", "failure", "warnings"])
+def test_lines_that_lack_a_needed_member_are_refused_unless_they_are_left_out(member):
+    log = [json.dumps({name: value for name, value in json.loads(keyed()).items() if name != member}) + "\n", keyed(3600, key="l:36")]
+    assert idem("report", input="".join(log).encode(), code=1) == ""
+    assert f'"{member}"' in idem.said and "missing from 1 line" in idem.said and "--since" in idem.said
+    found = report(log, "--since", "2026-03-01T15:00:00Z")
+    assert found["ready"] and found["requests"] == 1
+
+
+def test_unknown_members_change_nothing():
+    assert report([keyed(defaults="0.5", other="x")]) == report([keyed()])
 
 
 def under(options, second, **members):
-    return keyed(second, **{**log_options(options), "warnings": "", "key": f"{second}:36", "digest": str(second), **members})
+    return keyed(second, **{**log_options(options), "key": f"{second}:36", "digest": str(second), **members})
 
 
 @pytest.mark.parametrize("change, expected", [
@@ -154,9 +161,9 @@ def test_tenants_are_found_before_their_keys_collide_and_get_one_scope():
 
 
 def test_cut_lines_and_a_memory_store_get_no_all_clear():
-    good = keyed(warnings="")
+    good = keyed()
     assert decisions(report([good, good[:200]])) == [] and decisions(report([good, *[good[:200] + "\n"] * 3])) == ["unread"]
-    assert decisions(report([keyed(warnings="", store="memory:")])) == ["memory-store"]
+    assert decisions(report([keyed(store="memory:")])) == ["memory-store"]
 
 
 def test_a_path_without_traffic_is_not_switched_on():
@@ -263,11 +270,6 @@ def test_ids_are_folded_and_names_are_not():
     ids = ["7", str(uuid.UUID(int=7)), "cus_NffrFeUfNV2Hib", "ann@example.com", "order-7", "01ARZ3NDEKTSV4RRFFQ69G5FAV"]
     assert [row["route"] for row in report(line(uri=f"/v1.0/oauth2/{each}/payment_intents?a=1") for each in ids)["routes"]] == \
         ["POST /v1.0/oauth2/{id}/payment_intents"]
-
-
-def test_a_log_of_0_3_gives_what_it_can():
-    found = report(text.split(',"mode"')[0] + "}\n" for text in [line(), line(), keyed(), keyed(1, "replayed")])
-    assert (duplicates(found), found["refused"]) == ((1, 0), 2) and "0.3" in found["warnings"][0]
 
 
 def test_mistakes_are_refused_with_their_cure(tmp_path):
