@@ -89,8 +89,7 @@ reload_all(const struct words *dirs, const char *config)
 	int code = EXIT_DONE;
 
 	if (dirs->count == 0) {
-		say("no gateway is running%s%s: run this as the user of \"idem serve\", and with its TMPDIR; "
-		    "a gateway before version 0.7 needs SIGHUP",
+		say("no gateway is running%s%s: run this as the user of \"idem serve\", and with its TMPDIR",
 		    config != NULL ? " with " : "", config != NULL ? config : "");
 		return EXIT_STORE;
 	}

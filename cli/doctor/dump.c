@@ -1,7 +1,6 @@
 /*
  * idem doctor: finds the stores in the output of "nginx -T", and builds the report that the module would
- * normally write.  This is needed because modules before 0.4.0 write no report, and sudo closes the report's
- * file descriptor.
+ * normally write.  This is needed because sudo closes the report's file descriptor.
  */
 #include <stdlib.h>
 #include <string.h>

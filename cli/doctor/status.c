@@ -166,7 +166,7 @@ doctor_status_page(struct findings *findings, const char *url, uint64_t timeout_
 {
 	json_t *status = get_status(url, timeout_ms);
 
-	if (json_is_array(json_object_get(status, "scope_warnings"))) {
+	if (json_is_array(json_object_get(status, "warnings"))) {
 		const char *words = json_string_value(json_object_get(status, "words"));
 
 		if (words != NULL && strcmp(words, "file") == 0)

@@ -12,8 +12,6 @@
 #include "io/pool.h"
 #include "warnings/catalog.h"
 
-typedef void take_fn(struct findings *findings, json_t *warning);
-
 static void
 found_no_warnings(struct findings *findings)
 {
@@ -46,7 +44,7 @@ found_gateway_warning(struct findings *findings, const char *code, const char *c
 		found_warning(findings, cure, "%s", text);
 }
 
-/* Takes one of scope_warnings.  Their codes, words and grades are released, and do not change. */
+/* Takes a warning whose row has is_listed set. */
 static void
 take_listed(struct findings *findings, json_t *warning)
 {
@@ -90,14 +88,12 @@ doctor_start_warning(struct findings *findings, const char *line)
 	found_gateway_warning(findings, find_code(line), NULL, line);
 }
 
-/* Takes one of all warnings. */
 static void
 take_unlisted(struct findings *findings, json_t *warning)
 {
 	const char *code, *server, *location, *store, *problem, *cure;
 
-	if (json_is_true(json_object_get(warning, "listed")) ||
-	    (findings->has_start_warnings && json_is_true(json_object_get(warning, "at_start"))))
+	if (findings->has_start_warnings && json_is_true(json_object_get(warning, "at_start")))
 		return;
 	if (json_unpack(warning, "{s:s, s:s, s:s, s:s, s:s, s:s}", "code", &code, "server", &server,
 	                "location", &location, "store", &store, "problem", &problem, "cure", &cure) != 0) {
@@ -118,11 +114,27 @@ take_unlisted(struct findings *findings, json_t *warning)
 		found_gateway_warning(findings, code, cure, pool_printf("%s [%s]", problem, code));
 }
 
-static void
-take_all(struct findings *findings, const json_t *warnings, take_fn *take)
+static bool
+is_listed_warning(const json_t *warning)
 {
+	return json_is_true(json_object_get(warning, "listed"));
+}
+
+/* Takes the listed warnings first, and returns their number. */
+static size_t
+take_all(struct findings *findings, const json_t *warnings)
+{
+	size_t listed = 0;
+
 	for (size_t i = 0; i < json_array_size(warnings); i++)
-		take(findings, json_array_get(warnings, i));
+		if (is_listed_warning(json_array_get(warnings, i))) {
+			take_listed(findings, json_array_get(warnings, i));
+			listed++;
+		}
+	for (size_t i = 0; i < json_array_size(warnings); i++)
+		if (!is_listed_warning(json_array_get(warnings, i)))
+			take_unlisted(findings, json_array_get(warnings, i));
+	return listed;
 }
 
 /* ---- from the master process ---- */
@@ -153,9 +165,9 @@ remove_equal(json_t *array, const json_t *value)
 		}
 }
 
-/* Reads a memfd of nginx/counters/warnings.c. */
+/* Reads the memfd of nginx/counters/warnings.c. */
 static void
-take_memfd(struct findings *findings, int fd, take_fn *take)
+take_memfd(struct findings *findings, int fd)
 {
 	json_t *warning, *current = json_array();
 
@@ -163,23 +175,11 @@ take_memfd(struct findings *findings, int fd, take_fn *take)
 		if (json_object_del(warning, "withdrawn") == 0)
 			remove_equal(current, warning);
 		else if (json_array_append(current, warning) != 0)
-			take(findings, warning);
+			exit_without_memory();
 		json_decref(warning);
 	}
-	take_all(findings, current, take);
+	(void)take_all(findings, current);
 	json_decref(current);
-}
-
-static void
-read_listed(struct findings *findings, int fd)
-{
-	take_memfd(findings, fd, take_listed);
-}
-
-static void
-read_unlisted(struct findings *findings, int fd)
-{
-	take_memfd(findings, fd, take_unlisted);
 }
 
 void
@@ -188,7 +188,7 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 	long pid = read_pid(pid_file);
 	unsigned before = findings->problems;
 
-	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-scopes", read_listed)) {
+	if (pid <= 0 || !doctor_read_memfds(findings, pid, "idempotency-warnings", take_memfd)) {
 		if (errno == ENOENT)
 			found_ok(findings,
 			         "the pid file %s does not belong to a running nginx with a guarded "
@@ -199,8 +199,6 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 			              "cannot read the running nginx's warnings: %s", strerror(errno));
 		return;
 	}
-	/* Version 0.5 and older have no such memfd. */
-	(void)doctor_read_memfds(findings, pid, "idempotency-warnings", read_unlisted);
 	if (findings->problems == before && !findings->has_scope_warning)
 		found_no_warnings(findings);
 	doctor_tokens_of_master(findings, pid);
@@ -211,10 +209,6 @@ doctor_warnings_of_master(struct findings *findings, const char *pid_file)
 void
 doctor_warnings_of_status(struct findings *findings, const json_t *status)
 {
-	const json_t *listed = json_object_get(status, "scope_warnings");
-
-	take_all(findings, listed, take_listed);
-	take_all(findings, json_object_get(status, "warnings"), take_unlisted);
-	if (json_array_size(listed) == 0 && !findings->has_scope_warning)
+	if (take_all(findings, json_object_get(status, "warnings")) == 0 && !findings->has_scope_warning)
 		found_no_warnings(findings);
 }

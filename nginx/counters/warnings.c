@@ -14,7 +14,7 @@
 #include "../../src/formats/path_secrets.h"
 
 
-static void ngx_http_idempotency_close_memfds(void *data);
+static void ngx_http_idempotency_close_memfd(void *data);
 static void ngx_http_idempotency_keep_texts(ngx_http_idempotency_raised_t *raised,
     ngx_http_idempotency_warning_t *warning);
 static void ngx_http_idempotency_copy_masked(ngx_str_t *text, char *buf,
@@ -25,22 +25,10 @@ static void ngx_http_idempotency_log_warning(
 static void ngx_http_idempotency_tell_doctor(
     ngx_http_idempotency_warnings_t *set, enum idem_warning kind);
 static void ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_warnings_t *set, enum idem_warning kind,
-    ngx_uint_t only_listed);
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind);
 
 
 _Static_assert(IDEM_WARN_COUNT <= UCHAR_MAX, "a byte holds a warning's number");
-
-
-/* A doctor before 0.6 reads the second, and fails for each code in it. */
-
-static struct {
-    char        *name;
-    ngx_uint_t   only_listed;
-} ngx_http_idempotency_memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS] = {
-    { "idempotency-warnings", 0 },
-    { "idempotency-scopes", 1 }
-};
 
 
 ngx_http_idempotency_warnings_t *
@@ -76,7 +64,6 @@ ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
 {
     size_t                            size;
     ngx_fd_t                         *fd;
-    ngx_uint_t                        i;
     ngx_pool_cleanup_t               *cln;
     ngx_http_idempotency_raised_t    *raised;
     ngx_http_idempotency_warnings_t  *set;
@@ -98,25 +85,22 @@ ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
         set->raised = raised++;
     }
 
-    fd = mcf->registry->memfds;
+    fd = &mcf->registry->memfd;
+    *fd = NGX_INVALID_FILE;
 
-    cln->handler = ngx_http_idempotency_close_memfds;
+    cln->handler = ngx_http_idempotency_close_memfd;
     cln->data = fd;
 
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
+    if (mcf->watches == NULL) {
+        return NGX_OK;
+    }
 
-        if (mcf->watches == NULL) {
-            fd[i] = NGX_INVALID_FILE;
-            continue;
-        }
+    *fd = memfd_create("idempotency-warnings", MFD_CLOEXEC);
 
-        fd[i] = memfd_create(ngx_http_idempotency_memfds[i].name, MFD_CLOEXEC);
-
-        if (fd[i] == -1 || fcntl(fd[i], F_SETFL, O_APPEND) == -1) {
-            ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
-                          "idempotency: cannot share warnings, so \"idem "
-                          "doctor\" will miss warnings");
-        }
+    if (*fd == NGX_INVALID_FILE || fcntl(*fd, F_SETFL, O_APPEND) == -1) {
+        ngx_log_error(NGX_LOG_WARN, cf->log, ngx_errno,
+                      "idempotency: cannot share warnings, so \"idem "
+                      "doctor\" will miss warnings");
     }
 
     return NGX_OK;
@@ -124,16 +108,12 @@ ngx_http_idempotency_share_warnings(ngx_conf_t *cf,
 
 
 static void
-ngx_http_idempotency_close_memfds(void *data)
+ngx_http_idempotency_close_memfd(void *data)
 {
     ngx_fd_t  *fd = data;
 
-    ngx_uint_t  i;
-
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
-        if (fd[i] != NGX_INVALID_FILE) {
-            (void) ngx_close_file(fd[i]);
-        }
+    if (*fd != NGX_INVALID_FILE) {
+        (void) ngx_close_file(*fd);
     }
 }
 
@@ -329,38 +309,32 @@ ngx_http_idempotency_tell_doctor(ngx_http_idempotency_warnings_t *set,
     enum idem_warning kind)
 {
     ngx_fd_t                      fd;
-    ngx_uint_t                    i, only_listed;
     ngx_pool_t                   *pool;
     ngx_http_idempotency_text_t   text;
+
+    fd = set->registry->memfd;
+
+    if (fd == NGX_INVALID_FILE) {
+        return;
+    }
 
     pool = ngx_create_pool(NGX_DEFAULT_POOL_SIZE, ngx_cycle->log);
     if (pool == NULL) {
         return;
     }
 
-    for (i = 0; i < NGX_HTTP_IDEMPOTENCY_MEMFDS; i++) {
-        fd = set->registry->memfds[i];
-        only_listed = ngx_http_idempotency_memfds[i].only_listed;
+    /* one warning fits into one chunk, so one write() appends it whole */
 
-        if (fd == NGX_INVALID_FILE
-            || (only_listed && !idem_warnings[kind].is_listed))
-        {
-            continue;
-        }
+    text = (ngx_http_idempotency_text_t) { .pool = pool };
+    ngx_http_idempotency_json_warning(&text, set, kind);
 
-        /* one warning fits into one chunk, so one write() appends it whole */
-
-        text = (ngx_http_idempotency_text_t) { .pool = pool };
-        ngx_http_idempotency_json_warning(&text, set, kind, only_listed);
-
-        if (text.failed
-            || ngx_write_fd(fd, text.buf->pos, text.buf->last - text.buf->pos)
-               != text.len)
-        {
-            ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
-                          "idempotency: cannot share warnings, so \"idem "
-                          "doctor\" will miss warnings");
-        }
+    if (text.failed
+        || ngx_write_fd(fd, text.buf->pos, text.buf->last - text.buf->pos)
+           != text.len)
+    {
+        ngx_log_error(NGX_LOG_WARN, ngx_cycle->log, ngx_errno,
+                      "idempotency: cannot share warnings, so \"idem "
+                      "doctor\" will miss warnings");
     }
 
     ngx_destroy_pool(pool);
@@ -385,7 +359,7 @@ ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
                 && (!only_listed || idem_warnings[kind].is_listed))
             {
                 ngx_http_idempotency_print(text, n++ ? "," : "");
-                ngx_http_idempotency_json_warning(text, set, kind, only_listed);
+                ngx_http_idempotency_json_warning(text, set, kind);
             }
         }
     }
@@ -394,8 +368,7 @@ ngx_http_idempotency_json_warnings(ngx_http_idempotency_text_t *text,
 
 static void
 ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
-    ngx_http_idempotency_warnings_t *set, enum idem_warning kind,
-    ngx_uint_t only_listed)
+    ngx_http_idempotency_warnings_t *set, enum idem_warning kind)
 {
     struct idem_wording             words;
     struct idem_particulars         about;
@@ -420,17 +393,14 @@ ngx_http_idempotency_json_warning(ngx_http_idempotency_text_t *text,
     ngx_http_idempotency_print_json(text, &set->location);
     ngx_http_idempotency_print_member(text, "problem", words.cause);
     ngx_http_idempotency_print_member(text, "cure", words.cure);
-
-    if (!only_listed) {
-        ngx_http_idempotency_print(text, ",\"store\":");
-        ngx_http_idempotency_print_json(text, &set->store);
-        ngx_http_idempotency_print_member(text, "lead", words.lead);
-        ngx_http_idempotency_print(text,
+    ngx_http_idempotency_print(text, ",\"store\":");
+    ngx_http_idempotency_print_json(text, &set->store);
+    ngx_http_idempotency_print_member(text, "lead", words.lead);
+    ngx_http_idempotency_print(text,
                                ",\"harm\":\"%s\",\"at_start\":%s,\"listed\":%s",
                                idem_harm_names[row->harm],
                                row->at_start ? "true" : "false",
                                row->is_listed ? "true" : "false");
-    }
 
     ngx_http_idempotency_print(text, ngx_http_idempotency_holds(set, kind)
                                      ? "}" : ",\"withdrawn\":true}");

@@ -21,12 +21,6 @@
 
 #define NGX_HTTP_IDEMPOTENCY_DETAIL_SIZE  320
 
-/*
- * The number of memfd files that list the warnings. cli/doctor/ finds them
- * among the master process's file descriptors.
- */
-#define NGX_HTTP_IDEMPOTENCY_MEMFDS       2
-
 
 typedef struct {
     char                             subject[IDEM_SUBJECT_SIZE];
@@ -68,7 +62,8 @@ struct ngx_http_idempotency_warnings_s {
 struct ngx_http_idempotency_registry_s {
     ngx_http_idempotency_warnings_t *sets;
     ngx_http_idempotency_warnings_t *gateway;
-    ngx_fd_t                         memfds[NGX_HTTP_IDEMPOTENCY_MEMFDS];
+    /* lists the warnings; cli/doctor/ finds it among the master's files */
+    ngx_fd_t                         memfd;
     /* selects the wording of advice: nginx directives or idem.conf */
     enum idem_host                   host;
 

@@ -196,7 +196,7 @@ def test_the_number_of_workers_is_the_one_that_nginx_reads(nginx):
 
 @pytest.mark.redis_only
 def test_the_stores_are_checked_without_the_modules_report(nginx, tmp_path, locked):
-    """The wrapper drops the variable, as sudo does. The module is then as silent as an older one."""
+    """The wrapper drops the variable, as sudo does. The module then writes no report."""
     (tmp_path / "more.conf").write_bytes(b"# idempotency_store old memory:;\r\nidempotency_store a memory:; 'idempotency_store' b\r\n memory:;")
     gateway = nginx("location / { return 200 '; idempotency_store text memory:;'; }", run=False, http=f"""include {tmp_path}/more.conf;
         idempotency_store keys "redis://me@127.0.0.1:{locked.port}" # it's rented;
