@@ -104,8 +104,6 @@ static const struct argp_option options_table[] = {
 	{"fail", 'f', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"globoff", 'g', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
 	{"no-buffer", 'N', NULL, OPTION_HIDDEN | OPTION_ALIAS, NULL, 0},
-	/* keeps --con an abbreviation of --contract, despite --config */
-	{"con", OPTION_CONTRACT, "NAME", OPTION_HIDDEN, NULL, 0},
 	{"compressed", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"fail-with-body", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},
 	{"http1.1", OPTION_IGNORED, NULL, OPTION_HIDDEN, NULL, 0},

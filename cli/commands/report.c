@@ -207,7 +207,6 @@ const struct command command_report = {
 		"  docker compose logs | idem report --html > report.html",
 	.options = {{"window", 0, "TIME", "Equal requests within TIME are probable duplicates (default: 60s)",
                      .take = take_window},
-                    {"w", 0, "TIME", .take = take_window},
                     {"accept", 0, "CODE",
                      "Accept the finding CODE without a change, so that it no longer blocks the verdict "
                      "\"Ready\". Can be repeated",

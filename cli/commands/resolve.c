@@ -338,7 +338,6 @@ const struct command command_resolve = {
                     {"replace", 0, NULL,
                      "Resolve the key even if it already has a response, and discard that response",
                      .flag = &options.replace},
-                    {"d", 0, "FILE", .text = &options.done},
                     {"dry-run", 0, NULL, "Show what would be resolved, and change nothing",
                      .flag = &options.dry_run},
                     {"quiet", 'q', NULL, "Do not show the response or the selected keys",

@@ -153,8 +153,6 @@ const struct command command_serve = {
                      "Read options from FILE, one per line, as in \"listen 8443\". The command line and the "
                      "environment override it",
                      .take = take_config},
-                    {"co", 0, "FILE", .take = take_config},
-                    {"con", 0, "FILE", .take = take_config},
                     {"print-config", 0, NULL, "Print the nginx configuration and exit",
                      .flag = &options.print_config},
                     {"check", 0, NULL, "Validate the configuration and exit", .flag = &options.check}},

@@ -89,9 +89,8 @@ command_parse(struct context *context)
 	for (int i = 0; i < OPTIONS_MAX && command->options[i].name != NULL; i++) {
 		const struct command_option *own = &command->options[i];
 
-		options[i + 2] = (struct argp_option){own->name,  key_of(command, i),
-		                                      own->value, own->help == NULL ? OPTION_HIDDEN : 0,
-		                                      own->help,  0};
+		options[i + 2] =
+			(struct argp_option){own->name, key_of(command, i), own->value, 0, own->help, 0};
 	}
 	for (int i = 0; i < GROUPS_MAX; i++)
 		groups[i].argp = command->groups[i];

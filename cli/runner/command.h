@@ -23,10 +23,6 @@ struct command_option {
 	const char *name;
 	char letter;       /* 0: none */
 	const char *value; /* its name in --help; NULL for a flag */
-	/*
-	 * NULL hides the option.  A hidden option preserves an abbreviation that a newer option has made
-	 * ambiguous.
-	 */
 	const char *help;
 	bool *flag;
 	const char **text;

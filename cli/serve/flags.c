@@ -13,21 +13,6 @@ static const char *const headings[] = {[HELP_BASICS] = "Basics:",
                                        [HELP_TLS] = "TLS for clients:",
                                        [HELP_PROCESS] = "Operation:"};
 
-/* Abbreviations that were unambiguous in earlier versions. */
-static const char *const abbreviations[][2] = {{"sto", "store"},
-                                               {"stor", "store"},
-                                               {"store-", "store-file"},
-                                               {"se", "set"},
-                                               {"d", "drain-delay"},
-                                               {"lo", "log-format"},
-                                               {"log", "log-format"},
-                                               {"log-", "log-format"},
-                                               {"log-f", "log-format"},
-                                               {"w", "workers"},
-                                               {"m", "module"},
-                                               {"admin-", "admin-token-file"},
-                                               {"admin-t", "admin-token-file"}};
-
 static int
 key_of(const struct setting *setting)
 {
@@ -71,12 +56,12 @@ parse(int key, char *argument, struct argp_state *state)
 }
 
 static struct argp_option
-describe(const struct setting *setting, const char *name, int flags)
+describe(const struct setting *setting, int flags)
 {
 	if (strcmp(setting->value, "on|off") == 0)
 		flags |= OPTION_ARG_OPTIONAL;
-	return (struct argp_option){name,  key_of(setting), setting->value,
-	                            flags, setting->help,   setting->paragraph};
+	return (struct argp_option){setting->name, key_of(setting), setting->value,
+	                            flags,         setting->help,   setting->paragraph};
 }
 
 static bool
@@ -99,11 +84,8 @@ serve_argp(char *const *argv, const char *shown)
 	for (const struct setting *setting = serve_settings; setting->name != NULL; setting++) {
 		bool is_shown = shown == NULL || is_listed(shown, setting->name, strlen(setting->name));
 
-		*next++ = describe(setting, setting->name, is_shown ? 0 : OPTION_HIDDEN);
+		*next++ = describe(setting, is_shown ? 0 : OPTION_HIDDEN);
 	}
-	for (size_t i = 0; i < sizeof abbreviations / sizeof *abbreviations; i++)
-		*next++ =
-			describe(serve_find_setting(abbreviations[i][1]), abbreviations[i][0], OPTION_HIDDEN);
 	/*
 	 * A plain setting, such as --ttl, is registered as a flag only if argv spells it out in full.  So
 	 * adding a setting never makes an abbreviation ambiguous.

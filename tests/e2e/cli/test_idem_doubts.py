@@ -103,7 +103,7 @@ def test_one_key_is_resolved_quietly_or_in_a_dry_run(gateway):
     store, response = Store(gateway), b"HTTP/1.1 201 Created\n\nok"
     for words in (("--retry",), ("--done", "-")):
         assert "would be resolved" in store("resolve", *words, "--dry-run", "--yes", "proxy", input=response)
-    assert store("resolve", "--d", "-", "--yes", "--quiet", "proxy", input=response) == "resolved\n" and idem.said == ""
+    assert store("resolve", "--done", "-", "--yes", "--quiet", "proxy", input=response) == "resolved\n" and idem.said == ""
 
 
 def test_an_unclear_selection_is_refused(gateway):

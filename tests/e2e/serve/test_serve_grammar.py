@@ -314,11 +314,11 @@ def test_a_route_that_stops_no_double_submit_is_warned_of(lines, said):
     assert [said in line for line in printed.splitlines() if line.startswith("#") and "double" in line] == [True] * bool(said)
 
 
-def test_h_helps_and_abbreviations_keep_their_meaning():
+def test_h_helps_and_flags_can_be_abbreviated():
     lines = idem("serve", "-h").splitlines()
     assert len(lines) < 24 and max(map(len, lines)) < 80
     assert idem("list", "-h") == idem("list", "--help")
-    printed = idem("serve", "-u", "http://a", "--m", "/m", "--o", "--log-f", "json", "--log-secret", "/s", "--ttl=7d", "--print-config")
+    printed = idem("serve", "-u", "http://a", "--mod", "/m", "--o", "--log-form", "json", "--log-secret", "/s", "--ttl=7d", "--print-config")
     for line in ('load_module "/m"', "keys observe", "escape=json", 'log_secret "/s"', "idempotency_ttl 7d"):
         assert line in printed
 

@@ -145,12 +145,10 @@ def test_a_bad_variable_is_refused_by_name(env, said):
     assert said in idem.said and next(iter(env)) in idem.said and "hunter" not in idem.said
 
 
-def test_abbreviations_keep_their_meaning():
-    for word in ("--co", "--con"):
-        assert "idempotency_ttl 1h;" in idem("serve", *API, word, "/dev/stdin", "--print-config", input=b"set ttl=1h")
-    for word in ("--n", "--no"):
-        idem("get", word, "-s", "lmdb:/nowhere", "key", code=3)
-    assert "idempotency_ttl 1h;" in idem("serve", *API, "--stor", "memory:", "--se", "ttl=1h", "--print-config")
+@pytest.mark.parametrize("word", ["--stor", "--se", "--m", "--log"])
+def test_an_ambiguous_abbreviation_is_refused(word):
+    idem("serve", *API, word, "x", "--print-config", code=2)
+    assert "ambiguous" in idem.said
 
 
 # Other variables
