@@ -497,26 +497,26 @@ TEST(a_key_moves_to_a_new_scope_with_its_pin_during_a_purge)
 	end_with(begin(&world, '2', 'a', "b.example"), IDEM_MISMATCH);
 }
 
-TEST(the_settings_that_version_0_5_0_has_stored_for_a_route_count_until_it_has_a_newer_pin)
+TEST(a_routes_pin_tells_the_settings_of_the_execution_before)
 {
 	WORLD(world);
-	struct idem_io old = {
-		.id = {IDEM_PIN_PREFIX "pppppppp"},
-		.write = idem_pin_make_cell(&(struct idem_tag){0}, &(struct idem_fingerprint){{1}}, 1000)};
 
-	assert_true(idem_pin_is_of_route(&old.id));
-	sim_swap_cell(&world.store, &old);
-	for (uint8_t earlier = 1; earlier <= 2; earlier++) {
-		struct idem_route_pin route = {.path = 0x7070707070707070, .settings = {{2}}};
+	for (uint8_t settings = 1; settings <= 3; settings++) {
+		struct idem_route_pin route = {.path = 0x7070707070707070, .settings = {{settings}}};
 		struct host host = {0};
 		const struct idem_guard_setup setup = {.request.policy = world.policy, .route_pin = &route};
 		struct idem_guard *guard;
 
 		assert_ok(idem_guard_set_up(&world.env, &setup, &events, &host, &guard));
 		assert_ok(idem_guard_begin(guard));
-		assert_true(route.had_earlier);
-		assert_int_equal(route.earlier.b[0], earlier);
+		assert_int_equal(route.had_earlier, settings > 1);
+		assert_int_equal(route.earlier.b[0], settings - 1);
 		assert_ok(idem_guard_release(guard));
 		end_with(guard, IDEM_EXECUTE);
 	}
+}
+
+TEST(a_stored_pin_with_a_short_name_belongs_to_a_route)
+{
+	assert_true(idem_pin_is_of_route(&(struct idem_id){IDEM_PIN_PREFIX "pppppppp"}));
 }
