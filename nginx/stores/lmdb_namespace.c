@@ -135,11 +135,11 @@ ngx_http_idempotency_lmdb_is_foreign(ngx_fd_t dir, off_t own)
 
 
 /*
- * Does another PID namespace use a process id that our workers may get? This
- * detects gateways up to version 0.2.0, which do not lock the directory.  Each
- * process that has read the store locks one byte of lock.mdb, at the offset of
- * its process id.  The kernel reports the holder's id as seen in our namespace,
- * or 0.
+ * Does another PID namespace use a process id that our workers may get?  This
+ * detects the "idem" command and programs that use the library, which do not
+ * lock the directory.  Each process that has read the store locks one byte of
+ * lock.mdb, at the offset of its process id.  The kernel reports the holder's
+ * id as seen in our namespace, or 0.
  */
 
 static ngx_uint_t

@@ -372,15 +372,6 @@ idem_lmdb_index_grow(const struct lmdb_env *env, uint64_t cells)
 }
 
 bool
-idem_lmdb_index_has_valid_size(const struct run *run)
-{
-	uint64_t buckets = atomic_load(&run->buckets); /* before the length, which grows first */
-	uint64_t len = run->buckets_len;
-
-	return buckets > 0 && len % STEP_BYTES == 0 && buckets <= len / sizeof(struct bucket);
-}
-
-bool
 idem_lmdb_index_is_short(const struct lmdb_env *env)
 {
 	return atomic_load(&env->run->buckets) > env->buckets_mapped;
@@ -468,18 +459,16 @@ bool
 idem_lmdb_index_is_of(const struct lmdb_env *env, const struct meta *meta)
 {
 	const struct run *run = env->run;
-	bool is_committed = run->former_index_commit != 0 ? run->former_index_commit == meta->commit
-	                                                  : run->index_commit == (uint32_t)meta->commit;
 
 	return idem_lmdb_index_is_sound(env) && atomic_load(&run->index_session) == meta->session &&
-	       (is_committed || run->index_next == meta->commit);
+	       (run->index_commit == (uint32_t)meta->commit || run->index_next == meta->commit);
 }
 
 void
 idem_lmdb_index_committed(struct run *run, uint64_t commit)
 {
 	run->index_commit = (uint32_t)commit;
-	run->former_index_commit = 0;
+	run->unused = 0;
 }
 
 static int

@@ -92,7 +92,7 @@ struct place {
 #define RUN_MAGIC "idem-run"
 #define RUN_VERSION 3
 
-/* What decides the layout of a mutex.  Versions up to 0.4.0 write zeros here. */
+/* What decides the layout of a mutex.  An older idem.run has zeros here. */
 struct platform {
 	uint16_t machine; /* EM_X86_64, EM_AARCH64, or 0 for any other */
 	uint8_t glibc;
@@ -118,10 +118,10 @@ struct run {
 	/* version 2 ended here */
 	/* Written in one's turn.  The index belongs to data.mdb as one of two commits left it. */
 	_Atomic uint64_t index_session; /* theirs; 0: it belongs to none */
-	uint64_t former_index_commit;   /* index_commit of versions up to 0.4.0; we write 0 (platform.c) */
-	uint64_t index_next;            /* the last that was begun */
-	uint64_t buckets_len;           /* bytes that the file has for them */
-	_Atomic uint64_t buckets;       /* in use */
+	uint64_t unused;      /* each commit writes 0, because 0.13 takes any other value for index_commit */
+	uint64_t index_next;  /* the last that was begun */
+	uint64_t buckets_len; /* bytes that the file has for them */
+	_Atomic uint64_t buckets; /* in use */
 };
 
 /*
@@ -488,8 +488,6 @@ bool idem_lmdb_index_is_of(const struct lmdb_env *env, const struct meta *meta);
 int idem_lmdb_index_rebuild(struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms) IDEM_MUST_CHECK;
 /* Notes that a commit has succeeded. */
 void idem_lmdb_index_committed(struct run *run, uint64_t commit);
-/* Do buckets and buckets_len fit each other?  Another process may be writing. */
-bool idem_lmdb_index_has_valid_size(const struct run *run);
 
 /* room.c */
 

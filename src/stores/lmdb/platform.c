@@ -5,15 +5,8 @@
  * platforms could hold the same mutex at once.  So the first process records its platform, and later ones
  * compare it with theirs.
  *
- * Idem 0.4.0 and older need glibc, and neither record nor check the platform.  Other fields of idem.run make
- * such a process refuse a directory that another platform is using:
- *
- *   in use by      arriving 0.4.0   why the arriving process refuses the directory
- *   musl           any              the version is RUN_VERSION_WITHOUT_GLIBC
- *   glibc, arm64   x86-64           it reads the unused end of arm64's longer mutex as index_session: 0
- *   glibc, x86-64  arm64            it reads former_index_commit as index_session: 0
- *
- * The last row does not hold while the newest commit was made by 0.4.0, which writes former_index_commit.
+ * An older idem.run has zeros in place of the platform.  A process that opens such a directory alone rebuilds
+ * the index.
  */
 #include <elf.h>
 #include <string.h>
@@ -21,17 +14,15 @@
 #include "layout.h"
 
 /*
- * This must be below RUN_VERSION.  If idem.run had a higher version, old releases would not trust the file,
- * and would ignore run->unsynced and run->floor when they open the store.
+ * This must be below RUN_VERSION.  A process does not trust an idem.run with a higher version, and ignores
+ * its run->unsynced and run->floor (run.c).
  */
 #define RUN_VERSION_WITHOUT_GLIBC 0
 
-/*
- * index_commit occupies former padding, so the fields after it have the same offsets as in earlier releases.
- */
+/* idem.run is stored, so its fields must keep their offsets. */
 _Static_assert(offsetof(struct run, board) == offsetof(struct run, suspect) + 8, "the board has moved");
-_Static_assert(offsetof(struct run, former_index_commit) == offsetof(struct run, index_session) + 8,
-               "the table above needs this distance");
+_Static_assert(offsetof(struct run, index_next) == offsetof(struct run, index_session) + 16,
+               "the index's fields have moved");
 
 static const struct platform own = {
 #if defined __x86_64__
@@ -67,15 +58,7 @@ idem_lmdb_platform_record(struct run *run)
 bool
 idem_lmdb_platform_is_own(const struct run *run)
 {
-	if (run->version != own_version())
-		return false;
-	if (is_recorded(run))
-		return memcmp(&run->platform, &own, sizeof own) == 0;
-	/*
-	 * idem.run does not name its platform.  A platform with another mutex size would have put the index's
-	 * fields at other offsets.  So check that those fields hold plausible values.
-	 */
-	return idem_lmdb_index_has_valid_size(run);
+	return run->version == own_version() && memcmp(&run->platform, &own, sizeof own) == 0;
 }
 
 static const char *
@@ -96,9 +79,8 @@ int
 idem_lmdb_platform_check(const struct lmdb_env *env, char *why, size_t cap)
 {
 	const struct run *run = env->run;
-	const char *library = "glibc", *machine = own.glibc ? "another architecture" : "Idem 0.4.0 or older";
 
-	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 ||
+	if (memcmp(run->magic, RUN_MAGIC, sizeof run->magic) != 0 || !is_recorded(run) ||
 	    (run->version != RUN_VERSION && run->version != RUN_VERSION_WITHOUT_GLIBC))
 		return idem_say(why, cap, IDEM_E_VERSION,
 		                "%s/idem.run: another version of Idem is using the store: stop its "
@@ -106,12 +88,9 @@ idem_lmdb_platform_check(const struct lmdb_env *env, char *why, size_t cap)
 		                env->path);
 	if (idem_lmdb_platform_is_own(run))
 		return IDEM_OK;
-	if (is_recorded(run)) {
-		library = library_name(&run->platform);
-		machine = machine_name(&run->platform);
-	}
 	return idem_say(why, cap, IDEM_E_VERSION,
 	                "%s: a process with %s on %s is using the store, and cannot share its locks with "
 	                "this one (%s on %s): stop it first, or use the same C library and architecture",
-	                env->path, library, machine, library_name(&own), machine_name(&own));
+	                env->path, library_name(&run->platform), machine_name(&run->platform),
+	                library_name(&own), machine_name(&own));
 }

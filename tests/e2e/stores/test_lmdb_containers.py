@@ -121,7 +121,6 @@ def test_gateways_of_one_namespace_share_a_directory(guarded, uri, tally, key):
 
 
 def test_a_gateway_is_refused_if_a_process_without_a_claim_has_the_id_of_a_worker(guarded, uri, open_command, gateway_in, key):
-    """As the workers of 0.2.0 have."""
     before = guarded(http=f"idempotency_store keys {uri} timeout=10s;")
     request(before, "/a", key)
     before.stop()

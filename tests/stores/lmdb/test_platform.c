@@ -64,27 +64,14 @@ TEST(a_store_is_refused_while_another_architecture_uses_it)
 	end(&scene);
 }
 
-TEST(a_store_is_refused_while_an_old_release_with_a_shorter_mutex_uses_it)
-{
-	size_t index_at = offsetof(struct run, index_session);
-	struct scene scene;
-
-	begin(&scene);
-	scene.run->platform = (struct platform){0};
-	scene.run->former_index_commit = scene.run->index_next;
-	memmove((char *)scene.run + index_at - 8, (char *)scene.run + index_at, sizeof *scene.run - index_at);
-	assert_refused(&scene.bench, IDEM_E_VERSION, "glibc on another architecture");
-	end(&scene);
-}
-
-TEST(a_store_is_shared_with_an_old_release_on_the_same_platform)
+TEST(a_store_without_a_recorded_platform_opens_whole_once_it_is_unused)
 {
 	struct scene scene;
 
 	begin(&scene);
 	scene.run->platform = (struct platform){0};
-	bench_open(&scene.bench);
-	assert_whole(&scene.bench);
-	bench_close(&scene.bench);
+	scene.run->unused = scene.run->index_next;
+	scene.run->index_commit = 0;
+	assert_refused(&scene.bench, IDEM_E_VERSION, "another version of Idem is using the store");
 	end(&scene);
 }
