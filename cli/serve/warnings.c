@@ -87,20 +87,21 @@ static void
 make_line(enum idem_host host, struct warning *warning)
 {
 	const struct idem_warning_row *row = &idem_warnings[warning->kind];
-	const char *prefix = row->prefix != NULL ? row->prefix : "";
 	struct idem_wording words;
+	const char *separator;
 
 	idem_warning_word_at(warning->kind, host, &warning->about, &words);
+	separator = words.cure[0] != '\0' ? "; " : "";
 	/*
 	 * If the advice ends with options for the user to copy, the warning's code is put before the advice.
 	 * Then the options end the line.
 	 */
 	if (strchr(row->gateway, '{') != NULL)
-		(void)snprintf(warning->line, sizeof warning->line, "%s%s [%s]%s%s", prefix, words.cause,
-		               words.code, words.joint, words.cure);
+		(void)snprintf(warning->line, sizeof warning->line, "%s [%s]%s%s", words.cause, words.code,
+		               separator, words.cure);
 	else
-		(void)snprintf(warning->line, sizeof warning->line, "%s%s%s%s [%s]", prefix, words.cause,
-		               words.joint, words.cure, words.code);
+		(void)snprintf(warning->line, sizeof warning->line, "%s%s%s [%s]", words.cause, separator,
+		               words.cure, words.code);
 }
 
 /*

@@ -257,8 +257,8 @@ ngx_http_idempotency_log_warning(ngx_http_idempotency_warnings_t *set,
     row = &idem_warnings[warning->kind];
     idem_warning_word_at(warning->kind, set->registry->host, &about, &words);
 
-    *ngx_snprintf(text, sizeof(text) - 1, "%s%s%s", words.cause, words.joint,
-                  words.cure) = '\0';
+    *ngx_snprintf(text, sizeof(text) - 1, "%s%s%s", words.cause,
+                  words.cure[0] ? "; " : "", words.cure) = '\0';
 
     /* a stock "error_log" shows nothing less than errors */
 

@@ -183,7 +183,6 @@ idem_warning_word_at(enum idem_warning warning, enum idem_host host, const struc
 	idem_language_spell(language, or_else(cure, ""), spelled, sizeof spelled);
 	fill_in(spelled, host, list, ret_wording->cure, sizeof ret_wording->cure);
 	fill_in(row->option, host, list, ret_wording->option, sizeof ret_wording->option);
-	ret_wording->joint = ret_wording->cure[0] != '\0' ? or_else(row->joint, "; ") : "";
 }
 
 void

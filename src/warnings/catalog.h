@@ -75,12 +75,6 @@ struct idem_warning_row {
 	struct {
 		const char *cause, *detail, *cure;
 	} file;
-
-	/*
-	 * "prefix" precedes the cause, and "joint" replaces the "; " after the cause.  They keep the log
-	 * lines of released versions unchanged.
-	 */
-	const char *prefix, *joint;
 };
 
 extern const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT];
@@ -109,7 +103,6 @@ struct idem_particulars {
 /* A warning as one host gives it. */
 struct idem_wording {
 	const char *code, *lead;
-	const char *joint; /* between the cause and the cure, in a gateway's log */
 	/*
 	 * True for a warning about the scope, and false for one about executing a request twice.  Meaningful
 	 * only if the warning's row has is_listed set.

@@ -143,7 +143,7 @@ def test_switching_the_guard_off_lifts_no_other_rule(serve, key):
 def test_a_setting_that_takes_a_path_from_the_guard_with_a_slash_is_warned_of(serve, key):
     served = serve("--guard", "/a/", *sets("/a ttl=1h", "/b idempotency=off", "/b/ idempotency=keys")).ready()
     assert [request(served, path).status for path in ("/a", "/a/b", "/ab", "/b", "/b/a")] == [200, 400, 200, 200, 400]
-    (path,) = re.findall(r"warning: /\w itself is not guarded, .* give that --set the path (.*)", served.said())
+    (path,) = re.findall(r"/\w itself is not guarded, .* give that --set the path (.*)", served.said())
     served = serve("--guard", "/a/", *sets(f"{path} ttl=1h")).ready()
     assert [request(served, path).status for path in ("/a", "/a/b", "/ab")] == [400, 400, 200] and "warning" not in served.said()
 

@@ -121,7 +121,7 @@ def test_a_store_in_the_variable_of_other_commands_is_an_error(serve, tmp_path):
     words = ("--store", "memory:") if os.geteuid() == 0 else ()
     env = {"IDEM_STORE_URI": "redis://:hunter2@h", "XDG_STATE_HOME": str(tmp_path)}
     text = idem("serve", *API, "--print-config", env=env)
-    assert "# error: IDEM_STORE_URI is set" in text and "Set IDEM_SERVE_STORE" in text and "hunter2" not in text
+    assert "# IDEM_STORE_URI is set" in text and "; set IDEM_SERVE_STORE" in text and "hunter2" not in text
     served = serve(*words, own_store=False, env=env).ready()
     assert "IDEM_STORE_URI" in served.said() and "hunter2" not in served.said()
 
