@@ -137,9 +137,8 @@ const struct idem_cause idem_causes[] = {
                       "longer than a lease, raise \"lease\"."},
 	{IDEM_CAUSE_ENCRYPTED, .advice = {"The cause is encrypted.", STILL_QUEUED,
                                           "Add the gateways' key_file to the store's URI."}},
-	{IDEM_CAUSE_UNRECORDED,
-         .advice = {"A version before 0.4 left this doubt, and recorded no cause.", STILL_QUEUED,
-                    "See the \"is in doubt\" line of this key in the error log."}},
+	{IDEM_CAUSE_UNRECORDED, .advice = {"No cause was recorded with this doubt.", STILL_QUEUED,
+                                           "See the \"is in doubt\" line of this key in the error log."}},
 	{0},
 };
 

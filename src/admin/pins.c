@@ -41,8 +41,8 @@ add_pin(struct idem_pin_renewal *renewal, struct idem_id pin)
 /* ---- finding them ---- */
 
 /*
- * Adds the pins that can be found without a scan.  A key in doubt stores the id of its caller's pin.  Idem
- * 0.5.0 did not store that id, so it is then computed from the client's key, which the payload usually holds.
+ * Adds the pins that can be found without a scan.  A key in doubt stores the id of its caller's pin.  An
+ * older doubt lacks that id, so it is then computed from the client's key, which the payload usually holds.
  */
 static bool
 add_known_pins(struct idem_pin_renewal *renewal, const struct idem_cell *cell)

@@ -20,8 +20,8 @@ enum idem_body_form idem_body_form(const struct idem_body *body);
 const uint8_t *idem_body_digest(const struct idem_body *body);
 
 /*
- * Works as idem_body_set_type(), and lets "ignore" and "only" apply to a form's fields.  Versions before 0.7
- * compare every form whole, so the caller must also look for that fingerprint, and for that id of an event.
+ * Works as idem_body_set_type(), and lets "ignore" and "only" apply to a form's fields.  An older record has
+ * the fingerprint of the whole form, so the caller must also look for that one, and for that id of an event.
  */
 int idem_body_set_type_with_fields(struct idem_body *body, struct idem_bytes content_type) IDEM_MUST_CHECK;
 

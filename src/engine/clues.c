@@ -1,14 +1,13 @@
 /*
- * The stored form of clues (clues.h).  They follow the note in a payload (doubt.c).  Version 0.4.0 ignores
- * them.
+ * The stored form of clues (clues.h).  They follow the note in a payload (doubt.c).
  *
  *   offset  bytes
  *   0       1  0, which distinguishes clues from the note's error, whose length is never 0.
  *   1       1  where the client's key begins in the label
  *   2       1  the key's length, or 0
  *   3          request id, trace id and caller, each after its length (1)
- *              the name of the caller's pin likewise, if there is one; 0.5.0 ignores it
- *              the work's id likewise, from the second attempt on; 0.8.0 ignores it
+ *              the name of the caller's pin likewise, if there is one
+ *              the work's id likewise, from the second attempt on
  *
  * Later versions may append more fields.
  */

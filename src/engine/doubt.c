@@ -7,7 +7,7 @@
  *   1       6  sent_ms
  *   7       6  since_ms
  *   13         cause, gateway and backend, each after its length (1)
- *              the error likewise, if there is one; 0.4.0 ignores it
+ *              the error likewise, if there is one
  *              clues, if there are any (clues.c)
  */
 #include "doubt.h"

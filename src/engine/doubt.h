@@ -1,8 +1,8 @@
 /*
  * Why a key is in doubt: the note that follows the label in the payload of a lock or a doubt.
  *
- * A lock's note names only its gateway.  A gateway adds the rest when it leaves the key in doubt.  Versions
- * before 0.4 ignore the note.  Not part of the library's interface.
+ * A lock's note names only its gateway.  A gateway adds the rest when it leaves the key in doubt.  Not
+ * part of the library's interface.
  */
 #ifndef IDEM_ENGINE_DOUBT_H
 #define IDEM_ENGINE_DOUBT_H
@@ -32,7 +32,7 @@
 	"unfinished" /* a transaction, or work that is set as "repeatable", failed; a retry will run */
 /* These three are never stored. */
 #define IDEM_CAUSE_ABANDONED "abandoned"   /* an "unfinished" key whose retry is overdue */
-#define IDEM_CAUSE_UNRECORDED "unrecorded" /* there is no note, as in versions before 0.4 */
+#define IDEM_CAUSE_UNRECORDED "unrecorded" /* there is no note, as in an older doubt */
 #define IDEM_CAUSE_ENCRYPTED "encrypted"
 
 /* The sizes of the texts, with their NUL. */
@@ -77,8 +77,8 @@ void idem_doubt_mark_unfinished(struct idem_doubt *note);
 
 /*
  * Marks the doubt of a transaction that has committed nothing.  The cause becomes "unfinished", so that
- * alerts and already published versions of Idem ignore the doubt.  The error becomes "rolled back: " followed
- * by the old cause.  Such a key is never reported as "abandoned".
+ * alerts ignore the doubt.  The error becomes "rolled back: " followed by the old cause.  Such a key is
+ * never reported as "abandoned".
  */
 void idem_doubt_mark_rolled_back(struct idem_doubt *note);
 bool idem_doubt_is_rolled_back(const struct idem_doubt *note);

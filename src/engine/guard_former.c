@@ -1,6 +1,6 @@
 /*
- * Recognises a request's cell by a former fingerprint, such as version 0.1's.  Former fingerprints are only
- * compared, never stored.
+ * Recognises a request's cell by a former fingerprint, which an older record may have.  Former fingerprints
+ * are only compared, never stored.
  */
 #include <string.h>
 
@@ -26,7 +26,7 @@ idem_guard_is_this_request(const struct idem_guard *guard, const struct idem_cel
 
 	/*
 	 * Do not match a correctable refusal by a former fingerprint, because the corrected request may share
-	 * that fingerprint with the refused request.  Version 0.1 wrote no such refusals.
+	 * that fingerprint with the refused request.
 	 */
 	for (size_t i = 0; i < former->count && i < sizeof former->each / sizeof former->each[0]; i++)
 		if (equal(&cell->fingerprint, &former->each[i]) && !idem_cell_is_correctable(cell))

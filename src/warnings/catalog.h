@@ -43,7 +43,7 @@ struct idem_warning_row {
 	bool recurs;   /* a gateway logs it each time that it is raised */
 	/* appears in scope_warnings on the status page; do not set this for new warnings */
 	bool is_listed;
-	const char *node_code; /* the code in the Node package, if it was released with a different one */
+	const char *node_code; /* the code in the Node package, if it differs */
 
 	/*
 	 * The cause, the cures and the option can contain placeholders.  {subject}, {location} and {detail}

@@ -174,11 +174,7 @@ end(struct lmdb_env *env, MDB_txn *txn, struct meta *meta, uint64_t now_ms, int 
 
 /* ---- one operation ---- */
 
-/*
- * Must a cell in this state be durable before an answer tells of it?  Versions before 0.4 wait for records
- * and doubts only.  They can refuse a duplicate because of our claim that a power cut then loses.  That claim
- * was never acknowledged, so nothing was executed, as if it had been released.
- */
+/* Must a cell in this state be durable before an answer tells of it? */
 static bool
 must_be_durable(const struct lmdb_env *env, uint32_t state)
 {

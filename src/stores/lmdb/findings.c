@@ -76,8 +76,8 @@ static bool
 is_useful(const struct lmdb_env *env, const struct finding *finding, const struct coverage *coverage)
 {
 	/*
-	 * A scan's result is out of date if, since that scan, the files were reopened or an older version of
-	 * Idem has written to the store.
+	 * A scan's result is out of date if, since that scan, the files were reopened or a commit has not
+	 * updated the list of unfinished cells.
 	 */
 	if (finding->generation != env->generation || finding->commit < coverage->since_commit)
 		return false;

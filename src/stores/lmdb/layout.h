@@ -48,7 +48,7 @@
 struct meta {
 	char magic[8];
 	uint32_t version;
-	uint32_t pins; /* among the cells (engine/pin.h); versions before 0.5 leave the number as it is */
+	uint32_t pins; /* among the cells (engine/pin.h); may be inexact in an older store */
 	uint8_t uuid[16];
 	char boot[BOOT_MAX];   /* in which boot the offset holds: see clock.c */
 	uint64_t clock_offset; /* added to CLOCK_BOOTTIME, modulo 2^64 */

@@ -10,8 +10,8 @@
  *
  * The leader makes the steps to and from TAKEN, and the slot's owner all others.  Each is one atomic write.
  *
- *  - The team protects no data.  The leader takes the write lock like any writer (txn.c), so other teams and
- *    older versions can write beside it.  A member takes that lock too if its operation fits no slot.
+ *  - The team protects no data.  The leader takes the write lock like any writer (txn.c), so other teams
+ *    can write beside it.  A member takes that lock too if its operation fits no slot.
  *  - The leader returns an operation that it cannot do, unwritten.  The owner then tries the operation
  *    itself, so each process reports only its own errors.
  *  - If the leader dies, the next one answers all taken operations with IDEM_E_INDOUBT.  Guards repeat such

@@ -74,8 +74,8 @@ idem_lmdb_unfinished_next(const struct lmdb_env *env, MDB_txn *txn, const struct
 }
 
 /*
- * Sweeps the list of unfinished cells.  Sweeping the cells is not enough, because an older version of Idem
- * may have removed a cell and left its entry in the list.
+ * Sweeps the list of unfinished cells.  Sweeping the cells is not enough, because an older store
+ * may list cells that are gone.
  */
 int
 idem_lmdb_unfinished_sweep(const struct lmdb_env *env, MDB_txn *txn, uint64_t now_ms, unsigned max)

@@ -5,7 +5,7 @@
  * The list is part of data.mdb and changes in the same transaction as the cells, so it is as durable as they
  * are.  It is cheap to update, because it is in the main table, whose last page every commit writes anyway.
  *
- * The list's coverage is the range of places in which it is known to be complete.  Idem 0.4.0 and older write
+ * The list's coverage is the range of places in which it is known to be complete.  Idem 0.4.0 and older wrote
  * cells without updating the list or its coverage, so after any commit of theirs the list covers nothing.
  * Outside the coverage, a scan reads the cells themselves.  It passes its findings to the writer thread,
  * which adds them to the list and extends the coverage.
