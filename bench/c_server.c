@@ -125,7 +125,6 @@ start_mhd(struct idem *idem, uint16_t port, unsigned flags)
 	idem_mhd_settings_init(&settings);
 	settings.handler = handle_mhd;
 	if (idem_mhd_new(idem, &settings, &mhd) != IDEM_OK ||
-	    idem_mhd_set(mhd, "defaults", "0.5", why, sizeof why) != IDEM_OK ||
 	    idem_mhd_route(mhd, ROUTE, why, sizeof why) != IDEM_OK)
 		return false;
 	return MHD_start_daemon(flags, 0, NULL, NULL, idem_mhd_handle, mhd, MHD_OPTION_SOCK_ADDR, &address,

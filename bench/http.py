@@ -15,7 +15,7 @@ With --baseline, each kind is also measured with another build, which has server
 shows the noise. A BUILD is a build directory or a module.
 
 Usage: http.py BUILD [--store NAME] [--encrypted] [--peer PROGRAM] [--gateways N] [--rounds N] [--seconds S]
-                     [--connections C] [--baseline BUILD] [--no-replays] [--no-level] [--only KIND]...
+                     [--connections C] [--baseline BUILD] [--no-replays] [--only KIND]...
 
 With several gateways, each has the same store and its share of the connections, and rates are added up.
 """
@@ -23,7 +23,7 @@ import argparse
 import contextlib
 
 from load import cpu_ratio, rate, ratio
-from servers import LEVEL, module_of
+from servers import SAME_DEFAULTS, SCOPE, module_of
 from stores import ENCRYPTED, GUARDED, SIZE, STORES, Results, Servers, of
 
 RATIOS = ["first/plain", "replay-one/return", "replay-many/return", "first/peer", *(f"{kind}-encrypted/{kind}" for kind in GUARDED)]
@@ -46,7 +46,6 @@ def main() -> None:
     parser.add_argument("--encrypted", action="store_true")
     parser.add_argument("--no-replays", action="store_true")
     parser.add_argument("--only", action="append", choices=["plain", "return", *GUARDED], help="send only this kind of request")
-    parser.add_argument("--no-level", action="store_true", help="select no level, to compare with a build before 0.5")
     parser.add_argument("--peer")
     parser.add_argument("--baseline")
     parser.add_argument("--gateways", type=int, default=1)
@@ -62,13 +61,12 @@ def main() -> None:
             parser.error("--encrypted is measured on the memory store, where it weighs most")
         kinds = [kind for pair in zip(GUARDED, ENCRYPTED) if pair[0] in kinds for kind in pair]
     with contextlib.ExitStack() as stack:
-        def start(build: str, store: str, peer: str | None) -> Servers:
-            return stack.enter_context(Servers(module_of(build), store, options.gateways, peer, options.encrypted,
-                                               options.size, level="" if options.no_level else LEVEL))
+        def start(build: str, peer: str | None, settings: str) -> Servers:
+            return stack.enter_context(Servers(module_of(build), options.store, options.gateways, peer, options.encrypted,
+                                               options.size, settings))
 
-        servers = start(options.build, options.store, options.peer)
-        # A baseline may be older than the option "batch".
-        baseline = start(options.baseline, options.store.removesuffix("-batches"), None) if options.baseline else None
+        servers = start(options.build, options.peer, SCOPE)
+        baseline = start(options.baseline, None, f"{SAME_DEFAULTS} {SCOPE}") if options.baseline else None
         targets: dict[str, tuple[Servers, str]] = {}
         for kind in kinds:
             targets |= of(servers, kind) | ({f"{kind}-baseline": (baseline, kind)} if baseline else {})

@@ -16,7 +16,7 @@ import time
 import uuid
 
 from load import CALLER, table
-from servers import LEVEL, NGINX, Postgres, Redis, Server, free_port, module_of, server_of, wait_for
+from servers import NGINX, SAME_DEFAULTS, SCOPE, Postgres, Redis, Server, free_port, module_of, server_of, wait_for
 from stores import BACKEND, GATEWAY, STORES
 
 # The cheapest of several short rounds leaves out periodic work, which does not grow with the rate of requests.
@@ -50,7 +50,7 @@ def find_serving_pid(server: Server) -> int:
     return server.process.pid
 
 
-def measure(module: str, store: str, level: str) -> list[int]:
+def measure(module: str, store: str, settings: str) -> list[int]:
     """Returns the instructions of the gateway, and of the server if there is one."""
     with tempfile.TemporaryDirectory(prefix="idem-bench.", dir="/dev/shm") as directory, contextlib.ExitStack() as running:
         counts = pathlib.Path(directory, "counts")
@@ -61,7 +61,7 @@ def measure(module: str, store: str, level: str) -> list[int]:
         uri = STORES[kind][0].format(dir=directory, size="16m")
         uri += {"postgres": "&connections=1", "encrypted": f"&key_file={directory}/records.keys"}.get(store, "")
         ports = {"backend": free_port(), "gateway": free_port()}
-        values = {"dir": directory, "body": BODY, "workers": 1, "more": "", "level": level, "module": module, **ports,
+        values = {"dir": directory, "body": BODY, "workers": 1, "settings": settings, "module": module, **ports,
                   "store": uri if kind == "memory" else f"{uri} timeout=60s", "user": "user root;" if os.getuid() == 0 else "",
                   "temp": " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))}
         pathlib.Path(directory, "records.keys").write_text("0123456789abcdef" * 4, "ascii")
@@ -96,16 +96,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("builds", nargs="+", metavar="BUILD", help="a build directory or a module")
     parser.add_argument("--store", action="append", choices=[*STORES, "encrypted"])
-    parser.add_argument("--no-level", action="store_true", help="select no level, to compare with a build before 0.5")
     parser.add_argument("--probe", action="store_true", help="add a probe, which so many requests hardly ever need")
     arguments = parser.parse_args()
-    level = "" if arguments.no_level else LEVEL
+    settings = f"{SAME_DEFAULTS} {SCOPE}"
     if arguments.probe:
-        level += " idempotency_probe /plain;"
+        settings += " idempotency_probe /plain;"
     rows = []
     for store in arguments.store or ["memory", "encrypted", "lmdb", "redis", "postgres"]:
         for build in arguments.builds:
-            rows.append([store, build, *(f"{count:,}" for count in measure(module_of(build), store, level)), ""][:4])
+            rows.append([store, build, *(f"{count:,}" for count in measure(module_of(build), store, settings)), ""][:4])
     print(table(["store", "build", "gateway", "server"], rows))
 
 

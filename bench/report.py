@@ -18,7 +18,6 @@ import cost
 import drf
 import go
 import latency
-import level
 import middleware
 import python
 import serve
@@ -31,7 +30,7 @@ from load import HERE, table
 from servers import NGINX, PROGRAMS, module_of
 
 PARTS = ("middleware", "shop", "behaviour", "cost", "python", "drf", "go", "c", "calls", "sqlite", "latency",
-         "stores", "level", "serve", "workers", "cluster", "parts")
+         "stores", "serve", "workers", "cluster", "parts")
 
 
 def output(*command: str) -> str:
@@ -71,7 +70,7 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true", help="one round of each, only to see that it works")
     parser.add_argument("--only", choices=PARTS, action="append", help="measure only this part")
     parser.add_argument("--rounds", type=int, default=cost.ROUNDS, help="for the tables that compare Idem with alternatives (default: %(default)s)")
-    parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers, which then have no level")
+    parser.add_argument("--baseline", metavar="BUILD", help="add this build to the tables of workers")
     parser.add_argument("--any-node", action="store_true", help=f"use the Node in PATH, even if it is not Node {setups.NODE_LTS}")
     go.add_other_option(parser)
     options = parser.parse_args()
@@ -94,7 +93,6 @@ def main() -> None:
         "sqlite": lambda: {"SQLite": sqlite.sqlite_table(build, 1 if quick else sqlite.ROUNDS)},
         "latency": lambda: {"Latency": latency.latency_table(module, 1 if quick else 15)},
         "stores": lambda: {"Throughput": throughput_table(build, quick)},
-        "level": lambda: {"Level 0.5": level.level_table(module, 1 if quick else 15)},
         "serve": lambda: {"The gateway and its log": serve.serve_table(build, 1 if quick else 15)},
         "workers": lambda: {title: workers.workers_table(build, 1 if quick else 7, options.baseline, slow_flush)
                             for title, slow_flush in (("Workers", False), ("Workers, with a flush of 2 ms", True))},

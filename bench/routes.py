@@ -31,7 +31,7 @@ def measure(module: str, routes: list[int], path: str) -> int:
         temp = " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         texts = {"backend": BACKEND.format(dir=directory, backend=backend, body=BODY, user="", temp=temp)}
         texts["gateway"] = subprocess.check_output(
-            [command, "serve", "--print-config", "--module", module, "--defaults", "0.5", "--store", "memory:?size=16m",
+            [command, "serve", "--print-config", "--module", module, "--store", "memory:?size=16m",
              "--upstream", f"http://127.0.0.1:{backend}", "--listen", f"127.0.0.1:{gateway}", "--log-file", f"{directory}/log",
              "--set", f"main pid={directory}/gateway.pid", *(["--user", "root"] if os.geteuid() == 0 else []),
              *(f"--route=POST {PATTERN.format(number)}" for number in routes)], text=True).replace("\nhttp {", f"\nhttp {{ {temp}")

@@ -20,6 +20,7 @@ from stores import STORES, Servers
 CONNECTIONS = STORES["memory"][1]
 ROUND_MB = 64  # of each store, enough for 100,000 keys
 MODULE = "the bare module"
+BASELINE_OPTIONS = ("--defaults", "0.5")  # see SAME_DEFAULTS in servers.py
 
 
 class Served:
@@ -66,11 +67,11 @@ def serve_table(build: str, rounds: int, baseline: str | None = None) -> str:
         bare = stack.enter_context(Servers(module_of(build), "memory", size=size))
 
         def start(of_build: str, *options: str) -> Served:
-            return Served(stack, of_build, bare.backend_url, 2, ["--defaults", "0.5", "--store", f"memory:?size={size}", *options])
+            return Served(stack, of_build, bare.backend_url, 2, ["--store", f"memory:?size={size}", *options])
 
         served = {"`idem serve`": start(build), "`idem serve --log-format json`": start(build, "--log-format", "json")}
         if baseline:
-            served["`idem serve` of the baseline"] = start(os.path.abspath(baseline))
+            served["`idem serve` of the baseline"] = start(os.path.abspath(baseline), *BASELINE_OPTIONS)
         loads: dict[str, Callable[[int], Round]] = {MODULE: functools.partial(bare.measure, "first")}
         loads |= {title: gateway.measure for title, gateway in served.items()}
         for warm_up in loads.values():
@@ -90,7 +91,7 @@ def serve_table(build: str, rounds: int, baseline: str | None = None) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build")
-    parser.add_argument("--baseline", metavar="BUILD", help="add the gateway of this build, which must know level 0.5")
+    parser.add_argument("--baseline", metavar="BUILD", help="add the gateway of this build")
     parser.add_argument("--rounds", type=int, default=15)
     options = parser.parse_args()
     print(serve_table(os.path.abspath(options.build), options.rounds, options.baseline))

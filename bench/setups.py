@@ -10,7 +10,7 @@ import tempfile
 
 from gateway import Gateway
 from load import HERE, Client
-from servers import LEVEL, NGINX, Redis, answers, cpu_seconds, free_port, wait_for
+from servers import NGINX, SCOPE, Redis, answers, cpu_seconds, free_port, wait_for
 
 SOURCES = pathlib.Path(HERE, "alternatives")
 NODE_LTS = 26
@@ -29,7 +29,7 @@ class Kind:
 PROXY = "proxy_pass http://app/charges;"
 BARE = Kind("Express alone")
 IDEM = Kind("Idem's gateway", store="unix:{redis}")
-MODULE = Kind("Idem's bare module", location="idempotency keys; " + LEVEL + PROXY)
+MODULE = Kind("Idem's bare module", location="idempotency keys; " + SCOPE + PROXY)
 LUA = Kind("`SET NX` in nginx's Lua", location='content_by_lua_block {{ require("setnx")("{redis}", {lock_ms}) }}')
 POWERTOOLS = Kind("AWS Powertools", "@aws-lambda-powertools/idempotency")
 ROUTE = Kind("`idem.route()`", "idem.route", engine="wasm")

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from load import MANY, NEW, ONE, Round, alternating, check_recorded, measure, per_request, rate, ratio, store_keys, table
-from servers import LEVEL, NGINX, answers, cpu_seconds, free_port, server_of, wait_for
+from servers import NGINX, SCOPE, answers, cpu_seconds, free_port, server_of, wait_for
 
 BODY = '{"id":"ch_8e03978e40d543dd","amount":1000,"currency":"EUR","status":"succeeded"}'
 SIZE = "1500m"
@@ -30,7 +30,6 @@ KINDS = {
     "plain": ("/plain", NEW), "return": ("/return", NEW), "peer": ("/", NEW),
     "first": ("/guarded", NEW), "replay-one": ("/guarded", ONE), "replay-many": ("/guarded", MANY),
     "first-encrypted": ("/encrypted", NEW), "replay-one-encrypted": ("/encrypted", ONE), "replay-many-encrypted": ("/encrypted", MANY),
-    "first-no-level": ("/no-level", NEW), "replay-many-no-level": ("/no-level", MANY), "first-verified": ("/verified", NEW),
 }
 GUARDED = ["first", "replay-one", "replay-many"]
 ENCRYPTED = [f"{kind}-encrypted" for kind in GUARDED]
@@ -75,9 +74,8 @@ http {{
         proxy_http_version 1.1;
         proxy_set_header Connection "";
         location /plain {{ proxy_pass http://backend; }}
-        location /guarded {{ idempotency keys; {level} idempotency_wait 5s; proxy_pass http://backend; }}
-        location /encrypted {{ idempotency encrypted; {level} idempotency_wait 5s; proxy_pass http://backend; }}
-        {more}
+        location /guarded {{ idempotency keys; {settings} idempotency_wait 5s; proxy_pass http://backend; }}
+        location /encrypted {{ idempotency encrypted; {settings} idempotency_wait 5s; proxy_pass http://backend; }}
         location /idempotency/ {{ idempotency_status; }}
         location /return {{ return 201 '{body}'; }}
     }}
@@ -87,7 +85,7 @@ http {{
 
 class Servers:
     def __init__(self, module: str, store: str, gateways: int = 1, peer: str | None = None, encrypted: bool = False,
-                 size: str = SIZE, more: str = "", level: str = LEVEL) -> None:
+                 size: str = SIZE, settings: str = SCOPE) -> None:
         """store: a name in STORES, or the URI of a running server."""
         uri = STORES[store][0] if store in STORES else store
         self.dir = tempfile.mkdtemp(prefix="idem-bench.")
@@ -95,7 +93,7 @@ class Servers:
         values = {
             "dir": self.dir, "backend": free_port(), "body": BODY, "workers": 2 if gateways == 1 else 1,
             "store": uri.format(dir=self.dir, size=size), "encrypted_size": size if encrypted else "1m",
-            "module": module, "more": more, "level": level,
+            "module": module, "settings": settings,
             "user": "user root;" if os.getuid() == 0 else "",
             "temp": " ".join(f"{name}_temp_path {self.dir}/{name};" for name in names),
         }

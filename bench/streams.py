@@ -17,9 +17,9 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-from servers import LEVEL, NGINX, answers, free_port, module_of, wait_for
+from servers import NGINX, SCOPE, answers, free_port, module_of, wait_for
 
-KINDS = {"plain": "", "guarded": f"idempotency keys; {LEVEL}"}
+KINDS = {"plain": "", "guarded": f"idempotency keys; {SCOPE}"}
 EVENT = b"data: " + b"x" * 192 + b"\n\n"
 EVENTS_PER_STREAM = 1000  # so that a timed stream stays below idempotency_max_response
 GATEWAY = """

@@ -1,4 +1,4 @@
-"""First requests through "idem serve" with the defaults of 0.5 (LMDB, the access log, the label), by the number of workers.
+"""First requests through "idem serve" with its defaults (LMDB, the access log, the label), by the number of workers.
 
 nginx gives a burst of new connections to one or two workers, whereas a balancer's connections reach all of them over time. So a
 gateway with a given number of workers gets its load on a second listener with reuseport, and the table says how many were busy.
@@ -11,9 +11,10 @@ import shutil
 import statistics
 import sys
 import tempfile
+from collections.abc import Sequence
 
 from load import Round, alternating, rate, ratio, table
-from serve import Served
+from serve import BASELINE_OPTIONS, Served
 from servers import module_of
 from stores import Servers
 
@@ -24,9 +25,9 @@ SLOW_REQUEST_US = 4 * 2000  # a first request waits for at least four flushes
 
 class Gateway(Served):
     def __init__(self, stack: contextlib.ExitStack, build: str, upstream: str, workers: int | None, preload: str,
-                 connections: int, level: bool) -> None:
+                 connections: int, options: Sequence[str] = ()) -> None:
         store = stack.enter_context(tempfile.TemporaryDirectory(prefix="idem-bench.", dir=TMPFS if preload else None))
-        super().__init__(stack, build, upstream, workers, ["--store", f"lmdb:{store}/keys", *(["--defaults", "0.5"] if level else [])],
+        super().__init__(stack, build, upstream, workers, ["--store", f"lmdb:{store}/keys", *options],
                          dict(os.environ, LD_PRELOAD=preload) if preload else None)
         self.connections = connections
         self.title = f"`--workers {workers}`" if workers else "defaults, not spread"
@@ -51,10 +52,10 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
         return f"Not measured: this needs {TMPFS_MB} MB free in {TMPFS}.\n"
     with contextlib.ExitStack() as stack:
         upstream = stack.enter_context(Servers(module_of(build), "memory", gateways=0)).backend_url
-        gateways = [Gateway(stack, build, upstream, workers, preload, connections, not baseline) for workers in (1, 8, 16, None)]
+        gateways = [Gateway(stack, build, upstream, workers, preload, connections) for workers in (1, 8, 16, None)]
         one = gateways[0]
         if baseline:
-            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections, False))
+            gateways.append(Gateway(stack, os.path.abspath(baseline), upstream, 1, preload, connections, BASELINE_OPTIONS))
             gateways[-1].title += " of the baseline"
         for gateway in alternating(gateways, rounds):
             gateway.add_round()
@@ -71,7 +72,7 @@ def workers_table(build: str, rounds: int, baseline: str | None, slow_flush: boo
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build")
-    parser.add_argument("--baseline", metavar="BUILD", help="add one worker of this build; no gateway then has a level, which it may lack")
+    parser.add_argument("--baseline", metavar="BUILD", help="add one worker of this build")
     parser.add_argument("--connections", type=int, default=CONNECTIONS)
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--slow-flush", action="store_true", help="make each flush take 2 ms")
