@@ -119,22 +119,6 @@ def test_go_refuses_an_old_copy_in_its_folder_vendor(tmp_path, origin):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("name", ["pip", "uv", "poetry", "poetry-project"])
-def test_a_project_with_the_wheels_of_0_9_is_updated(tmp_path, origin, name):
-    project = Project(tmp_path, origin, name)
-    project.shell(f"mkdir ../old; git -C {ROOT} archive 7065ed1e | tar -x -C ../old; ../old/packaging/vendor.py python linux-x64 linux-arm64")
-    project.shell(project.installer.add if name != "uv" else """
-        printf '[[tool.uv.index]]\\nurl = "third-party/idem-python"\\nformat = "flat"\\n' >> pyproject.toml
-        uv add -r third-party/idem-python/requirements.txt""")
-    project.save_example()
-    build_later_commit(project)
-    project.shell(project.installer.update)
-    assert UPDATED in project.check(project)
-    with project.build_image() as image:
-        assert UPDATED in project.check(image)
-
-
-@pytest.mark.release
 def test_pip_installs_what_uv_exports(tmp_path, origin):
     project = Project(tmp_path, origin, "uv")
     project.add_idem()
@@ -261,8 +245,7 @@ def test_a_mistake_is_named_and_changes_nothing(tmp_path):
     own.parent.mkdir(parents=True)
     own.touch()
     assert "Move them away" in refuse("go", cwd=tmp_path)
-    assert "the wheel serves linux-x64" in refuse("python", "linux", cwd=tmp_path)
-    assert "runs on every platform" in refuse("node", "linux-x64", cwd=tmp_path)
+    assert "unrecognized arguments" in refuse("python", "linux-x64", cwd=tmp_path)
     assert "Change to your own project" in refuse("node", cwd=ROOT)
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == [own]
 
@@ -299,28 +282,17 @@ def test_an_update_reaches_workspaces_but_no_project_with_its_own_build(tmp_path
     assert (tmp_path / "apps/other/package.json").read_text() == old
 
 
-@pytest.mark.parametrize("rest", ["\n# lint\n[other]", ""])
-def test_an_update_renews_hashes_and_poetrys_platforms(tmp_path, origin, rest):
+def test_an_update_renews_hashes_and_poetrys_path(tmp_path, origin):
     text = "idem-middleware=={} \\\n    --hash=sha256:{}\nother==1 --hash=sha256:11\n"
     (tmp_path / "requirements.txt").write_text(text.format("0.1.0+h0123456789ab", "00"))
     (tmp_path / "pyproject.toml").write_text("""
 [[tool.poetry.dependencies.idem-middleware]]
-path = "third-party/idem-python/idem_middleware-0.1.0+h0123456789ab-py3-none-win_amd64.whl"
-markers = "sys_platform == 'win32'\"""" + rest)
+path = "third-party/idem-python/idem_middleware-0.1.0+h0123456789ab-py3-none-any.whl"
+""")
     run(origin / "packaging/vendor.py", "python", cwd=tmp_path)
     wheel, = tmp_path.rglob("*.whl")
     assert (tmp_path / "requirements.txt").read_text() == text.format(wheel.name.split("-")[1], hashlib.sha256(wheel.read_bytes()).hexdigest())
-    assert (tmp_path / "pyproject.toml").read_text() == wheel.with_name("for-poetry.toml").read_text() + rest[1:]
-
-
-def test_an_update_keeps_poetrys_tables_if_the_user_has_edited_one(tmp_path, origin):
-    table = '\n[[tool.poetry.dependencies.idem-middleware]]\npath = "third-party/idem-python/{}"\nmarkers = "sys_platform == \'%s\'"\n'
-    text = table % "win32" + table % "darwin" + 'extras = ["postgres"]\n'
-    old = "idem_middleware-0.9.0+h0123456789ab-py3-none-"
-    (tmp_path / "pyproject.toml").write_text(text.format(f"{old}win_amd64.whl", f"{old}macosx_11_0_arm64.whl"))
-    assert "keep their markers" in run(origin / "packaging/vendor.py", "python", "windows-x64", "macos-arm64", cwd=tmp_path)
-    wheel, = tmp_path.rglob("*.whl")
-    assert (tmp_path / "pyproject.toml").read_text() == text.format(wheel.name, wheel.name)
+    assert (tmp_path / "pyproject.toml").read_text() == wheel.with_name("for-poetry.toml").read_text()
 
 
 @pytest.mark.parametrize("rule, is_named", [("third-party/", True), ("*.txt", False)])
