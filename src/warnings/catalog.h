@@ -47,9 +47,9 @@ struct idem_warning_row {
 
 	/*
 	 * The cause, the cures and the option can contain placeholders.  {subject}, {location} and {detail}
-	 * come from struct idem_particulars. {detail2} to {detail4} are the detail's further lines, and
-	 * Only the subject appears in the access log.  A directive in braces
-	 * gets the host's spelling, so {idempotency_in_doubt} becomes "in-doubt" for idem.conf.
+	 * come from struct idem_particulars. {detail2} to {detail4} are the detail's further lines.  Only the
+	 * subject appears in the access log.  A directive in braces gets the host's spelling, so
+	 * {idempotency_in_doubt} becomes "in-doubt" for idem.conf.
 	 * {subject_setting} and {detail_setting} do the same for a directive in the subject or the detail.
 	 * {route} and {guarded_route} become "location" and "guarded location", or both "route" for
 	 * idem.conf.

@@ -91,7 +91,7 @@ class User:
 
     def write_file(self, *lines):
         """Writes idem.conf as "idem setup" does for live clients, but keys are required."""
-        usual = ["defaults 0.5", f"upstream http://127.0.0.1:{self.api.port}", f"status 127.0.0.1:{self.status_port}", "observe on", "log-format json",
+        usual = [f"upstream http://127.0.0.1:{self.api.port}", f"status 127.0.0.1:{self.status_port}", "observe on", "log-format json",
                  "log-file idem.log", *(f"{name.lower()} {value}" for name, value in self.settings.items())]
         (self.home / "idem.conf").write_text("\n".join([*usual, *lines, ""]))
 

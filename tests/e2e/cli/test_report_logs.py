@@ -193,7 +193,7 @@ def test_the_harm_in_its_row_decides_whether_a_warning_is_a_decision():
 
 def test_many_notes_hide_no_harmful_warning_and_a_cut_code_is_none():
     notes = [keyed(key=f"{number}:36", digest=str(number), warnings=f"label-sensitive={number}") for number in range(1000)]
-    assert decisions(report([*notes, keyed(warnings=f"scope-constant={'x' * 235};level")])) == ["scope-constant"]
+    assert decisions(report([*notes, keyed(warnings=f"scope-constant={'x' * 235};token")])) == ["scope-constant"]
 
 
 @pytest.mark.parametrize("log, stopped", [

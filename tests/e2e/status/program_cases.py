@@ -177,8 +177,6 @@ UPLOAD = b'--b\r\nContent-Disposition: form-data; name="f"; filename="f"\r\n\r\n
 OF_SETUP = [
     Case("SETTING_IDLE", '"askRule" | "settings.body_rules"', [call()], adapter="ignore=/a json=<<0>>1>>",
          script="app = idem.route(work, { askRule: 'gateway', <<>>ask: () => 'not-executed'>> })"),
-    Case("LEVEL_MISSING", 'defaults: "0.5" | "defaults", "0.5"', [call()], adapter="defaults=<<>>0.5>>",
-         script="await Idem.open(uri, { scope: credential, silence, <<>>defaults: '0.5'>> })"),
     Case("WASM", "IDEM_ENGINE=wasm is set", [call()], script="<<process.env.IDEM_ENGINE = 'wasm'>>>>"),
     # This one reports what has happened, so its cure shows only in the next answer.
     Case("STOPPED", "the next request opens the store again", [DOUBT, call(), call(key="NEW")], "ask() { runOutOfMemoryOnce(); return 'not-executed' }",

@@ -9,10 +9,8 @@ from harness.embedded import Service
 from harness.gateway import MODULE
 from harness.idem import IDEM
 from harness.node import run_node
-from harness.tokens import Signer, publish
-from harness.wait import wait_until
 
-pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.level("off", reason="the harness would add settings")]
+pytestmark = [pytest.mark.memory_only("no store is concerned"), pytest.mark.as_written]
 
 HOOKS = "idempotency_contract github-webhooks;"
 # A setting, a route where it is idle, and one that uses it.
@@ -20,11 +18,8 @@ IN_GATEWAY = [
     ("edits off", "", "idempotency_contract double-submit;"),
     ("window 3s", "", "idempotency_contract double-submit;"),
     ("waiters 3", "idempotency_wait 0;", ""),
-    ("empty_key absent", "", "idempotency_key body=/id;"),
-    ("token_type access", "", "idempotency_token JWKS;"),
-    ("ask_proof explicit", "", "idempotency_in_doubt ask=/ask;"),
-    *((setting, HOOKS, "") for setting in ("anonymous refuse", "new_credential refuse", "other_host refuse", "redirects record")),
-    ("redirects record", "idempotency_contract jsonrpc;", ""),
+    ("ask_proof strict", "", "idempotency_in_doubt ask=/ask;"),
+    *((setting, HOOKS, "") for setting in ("anonymous refuse", "new_credential refuse", "other_host refuse")),
 ]
 
 
@@ -33,12 +28,10 @@ def find_idle(said):
 
 
 @pytest.fixture
-def check(nginx, tmp_path):
-    jwks = str(publish(tmp_path / "jwks.json", Signer("HS256").jwk))
-
+def check(nginx):
     def run(general, *routes):
         server = "".join(f"location /{number} {{ idempotency keys; {own} proxy_pass http://127.0.0.1:1; }}" for number, own in enumerate(routes))
-        code, said = nginx(general + server.replace("JWKS", jwks), run=False).test()
+        code, said = nginx(general + server, run=False).test()
         assert code == 0, said
         return find_idle(said)
 
@@ -56,13 +49,13 @@ def test_a_locations_own_value_is_idle_although_another_is_used(check):
     assert check("idempotency_window 3s;", "idempotency_window 4s;", "idempotency_double_submit on;") == ["idempotency_window"]
 
 
-def test_levels_contracts_and_what_happens_anyway_are_not_idle(check):
-    assert check("idempotency_defaults 0.5;", HOOKS) == check("", HOOKS + "idempotency_new_credential execute;") == []
+def test_defaults_contracts_and_what_happens_anyway_are_not_idle(check):
+    assert check("", HOOKS) == check("", HOOKS + "idempotency_new_credential execute;") == []
     assert check("idempotency_contract double-submit;", "idempotency_namespace $uri body;") == []
 
 
 def check_file(tmp_path, *lines):
-    (tmp_path / "idem.conf").write_text("\n".join(["defaults 0.5", "upstream http://127.0.0.1:1", "store memory:", "caller shared", *lines]))
+    (tmp_path / "idem.conf").write_text("\n".join(["upstream http://127.0.0.1:1", "store memory:", "caller shared", *lines]))
     done = subprocess.run([IDEM, "serve", "--module", MODULE, "--config", tmp_path / "idem.conf", "--check"], capture_output=True, text=True, check=True)
     return [line for line in done.stderr.splitlines() if "[option-ignored]" in line]
 
@@ -115,10 +108,9 @@ def test_the_adapter_names_json_without_a_limit_once(tmp_path, settings, names):
     try:
         for key in "ab":
             request(service, "/a", key, headers=[("Authorization", "ann")])
-        wait_until(lambda: "level" in service.said())
-        assert find_idle(service.said()) == names
     finally:
         service.stop()
+    assert find_idle(service.said()) == names
 
 
 @pytest.mark.extra

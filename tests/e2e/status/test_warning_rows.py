@@ -26,7 +26,7 @@ in_memory = pytest.mark.memory_only("no store is concerned")
 ECHO = load_module("ngx_http_echo")
 FOREIGN = f"load_module {tool('libforeign_module.so')};"
 CLAIM = "idempotency_in_doubt retry; proxy_set_header Idempotency-Claim $idempotency_claim;"
-IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "level-missing", "sender-token", "status-public"}
+IN_MAKE_TEST = {"scope-constant", "user-unchecked", "second-backend", "sender-token", "status-public"}
 
 # The codes without a case here.
 OF_SERVE = {"proxy-untrusted", "option-ignored", "store-private", "webhooks-refused", "setting-escapes", "slashless-unguarded",

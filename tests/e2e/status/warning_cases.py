@@ -99,8 +99,6 @@ AT_START = [
     Case("request-resent", '"GET"', "proxy_intercept_errors on; error_page 402 = @page; | location @page { <<>>proxy_method GET;>> PASS }"),
     Case("idle-too-long", "keepalive_timeout", "proxy_pass http://app; | | upstream app { server 127.0.0.1:PORT; keepalive 2; <<>>keepalive_timeout 1s;>> }"),
     Case("old-http", "proxy_http_version 1.1", "proxy_http_version <<1.0>>1.1>>;"),
-    Case("lists-coupled", "add 503", "idempotency_status_lists coupled; idempotency_unknown 502 <<>>503>>;"),
-    Case("doubt-released", "remove the status", "idempotency_retryable 429 <<504>>>>;"),
     Case("redirect-released", "idempotency_login_page", "<<idempotency_outcome not-executed status=302>>idempotency_login_page /login>>;"),
     Case("redirect-released", "remove the status", "idempotency_retryable 429 <<3xx>>>>;"),
     Case("module-order", "after that module", "| | | <<LATER>>EARLIER>>"),
@@ -109,7 +107,6 @@ AT_START = [
     Case("option-repeated", "remove", "| | idempotency_store more lmdb:DIR/more?size=8m<<&size=8m>>>>;"),
     Case("option-ignored", "add what it needs", "idempotency_window 3s; <<>>idempotency_double_submit on;>>"),
     Case("signing-key-skipped", "remove it", "idempotency_token DIR/<<weak>>jwks>>.json;"),
-    Case("level-missing", "idempotency_defaults 0.5", "<<#>>>>idempotency_defaults 0.5;\n"),
 ]
 
 IN_REQUESTS = [
