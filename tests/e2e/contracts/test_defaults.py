@@ -21,7 +21,7 @@ def test_the_line_defaults_changes_nothing_wherever_it_stands(guarded, serve, tm
     line = "idempotency_defaults 0.5;"
     (tmp_path / "idem.conf").write_text("defaults 0.5\nroute PUT /a defaults=0.5\n")
     gateways = [guarded(line, line, http=store_line() + line), serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5").ready(),
-                serve(env={"IDEM_SERVE_DEFAULTS": "0.5"}).ready(), serve("--set", "http idempotency_defaults=0.5").ready()]
+                serve(env={"IDEM_SERVE_DEFAULTS": "0.5"}).ready(), serve("--set", "defaults=0.5").ready()]
     for number, gateway in enumerate(gateways):
         assert [request(gateway, "/a", f"{key}-{number}", method="PUT").replayed for _ in range(2)] == [False, True]
     assert start_adapter("defaults=0.5").returncode == 0

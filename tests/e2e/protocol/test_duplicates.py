@@ -126,15 +126,6 @@ def test_the_recipe_for_a_bare_409_leaves_the_doubt(guarded):
     assert last_answer(gateway, "first", 409, 201) == 409
 
 
-def test_the_recipe_for_a_redirect_after_the_work_executes_once(guarded, tally):
-    gateway = guarded(http=store_line() + find_recipe("nginx", "late-307"))
-    for status in (307, 308):
-        first, retry = (request(gateway, f"/a?status={status}&h=Location:/done", f"k{status}") for _ in range(2))
-        assert retry.replayed and (retry.status, retry.get("Location")) == (first.status, "/done")
-    assert tally.count() == 2
-    assert [outcome(gateway, f"/a?status={status}") for status in (403, 503)] == ["not-executed", "unknown"]
-
-
 ONLY = "idempotency_fingerprint_body json only=/amount; idempotency_fingerprint $uri;"
 
 

@@ -9,13 +9,14 @@ from harness.wait import wait_until
 
 SAYS = "h=Idempotency-Outcome:"
 LATER = "503&h=Retry-After:1"
-NOT_EXECUTED = [307, 308, 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511, LATER]
+TO_ITSELF = "&h=Location:%23top"
+NOT_EXECUTED = [f"307{TO_ITSELF}", f"308{TO_ITSELF}", 401, 403, 405, 407, 411, 413, 415, 417, 419, 421, 425, 426, 428, 429, 431, 511, LATER]
 
 
 @pytest.mark.parametrize("directives,executed,refused,not_executed,unknown", [
     ("", [200, 302, 402, 404, 406, 409, 500], [400, 422], NOT_EXECUTED, [408, 502, 503, 504, "502&h=Retry-After:1"]),
     ("idempotency_retryable 409;", [307, 401], [400], [409], [408, 502, 503, LATER, 504]),
-    ("idempotency_unknown 500;", [408, 502, 503], [422], [307, 401, 403, 425, 429], [500]),
+    ("idempotency_unknown 500;", [408, 502, 503], [422], [401, 403, 425, 429], [500]),
     ("idempotency_unknown 503;", [408, 502], [], [429], [503, LATER]),
     ("idempotency_retryable 400 5xx;", [429], [422], [400, 500, 599], [502, 503, 504]),
     ("idempotency_retryable 501; idempotency_unknown 5xx;", [499], [], [501], [500, 503]),

@@ -201,7 +201,7 @@ def test_return_answers_before_the_guard(nginx, key):
 
 def test_of_a_doubt_only_retries_get_a_4xx(guarded, tally):
     gateway = guarded(f"""
-        location /slow {{ proxy_read_timeout 100ms; proxy_pass http://127.0.0.1:{tally.port}; }}
+        location /slow {{ proxy_read_timeout 100ms; idempotency_late 0; proxy_pass http://127.0.0.1:{tally.port}; }}
         location /own {{ idempotency_answer outcome-unknown status=500; proxy_pass http://127.0.0.1:{tally.port}; }}""")
     for number, (target, status) in enumerate([
             ("/a?drop=1", 502), ("/a?len=100&cut=5", 502), ("/a?status=400&h=Idempotency-Outcome:unknown", 502),

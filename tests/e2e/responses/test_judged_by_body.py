@@ -33,7 +33,7 @@ def events(*each):
 
 def judged(gateway, tally, body, script="", path="/"):
     tally.bodies["it"] = body
-    return outcome(gateway, f"{path}?is=it&{script}" + ("" if "status=" in script else "&status=200"))
+    return outcome(gateway, f"{path}?is=it&{script}" + ("" if "status=" in script else "&status=200"), headers=[("Accept-Encoding", "gzip")])
 
 
 def test_a_text_is_compared_with_the_whole_body(guarded, tally):
