@@ -194,8 +194,8 @@ def test_a_key_that_is_new_at_each_try_may_be_the_files_mistake(user):
     user.read_ready_report()
 
 
-def test_the_contract_of_an_api_on_webhooks_and_retryable_errors_are_not_ready(user):
-    user.write_file(CALLER, f'{PAY} retryable="500 502 503 504"', "route POST /hooks contract=stripe")
+def test_the_contract_of_an_api_on_webhooks_and_a_retryable_redirect_are_not_ready(user):
+    user.write_file(CALLER, f'{PAY} retryable="302 503"', "route POST /hooks contract=stripe")
     with user.serve_file():
         user.post(new_key())
         user.post(None, "", "/hooks", b'{"id":"evt_1"}', Stripe_Signature="t=1,v1=0")
