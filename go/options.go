@@ -270,14 +270,14 @@ func OnResult(hook func(context.Context, Result)) Option {
 }
 
 // functionSettings lists settings that the engine knows, but Set refuses, because they stand for
-// functions. Each name maps to the option to use instead, or to "" if Go has none.
+// functions or are internal. Each name maps to the option to use instead, or to "" if Go has none.
 var functionSettings = map[string]string{
 	"scope": "User or Scope", "computed_key": "Key", "key": "Key", "transaction": "Transaction",
 	"answers":      "Answers",
 	"ask":          "Ask",
 	"former_scope": "FormerUser or FormerScope",
 	"outcome":      "Outcome",
-	"fingerprint":  "", "first_result": "", "label": "", "not_executed": "", "sources": "",
+	"fingerprint":  "", "label": "", "sources": "", "store_checks": "",
 }
 
 // Set changes a setting by its name, for settings that have no option function of their own.
@@ -315,10 +315,8 @@ type layer struct {
 	logger               *slog.Logger
 }
 
-var recommended = &layer{settings: []wire.Field{
-	{Name: "defaults", Value: "0.5"},
-	{Name: "ask_rule", Value: "gateway"},
-}}
+// recommended is the outermost layer. It is empty, because the engine has the defaults.
+var recommended = &layer{}
 
 func makeLayer(options []Option) (*layer, error) {
 	l := &layer{}

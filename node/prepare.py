@@ -34,19 +34,9 @@ def gather_helper() -> Files:
     return {**read_matching(ROOT / "helpers/node", *HELPER), "shared.js": b'module.exports = require("../lib/jobs/transaction").shared;\n'}
 
 
-def gather_moved() -> Files:
-    """Returns the modules that the tests of released versions load from the top of lib/."""
-    return {
-        # They first change the class that is in use, and then load this file again to get a new class with fake timers.
-        "lib/lane.js": b'module.exports = require("./engine/lane");\ndelete require.cache[require.resolve("./engine/lane")];\n',
-        "lib/rules.js": b'module.exports = require("./options/rules");\n',
-        "lib/wire.js": b'module.exports = require("./base/wire");\n',
-    }
-
-
 def gather_package() -> Files:
     files = read_matching(HERE, "index.js", "index.d.ts", *CLIENT, "README.md", "lib/**/*.js") | read_matching(ROOT, "LICENSE")
-    files |= {**gather_engine(), **gather_moved(), **move_into("transaction", gather_helper())}
+    files |= {**gather_engine(), **move_into("transaction", gather_helper())}
     manifest = json.loads((HERE / "package.json").read_bytes())
     del manifest["scripts"]
     return {**files, "package.json": (json.dumps(manifest, indent=2) + "\n").encode()}

@@ -34,12 +34,16 @@ const redis = { socket: { path }, disableOfflineQueue: true };
 // Without a listener, a lost connection would end the process.
 const connect = () => require("@redis/client").createClient(redis).on("error", () => {}).connect();
 
-const openIdem = () => require("../../node/package").Idem.open(`unix:${path}`, {
-  defaults: "0.5",
-  scope: (req) => ({ verified: req.headers.authorization ?? "anonymous" }),
-  lease: `${lockMs}ms`,
-  inDoubt: lockMs < 86400000 ? "retry" : "reject",
-});
+async function openIdem() {
+  const idem = require("../../node/package").createIdem({
+    store: `unix:${path}`,
+    scope: (req) => ({ verified: req.headers.authorization ?? "anonymous" }),
+    lease: `${lockMs}ms`,
+    inDoubt: lockMs < 86400000 ? "retry" : "reject",
+  });
+  await idem.start();
+  return idem;
+}
 
 const handlers = {
   none: async () => async (req, res) => send(res, await charge(req)),

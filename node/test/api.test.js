@@ -6,7 +6,7 @@ const { once } = require("node:events");
 const { Readable } = require("node:stream");
 const { test } = require("node:test");
 const { Worker } = require("node:worker_threads");
-const { Idem, IdemError } = require("..");
+const { IdemError, createIdem } = require("..");
 
 const { STORE = "memory:" } = process.env;
 const scope = () => "alice";
@@ -16,16 +16,28 @@ const fails = () => Promise.reject(new Error("failed"));
 
 function story(name, run) {
   test(name, async () => {
-    const idem = await Idem.open(STORE, { scope });
+    const idem = createIdem({ store: STORE, scope });
+    await idem.start();
     await run(idem).finally(() => idem.close());
   });
 }
 
-test("open() needs a store and a scope, and shows no password", async () => {
-  await assert.rejects(Idem.open(STORE), /scope is required/);
-  await assert.rejects(Idem.open(STORE, { scope: "" }), /scope is required/);
-  await assert.rejects(Idem.open(undefined, { scope }), /URI of a store/);
-  await assert.rejects(Idem.open("redis://:hunter2@127.0.0.1?colour=1", { scope }), /idem: cannot open the store: (?!.*hunter2)/s);
+test("a guard needs a store and a scope, and no password is shown", async () => {
+  const idem = createIdem({ store: "redis://:hunter2@127.0.0.1?colour=1" });
+  assert.throws(() => idem.guard(), /scope is required/);
+  assert.throws(() => idem.guard({ scope: "" }), /scope must be a function/);
+  assert.throws(() => createIdem({ scope }), /URI of a store/);
+  await assert.rejects(idem.start(), /idem: cannot open the store: (?!.*hunter2)/s);
+  await idem.close();
+});
+
+story("the option defaults accepts only 0.5", async (idem) => {
+  idem.guard({ defaults: "0.5" });
+  await createIdem({ store: STORE, defaults: "0.5" }).close();
+  for (const defaults of ["off", "0.4"]) {
+    assert.throws(() => createIdem({ store: STORE, defaults }), { name: "TypeError", message: /defaults.*remove/is });
+    assert.throws(() => idem.guard({ defaults }), { name: "TypeError", message: /defaults.*remove/is });
+  }
 });
 
 story("a wrong option is refused by name", async (idem) => {
@@ -82,7 +94,7 @@ story("bytes that were transferred away fail only their job", async (idem) => {
   structuredClone(gone, { transfer: [gone.buffer] });
   const [other, job] = [idem.once(newJob(), () => "done"), newJob()];
   await assert.rejects(idem.once({ ...job, input: gone }, never), TypeError);
-  assert.equal(await idem.once(job, () => gone), gone);
+  assert.equal((await idem.once(job, () => gone)).length, 0);
   await assert.rejects(idem.once(job, never), { code: "response-not-kept" });
   assert.equal(await other, "done");
 });
@@ -143,8 +155,8 @@ if (STORE.startsWith("memory:")) {
 } else {
   const startThread = (job, work) => new Worker(`
     const { parentPort, threadId, workerData } = require("node:worker_threads");
-    require(${JSON.stringify(require.resolve(".."))}).Idem.open(process.env.STORE, { scope() {} })
-      .then((idem) => idem.once(workerData, ${work})).then((result) => parentPort.postMessage(result));`, { eval: true, workerData: job });
+    require(${JSON.stringify(require.resolve(".."))}).createIdem({ store: process.env.STORE })
+      .once(workerData, ${work}).then((result) => parentPort.postMessage(result));`, { eval: true, workerData: job });
 
   story("worker threads share their keys, and end without close()", async (idem) => {
     const job = newJob();

@@ -5,14 +5,23 @@ const { subscribe } = require("node:diagnostics_channel");
 const { once } = require("node:events");
 const { mkdtempSync, readdirSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
-const { test } = require("node:test");
+const { afterEach, test } = require("node:test");
 const { setFlagsFromString } = require("node:v8");
 const { runInNewContext } = require("node:vm");
 const express = require("express");
-const { Idem } = require("..");
+const { createIdem } = require("..");
 
 const MB = 1 << 20;
-const open = (options) => Idem.open("memory:", { defaults: "0.5", scope: () => "alice", ...options });
+// All open objects with one URI share their store, so each test closes its own.
+const opened = [];
+afterEach(() => Promise.all(opened.splice(0).map((idem) => idem.close({ timeout: "1s" }))));
+
+async function open(options) {
+  const idem = createIdem({ store: "memory:", scope: () => "alice", ...options });
+  opened.push(idem);
+  await idem.start();
+  return idem;
+}
 const post = (body, key = "k") => ({ method: "POST", headers: { "Idempotency-Key": key }, body });
 const describe = (response) => `${response.status}${response.headers.has("Idempotent-Replayed") ? " replayed" : ""}`;
 

@@ -1,13 +1,22 @@
 // Responses that end together enter the engine only as fast as the store takes them.
 "use strict";
 const assert = require("node:assert/strict");
-const { test } = require("node:test");
+const { afterEach, test } = require("node:test");
 const timers = require("node:timers");
-const { Idem, createIdem } = require("..");
+const { createIdem } = require("..");
 const { Lane } = require("../lib/engine/lane");
 
 const MB = 1_000_000;
-const open = () => Idem.open("memory:?size=256m", { defaults: "0.5", scope: () => "alice", silence: ["memory-store", "step-missing"] });
+// All open objects with one URI share their store, so each test closes its own.
+const opened = [];
+afterEach(() => Promise.all(opened.splice(0).map((idem) => idem.close({ timeout: "1s" }))));
+
+async function open() {
+  const idem = createIdem({ store: "memory:?size=256m", scope: () => "alice", silence: ["memory-store", "step-missing"] });
+  opened.push(idem);
+  await idem.start();
+  return idem;
+}
 
 /** Runs a job for each function, and calls those in one turn. Resolves to the keys in the order of their records. */
 async function endTogether(idem, works) {

@@ -6,10 +6,11 @@ const { test } = require("node:test");
 
 /** Gives the command a store in its own process, with a finished job and one in doubt. It shows the filter of a listing. */
 function mockStore() {
-  const { Idem, createIdem } = require("..");
-  Idem.open = async () => {
+  const idemMiddleware = require("..");
+  const { Idem, createIdem } = idemMiddleware;
+  idemMiddleware.createIdem = () => {
     const idem = createIdem({ store: "memory:", silence: ["memory-store", "in-doubt"], localStore: "allow" });
-    await Promise.allSettled([() => "label", () => Promise.reject(new Error())].map((work, key) => idem.once({ scope: "orders", key }, work)));
+    idem.start = () => Promise.allSettled([() => "label", () => Promise.reject(new Error())].map((work, key) => idem.once({ scope: "orders", key }, work)));
     idem.list = (filter) => {
       console.error(`index: ${filter.index}`);
       return Idem.prototype.list.call(idem, filter);

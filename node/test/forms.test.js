@@ -3,16 +3,25 @@
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const http = require("node:http");
-const { test } = require("node:test");
+const { afterEach, test } = require("node:test");
 const { getRequestListener } = require("@hono/node-server");
 const express = require("express");
 const { Hono } = require("hono");
 const { HTTPException } = require("hono/http-exception");
 const createError = require("http-errors");
 const Koa = require("koa");
-const { Idem } = require("..");
+const { createIdem } = require("..");
 
-const open = () => Idem.open("memory:", { defaults: "0.5", scope: () => "alice" });
+// All open objects with one URI share their store, so each test closes its own.
+const opened = [];
+afterEach(() => Promise.all(opened.splice(0).map((idem) => idem.close({ timeout: "1s" }))));
+
+async function open() {
+  const idem = createIdem({ store: "memory:", scope: () => "alice" });
+  opened.push(idem);
+  await idem.start();
+  return idem;
+}
 const post = (key, body = "{}") => ({ method: "POST", headers: { "Idempotency-Key": key }, body });
 const makeRequest = (...what) => new Request("http://shop/charges", post(...what));
 const toListener = (handler) => getRequestListener(handler, { overrideGlobalObjects: false, errorHandler: () => new Response("", { status: 500 }) });

@@ -6,7 +6,7 @@ const { subscribe } = require("node:diagnostics_channel");
 const { beforeEach, test } = require("node:test");
 const opentelemetry = require("@opentelemetry/api");
 const prometheus = require("prom-client");
-const { Idem, createIdem } = require("..");
+const { createIdem } = require("..");
 const { findExporter } = require("../lib/operate/prometheus");
 
 const warnings = [];
@@ -32,7 +32,7 @@ function expectOnce(page, ...lines) {
 }
 
 test("a second Idem adds to the counters, and its end is no outage", async (t) => {
-  const [first, second] = [create(t), await Idem.open("memory:", { defaults: "0.5", scope() {}, prometheus })];
+  const [first, second] = [create(t), create(t, { store: "memory:?size=8m" })];
   await Promise.all([runJob(first), runJob(second)]);
   expectOnce(await prometheus.register.metrics(), 'requests_total{result="executed"} 2', 'store_up{store="memory"} 1');
   await second.close();

@@ -17,7 +17,7 @@ const compression = require("compression");
 const express = require("express");
 const session = require("express-session");
 const fastify = require("fastify");
-const { Idem } = require("..");
+const { createIdem } = require("..");
 
 const HEADERS = { "idempotency-key": "k", authorization: "alice" };
 const REQUEST = "POST / HTTP/1.1\r\nHost: localhost\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nAccept-Encoding: gzip\r\n\r\n";
@@ -27,9 +27,13 @@ process.chdir(directory);
 process.on("exit", () => fs.rmSync(directory, { recursive: true }));
 subscribe("idem:warning", ({ code }) => warnings?.push(code));
 
+let stores = 0;
+
 function story(name, run) {
   test(name, { timeout: 60_000 }, async () => {
-    idem = await Idem.open("memory:", { scope: (req) => req.headers.authorization });
+    // A different size gives each test its own store, because objects with equal URIs share theirs.
+    idem = createIdem({ store: `memory:?size=${64 * 1024 + ++stores}k`, scope: (req) => req.headers.authorization });
+    await idem.start();
     [path, warnings, reached] = [randomUUID(), [], undefined];
     opened = new Promise((resolve) => (open = resolve));
     await run();
@@ -331,13 +335,14 @@ story("a response that has begun before the guard is an error", async () => {
 });
 
 story("a guard that does not cover its route's method says so", async () => {
-  const route = idem.route(() => ({ body: "" }));
-  express().use(idem.guard()).put("/", route).all("/all", route).get("/", route).listen(path).unref();
+  const methods = ["POST", "PATCH"];
+  const route = idem.route(() => ({ body: "" }), { methods });
+  express().use(idem.guard({ methods })).put("/", route).all("/all", route).get("/", route).listen(path).unref();
   await post({ method: "PUT", path: "/all" });
   await post({ method: "GET" });
   await post({ method: "PUT" });
   assert.deepEqual(warnings, ["not-guarded"]);
-  const app = await fastify().register(idem.fastify);
+  const app = await fastify().register(idem.fastify, { methods });
   app.put("/free", () => "").get("/", { config: { idempotency: { methods: ["GET"] } } }, () => "");
   assert.throws(() => app.put("/", { config: { idempotency: true } }, () => ""), /option methods/);
 });

@@ -162,12 +162,6 @@ async function readSettings(t, options) {
   return check.mock.calls.at(-1).result.values;
 }
 
-// Its warnings need a store that outlives a process, so tests/node tries those.
-test("storeChecks reaches the driver", async (t) => {
-  assert.equal((await readSettings(t)).store_checks, "on");
-  assert.equal((await readSettings(t, { storeChecks: false })).store_checks, "off");
-});
-
 test("the defaults that are too large to try", async (t) => {
   const values = await readSettings(t);
   for (const [name, value] of Object.entries(TABLE.defaults)) assert.equal(Number(values[name]), value, name);

@@ -8,21 +8,21 @@ const http2 = require("node:http2");
 const { test } = require("node:test");
 const cookies = require("cookie");
 const express = require("express");
-const { Idem } = require("..");
+const { createIdem } = require("..");
 
 const warnings = [];
 subscribe("idem:warning", ({ code }) => warnings.push(code));
 
-// The header X-Level chooses a guard, as during a rolling switch. A password logs user 42 in.
+// A password logs user 42 in.
 async function start(t, scope, more) {
-  const idem = await Idem.open("memory:", { scope, silence: ["memory-store", "host-ignored"] });
-  const guards = Object.fromEntries(["0.4", "0.5"].map((defaults) => [defaults, idem.guard({ defaults, ...more })]));
+  const idem = createIdem({ store: "memory:", scope, silence: ["memory-store", "host-ignored"] });
+  const guard = idem.guard(more);
   const app = express().use((req, res, next) => {
     req.cookies = cookies.parse(req.get("Cookie") ?? "");
     if (req.get("X-Password") === "passport") req.user = { id: 42 };
     if (req.get("X-Password") === "own") req.account = 42;
     if (req.get("X-Password") === "session") req.session = { userId: 42 };
-    guards[req.get("X-Level") ?? "0.5"](req, res, next);
+    guard(req, res, next);
   });
   const server = app.use((_req, res) => res.status(201).json({})).listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -39,7 +39,6 @@ async function start(t, scope, more) {
   return Object.assign(send, { idem });
 }
 
-const old = (headers) => ({ ...headers, "X-Level": "0.4" });
 const PASSPORT = { "X-Password": "passport", Cookie: "ajs_user_id=42" };
 const OWN = { "X-Password": "own", "X-Retry-Count": "42" };
 const GUESTS = {
@@ -59,11 +58,6 @@ for (const [name, [scope, user, guest]] of Object.entries(GUESTS)) {
     assert.equal(await send("a", user, guest, user), "executed outcome-unknown replayed");
     assert.equal(await send("b", guest, user, guest), "executed outcome-unknown replayed");
     assert.deepEqual(warnings, ["other-trust", "other-trust"]);
-    assert.equal(await send("c", old(user), old(guest)), "executed replayed");
-    for (const caller of [user, guest]) {
-      assert.equal(await send(randomUUID(), old(caller), caller), "executed replayed");
-      assert.equal(await send(randomUUID(), caller, old(caller)), "executed replayed");
-    }
   });
 }
 
@@ -85,7 +79,7 @@ test("a renewed token does not repeat what ran before the switch from tokens to 
 });
 
 test("over HTTP/2, a key belongs to its first host", async (t) => {
-  const idem = await Idem.open("memory:", { defaults: "0.5", scope: () => "alice" });
+  const idem = createIdem({ store: "memory:", scope: () => "alice" });
   const app = require("fastify")({ http2: true });
   await app.register(idem.fastify);
   const client = http2.connect(await app.post("/", async () => "paid").listen({ port: 0, host: "127.0.0.1" }));
@@ -110,9 +104,9 @@ test("a credential is recognized in another form, and beside its user", async (t
   }
 });
 
-test("a scope can state its kind, at every level", async (t) => {
+test("a scope can state its kind", async (t) => {
   const send = await start(t, (req) => (req.account ? { verified: req.account } : { unverified: 42 }));
-  assert.equal(await send("a", OWN, {}, old({}), old(OWN)), "executed outcome-unknown outcome-unknown replayed");
+  assert.equal(await send("a", OWN, {}, OWN), "executed outcome-unknown replayed");
 });
 
 test("a list needs all its parts, and no two lists are one scope", async (t) => {
@@ -122,7 +116,7 @@ test("a list needs all its parts, and no two lists are one scope", async (t) => 
   for (const list of [["a", "b"], ["a\nb"], ["a\\", "b"], ["ab"], ["a", 0]]) assert.equal(await sendLists(list, list), "executed replayed");
 });
 
-test("a list keeps the id that version 0.5.0 stored", async (t) => {
+test("a list keeps the id that stored records have", async (t) => {
   const { idem } = await start(t, () => "alice");
   assert.equal(await idem.once({ scope: ["a\\b", "c\nd", "\u00e9", 7], key: 1 }, ({ id }) => id), "982929d5370fd109ae97bcd135fc9c9d50258823704f395587e22b39d1bb2a8c");
 });

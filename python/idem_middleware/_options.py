@@ -73,7 +73,7 @@ class HttpOptions(CommonOptions, total=False):
     request_ids: Literal["off", "keep"]
     doubt_caller: bool
     visitor_cookie: bool
-    ask_proof: Literal["status", "explicit", "strict"]
+    ask_proof: Literal["explicit", "strict"]
     answers: Mapping[str, OwnAnswer]
     outcome: Judge
 
@@ -84,7 +84,7 @@ class StoreOptions(HttpOptions, total=False):
     Guards inherit these options. Jobs inherit only those that cannot make a job run twice.
     """
 
-    defaults: str
+    defaults: Literal["0.5"]
     local_store: Literal["allow", "refuse"]
     on_result: Callable[[Result], object]
     prometheus: "bool | CollectorRegistry"

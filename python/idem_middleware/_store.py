@@ -17,7 +17,6 @@ from ._route import FOR_REQUESTS, Route
 from ._warnings import warn, warn_by_row
 from ._wire import Fields, Reply
 
-RECOMMENDED: Fields = [(b"defaults", b"0.5"), (b"ask_rule", b"gateway")]
 # In a blocking framework, duplicates do not wait by default, because each would occupy one of the
 # few workers.
 BLOCKING: Fields = [(b"wait", b"0")]
@@ -84,7 +83,7 @@ class Plan(abc.ABC):
         """
         if has_transaction and (use == FOR_REQUESTS or not self.is_memory):
             layer = [*layer, (b"transaction", b"on")]
-        defaults = RECOMMENDED + BLOCKING if blocks else RECOMMENDED
+        defaults = BLOCKING if blocks else []
         route = Route(use, self._uri, [defaults, self._layer, layer])
         if has_transaction and not self.is_memory:
             route.refuse_fault("transaction_fault")

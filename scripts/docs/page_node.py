@@ -21,9 +21,7 @@ def link_terms(text: str) -> str:
     """Links Idem's own terms, because a reader may land on any entry of the page."""
     codes = "|".join(re.findall(r'"([a-z-]+)"', find(r"^export type ProblemCode = ([^\n]*)", read(DECLARATIONS))[1]))
     text = re.sub(rf'(?<= )({codes})(?=[ .,])', r"[`\1`](reference/errors.md#\1)", text)
-    text = text.replace("the older defaults", "[the older defaults](packages/options.md#older-defaults)")
     text = re.sub(r"(?<=^With )(?:a|the) contract", r"[\g<0>](packages/options.md#contract)", text)
-    text = text.replace("(without a level:", "([older default](packages/options.md#older-defaults):")
     return re.sub(r"\bin doubt\b", "[in doubt](operate/doubts.md)", text, count=1)
 
 
@@ -48,9 +46,3 @@ def read_members(owner: str) -> list[Member]:
 def heading_of(option: str) -> str:
     """Returns max-body for maxBody, max_body and MaxBody."""
     return re.sub(r"_|(?<=[a-z])(?=[A-Z])", "-", option).lower()
-
-
-def read_older_options() -> list[str]:
-    """Returns the options that operate/upgrade.md explains, because they only select an older default."""
-    names = re.findall(r'"(\w+)"', find(r"^type OlderOption =(.*?)// end", read(DECLARATIONS))[1])
-    return [name for name in names if name != "askRule"]  # No level sets it.

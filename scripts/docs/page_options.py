@@ -2,7 +2,7 @@
 import re
 
 from markup import anchor, code, codes, table
-from page_node import DECLARATIONS, Member, heading_of, read_members, read_older_options
+from page_node import DECLARATIONS, Member, heading_of, read_members
 from source_text import Mismatch, find, read
 from tables import Setting
 
@@ -25,7 +25,6 @@ NOTES = {
 PHRASES = {
     "the options of `createIdem()`": "the general options",
     "`createIdem()`": "the general options",
-    "`Idem.open()`": "Node's `Idem.open()`",
     "With HTTP/2,": "With HTTP/2 in Node,",
 }
 
@@ -72,7 +71,7 @@ def describe_values(option: Member, settings: list[Setting]) -> str:
         return "a function of the request"
     if option.type.endswith("[]"):
         return "a list"
-    if "|" in option.type:
+    if "|" in option.type or option.type.startswith('"'):
         return codes(option.type.split(" | "))
     return "true or false" if option.type == "boolean" else "a text"
 
@@ -95,23 +94,11 @@ def list_names(cells: list[str]) -> str:
     return " ".join(f"{language}: {names}." for language, names in zip(LANGUAGES, cells, strict=True) if names != ABSENT)
 
 
-def describe_older(option: Member, cells: list[str]) -> list[str]:
-    place = find_details(option) or "operate/upgrade.md#what-05-changes"
-    values = find(r"Default: `?([^`\s]+)`? \(.*?: `?([^`)]+)`?\)\.$", option.text)
-    return [f"[{cells[0]}]({place})", *cells[1:], code(values[1]), code(values[2])]
-
-
 def blocks(settings: list[Setting]) -> dict[str, str]:
-    spellings, older_names = read_spellings(), read_older_options()
-    others, older = [], []
-    for option in read_members("Options"):
-        heading = heading_of(option.name)
-        if option.name in older_names:
-            older.append(describe_older(option, spellings[heading]))
-        elif heading not in DESCRIBED_BY_PAGE:
-            others.append(describe(option, spellings[heading], settings))
+    spellings = read_spellings()
+    others = [describe(option, spellings[heading], settings) for option in read_members("Options")
+              if (heading := heading_of(option.name)) not in DESCRIBED_BY_PAGE]
     return {
         **{heading: list_names(spellings[heading]) for heading in DESCRIBED_BY_PAGE},
         "others": table(["<br>".join(LANGUAGES), "value", "meaning"], others),
-        "older": table([*LANGUAGES, "default", "older default"], older),
     }

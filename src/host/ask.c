@@ -1,6 +1,4 @@
-/* Judges the response that a program's ask() has returned, by the setting ask_rule. */
-#include <stdio.h>
-
+/* Judges the response that a program's ask() has returned. */
 #include "exchange.h"
 
 static struct idem_evidence
@@ -14,6 +12,7 @@ read_answer(struct idem_exchange *exchange, const struct idem_recording *answer)
 	return evidence;
 }
 
+/* Judges the answer of a package's route as a gateway judges the response to its lookup. */
 static enum idem_http_found
 judge_like_gateway(struct idem_exchange *exchange, struct idem_recording *answer)
 {
@@ -35,64 +34,29 @@ judge_like_gateway(struct idem_exchange *exchange, struct idem_recording *answer
 }
 
 /*
- * Tells whether the answer of ask() states that the attempt was not executed.  Only a 2xx or a 404 counts.
- * With another status, "not-executed" may refer to ask()'s own request, as when another Idem refuses that
- * request.
- */
-static bool
-denies_execution(const struct idem_evidence *evidence)
-{
-	return evidence->said == IDEM_JUDGED_NOT_EXECUTED && evidence->configured == IDEM_JUDGED_NONE &&
-	       (evidence->status / 100 == 2 || evidence->status == 404);
-}
-
-/*
- * Tells whether the status may describe ask()'s own request instead of the earlier attempt.  That is unlikely
- * for 402 (a declined payment), 422 (a form's errors) and 303 (a result page).
- */
-static bool
-may_describe_lookup(const struct idem_evidence *evidence)
-{
-	unsigned status = evidence->status;
-
-	return evidence->said == IDEM_JUDGED_NONE && evidence->configured == IDEM_JUDGED_NONE &&
-	       (status / 100 != 2 || status == 206) && status != 303 && status != 402 && status != 422;
-}
-
-/*
- * Judges the answer of ask() like a handler's response.  A response that Idem would not record, such as a
- * 503, proves nothing about the attempt.  It is usually an error of the system that was asked.
+ * Judges the answer like a handler's response.  The ask() of a job or of the adapter returns a response only
+ * if the attempt was executed, so its status does not describe a lookup.
  */
 static enum idem_http_found
 judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *answer)
 {
 	struct idem_evidence evidence = read_answer(exchange, answer);
-	char status[16];
 
-	if (denies_execution(&evidence))
-		return IDEM_HTTP_FOUND_DENIAL;
-	/*
-	 * A 404 or a 5xx usually means that ask()'s own request has failed, and is not the attempt's
-	 * response.
-	 */
-	if (evidence.configured == IDEM_JUDGED_NONE && (evidence.status == 404 || evidence.status >= 500))
-		evidence.configured = IDEM_JUDGED_UNKNOWN;
-	if (!idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence)))
-		return IDEM_HTTP_FOUND_DOUBT;
-	if (idem_http_asks_strictly(&exchange->route->rules) && evidence.said == IDEM_JUDGED_NONE &&
-	    evidence.configured == IDEM_JUDGED_NONE)
-		return IDEM_HTTP_FOUND_UNPROVEN;
-	if (may_describe_lookup(&evidence)) {
-		(void)snprintf(status, sizeof status, "%u", evidence.status);
-		idem_exchange_warn(exchange, IDEM_WARN_ASK_CONFLICT, status);
-	}
-	return IDEM_HTTP_FOUND_RESPONSE;
+	return idem_http_is_kept(idem_judge(&exchange->route->rules.outcomes, &evidence))
+	               ? IDEM_HTTP_FOUND_RESPONSE
+	               : IDEM_HTTP_FOUND_DOUBT;
+}
+
+bool
+idem_route_asks_like_gateway(const struct idem_route *route)
+{
+	return route->settings.host == IDEM_HOST_NODE;
 }
 
 enum idem_http_found
 idem_exchange_judge_answer(struct idem_exchange *exchange, struct idem_recording *answer)
 {
-	enum idem_http_found found = exchange->route->settings.asks_like_gateway
+	enum idem_http_found found = idem_route_asks_like_gateway(exchange->route)
 	                                     ? judge_like_gateway(exchange, answer)
 	                                     : judge_like_handler(exchange, answer);
 	struct idem_evidence evidence = exchange->evidence;

@@ -74,10 +74,7 @@ idem_job_judge(struct idem_exchange *exchange, const struct idem_job_ending *end
 		releases = ending->is_denied || ending->is_harmless ||
 		           (has_transaction && !route->settings.is_repeatable);
 	} else if (ending->is_denied) {
-		releases = !route->settings.keeps_results && !has_transaction;
-		idem_exchange_warn(exchange,
-		                   releases ? IDEM_WARN_RESULT_RELEASED : IDEM_WARN_RESULT_AFTER_RELEASE,
-		                   NULL);
+		idem_exchange_warn(exchange, IDEM_WARN_RESULT_AFTER_RELEASE, NULL);
 	}
 	if (releases)
 		return idem_job_record(IDEM_JOB_NOT_EXECUTED, (struct idem_bytes){0});

@@ -29,7 +29,7 @@ is_recorded(const struct idem_exchange *exchange, struct idem_field field)
 {
 	const struct idem_http_rules *rules = &exchange->route->rules;
 
-	if (exchange->stage == IDEM_STAGE_ASKING && rules->settings->asks_like_gateway &&
+	if (exchange->stage == IDEM_STAGE_ASKING && idem_route_asks_like_gateway(exchange->route) &&
 	    IS_NAMED(field.name, IDEM_STATUS_FIELD))
 		return false;
 	return !idem_http_is_hidden(rules, field.name) && !idem_http_hides_session(rules, field) &&

@@ -220,9 +220,9 @@ idem_scope_judge(const struct idem_route *route, const struct idem_head *head, s
 		caller.trust = idem_http_distrust_scope(scope->bytes, (struct idem_bytes){0});
 	else if (route->rules.is_for_events && trust == IDEM_TRUSTS_AUTO)
 		caller.trust = IDEM_TRUST_ANY;
-	else if (settings->distrusts_sent_scopes && trust == IDEM_TRUSTS_AUTO)
+	else if (settings->host == IDEM_HOST_NODE && trust == IDEM_TRUSTS_AUTO)
 		return guess_caller(head, scope->bytes);
-	else if (settings->distrusts_sent_scopes && scope->trust == IDEM_TRUSTS_VERIFIED)
+	else if (settings->host == IDEM_HOST_NODE && scope->trust == IDEM_TRUSTS_VERIFIED)
 		caller.origin = IDEM_ORIGIN_LOGIN;
 	caller.is_verified = caller.trust == IDEM_TRUST_VERIFIED;
 	return caller;

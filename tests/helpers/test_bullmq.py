@@ -19,7 +19,7 @@ RECIPES = {name: text.replace(": { id: string; amount: number }", "") for name, 
 # It adds its jobs unless they exist, and ends when none is pending. The fault strikes once for each job, at the point.
 WORKER = """
 const { DelayedError, Queue, UnrecoverableError, Worker } = require("bullmq");
-const { Idem, IdemError } = require("idem-middleware");
+const { IdemError, createIdem } = require("idem-middleware");
 const config = JSON.parse(process.argv[1]), connection = { path: config.redis }, struck = new Set();
 const pool = new (require("pg").Pool)({ connectionString: config.database });
 const sleep = require("node:timers/promises").setTimeout;
@@ -30,7 +30,8 @@ const FAULTS = {
 };
 const pass = (point, key) => point === config.point && !struck.has(key) && struck.add(key) && FAULTS[config.fault]();
 
-Idem.open(config.uri, { defaults: "0.5", scope() {}, lease: config.lease, wait: 0 }).then(async (store) => {
+const store = createIdem({ store: config.uri, lease: config.lease, wait: 0 });
+store.start().then(async () => {
   const idem = { async once(job, work) {
     await pass("delivered", job.key);
     const result = await store.once(config.plain ? { ...job, transaction: undefined } : job, async (run, tx = pool) => {

@@ -3,14 +3,9 @@ import uuid
 
 import pytest
 
-from harness import level
 from harness.node import NodeService
 from harness.postgres import postgres
 from harness.redis import redis
-
-
-def pytest_runtest_setup(item):
-    level.select(item)
 
 
 @pytest.fixture

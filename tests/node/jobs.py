@@ -13,7 +13,9 @@ def consume(uri, program, setup="", **environment):
       const { setTimeout: sleep } = require("node:timers/promises");
       const many = (length, make) => Array.from({ length }, (_, i) => make(i));
       %s
-      require("idem-middleware").Idem.open(process.env.STORE, { scope() {}, lease: "1h", hideHeaders: ["Content-Type"] }).then(async (idem) => {
+      const { createIdem } = require("idem-middleware");
+      const idem = createIdem({ store: process.env.STORE, scope() {}, lease: "1h", hideHeaders: ["Content-Type"] });
+      idem.start().then(async () => {
         const job = (key, work, more) => idem.once({ scope: "orders", key, ...more }, work).catch((error) => error.code ?? error.name);
         %s
       }).then((result) => process.exit(console.log(JSON.stringify(result))));""" % (setup, program), STORE=uri, timeout=90, **environment) or "null")

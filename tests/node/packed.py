@@ -14,11 +14,12 @@ from harness.redis import Redis
 VERSION = json.loads(pathlib.Path(ROOT, "node/package.json").read_bytes())["version"]
 TARBALL = pathlib.Path(BUILD, f"idem-middleware-{VERSION}.tgz").resolve()
 INSTALL = ["npm", "install", "--offline", "--no-audit", "--no-update-notifier"]
-IMPORTS = {"commonjs": 'const { Idem } = require("idem-middleware");', "module": 'import { Idem } from "idem-middleware";'}
+IMPORTS = {"commonjs": 'const { createIdem } = require("idem-middleware");', "module": 'import { createIdem } from "idem-middleware";'}
 # For each URI it prints ONCE, or an error.
 PROGRAM = """(async () => {
   for (const uri of process.argv.slice(1)) {
-    await Idem.open(uri, { scope: () => "alice" }).then(async (idem) => {
+    const idem = createIdem({ store: uri });
+    await idem.start().then(async () => {
       const key = `order-${Math.random()}`, results = [];
       let count = 0;
       for (const input of [5, 5, 6]) results.push(await idem.once({ scope: "orders", key, input }, () => ++count).catch((error) => error.code));

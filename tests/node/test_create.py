@@ -22,13 +22,8 @@ def test_the_last_close_undoes_what_the_package_has_changed(uri, engine, tmp_pat
 
 
 def read_warnings(directory, program):
-    (directory / "app.js").write_text('const { Idem, createIdem } = require("idem-middleware");' + program)
+    (directory / "app.js").write_text('const { createIdem } = require("idem-middleware");' + program)
     return subprocess.run(["node", "app.js"], cwd=directory, env=find_modules(), capture_output=True, text=True, timeout=60, check=True).stderr
-
-
-@pytest.mark.parametrize("options, count", [("", 1), ('defaults: "0.5"', 0), ('defaults: "off"', 0), ('silence: ["level-missing"]', 0)])
-def test_a_forgotten_level_is_named_once(tmp_path, options, count):
-    assert read_warnings(tmp_path, 2 * f'Idem.open("memory:", {{ scope() {{}}, {options} }});').count("[level-missing]") == count
 
 
 @pytest.mark.parametrize("versions, count", [({"hono": "4.8.12", "next": "14.2.30"}, 2), ({"hono": "4.13.0", "next": "16.0.0-canary.1"}, 0)])

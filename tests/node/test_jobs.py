@@ -85,7 +85,7 @@ def test_a_result_is_withheld_if_the_key_may_have_been_taken_over_during_an_outa
 
 def test_the_error_of_a_job_does_not_release_the_key_of_its_request():
     assert consume("memory:", """
-      const closed = await idem.constructor.open("memory:", { scope() {} });
+      const closed = createIdem({ store: "memory:" });
       await closed.close();
       let charges = 0;
       const server = require("express")().post("/:key", idem.guard({ scope: () => "alice" }), (req) =>
@@ -166,12 +166,10 @@ def test_each_step_runs_once_and_a_forgotten_step_is_reported():
       return [done, before, warnings.includes("step-missing")];""", WARNINGS) == [["charge", "ship", "charge"], False, True]
 
 
-@pytest.mark.parametrize("level, effects, first", [("0.4", 3, "object"), ("0.5", 1, "string")])
-def test_a_success_counts_and_every_caller_gets_the_same_result(level, effects, first):
+def test_a_success_counts_and_every_caller_gets_the_same_result():
     assert consume("memory:", """
-      idem = await idem.constructor.open("memory:", { scope() {}, defaults: process.env.LEVEL });
       let effects = 0;
       for (const _ of [1, 2, 3]) await job("k", (run) => (run.notExecuted(), ++effects));
       const dates = await Promise.all(many(2, () => job("date", () => ({ at: new Date() }))));
       return [effects, warnings.includes("result-after-release"), ...dates.map(({ at }) => typeof at)];""",
-                   WARNINGS, LEVEL=level) == [effects, True, first, "string"]
+                   WARNINGS) == [1, True, "string", "string"]

@@ -72,8 +72,8 @@ def test_the_other_examples():
                              "answers", "page.tsx", "actions.ts", "trpc", "codec", "ask", "stripe.ts", "wrong-pin", "loop", "schedule"}
     assert is_part_of("transaction", "shop.js") and is_part_of("answers", "../../../node/test/create.test.js")
     assert is_part_of("wrong-pin", "shop.js") and is_part_of("job-in-route", "transparency/advice.test.js")
-    assert not [name for name, text in EXAMPLES.items() if "Idem.open" in text]
-    assert run_node("-e", """require("idem-middleware").Idem.open("memory:", { scope() {} }).then(async (idem) => {
+    assert run_node("-e", """const idem = require("idem-middleware").createIdem({ store: "memory:", scope() {} });
+      idem.start().then(async () => {
         let runs = 0;
         const charge = async () => String(++runs), search = charge, ship = charge, message = { id: 1, body: {} };
         const fastify = require("fastify")().addHook("preHandler", async (request) => void (request.user = { id: 7 }));
@@ -87,8 +87,9 @@ def test_the_other_examples():
 
 
 def test_an_ordered_consumer_sets_aside_only_what_cannot_finish():
-    assert run_node("-e", """const { Idem, IdemError } = require("idem-middleware");
-      Idem.open("memory:", { defaults: "0.5", scope() {}, wait: 0 }).then(async (idem) => {
+    assert run_node("-e", """const { IdemError, createIdem } = require("idem-middleware");
+      const idem = createIdem({ store: "memory:", wait: 0 });
+      idem.start().then(async () => {
         const sleep = () => timers.promises.setTimeout(1), setAside = ({ id }, { code }) => console.log(`${id}:${code}`);
         const refuse = () => events.once(http.get("http://127.0.0.1:%(port)d"), "response");
         const faults = { 2: [refuse], 3: [() => Promise.reject({ code: "ETIMEDOUT" })], 4: Array(99).fill(refuse) };

@@ -163,7 +163,8 @@ def test_webassembly_checks_its_options(project):
 def test_webassembly_expires_keys_under_fake_timers(project):
     program = """setTimeout = setImmediate = Date.now = process.hrtime = () => 0;
       performance = { now: () => 0 };
-      require("idem-middleware").Idem.open("memory:", { scope: () => "alice", ttl: "1s", lease: "1s" }).then(async (idem) => {
+      const idem = require("idem-middleware").createIdem({ store: "memory:", ttl: "1s", lease: "1s" });
+      idem.start().then(async () => {
         let count = 0;
         while (await idem.once({ scope: "orders", key: "order-1", input: 5 }, () => ++count) < 2) await require("timers/promises").setTimeout(100);
         console.log("expired");
@@ -191,13 +192,13 @@ def test_pg_takes_the_place_of_a_missing_libpq(project, uri):
 
 def test_another_copy_may_use_lmdb_after_close(project):
     shutil.copytree(project / "node_modules/idem-middleware", project / "node_modules/other-copy")
-    before = 'await (await (await import("other-copy")).Idem.open("lmdb:keys?size=8m", { scope() {} })).close();'
+    before = 'const other = (await import("other-copy")).createIdem({ store: "lmdb:keys?size=8m" }); await other.start(); await other.close();'
     assert run(project, "node", *arguments("lmdb:keys?size=8m&timeout=30s", kind="module", before=before))[0] == [ONCE]
 
 
 def test_only_one_installed_copy_uses_lmdb(project):
     shutil.copytree(project / "node_modules/idem-middleware", project / "node_modules/other-copy")
-    before = 'require("other-copy").Idem.open("lmdb:keys", { scope: () => "alice" }).then((idem) => idem.close());'
+    before = 'const other = require("other-copy").createIdem({ store: "lmdb:keys" }); other.start().then(() => other.close());'
     (refusal, other), _ = run(project, "node", *arguments("lmdb:keys", "memory:", before=before))
     assert "other-copy" in refusal and "npm dedupe" in refusal
     assert other == ONCE

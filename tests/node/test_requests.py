@@ -6,14 +6,13 @@ import pytest
 
 from harness.check import Report
 from harness.client import Http2
-from harness.level import expect
 from harness.node import FORMS, WASM, NodeService, run_node
 from harness.outcomes import describe
 from harness.wait import wait_until
 
 ROUTES = {
     "/small": {"maxBody": "1k"},
-    "/brief": {"defaults": "0.5", "maxResponse": "1k"},
+    "/brief": {"maxResponse": "1k"},
     "/late": {"timeout": "100ms"},
     "/limited": {"timeout": "100ms", "late": 0},
     "/patient": {"timeout": "10s"},
@@ -125,17 +124,16 @@ def test_ask_resolves_a_doubt(api, key, found, answer, executions):
 
 
 @pytest.mark.parametrize("form", ["express5", "wasm"])
-@pytest.mark.parametrize("status, headers, is_recorded", [
-    (503, {}, False), (503, {"Retry-After": "1"}, False), (504, {}, False), (429, {}, False), (401, {}, False), (202, {}, False),
-    (201, {"Idempotency-Outcome": "unknown"}, False),
-    (402, {}, True), (422, {}, True), (500, {}, None), (502, {}, True), (503, {"Idempotency-Outcome": "executed"}, True)])
-def test_the_response_of_ask_is_judged_like_the_handlers(api, key, status, headers, is_recorded):
-    if is_recorded is None:  # level 0.5 takes it for a failed lookup
-        is_recorded = expect(False, without=True)
+@pytest.mark.parametrize("status, headers, recorded", [
+    *((status, {}, None) for status in (503, 504, 429, 401, 202, 402, 422, 500, 502)),
+    (503, {"Retry-After": "1"}, None), (201, {"Idempotency-Outcome": "unknown"}, None), (201, {}, 201),
+    *((200, {"Idempotency-Status": status}, status) for status in (402, 422)),
+    (200, {"Idempotency-Status": 503, "Idempotency-Outcome": "executed"}, 503)])
+def test_only_a_successful_response_of_ask_is_recorded(api, key, status, headers, recorded):
     api.post("/asks?status=504", key)
     answers = [describe(api.post("/asks?status=504", key, headers=[("X-Found", json.dumps(found))]))
                for found in ({"status": status, "headers": headers}, {"status": 200})]
-    assert answers == ([f"{status} replayed"] * 2 if is_recorded else ["409 outcome-unknown", "200 replayed"])
+    assert answers == ([f"{recorded} replayed"] * 2 if recorded else ["409 outcome-unknown", "200 replayed"])
     assert api.count() == 1
 
 
@@ -256,7 +254,7 @@ def test_a_response_is_kept_up_to_exactly_the_limit(api, key, length, answer):
 
 @pytest.mark.parametrize("status, is_reported", [(404, True), (402, False)])
 def test_many_replays_of_a_404_are_reported(start, key, status, is_reported):
-    service = start("memory:", options={"defaults": "0.5"})
+    service = start("memory:")
     for _ in range(12):
         service.post(f"/a?status={status}", key)
     assert ("errors-replayed" in service.warnings()) == is_reported
@@ -357,7 +355,8 @@ def test_a_response_becomes_a_dictionary_only_where_that_is_faster():
       for (const value of ["20.0.0", "22.0.0", "24.0.0", "26.0.0"]) {
         Object.defineProperty(process.versions, "node", { value });
         for (const name in require.cache) if (name.endsWith(".js")) delete require.cache[name];
-        require("idem-middleware").Idem.open("memory:", { scope() {} }).then((idem) => {
+        const idem = require("idem-middleware").createIdem({ store: "memory:", scope() {} });
+        idem.start().then(() => {
           const req = Object.assign(new http.IncomingMessage(), { method: "GET" }), res = new http.ServerResponse(req);
           idem.guard()(req, res, () => %HasFastProperties(res) || console.log(value));
         });

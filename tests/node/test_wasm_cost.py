@@ -10,7 +10,8 @@ from harness.node import WASM
 
 SERVICE = """
 const { uri, port } = JSON.parse(process.argv[2]), express = require("express");
-require("idem-middleware").Idem.open(uri, { scope: () => "alice", defaults: "0.5" }).then((idem) =>
+const idem = require("idem-middleware").createIdem({ store: uri, scope: () => "alice" });
+idem.start().then(() =>
   express().post("/", express.json(), idem.route(() => ({ status: 201, body: { id: 1 } }))).listen(port, "127.0.0.1", () => console.log("ready")));
 """
 

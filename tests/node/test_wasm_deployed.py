@@ -12,9 +12,9 @@ from harness.outcomes import describe
 FILES = {
     "package.json": "{}",
     "next.config.js": 'module.exports = { output: "standalone", serverExternalPackages: ["idem-middleware"] };',
-    "app/charges/route.js": """import { Idem } from "idem-middleware";
+    "app/charges/route.js": """import { createIdem } from "idem-middleware";
       export async function POST(request) {
-        const idem = await Idem.open(process.env.STORE, { scope: () => "alice" });
+        const idem = createIdem({ store: process.env.STORE, scope: () => "alice" });
         return idem.fetch(() => Response.json({}, { status: 201 }))(request);
       }""",
 }

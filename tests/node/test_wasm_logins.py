@@ -22,8 +22,9 @@ def try_uris(uris, **environment):
       diagnostics_channel.subscribe("idem:warning", ({ message }) => said.push(message));
       for (const uri of JSON.parse(process.env.URIS)) {
         said.length = 0;
-        const use = (idem) => idem.once({ scope: "logins", key: "k" }, () => process.env.WORKS).finally(() => idem.close());
-        results.push(await idem.constructor.open(uri + "&timeout=20s", { scope() {} }).then(use).catch((error) => said + util.inspect(error)));
+        const other = createIdem({ store: uri + "&timeout=20s" });
+        const use = () => other.once({ scope: "logins", key: "k" }, () => process.env.WORKS);
+        results.push(await other.start().then(use).finally(() => other.close()).catch((error) => said + util.inspect(error)));
       }
       return results;""", URIS=json.dumps(list(uris)), WORKS=WORKS, NODE_TLS_REJECT_UNAUTHORIZED="0", **environment)
 

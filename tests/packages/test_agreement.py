@@ -22,7 +22,6 @@ import uuid
 
 import pytest
 
-from harness import level
 from harness.client import request
 from harness.go_service import GO, SOURCES, GoService, find_environment
 from harness.languages import LANGUAGES
@@ -43,7 +42,7 @@ ALICE = ("Authorization", "alice")
 @pytest.fixture(scope="module")
 def services(tmp_path_factory):
     directory, uri = tmp_path_factory.mktemp("agreement"), f"unix:{redis().socket}?prefix={uuid.uuid4()}:&timeout=20s"
-    options = {"defaults": level.RECOMMENDED, "wait": "10m", "timeout": "10m"}
+    options = {"wait": "10m", "timeout": "10m"}
     by_language = {
         "node": NodeService(directory, "express5", uri, program="agreement.js", options=options),
         "python": PythonService(directory, "fastapi", uri, options=options),
@@ -144,7 +143,8 @@ def test_two_languages_with_equal_scopes_log_no_change_of_settings(services, pai
 
 
 NODE_TEST = """
-require("node:test")("memory", () => require("idem-middleware").Idem.open("memory:", { scope: () => "alice" }).then((idem) => idem.close()));
+const idem = require("idem-middleware").createIdem({ store: "memory:", scope: () => "alice" });
+require("node:test")("memory", () => idem.start().then(() => idem.close()));
 """
 PYTHON_TEST = """
 import unittest

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.extra
 @pytest.mark.parametrize("language, store", [("python", "postgres"), ("node", "redis"), ("go", "redis")])
 def test_only_that_customer_is_erased(tmp_path, monkeypatch, uri, key, language):
     monkeypatch.setenv("IDEM_ADMIN_TOKEN", secrets.token_hex(32))
-    service = GoService(tmp_path, "go", uri, options={"defaults": "0.5"}, caller="user").start()
+    service = GoService(tmp_path, "go", uri, caller="user").start()
     leaving, staying = f"leaving {key}", f"staying {key}"
     environment = {**os.environ, "IDEM_STORE_URI": uri, "SCOPE": leaving, "ADMIN": f"http://127.0.0.1:{service.port}/idem"}
 

@@ -30,7 +30,7 @@ def start(tmp_path):
         kind = GoService if form.startswith("go") else PythonService
         if kind is GoService:
             config["driver"] = form.partition("-")[2] or "pgx"
-        services.append(kind(tmp_path, form, uri, options={"defaults": "0.5", **dict(options)}, caller="user", **config))
+        services.append(kind(tmp_path, form, uri, options=dict(options), caller="user", **config))
         return services[-1].start()
 
     yield start_service

@@ -137,7 +137,7 @@ def test_a_retry_gets_what_the_guide_says(request, tmp_path, uri, form):
     language = find_language(form)
 
     def start(address=uri, **options):
-        service = LANGUAGES[language].application(tmp_path, form, address, options={"defaults": "0.5", "wait": "200ms", **options})
+        service = LANGUAGES[language].application(tmp_path, form, address, options={"wait": "200ms", **options})
         request.addfinalizer(service.start().stop)
         return service
 

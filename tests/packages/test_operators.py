@@ -171,6 +171,6 @@ def test_the_first_job_warns_of_a_volatile_redis(open_redis, start_worker, appen
         assert sum("store-volatile" in line for line in worker.ask("list_warnings")) == count
 
 
-@pytest.mark.parametrize("options, engine, count", [({}, {}, 1), ({}, WASM, 1), ({"storeChecks": False}, {}, 0), ({"silence": ["store-volatile"]}, {}, 0)])
+@pytest.mark.parametrize("options, engine, count", [({}, {}, 1), ({}, WASM, 1), ({"silence": ["store-volatile"]}, {}, 0)])
 def test_a_job_of_node_warns_of_a_volatile_redis(open_redis, options, engine, count):
     assert run_node("-e", NODE_JOB, STORE=open_redis("no"), OPTIONS=json.dumps(options), **engine).count("store-volatile") == count

@@ -41,8 +41,8 @@ def uris(servers: dict[str, str], tmp_path: pathlib.Path) -> dict[str, str]:
 @pytest.fixture
 def start(project: pathlib.Path) -> Iterator[Callable[..., Worker]]:
     """Starts a worker, and checks its first answer."""
-    def start_worker(runtime: str, uri: str, directory: pathlib.Path = project, refusal: str = "") -> Worker:
-        worker = Worker(runtime, directory, uri)
+    def start_worker(runtime: str, uri: str, refusal: str = "") -> Worker:
+        worker = Worker(runtime, project, uri)
         workers.callback(worker.kill)
         answer = worker.read()
         assert refusal in answer if refusal else answer == "open"

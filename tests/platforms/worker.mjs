@@ -1,7 +1,7 @@
 // Opens a store. Each line of input is a list of keys; it runs their jobs, eight at a time, and prints what happened.
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { Idem } from "idem-middleware";
+import { createIdem } from "idem-middleware";
 
 const print = (value) => console.log(JSON.stringify(value));
 
@@ -26,10 +26,11 @@ async function runJobs(idem, keys) {
 // WebAssembly would pass the tests of "memory:" without any addon.
 process.on("warning", ({ message }) => message.includes("WebAssembly") && print(message));
 
-const idem = await Idem.open(process.argv[2], { scope: () => "unused", wait: "60s", lease: "60s" }).catch((error) =>
-  print(error.message),
-);
-if (idem) {
+const idem = createIdem({ store: process.argv[2], wait: "60s", lease: "60s" });
+const failure = await idem.start().catch((error) => error);
+if (failure) {
+  print(failure.message);
+} else {
   print("open");
   for await (const line of createInterface({ input: process.stdin })) print(await runJobs(idem, JSON.parse(line)));
   await idem.close();

@@ -43,7 +43,7 @@ def services(tmp_path_factory):
         if name not in running:
             for other in [each for each in running if not each.startswith(f"({form!r},")]:
                 running.pop(other).stop()
-            options = {"defaults": "0.5", **dict(options)}
+            options = dict(options)
             running[name] = PythonService(tmp_path_factory.mktemp("service"), form, "memory:", options=options, **config).start()
         running[name].forget()
         return running[name]

@@ -32,7 +32,7 @@ def serve(directory, form, store_port, port, **options):
         address = {"NAME": "postgres", "USER": "owner", "HOST": "127.0.0.1", "PORT": port}
         database = {"ENGINE": "django.db.backends.postgresql", "CONN_MAX_AGE": None, "OPTIONS": options, **address}
     store = f"postgres://gateway@127.0.0.1:{store_port}/postgres?timeout=10s"
-    service = PythonService(directory, form, store, options={"defaults": "0.5"}, caller="user", database=database, threads=1).start()
+    service = PythonService(directory, form, store, caller="user", database=database, threads=1).start()
     try:
         yield service
     finally:

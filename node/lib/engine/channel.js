@@ -207,8 +207,7 @@ class Channel {
   #fail(error) {
     const message =
       "Idem ran out of memory or crashed, so its running requests and jobs have failed. Look for keys in doubt. " +
-      "With createIdem(), the next request opens the store again. " +
-      "With Idem.open(), all requests are refused until you restart the process.";
+      "The next request opens the store again.";
     warn(this.settings, "stopped", message, { error });
     this.hasEnded = true;
     this.abandon();

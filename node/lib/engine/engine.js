@@ -12,7 +12,7 @@ const { Hook } = require("./hook");
 
 /** @typedef {import("../options/options").Settings} Settings */
 
-/** @type {Map<string, Channel>} The stores that createIdem() has opened, by URI. A hot reload reuses them. */
+/** @type {Map<string, Channel>} The open stores, by URI. A hot reload reuses them. */
 const shared = new Map();
 
 /**
@@ -59,14 +59,12 @@ class Engine {
   /**
    * @param {string} uri Empty if none was given.
    * @param {Settings} settings
-   * @param {boolean} isLazy For createIdem(): the store is opened whenever it is needed, and is shared.
    * @param {import("./hook").Listener[]} listeners
    */
-  constructor(uri, settings, isLazy, listeners) {
+  constructor(uri, settings, listeners) {
     this.hook = listeners.length > 0 ? new Hook(listeners) : undefined;
     this.settings = settings;
     this.#uri = uri;
-    this.isLazy = isLazy;
     this.#faults = { ...settings.faults, transaction: "" };
     addUser();
   }
@@ -97,12 +95,8 @@ class Engine {
     return this.#closing !== undefined;
   }
 
-  get isClosed() {
-    return this.isClosing || (!this.isLazy && Boolean(this.#channel?.hasEnded));
-  }
-
   refuseIfClosed() {
-    if (this.isClosed) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
+    if (this.isClosing) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
   }
 
   /** Returns a channel that is open, or is being opened. */
@@ -110,11 +104,10 @@ class Engine {
     this.refuseIfClosed();
     if (this.#channel && !this.#channel.hasEnded) return this.#channel;
     const fault = findFault(this.#faults);
-    const mayShare = this.isLazy && !fault;
-    let channel = mayShare ? shared.get(this.#uri) : undefined;
+    let channel = fault ? undefined : shared.get(this.#uri);
     if (!channel || channel.hasEnded)
       channel = openChannel(fault ? new TypeError(`idem: ${fault}`) : this.#uri, this.settings);
-    if (mayShare) shared.set(this.#uri, channel);
+    if (!fault) shared.set(this.#uri, channel);
     channel.settings = this.settings;
     channel.users++;
     return (this.#channel = channel);

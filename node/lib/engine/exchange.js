@@ -106,7 +106,7 @@ function writeResponse(out, { status, hasEnded, isForeign = false, size, outcome
  * @param {import("../base/wire").Fields} fields
  */
 function noteKeyless(engine, { route, encoded }, status, line, fields) {
-  if (engine.isClosed) return;
+  if (engine.isClosing) return;
   const channel = engine.connect();
   channel.send(COMMAND.KEYLESS, 0, (out) => out.number(route).bytes(encoded).number(status).bytes(line).fields(fields));
 }

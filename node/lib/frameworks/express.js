@@ -49,7 +49,7 @@ function makeGuard(engine, settings, run = runNext) {
     guardRequest(engine, settings, req, res, {
       args: [req],
       run(execution) {
-        if (execution && settings.watchesErrors) expectExpressErrors(req, execution);
+        if (execution) expectExpressErrors(req, execution);
         run(execution, req, res, next);
       },
       fail: (error) => passError(error, res, next),

@@ -37,7 +37,7 @@ function makeHook(engine, settings) {
       getHeaders: () => getReplyHeaders(reply),
       run(execution) {
         execution?.capture();
-        if (execution && settings.watchesErrors) expectErrors(request, execution);
+        if (execution) expectErrors(request, execution);
         if (execution && request.raw.httpVersionMajor === 2) executions.set(request, execution);
         done();
       },
@@ -100,7 +100,7 @@ function makePlugin(engine, configure) {
         this.after(() => {
           const hooks = [route.preHandler ?? []].flat().filter((hook) => !hook[IS_GUARD]);
           route.preHandler = [...hooks, Object.assign(makeHook(engine, chosen), { [IS_GUARD]: true })];
-          if (chosen.watchesErrors) route.onError = [route.onError ?? [], passOnError].flat();
+          route.onError = [route.onError ?? [], passOnError].flat();
           if (this.initialConfig.http2) route.onSend = [route.onSend ?? [], noteDroppedStream].flat();
         });
         route.config = { ...route.config, [SETTINGS]: settings, [METHODS]: chosen.methods };

@@ -211,7 +211,7 @@ function Idempotent(options = {}) {
  */
 
 /**
- * @param {{ open(uri: string, options: Options): Promise<unknown> }} Idem
+ * @param {Function} Idem
  * @param {(options: any) => unknown} createIdem
  * @param {(idem: any) => Guards} getGuards
  */
@@ -227,9 +227,8 @@ function makeModule(Idem, createIdem, getGuards) {
       /** @type {Options["timeout"]} */
       let timeout;
       const open = async (/** @type {unknown[]} */ ...injected) => {
-        const { uri, closeTimeout, ...options } = (await useFactory(...injected)) ?? {};
+        const { closeTimeout, ...options } = (await useFactory(...injected)) ?? {};
         timeout = closeTimeout;
-        if (uri) return Idem.open(uri, options);
         if ("store" in options) return createIdem(options);
         throw new TypeError("idem: IdemModule needs the options { store, scope }, with the URI of a store");
       };
@@ -243,7 +242,6 @@ function makeModule(Idem, createIdem, getGuards) {
             HttpException ??= findHttpException();
             advise(engine.settings, "look for misplaced decorators", () => warnOfMisplaced(engine.settings));
             await engine.connect().opened;
-            if (!engine.isLazy) return;
             await idem.ready().catch((/** @type {Error} */ error) => warn(engine.settings, "store", error.message));
           },
           onApplicationShutdown: () => idem.close({ timeout }),

@@ -109,7 +109,7 @@ async function identify(settings, req, view, key, readBody) {
   if (name.length === 0 && !contract) return identity;
   if (name.length > 0 && settings.needsOrigin)
     addOrigin(settings, digestOrigin(options.scope, rules.joinName("scope", name, true), view, req.headers));
-  if (contract?.isForForms || (settings.needsUser && (!identity.scope.trust || options.formerScope)))
+  if (contract?.isForForms || !identity.scope.trust || options.formerScope)
     identity.user = findUser(view.login ?? args[0]);
   if (options.formerScope) {
     identity.formerScope = toScope(rules, "the result of formerScope()", await options.formerScope(...args));

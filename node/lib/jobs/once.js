@@ -34,7 +34,7 @@ const OF_ROUTES_TOO = [
   "transaction",
   "contract",
 ];
-const OPTIONS = [...OF_ROUTES_TOO, "notExecuted", "firstResult", "step", "retryOn", "retryUnsent", "codec"];
+const OPTIONS = [...OF_ROUTES_TOO, "step", "retryOn", "retryUnsent", "codec"];
 
 const RECENT_MAX = 4096;
 // Some jobs keep their claim after their timeout: see waitForEnd(). They are given up after at most ten more minutes,
@@ -123,22 +123,14 @@ function compareWork({ recentWork }, settings, { type, id }, work) {
 
 /** @type {(job: Job, settings: Settings, error: unknown) => Promise<boolean>} */
 async function askRetryOn({ retryOn }, settings, error) {
+  // Next.js's redirect() means success, but a retryOn that accepts most errors would let the job run again.
+  if (isNavigation(error)) return false;
   try {
     return (await retryOn?.(error)) === true;
   } catch (failure) {
     warnByRow(settings, "RETRY_ON_FAILED", { error: failure });
     return false;
   }
-}
-
-/**
- * Hides Next.js's redirect() and similar errors from retryOn. A redirect means success, but a retryOn that accepts most
- * errors would let the job run again.
- * @type {(job: Job) => Job}
- */
-function hideNavigation(job) {
-  const { retryOn } = job;
-  return retryOn ? { ...job, retryOn: (error) => !isNavigation(error) && retryOn(error) } : job;
 }
 
 /** @type {(job: Job, settings: Settings, error: any, isDenied: boolean) => Promise<import("../engine/exchange").JobRecording>} */
@@ -181,9 +173,9 @@ async function execute(job, settings, { id, attempt }, work, settle) {
   }
 }
 
-/** @type {(job: Job, settings: Settings, done: Awaited<ReturnType<typeof execute>>, reply: Reply) => unknown} */
-function chooseResult({ codec }, settings, { result, isBytes, body }, { outcome }) {
-  const isAsRecorded = settings.returnsRecord && body !== undefined && outcome !== "not-executed";
+/** @type {(job: Job, done: Awaited<ReturnType<typeof execute>>, reply: Reply) => unknown} */
+function chooseResult({ codec }, { result, isBytes, body }, { outcome }) {
+  const isAsRecorded = body !== undefined && outcome !== "not-executed";
   return isAsRecorded ? decodeResult(isBytes, body, codec) : result;
 }
 
@@ -203,7 +195,7 @@ function waitForEnd(engine, job, { timeout }, { id }, exchange) {
     const giveUp = () => exchange.settle(NO_RESPONSE);
     const dismissCaller = () => {
       if (exchange.stage !== "executing") return;
-      if (engine.isClosed && !engine.hasDeadline) return giveUp();
+      if (engine.isClosing && !engine.hasDeadline) return giveUp();
       engine.lateJobs.add(giveUp);
       timer = setTimeout(giveUp, Math.min(LATE_MAX_MS, LATE_MAX_TIMEOUTS * timeout));
       const message = `The job has exceeded its timeout, and is still running. Deliver the job again after a pause. The key's id is ${id}.`;
@@ -231,7 +223,7 @@ async function runJob(engine, job, work) {
   let exchange;
   try {
     const identity = identify(isForm(job.input) ? { ...job, input: await listForm(job.input) } : job, settings);
-    if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
+    if (engine.isClosing) throw new IdemError("store-unavailable", "the store is closed, so the job was not executed");
     exchange = new Exchange(engine, settings, identity, job);
   } catch (error) {
     engine.hook?.reportEarlyEnd(settings, job, error);
@@ -244,11 +236,8 @@ async function runJob(engine, job, work) {
   if (job.transaction) work = addTransaction(job, settings, exchange, verdict, work);
   else if (isInTransaction()) warnByRow(settings, "JOB_IN_TRANSACTION");
   if (job.retryUnsent) work = releaseIfUnsent(work);
-  // With createIdem(), do not pass Next.js's redirect errors to the option retryOn. With Idem.open(), do pass them,
-  // because such programs may rely on retryOn to release the key after a redirect.
-  if (engine.isLazy) job = hideNavigation(job);
   if (verdict.type === REPLY.PASS)
-    return chooseResult(job, settings, await execute(job, settings, verdict, work, () => {}), verdict);
+    return chooseResult(job, await execute(job, settings, verdict, work, () => {}), verdict);
 
   const ending = waitForEnd(engine, job, settings, verdict, exchange);
   let endedInTime = false;
@@ -264,9 +253,7 @@ async function runJob(engine, job, work) {
   });
   // REPLY.FAIL from the C engine does not include an error that the work has thrown. So rethrow that error here.
   if (endedInTime && reply.type === REPLY.FAIL && !job.transaction) await working;
-  return reply.answer === ANSWER.OWN
-    ? chooseResult(job, settings, await working, reply)
-    : readResult(reply, settings, job.codec);
+  return reply.answer === ANSWER.OWN ? chooseResult(job, await working, reply) : readResult(reply, settings, job.codec);
 }
 
 /** @type {typeof runJob} */

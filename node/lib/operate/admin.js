@@ -14,7 +14,7 @@ const ID = /^[0-9a-f]{64}$/;
 
 /** @type {(engine: Engine, command: number, write?: (out: import("../base/wire").Writer) => void) => Promise<any>} */
 async function call(engine, command, write) {
-  if (engine.isClosed) throw new IdemError("store-unavailable", "the store is closed");
+  if (engine.isClosing) throw new IdemError("store-unavailable", "the store is closed");
   /** @type {import("../base/wire").Reply} */
   const { type, status, body } = await new Promise((receive) => {
     const { unopened, lostBefore } = engine.settings.standIns;
@@ -113,12 +113,12 @@ async function resolveKey(engine, key, answer, query) {
 
 /** @type {(engine: Engine) => Promise<import("../..").Stats>} */
 async function getStats(engine) {
-  const store = { kind: engine.settings.storeKind, up: !engine.isClosed };
+  const store = { kind: engine.settings.storeKind, up: !engine.isClosing };
   /** @param {Error} error */
   const noteFailure = ({ message }) => Object.assign(store, { up: false, error: message });
   let more;
   if (store.up) await engine.connect().opened.catch(noteFailure);
-  store.up &&= !engine.isClosed;
+  store.up &&= !engine.isClosing;
   if (store.up) {
     const probe = getKey(engine, "0".repeat(64)).catch(noteFailure);
     [more] = await Promise.all([call(engine, COMMAND.STATS), probe]);

@@ -34,18 +34,11 @@ const SAMPLES = [
   ["idempotency_doubts_exact", "min", "Whether all keys in doubt are counted."],
   ["idempotency_doubt_expiry_seconds", "min", "The time until the first key in doubt expires."],
 ];
+const LABELS = ["store", "process", "state", "cause", "kind", "le"];
 // The timeout for reading the store's metrics. The engine answers from its memory, but only once the store is open. The
 // timeout is below the 5 s after which prom-client's AggregatorRegistry gives up.
 const READ_MS = 3000;
 const EXPORTER = Symbol.for("idem-middleware.exporter.1");
-
-/**
- * Returns the alias under which a sample is registered. The real name must stay unregistered, because applications that
- * copied the Prometheus example of earlier releases register it during a scrape. If the name were taken, the scrape
- * would fail.
- * @param {string} name
- */
-const toAlias = (name) => `idem_exports_${name}`;
 
 /**
  * Starts the counters of these results at 0. Otherwise a Prometheus alert would miss their first increase.
@@ -82,37 +75,37 @@ class Exporter {
   #stores = [];
   /** @type {Promise<Sample[][]> | undefined} All metrics of a scrape share one reading. */
   #reading;
-  #hasNamedRecipe = false;
+  /** @type {string | undefined} A metric that the application has registered itself, until a warning has named it. */
+  #taken;
 
   /** @param {any} client */
   constructor({ Counter, Gauge, register }) {
-    const registers = [register];
-    for (const counter of COUNTERS) {
-      if (register.getSingleMetric(counter.name)) continue;
-      this.#counters.set(counter.name, new Counter({ ...counter, registers }));
-    }
+    /** @type {(Metric: any, definition: { name: string, [option: string]: unknown }) => any} */
+    const add = (Metric, definition) => {
+      if (!register.getSingleMetric(definition.name))
+        return Object.assign(new Metric({ ...definition, registers: [register] }), { [EXPORTER]: this });
+      this.#taken ??= definition.name;
+      return undefined;
+    };
+    for (const counter of COUNTERS) this.#counters.set(counter.name, add(Counter, counter));
     for (const [name, aggregator, help] of SAMPLES) {
-      const gauge = new Gauge({ name: toAlias(name), help, registers });
-      gauge[EXPORTER] = this;
-      gauge.get = async () => {
-        const values = await this.#read(name);
-        const metric = { name, help, type: "gauge", aggregator, values };
-        if (!register.getSingleMetric(name)) return metric;
-        this.#nameRecipe(name);
-        return { ...metric, name: toAlias(name), values: [] };
+      const collect = async () => {
+        const samples = await this.#read(name);
+        gauge.reset();
+        for (const { labels, value } of samples) gauge.set(labels, value);
       };
+      const gauge = add(Gauge, { name, help, aggregator, labelNames: LABELS, collect });
     }
   }
 
-  /** @param {string} name */
-  #nameRecipe(name) {
-    const newest = this.#stores.at(-1);
-    if (!newest || this.#hasNamedRecipe) return;
-    this.#hasNamedRecipe = true;
+  /** @param {Engine} engine */
+  #warnOfTaken(engine) {
+    if (!this.#taken) return;
     const message =
-      `The option prometheus leaves out the metrics that the application has registered itself, such as ${name}. ` +
-      "Remove your own code for these metrics: its counters, its hook and its gauges.";
-    warn(newest.engine.settings, "option-ignored", message);
+      "The option prometheus leaves out the metrics that the application has registered itself, " +
+      `such as ${this.#taken}. Remove your own code for these metrics: its counters, its hook and its gauges.`;
+    warn(engine.settings, "option-ignored", message);
+    this.#taken = undefined;
   }
 
   #listOpen() {
@@ -130,8 +123,7 @@ class Exporter {
         "health and keys in doubt. Give each a registry of its own: prometheus: { ...client, register }.";
       warn(engine.settings, "option-ignored", message);
     }
-    const taken = COUNTERS.find(({ name }) => !this.#counters.has(name));
-    if (taken) this.#nameRecipe(taken.name);
+    this.#warnOfTaken(engine);
   }
 
   /**
@@ -147,8 +139,7 @@ class Exporter {
   /** @param {string} name */
   async #read(name) {
     this.#reading ??= Promise.all(this.#chooseEngines().map(readSafely)).finally(() => (this.#reading = undefined));
-    const samples = (await this.#reading).flat().filter((sample) => sample.name === name);
-    return samples.map(({ labels, value }) => ({ labels, value }));
+    return (await this.#reading).flat().filter((sample) => sample.name === name);
   }
 
   /** @type {(result: import("../..").Result) => void} */
@@ -178,7 +169,8 @@ function checkClient({ Counter, Gauge, register }) {
  */
 function findExporter(client) {
   checkClient(client);
-  return client.register.getSingleMetric(toAlias("idempotency_store_up"))?.[EXPORTER] ?? new Exporter(client);
+  const own = client.register.getMetricsAsArray().find((/** @type {any} */ metric) => metric[EXPORTER]);
+  return own?.[EXPORTER] ?? new Exporter(client);
 }
 
 module.exports = { findExporter };

@@ -1,4 +1,4 @@
-"""With askRule "gateway", Node judges a lookup's answer as the module does. Otherwise it warns where they differ."""
+"""Node judges a lookup's answer as the module does."""
 import uuid
 
 import pytest
@@ -6,7 +6,6 @@ import pytest
 from harness.client import request
 from harness.node import NodeService
 from harness.outcomes import describe
-from harness.wait import wait_until
 
 pytestmark = pytest.mark.extra
 
@@ -25,15 +24,9 @@ ASK = "({ headers }) => ({ status: +headers['x-status'], headers: [headers['x-fi
 
 @pytest.fixture
 def node(tmp_path):
-    services = []
-
-    def start(**options):
-        services.append(NodeService(tmp_path, "express4", "memory:", options={"ask": ASK, **options}))
-        return services[-1].start()
-
-    yield start
-    for service in services:
-        service.stop()
+    service = NodeService(tmp_path, "express4", "memory:", options={"ask": ASK}).start()
+    yield service
+    service.stop()
 
 
 def retry_doubt(host, status, field="X-None:1"):
@@ -46,18 +39,5 @@ def retry_doubt(host, status, field="X-None:1"):
 
 def test_both_hosts_judge_each_answer_alike(guarded, tally, node):
     ledger = f"location = /ledger {{ proxy_pass http://127.0.0.1:{tally.port}/?text=found&status=$http_x_status&h=$http_x_field; }}"
-    for host in guarded("idempotency_defaults 0.5; idempotency_in_doubt ask=/ledger;", ledger), node(askRule="gateway"):
+    for host in guarded("idempotency_in_doubt ask=/ledger;", ledger), node:
         assert [(status, field, retry_doubt(host, status, field)) for status, field, _ in ANSWERS] == ANSWERS
-    assert "[ask-conflict]" not in host.said()
-
-
-def test_a_bare_404_releases_no_key_in_node_without_a_level(node):
-    assert retry_doubt(node(askRule="gateway", defaults="off"), 404) == DOUBT
-
-
-def test_the_released_rule_warns_when_it_records_what_may_describe_the_lookup(node):
-    service = node()
-    assert [retry_doubt(service, 402), retry_doubt(service, 409, "Idempotency-Outcome:executed")] == ["402 replayed", "409 replayed"]
-    assert "askRule" not in service.said()
-    assert retry_doubt(service, 409) == "409 replayed"
-    wait_until(lambda: "status 409" in service.said() and "[ask-conflict]" in service.said(), what="the warning")

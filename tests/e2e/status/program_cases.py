@@ -116,8 +116,6 @@ OF_DOUBTS = [
          "ask: () => <<({ body: 'welcome' })>>'not-executed'>>", "ask=<<done>>undone>>", also="in-doubt"),
     Case("ASK_TIMEOUT", "raise the option timeout", [in_other_process(DOUBT), call()], "timeout: '<<100ms>>1m>>', ask: () => <<never()>>sleep(200, { body: 1 })>>",
          store=DISK, also="<<retry-in-doubt>>>>", ends="200 replayed"),
-    Case("ASK_UNUSABLE", "Idempotency-Outcome: executed", **ASKED, only="node", ends="503 replayed",
-         node="askRule: 'handler', ask: () => ({ status: 503, <<>>headers: { " + EXECUTED + " }>> })"),
     Case("ASK_UNUSABLE", 'as a 200 with "Idempotency-Status: 503"', **ASKED, only="node", ends="503 replayed",
          node="ask: () => ({ status: <<503>>200>>, headers: { " + EXECUTED + ", <<>>'Idempotency-Status': 503>> } })"),
     Case("ASK_UNUSABLE", "leave out its Idempotency-Outcome", [DOUBT, call(X_Status="503", X_Word="<<unknown>>>>")], adapter="ask=ledger",
@@ -125,10 +123,6 @@ OF_DOUBTS = [
     Case("ASK_THREW", "ask() failed", **ASKED, ends="200 replayed", node="ask: () => <<fail()>>({ body: 1 })>>"),
     Case("ASK_UNPROVEN", "Idempotency-Outcome: executed", **ASKED, ends="200 replayed",
          node="askProof: 'strict', ask: () => ({ body: 1, <<>>headers: { " + EXECUTED + " }>> })"),
-    Case("ASK_CONFLICT", 'askRule to "gateway"', [DOUBT, call()], "askRule: '<<handler>>gateway>>', ask: () => ({ status: 409 })",
-         also="in-doubt <<>>ask-failed retry-in-doubt>>", ends="409 outcome-unknown"),
-    Case("ASK_CONFLICT", "Idempotency-Status: 409", **ASKED, ends="409 replayed",
-         node="askRule: '<<handler>>gateway>>', ask: () => ({ status: <<409>>200>>, <<>>headers: { " + EXECUTED + ", 'Idempotency-Status': 409 }>> })"),
     Case("LEASE_LOST", "raise the option lease | raise lease_ms", [freeze_during_retry], "lease: '<<300ms>>1m>>'", "lease_ms=<<300>>60000>>", store="REDIS"),
 ]
 
@@ -162,8 +156,6 @@ OF_JOBS = [
     Case("RESULT_CLASS", "codec", script="await once(() => new (class User {})(), { <<>>codec: { encode: (user) => ({ ...user }), decode: Object }>> })"),
     Case("STEP_MISSING", 'step: "ship"', script="await once(() => 1); assert.equal(await once(() => 2, { <<>>step: 'ship'>> }), <<1>>2>>)"),
     Case("RESULT_AFTER_RELEASE", "throw", script="await <<>>assert.rejects>>(once((run) => { run.notExecuted(); <<>>fail()>> }))"),
-    Case("RESULT_RELEASED", "runs it again", node="notExecuted: 'always'",
-         script="await <<>>assert.rejects>>(once((run) => { run.notExecuted(); <<>>fail()>> }))"),
     Case("RETRY_ON_FAILED", "Your function in the option retryOn failed", script="await assert.rejects(once(fail, { retryOn: (error) => !error.cause<<>>?>>.code }))", also="<<in-doubt>>>>"),
     Case("RESOLVED", "has released the key", also="in-doubt",
          script="await assert.rejects(once(fail)); <<await idem.resolve(await idem.get({ scope: 'jobs', key: 1 }), 'not-executed')>>>>"),
@@ -175,8 +167,8 @@ OF_JOBS = [
 UPLOAD = b'--b\r\nContent-Disposition: form-data; name="f"; filename="f"\r\n\r\ntext\r\n--b--\r\n'
 
 OF_SETUP = [
-    Case("SETTING_IDLE", '"askRule" | "settings.body_rules"', [call()], adapter="ignore=/a json=<<0>>1>>",
-         script="app = idem.route(work, { askRule: 'gateway', <<>>ask: () => 'not-executed'>> })"),
+    Case("SETTING_IDLE", '"askProof" | "settings.body_rules"', [call()], adapter="ignore=/a json=<<0>>1>>",
+         script="app = idem.route(work, { askProof: 'strict', <<>>ask: () => 'not-executed'>> })"),
     Case("WASM", "IDEM_ENGINE=wasm is set", [call()], script="<<process.env.IDEM_ENGINE = 'wasm'>>>>"),
     # This one reports what has happened, so its cure shows only in the next answer.
     Case("STOPPED", "the next request opens the store again", [DOUBT, call(), call(key="NEW")], "ask() { runOutOfMemoryOnce(); return 'not-executed' }",

@@ -117,14 +117,14 @@ def test_the_adapter_names_json_without_a_limit_once(tmp_path, settings, names):
 def test_node_names_only_a_routes_own_options():
     said = run_node("-e", """
         require("node:diagnostics_channel").subscribe("idem:warning", ({ message }) => console.log(message));
-        const shared = { askProof: "explicit", firstResult: "recorded", otherHost: "refuse" };
+        const shared = { askProof: "strict", otherHost: "refuse" };
         const idem = require("idem-middleware").createIdem({ store: "memory:", scope: (req) => req.user.id, ...shared });
-        idem.guard({ askRule: "gateway", ask() {} });
+        idem.guard({ askProof: "strict", ask() {} });
         idem.guard({ contract: "github-webhooks" });
-        idem.guard({ askRule: "gateway", notExecuted: "if-thrown" });
-        idem.fetch(() => {}, { contract: "github-webhooks", foreignErrors: "record", newCredential: "refuse" });
+        idem.guard({ askProof: "strict" });
+        idem.fetch(() => {}, { contract: "github-webhooks", newCredential: "refuse" });
         idem.guard({ contract: "standard-webhooks", eventId: "body=/events/0/id", ignore: ["/events/~*/n"] });
         idem.guard({ contract: "standard-webhooks", eventId: "body=/events/*/id", ignore: ["/events[*]/n"] });
         const app = require("fastify")();
-        app.register(idem.fastify, { askRule: "gateway" }).ready().then(() => idem.close());""")
-    assert find_idle(said) == ["askRule", "notExecuted", "newCredential", "foreignErrors", "ignore", "eventId"]
+        app.register(idem.fastify, { askProof: "strict" }).ready().then(() => idem.close());""")
+    assert find_idle(said) == ["askProof", "newCredential", "ignore", "eventId"]

@@ -5,7 +5,7 @@ const { once } = require("node:events");
 const http = require("node:http");
 const net = require("node:net");
 const v8 = require("node:v8");
-const { Idem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 const ROUNDS = 5;
 const REQUESTS = 40;
@@ -55,7 +55,8 @@ async function measure(guard) {
   return { promises: Math.floor(promises / REQUESTS), survivors: median / BALLAST_BYTES / REQUESTS };
 }
 
-Idem.open("memory:", { defaults: "0.5", scope: () => "alice" }).then(async (idem) => {
+const idem = createIdem({ store: "memory:", scope: () => "alice" });
+idem.start().then(async () => {
   const costs = { guard: await measure(idem.guard()), route: await measure(idem.route(() => ({ body: {} }))) };
   console.log(JSON.stringify(costs));
 });

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { hasSubscribers, subscribe } = require("node:diagnostics_channel");
 const fs = require("node:fs");
 const { test } = require("node:test");
-const { Idem, createIdem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 const { DIRECTORY } = process.env;
 const scope = () => "alice";
@@ -30,17 +30,19 @@ test("close() leaves nothing in the process, and neither does a failed open()", 
   const look = () => [hasSubscribers("http.server.request.start"), process.listenerCount("exit"),
     Object.getOwnPropertySymbols(globalThis).filter(({ description }) => /idem/.test(description))];
   const before = look();
-  const all = [createIdem({ store: "memory:" }), createIdem({ store: lmdb("closed") }), await Idem.open("memory:", { scope })];
+  const all = [createIdem({ store: "memory:" }), createIdem({ store: lmdb("closed") }), createIdem({ store: "memory:?size=8m", scope })];
   all[0].guard({ contract: "double-submit" });
   const running = all.map((idem) => idem.once(job, () => 1));
   assert.notDeepEqual(look(), before);
   await Promise.all([...all, createIdem({ store: undefined })].map((idem) => idem.close()));
-  await assert.rejects(Idem.open("memory:?colour=1", { scope }));
+  const misspelt = createIdem({ store: "memory:?colour=1" });
+  await assert.rejects(misspelt.start());
+  await misspelt.close();
   assert.deepEqual([await Promise.all(running), look()], [[1, 1, 1], before]);
   await assert.rejects(all[0].once(job, never), { code: "store-unavailable" });
 });
 
-test("the store is opened at the first use, quietly and at level 0.5", async (t) => {
+test("the store is opened at the first use, and quietly", async (t) => {
   let runs = 0;
   const handle = create(t, { store: lmdb("first"), scope }).fetch(() => Response.json(++runs));
   await new Promise(setImmediate);

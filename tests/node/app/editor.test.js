@@ -9,8 +9,6 @@ const { createIdem } = require("idem-middleware");
 const FILE = path.resolve(process.env.NODE_PATH, "../edited.mts");
 const HEAD = `import { createIdem, IdemError, IdemModule, Idempotent, type WarningEvent } from "idem-middleware";
   const idem = createIdem({ store: "" }); declare const error: IdemError, warning: WarningEvent;`;
-const OLDER = ("askRule firstResult foreignErrors localStore newCredential notExecuted otherHost redirects replayCoding " +
-  "requestIds sentScope storeChecks").split(" ");
 
 let program = "";
 const service = ts.createLanguageService({
@@ -37,12 +35,12 @@ function listAccepted(options, pattern) {
   }
 }
 
-test("all options but the older ones", () => {
-  const current = listAccepted({ unknown: 1 }, /(?<=are |, )\w+/g).filter((name) => !OLDER.includes(name));
+test("all options", () => {
+  const current = listAccepted({ unknown: 1 }, /(?<=are |, )\w+/g);
   for (const line of ["idem.guard({|})", "idem.hono({|})", "idem.koa({|})", "idem.route(() => ({}), {|})", "Idempotent({|})",
     "idem.fetch(() => new Response(), {|})", "idem.fastify(null, {|})", 'createIdem({ store: "", | })']) assert.deepEqual(suggest(line), current, line);
   for (const line of ["createIdem({|})", "IdemModule.forRoot({|})", "idem.once({|}, () => 1)", 'idem.once({ scope: "a", key: 1, | }, () => 1)'])
-    assert.deepEqual(suggest(line).filter((name) => name === "ttl" || OLDER.includes(name)), ["ttl"], line);
+    assert.ok(suggest(line).includes("ttl"), line);
 });
 
 test("the contracts and warnings that the package accepts", () => {

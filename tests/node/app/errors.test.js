@@ -1,4 +1,4 @@
-// A handler charges, and then throws. From level 0.5, only the application's own error releases the key.
+// A handler charges, and then throws. Only the application's own error releases the key.
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
@@ -7,7 +7,7 @@ const { test } = require("node:test");
 const axios = require("axios");
 const createError = require("http-errors");
 const Stripe = require("stripe");
-const { Idem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 async function listen(handler) {
   const server = http.createServer(handler).listen(0, "127.0.0.1").unref();
@@ -44,19 +44,17 @@ const FORMS = {
 
 for (const [form, make] of Object.entries(FORMS)) {
   for (const [source, fail] of Object.entries(FAILURES)) {
-    for (const defaults of ["0.4", "0.5"]) {
-      test(`${form}, a 429 of ${source}, level ${defaults}`, async () => {
-        const idem = await Idem.open("memory:", { scope: () => "alice", defaults });
-        let charges = 0;
-        const port = await listen(await make(idem, () => ++charges && fail()));
-        for (let i = 0; i < 3; i++) {
-          const options = { host: "127.0.0.1", port, method: "POST", agent: false, headers: { "Idempotency-Key": "k" } };
-          assert.equal((await once(http.request(options).end(), "response"))[0].resume().statusCode, form.includes("translates") ? 403 : 429);
-        }
-        await idem.close();
-        assert.equal(charges, defaults === "0.5" && source !== "own" ? 1 : 3);
-      });
-    }
+    test(`${form}, a 429 of ${source}`, async () => {
+      const idem = createIdem({ store: "memory:", scope: () => "alice" });
+      let charges = 0;
+      const port = await listen(await make(idem, () => ++charges && fail()));
+      for (let i = 0; i < 3; i++) {
+        const options = { host: "127.0.0.1", port, method: "POST", agent: false, headers: { "Idempotency-Key": "k" } };
+        assert.equal((await once(http.request(options).end(), "response"))[0].resume().statusCode, form.includes("translates") ? 403 : 429);
+      }
+      await idem.close();
+      assert.equal(charges, source === "own" ? 3 : 1);
+    });
   }
 }
 
@@ -112,7 +110,7 @@ for (const [login, make] of Object.entries(LOGINS)) {
   for (const [fault, makeToken] of Object.entries(TOKENS)) {
     test(`${login} behind the guard refuses an ${fault} token, and a new token runs once`, async () => {
       const scope = (request) => request.headers?.authorization ?? request.req.header("Authorization");
-      const idem = await Idem.open("memory:", { scope, defaults: "0.5" });
+      const idem = createIdem({ store: "memory:", scope });
       let charges = 0;
       const port = await listen(await make(idem, () => `charge ${++charges}`));
       const statuses = [await post(port, await makeToken()), await post(port, await sign()), await post(port, await sign())];
@@ -138,7 +136,7 @@ const REFUSALS = {
 
 for (const [source, fail] of Object.entries(REFUSALS)) {
   test(`a 401 of ${source} releases nothing`, async () => {
-    const idem = await Idem.open("memory:", { scope: () => "alice", defaults: "0.5" });
+    const idem = createIdem({ store: "memory:", scope: () => "alice" });
     let charges = 0;
     const port = await listen(FORMS["guard()"](idem, () => ++charges && fail()));
     const statuses = [await post(port, "token"), await post(port, "token")];

@@ -44,7 +44,8 @@ WebAssembly.Instance = function record(module, imports) {
 };
 
 async function work(uri) {
-  const idem = await require("idem-middleware").Idem.open(uri, { defaults: "0.5", scope: () => "alice", silence: ["wasm", "memory-store"] });
+  const idem = require("idem-middleware").createIdem({ store: uri, scope: () => "alice", silence: ["wasm", "memory-store"] });
+  await idem.start();
   const routes = { "/a": {}, "/form": { contract: "double-submit" }, "/hook": { contract: "stripe-webhooks" } };
   const guards = Object.entries(routes).map(([path, options]) => [path, idem.route(() => ({ status: 201, body: { id: 1 } }), options)]);
   const server = http.createServer((req, res) => new Map(guards).get(req.url)(req, res)).listen(0, "127.0.0.1");

@@ -2,7 +2,7 @@
 "use strict";
 const http = require("node:http");
 const net = require("node:net");
-const { Idem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 const TENTH = 100_000;
 let sent = 0;
@@ -22,7 +22,8 @@ async function sendUntil(port, total) {
   }
 }
 
-Idem.open(process.env.STORE, { scope: () => "alice", ttl: "10s" }).then((idem) => {
+const idem = createIdem({ store: process.env.STORE, scope: () => "alice", ttl: "10s" });
+idem.start().then(() => {
   const forms = { "/0": idem.guard(), "/1": idem.route(() => ({ body: {} })) };
   const server = http.createServer((req, res) => forms[req.url](req, res, () => res.end("{}"))).listen(0, "127.0.0.1", async () => {
     for (let total = TENTH; total <= 10 * TENTH; total += TENTH) {

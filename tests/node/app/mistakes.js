@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Idem, createIdem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 const { uri, port, silence, own, script } = JSON.parse(process.argv[2]);
 const credential = (req) => req.headers.authorization;

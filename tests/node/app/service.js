@@ -9,7 +9,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const { Readable, pipeline } = require("node:stream");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Idem, IdemModule, Idempotent } = require("idem-middleware");
+const { IdemModule, Idempotent, createIdem } = require("idem-middleware");
 
 const config = JSON.parse(process.argv[2]);
 const tenant = new AsyncLocalStorage();
@@ -193,7 +193,7 @@ async function startNest(_idem, routes, shared) {
     Reflect.decorate([All(), Idempotent(options)], Scripted.prototype, "handle", Object.getOwnPropertyDescriptor(Scripted.prototype, "handle"));
     return Reflect.decorate([Controller(path)], Scripted);
   });
-  const root = Reflect.decorate([Module({ imports: [IdemModule.forRoot({ uri: config.uri, ...shared })], controllers })], class Root {});
+  const root = Reflect.decorate([Module({ imports: [IdemModule.forRoot({ store: config.uri, ...shared })], controllers })], class Root {});
   const adapter = isFastify ? new (require("@nestjs/platform-fastify").FastifyAdapter)() : new (require("@nestjs/platform-express").ExpressAdapter)();
   if (isFastify) adapter.getInstance().addContentTypeParser("*", (_request, _payload, done) => done());
   const app = await require("@nestjs/core").NestFactory.create(root, adapter, { logger: ["warn", "error"] });
@@ -215,7 +215,8 @@ async function serve() {
   subscribe("idem:request", (event) => note("events", { ...event, request: event.request.url, tenant: tenant.getStore() }));
   subscribe("idem:warning", (event) => note("warnings", event));
   const { repeatable, ...shared } = { scope: (req) => req.user.id, ...revive(config.options) };
-  const idem = await Idem.open(config.uri, shared);
+  const idem = createIdem({ store: config.uri, ...shared });
+  await idem.start();
   const close = await (STARTS[config.form] ?? startExpress)(idem, Object.entries({ "/a": repeatable ? { repeatable } : {}, ...revive(config.routes) }), shared);
   process.on("SIGTERM", () => close().then(() => idem.close()));
   process.on("SIGINT", () => {

@@ -3,14 +3,15 @@ import { deepEqual } from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { subscribe } from "node:diagnostics_channel";
 import { inspect } from "node:util";
-import { Idem } from "idem-middleware";
+import { createIdem } from "idem-middleware";
 
 const said = [];
 subscribe("idem:warning", ({ message }) => said.push(message));
 
 async function use(uri) {
-  const idem = await Idem.open(`${uri}&timeout=60s`, { scope() {}, defaults: "0.5" });
+  const idem = createIdem({ store: `${uri}&timeout=60s` });
   try {
+    await idem.start();
     const job = { scope: "logins", key: randomUUID() };
     const result = "é".repeat(100_000); // It fills several records of TLS.
     deepEqual([await idem.once(job, () => result), await idem.once(job, () => "again")], [result, result]);

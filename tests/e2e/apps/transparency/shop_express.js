@@ -7,7 +7,7 @@ const compression = require("compression");
 const express = require("express");
 const { expressjwt } = require("express-jwt");
 const createError = require("http-errors");
-const { Idem } = require("idem-middleware");
+const { createIdem } = require("idem-middleware");
 
 const login = expressjwt({ secret: createSecretKey(process.env.SECRET), algorithms: ["HS256"] });
 
@@ -54,11 +54,14 @@ function listen(app, port, ready) {
 
 const ABOUT_STORE = ["memory-store", "store-too-small"];
 const SCOPES = { first: (req) => req.get("Authorization"), afterLogin: (req) => ({ verified: req.auth.sub }) };
+let shops = 0;
 
-async function startGuarded(req, res, next) {
+function startGuarded(req, res, next) {
   const { port, place, options } = req.body;
   const { outcome, ...plain } = options;
-  const idem = await Idem.open("memory:", { defaults: "0.5", scope: SCOPES[place], silence: ABOUT_STORE, ...plain });
+  // Each guarded shop gets a store of its own, because objects with equal URIs would share theirs.
+  const store = `memory:?size=${64 * 1024 + ++shops}k`;
+  const idem = createIdem({ store, scope: SCOPES[place], silence: ABOUT_STORE, ...plain });
   const guard = idem.guard(outcome ? { outcome: ({ status }) => outcome[status] } : {});
   listen(shop({ [place]: guard }), port, (error) => (error ? next(error) : res.end()));
 }
