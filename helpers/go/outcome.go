@@ -87,7 +87,7 @@ func (a *answer) holds(condition string) (holds, known bool) {
 		// The status and both bounds have three digits, so they compare as strings.
 		status := strconv.Itoa(a.status)
 		return arguments[0] <= status && status <= arguments[1], true
-	case (name == "login" || name == "location") && len(arguments) == 3:
+	case name == "login" && len(arguments) == 3:
 		a.leadsToLogin = a.leadsTo(arguments[0], arguments[1], arguments[2])
 		return a.leadsToLogin, true
 	case name == "text" && len(arguments) == 1:

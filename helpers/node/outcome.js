@@ -59,7 +59,6 @@ function testMember(answer, names, test) {
 const CONDITIONS = {
   status: ({ status }, [first, last]) => status >= Number(first) && status <= Number(last),
   login: leadsTo,
-  location: leadsTo,
   text: ({ body }, [text]) => strip(body.toString(), " \t\r\n") === text,
   equals: (answer, [text, ...names]) =>
     testMember(answer, names, (value) => value !== undefined && !isObject(value) && String(value) === text),

@@ -24,9 +24,7 @@
  *                            string: stand for absent=, truthy= and string=.
  *
  * A successful sign-up also redirects to the login page.  So if the deciding rule has login: and the
- * transaction has written data, the helper commits, and sends the outcome "executed".  Idem 0.7 sends
- * "location:" instead of "login:", and helpers accept both names.  The helpers of 0.7 do not know "login:",
- * so they commit, instead of rolling a sign-up back.
+ * transaction has written data, the helper commits, and sends the outcome "executed".
  */
 #ifndef IDEM_HTTP_ROLLBACK_H
 #define IDEM_HTTP_ROLLBACK_H

@@ -69,7 +69,7 @@ final class Outcome
     {
         return match ($name) {
             'status' => $this->record->status >= (int) $arguments[0] && $this->record->status <= (int) $arguments[1],
-            'login', 'location' => $this->leadsToLogin = $this->leadsTo(...$arguments),
+            'login' => $this->leadsToLogin = $this->leadsTo(...$arguments),
             'text' => trim($this->record->body, " \t\r\n") === $arguments[0],
             'equals' => $this->testMember(array_slice($arguments, 1), static fn (mixed $value): bool => !is_array($value)
                 && $arguments[0] === (is_string($value) ? $value : json_encode($value, JSON_PRESERVE_ZERO_FRACTION))),

@@ -13,7 +13,6 @@ OUTCOME_HEADER = "Idempotency-Outcome"
 ROLLBACK_HEADER = "Idempotency-Rollback"
 ROLLED_BACK = ("not-executed", "refused")
 LOCATION = re.compile(r"(?:(?:https?:)?//([^/:?#]*)[^/?#]*|(?=/))([^?#]*)\??([^#]*)", re.I)
-LOGIN_CONDITIONS = ("login", "location")
 ABSENT = object()
 
 
@@ -66,7 +65,7 @@ class _Answer:
     def _holds(self, name: str, *arguments: str) -> bool | None:
         if name == "status":
             return int(arguments[0]) <= self.status <= int(arguments[1])
-        if name in LOGIN_CONDITIONS:
+        if name == "login":
             self.leads_to_login = self._leads_to(*arguments)
             return self.leads_to_login
         if name == "text":

@@ -28,7 +28,7 @@ final class Outcome {
     private static final String HEADER = "Idempotency-Outcome";
     private static final Set<String> ROLLED_BACK = Set.of("not-executed", "refused");
     private static final Set<String> CONDITIONS = Set.of(
-            "status", "login", "location", "text", "equals", "present", "absent", "truthy", "string");
+            "status", "login", "text", "equals", "present", "absent", "truthy", "string");
     private static final Pattern LOCATION = Pattern.compile("(?i)(?:(?:https?:)?//([^/:?#]*)[^/?#]*|/)([^?#]*)\\??([^#]*)");
     private static final Pattern CONTAINER = Pattern.compile("\\s*+[\\[{]");
     private static final Pattern ZERO = Pattern.compile("[-0.]++(?:[eE].*)?");
@@ -112,7 +112,7 @@ final class Outcome {
     private boolean holds(String name, List<String> arguments) throws SQLException {
         return switch (name) {
             case "status" -> response.status() >= Integer.parseInt(arguments.get(0)) && response.status() <= Integer.parseInt(arguments.get(1));
-            case "login", "location" -> {
+            case "login" -> {
                 leadsToLogin = leadsTo(arguments.get(0), arguments.get(1), arguments.get(2));
                 yield leadsToLogin;
             }
