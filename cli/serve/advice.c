@@ -257,7 +257,7 @@ warn_of_escape(struct serve *serve, const struct directive *contract, const stru
 
 /*
  * Warns if a --set that turns authentication off for a webhook path also turns it off for other paths of the
- * API.  Version 0.3 advised such a --set.
+ * API.
  */
 static bool
 note_escaped(struct serve *serve, const struct plan *plan, const char *name)

@@ -128,7 +128,7 @@ add_options(struct serve *serve, enum source source)
 
 /*
  * Lists the configuration file's options after the option "config", so that "idem report" can distinguish
- * them from flags.  This order also works with "idem report" of version 0.6.0.
+ * them from flags.
  */
 bool
 serve_describe(struct serve *serve)

@@ -188,7 +188,7 @@ read_lines(FILE *file, const char *name, struct serve *serve)
 
 /*
  * Prefixes a relative *path with "directory", if "always" is set or the file exists only there.  The working
- * directory is tried first, because versions up to 0.5 looked nowhere else.
+ * directory is tried first.
  */
 static bool
 look_beside(const char *directory, char **path, bool always)

@@ -130,7 +130,7 @@ IDEM_API bool idem_step(struct idem_op *op, const struct idem_io *result,
 
 /*
  * Returns true for a refusal that another request may replace.  This is a STORED cell with a mark at the end
- * of its tag, so stores and version 0.1 treat it as an ordinary record.  Any thread.
+ * of its tag, so stores treat it as an ordinary record.  Any thread.
  */
 IDEM_API bool idem_cell_is_correctable(const struct idem_cell *cell) IDEM_MUST_CHECK;
 

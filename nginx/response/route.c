@@ -11,9 +11,7 @@
  * backend has recovered.
  *
  * Each hop is recorded in base64, as an Idempotency-Outcome field.  Such a
- * record has 0x10 in host_flags.  Versions before 0.3 do not follow the hops.
- * Version 0.2 omits these fields from a replay, but 0.1.0 and the adapter
- * before 0.4 send them to the client.
+ * record has 0x10 in host_flags.
  */
 
 

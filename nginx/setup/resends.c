@@ -421,7 +421,7 @@ ngx_http_idempotency_passes_get(ngx_conf_t *cf, ngx_uint_t is_get)
 
 /*
  * The warning advises "idempotency_correctable", because
- * "idempotency_retryable" would also change other defaults.
+ * "idempotency_retryable" would also change the meaning of a 503.
  */
 
 static void

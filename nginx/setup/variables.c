@@ -84,8 +84,8 @@ static ngx_http_idempotency_variable_t  ngx_http_idempotency_vars[] = {
 
 
 /*
- * Those of version 0.1 are added before the configuration is read.  Each later
- * one must yield: it is added afterwards, if its name is still free.
+ * A variable that does not yield is added before the configuration is read.  A
+ * new one must yield: it is added afterwards, if its name is still free.
  */
 
 ngx_int_t

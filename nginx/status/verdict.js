@@ -78,8 +78,7 @@ function countUnattended({doubts}) {
 function showVerdict(status) {
   const doubts = sum(status.stores.map(countUnattended)), warnings = status.warnings.filter(warning => warning.harm !== "note").length;
   const outages = status.stores.filter(store => !store.up || store.full).map(store => judgeOutage(store, status))
-    // The status may come from an older version of Idem, which reports no backlogs.
-    .concat(status.holds.map(judgeHold), (status.backlogs ?? []).map(judgeBacklog));
+    .concat(status.holds.map(judgeHold), status.backlogs.map(judgeBacklog));
   const findings = [
     ...outages, judgeObserved(status), !outages.some(outage => outage.headline) && judgeGuarded(status),
     ...status.stores.flatMap(store => judgeStore(store, status)),

@@ -57,8 +57,8 @@ idem_http_begin_replay(const struct idem_response *record, struct idem_bytes *re
 
 /*
  * IDEM_OUTCOME_FIELD is never replayed.  A record can have that field for nginx's internal redirects, or
- * because a backend or version 0.1 wrote the record.  Hidden fields are filtered again here, because a
- * backend or a host with other settings may have written the record.
+ * because a backend wrote the record, or because it is an old one.  Hidden fields are filtered again here,
+ * because a backend or a host with other settings may have written the record.
  */
 static bool
 is_replayed(const struct idem_http_rules *rules, struct idem_bytes name)

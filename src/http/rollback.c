@@ -210,8 +210,7 @@ add_login_page(struct writer *out, struct idem_bytes own_host, struct idem_bytes
 
 /*
  * Writes the claim's SHA-256, which proves that Idempotency-Rollback comes from Idem.  No client knows the
- * claim, so none can forge this digest.  The proof is needed because a gateway before 0.7 passes on a
- * client's own Idempotency-Rollback.
+ * claim, so none can forge this digest.  A helper believes no Idempotency-Rollback without it.
  */
 static bool
 write_digest(struct idem_bytes claim, char *buf)
