@@ -66,7 +66,10 @@ export type SavedRequestView<Data = any, Value = any> = {
   data?: Data;
   /** Empty the fields now: their request is done or discarded, perhaps by another copy of the page. */
   reset?: boolean;
-  /** When the last request was done, as from Date.now(). Show it, because a reload can hide "done". */
+  /**
+   * When the last request was done, as from Date.now(). Show it, because a reload can hide "done".
+   * Also disable the fields until the user chooses to send another request, or a late press sends one.
+   */
   confirmedAt?: number;
   /** The saved request is older than `retryFor`, so retry() sends nothing. */
   expired?: boolean;

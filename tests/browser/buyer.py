@@ -9,7 +9,8 @@ from network import HURRY
 BAGS = "[name=bags]"
 PATIENCE = 90
 DONE, EMPTY, PENDING = ("done", ""), ("", ""), ("pending", "2")
-IS_IDLE = "(document.querySelector('#fields:enabled') || document.querySelector('#pending')?.checkVisibility())"
+IS_SETTLED = "(document.querySelector('#fields:enabled') || document.querySelector('#again')?.checkVisibility())"
+IS_IDLE = f"({IS_SETTLED} || document.querySelector('#pending')?.checkVisibility())"
 # The first pause of send() lasts until the test calls endPause(). Unlike the form's lock of 500 ms, it has a random length.
 HOLD_PAUSE = """{
     const hurried = setTimeout;
@@ -64,6 +65,8 @@ class Buyer:
         return self.browser.value(f"Boolean(document.querySelector('{selector}')?.checkVisibility())")
 
     def enter(self, bags):
+        if self.has("#again"):
+            self.browser.click("#again")
         self.browser.fill(BAGS, str(bags))
 
     def read_bags(self):
@@ -93,7 +96,8 @@ class Buyer:
         self.wait_until_idle()
         note, bags = self.browser.text("#note"), self.read_bags()
         is_pending = self.has("#pending")
-        assert self.has(BAGS + ":disabled") == is_pending == self.can_try_again()
+        assert is_pending == self.can_try_again()
+        assert self.has(BAGS + ":disabled") == (is_pending or self.has("#again"))
         if note.startswith(("Thank you", "Last order confirmed")):
             return "done", bags
         return "pending" if is_pending else note, bags

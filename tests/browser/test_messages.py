@@ -79,7 +79,7 @@ def test_a_finished_order_leaves_the_form_even_if_its_note_throws(visit, api):
     files["/static/order.js"] = replace(files["/static/order.js"], "= explain(view);", '= view.state === "done" ? view.value.no.member : explain(view);')
     buyer = visit(api, files)
     buyer.order(2)
-    buyer.browser.wait("!document.getElementById('fields').disabled && document.forms[0].elements.bags.value === ''")
+    buyer.browser.wait("!document.getElementById('again').hidden && document.forms[0].elements.bags.value === ''")
 
 
 def test_idems_own_detail_is_hidden(buyer):

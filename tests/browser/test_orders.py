@@ -2,7 +2,7 @@
 import pytest
 
 from backends import Shop, replace
-from buyer import BAGS, DONE, EMPTY, PATIENCE, PENDING
+from buyer import BAGS, DONE, EMPTY, IS_SETTLED, PATIENCE, PENDING
 from harness.wait import wait_until
 from network import ANSWERS
 from pages import find_files
@@ -27,10 +27,72 @@ def test_a_double_click_orders_once_and_two_intended_orders_are_two(buyer):
     buyer.browser.double_click("#send")
     wait_until(buyer.list_orders, PATIENCE)
     assert buyer.see() == DONE
-    buyer.browser.click("#send")  # A late click finds an empty form.
+    buyer.browser.click("#send")  # A late click finds a locked or empty form.
     assert buyer.see() == DONE and buyer.list_orders() == [2]
     buyer.order(2)
     assert buyer.see() == DONE and buyer.list_orders() == [2, 2]
+
+
+def press_a_bare_button(buyer):
+    """Presses "Order" as on a checkout that has no field to fill. Returns the buyer's orders."""
+    buyer.browser.value("""{
+        const realFetch = fetch;
+        window.fetch = (url, init) => realFetch(url, init?.body ? { ...init, body: '{"bags": 2}' } : init);
+        document.forms[0].noValidate = true;
+    }; 0""")
+    buyer.browser.click("#send")
+    assert buyer.see() == DONE
+    return buyer.list_orders()
+
+
+@examples
+def test_a_confirmed_form_orders_again_only_after_the_buyer_has_chosen_to(buyer):
+    assert press_a_bare_button(buyer) == [2]
+    assert press_a_bare_button(buyer) == [2], "after a late press"
+    buyer.reload()
+    assert press_a_bare_button(buyer) == [2], "after a reload"
+    buyer.browser.open(buyer.network.url + "/empty")
+    buyer.go_back()
+    assert press_a_bare_button(buyer) == [2], "after Back"
+
+    buyer.browser.click("#again")
+    assert buyer.see() == DONE and buyer.list_orders() == [2]
+    assert press_a_bare_button(buyer) == [2, 2]
+    assert press_a_bare_button(buyer) == [2, 2], "after the second confirmation"
+
+
+@examples
+def test_back_locks_a_form_whose_order_a_later_page_has_confirmed(buyer):
+    buyer.open("/?later")
+    assert press_a_bare_button(buyer) == [2]
+    buyer.go_back()
+    buyer.browser.wait("document.querySelector('#note').innerText", PATIENCE)
+    assert press_a_bare_button(buyer) == [2]
+
+
+@examples
+def test_ordering_again_in_another_tab_does_not_unlock_a_confirmed_form(buyer):
+    assert press_a_bare_button(buyer) == [2]
+    with buyer.browser.other_tab():
+        buyer.open()
+        for bags in (3, 4):
+            buyer.order(bags)
+            assert buyer.see() == DONE
+    assert press_a_bare_button(buyer) == [2, 3, 4]
+
+
+@examples
+@pytest.mark.parametrize("browser", ["chromium"], indirect=True)
+def test_further_clicks_do_not_unlock_a_confirmed_form(browser, buyer):
+    find_button = "(({ x, y, width, height }) => [x + width / 2, y + height / 2])(document.querySelector('#send').getBoundingClientRect())"
+    spot = buyer.browser.value(find_button)
+    buyer.order(2)
+    assert buyer.see() == DONE
+    buyer.browser.click_at(*spot)
+    assert buyer.has("#send:disabled"), '"Order again" stands where the button was'
+    # "Order again" can appear under a pointer that is still clicking, as where "Try again" was.
+    buyer.browser.click("#again", 3)
+    assert press_a_bare_button(buyer) == [2]
 
 
 def test_a_lost_response_is_retried(buyer):
@@ -132,7 +194,7 @@ def test_back_does_not_offer_an_order_that_a_later_page_has_finished(buyer):
     buyer.open("/?later")
     assert buyer.try_again() == DONE
     buyer.go_back()
-    buyer.browser.wait("document.querySelector('#fields:enabled')", PATIENCE)
+    buyer.browser.wait(IS_SETTLED, PATIENCE)
     assert buyer.see()[1] == "" and buyer.list_orders() == [2]
 
 
@@ -142,7 +204,7 @@ def test_back_shows_the_order_that_a_later_page_has_left_pending(buyer):
     buyer.open("/?later")
     lose_a_success(buyer)
     buyer.go_back()
-    buyer.browser.wait("document.querySelector('#fields:disabled')", PATIENCE)
+    wait_until(lambda: buyer.has("#pending"), PATIENCE)
     assert buyer.see() == PENDING
     assert buyer.try_again() == DONE and buyer.list_orders() == [1, 2]
 

@@ -1,4 +1,5 @@
-// The form for a new order. It stays locked until the answer is sure.
+// The form for a new order. It stays locked until the answer is sure, and after
+// a confirmation until the buyer chooses to order again.
 import { showOrders } from "./account.js";
 import { findProblem, makeHeaders } from "./api.js";
 import { savedRequest } from "./idem-client.js";
@@ -31,7 +32,8 @@ function explain(view) {
 let keepsFields = false;
 order.subscribe((view) => {
   if (view.reset && !keepsFields) form.reset();
-  find("fields").disabled = view.locked;
+  find("fields").disabled = view.locked || Boolean(view.confirmedAt);
+  find("again").hidden = !view.confirmedAt;
   find("pending").hidden = view.state !== "pending";
   find("discard").hidden = find("edit").hidden = true;
   find("note").textContent = explain(view);
@@ -43,6 +45,11 @@ order.subscribe((view) => {
 form.addEventListener("submit", (event) => {
   event.preventDefault();
   order.send({ bags: form.elements.bags.valueAsNumber });
+});
+find("again").addEventListener("click", (event) => {
+  if (event.detail > 1) return; // A repeated click was aimed at another button.
+  find("fields").disabled = false;
+  find("again").hidden = true;
 });
 find("retry").addEventListener("click", order.retry);
 find("look").addEventListener("click", async () => {
