@@ -1,4 +1,4 @@
-"""The manual's plain HTML form with a key: after the Back button, with htmx, and after a login has expired."""
+"""The manual's plain HTML form with a key: from a cache, without scripts, after the Back button, with htmx, and after a login has expired."""
 import contextlib
 import html.parser
 import json
@@ -28,8 +28,8 @@ REFUSED = "This form may have been sent. Check your orders."
 FRAMEWORKS = ["django", pytest.param("flask", marks=pytest.mark.release)]
 
 
-def make_field(item="", key=None, sent=""):
-    field = find_recipe("html", "form-key-field").replace("KEY", key or str(uuid.uuid4())).replace(SENT_IN_DJANGO, sent)
+def make_field(item="", sent=""):
+    field = find_recipe("html", "form-key-field").replace(SENT_IN_DJANGO, sent)
     return field.replace('"key"', f'"key{item}"').replace("formKey", f"formKey{item}")
 
 
@@ -76,8 +76,8 @@ def test_back_allows_a_second_bill_only_after_the_confirmation(browser, caching,
 def serve_form(framework, caching):
     """The form stands between two others, which also see the key that was posted. Each render has a new CSRF token."""
     sent = SENT_IN_DJANGO if framework == "django" else find_text(r"In Flask, write `(\{\{ request\.form.*?)`")
-    token = "{% csrf_token %}" if framework == "django" else '<input type="hidden" name="csrf_token" value="{{ key }}">'
-    before, own, after = (make_field(item, item + "{{ key }}", sent) for item in ("17", "", "18"))
+    token = "{% csrf_token %}" if framework == "django" else '<input type="hidden" name="csrf_token" value="{{ token }}">'
+    before, own, after = (make_field(item, sent) for item in ("17", "", "18"))
     template = f"""{EMPTY_PAGE}<form>{before}</form>
         <form method="post">{token}{own}<input id="amount" name="amount"><button>Pay</button></form><form>{after}</form>
         <p id="errors">{{% if errors %}}invalid{{% endif %}}</p>{SHOWN}"""
@@ -149,6 +149,44 @@ def test_a_form_with_errors_is_corrected_and_paid_once(browser, framework, cachi
         assert [payer.pay("ten"), payer.pay("10")] == ["invalid", "4"]
 
 
+@pytest.mark.parametrize("sent", ["", str(uuid.UUID(int=1))], ids=["a new form", "a form with errors"])
+def test_two_guests_who_get_one_cached_page_have_different_keys(browser, sent):
+    page = f'{EMPTY_PAGE}<form method="post" action="/guests/bills">{make_field(sent=sent)}<input id="amount" name="amount"><button>Pay</button></form>{SHOWN}'
+
+    def pay_as_a_new_guest():
+        """Each network is another origin, so its guest has an own storage."""
+        with Network(api.port, {"/bills": page, "/thanks": EMPTY_PAGE}) as network:
+            payer = Payer(browser, network)
+            payer.open_form()
+            return payer.pay("10"), browser.value("new URLSearchParams(location.search).get('done')")
+
+    with Program(["node", "express.js"], {**find_modules(), "IDEM_STORE_URI": "memory:"}) as api:
+        runs, keys = zip(pay_as_a_new_guest(), pay_as_a_new_guest())
+    assert runs == ("1", "2") and len({uuid.UUID(key) for key in keys}) == 2
+
+
+@pytest.mark.parametrize("browser", ["chromium"], indirect=True)
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_a_form_whose_script_does_not_run_has_no_key_and_is_sent_as_usual(browser, framework):
+    def pay(amount):
+        browser.open(network.url + "/bills")
+        browser.fill("#amount", amount)
+        browser.click("button")
+        browser.wait("location.pathname === '/thanks' || !document.forms.length", PATIENCE)
+        return browser.value("location.search")
+
+    with serve_form(framework, "private") as network, browser.other_tab():
+        browser.ask("Emulation.setScriptExecutionDisabled", value=True)
+        assert [pay("10"), pay("20"), pay("10")] == [f"?done=&run={run}" for run in (1, 2, 3)]
+
+
+def test_a_form_has_its_key_before_the_page_has_loaded(browser):
+    page = f'{EMPTY_PAGE}<form>{make_field()}</form><script>onload = () => window.keyAtLoad = document.forms[0].idempotency_key.value</script>'
+    with Network(files={"/": page}) as network:
+        browser.open(network.url + "/")
+        assert uuid.UUID(browser.value("keyAtLoad")).version == 4
+
+
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_the_posted_key_stays_text(framework):
     """Idem checks only the key in the URL if there is one, so the field can hold anything."""
@@ -183,11 +221,11 @@ def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved
         assert json.loads(request(api, "/rows", method="GET").body) == saved
 
 
-NO_USER = find_text(r"In Django, write `(user=.*?)`")
+NO_USER = "user=lambda request: None"
 
 
-def serve_guests(*versions):
-    return Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": ";".join(versions)})
+def serve_guests(options):
+    return Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": options})
 
 
 def sign_in(api):
@@ -211,14 +249,3 @@ def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names
 
     with serve_guests(options) as api:
         assert [resend(keeps_cookie=True), resend(keeps_cookie=False)] == resent
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("former, resent", [(find_text(r"If the route had none, add `(former_user=.*?)`"), "200 replayed"), ("", "200")])
-def test_a_form_from_before_the_route_named_no_user_runs_again_unless_it_has_the_former_user(former, resent):
-    with serve_guests("", f"{NO_USER}, {former}") as api:
-        key, session = uuid.uuid4(), sign_in(api)
-        assert order(api, key, session) == "200"
-        request(api, "/deploy", method="GET")
-        assert order(api, key, session) == resent
-        assert [order(api, new_key, "") for new_key in [uuid.uuid4()] * 2] == ["200", "200 replayed"]

@@ -12,8 +12,9 @@ let runs = 0;
 const app = express();
 app.use(cors({ origin, allowedHeaders: "Authorization,Idempotency-Key", exposedHeaders: idem && "Idempotent-Replayed,Retry-After" }));
 app.post("/answer/:status", guard(), (req, res) => res.status(Number(req.params.status)).json({ run: ++runs }));
-app.post("/bills", guard({ contract: "double-submit", answers: JSON.parse(ANSWERS) }), express.urlencoded(), (req, res) =>
-  res.redirect(303, `/thanks?${new URLSearchParams({ done: req.body.idempotency_key, run: ++runs })}`));
+const confirm = (req, res) => res.redirect(303, `/thanks?${new URLSearchParams({ done: req.body.idempotency_key, run: ++runs })}`);
+app.post("/bills", guard({ contract: "double-submit", answers: JSON.parse(ANSWERS) }), express.urlencoded(), confirm);
+app.post("/guests/bills", guard({ contract: "double-submit", scope: () => undefined }), express.urlencoded(), confirm);
 const rows = [];
 app.get("/rows", (_req, res) => res.json(rows));
 app.post("/rows", guard({ contract: "double-submit", window: "1m" }), express.urlencoded(), (req, res) => res.send(`<li>${rows.push(req.body.row)}</li>`));

@@ -2,7 +2,6 @@
 import itertools
 import json
 import os
-import uuid
 from wsgiref.simple_server import make_server
 
 from django import forms
@@ -26,13 +25,13 @@ class Bill(forms.Form):
     amount = forms.IntegerField()
 
 
-@idempotent(contract="double-submit", ignore=["/csrfmiddlewaretoken"], answers=json.loads(os.environ["ANSWERS"]))
+@idempotent(contract="double-submit", user=lambda request: 7, ignore=["/csrfmiddlewaretoken"], answers=json.loads(os.environ["ANSWERS"]))
 def pay(request):
     form = Bill(request.POST or None)
     if form.is_valid():
         return redirect(f"/thanks?done={request.POST['idempotency_key']}&run={next(runs)}")
     page = engines["django"].from_string(os.environ["TEMPLATE"])
-    return HttpResponse(page.render({"key": uuid.uuid4(), "errors": form.errors}, request), headers={"Cache-Control": os.environ["CACHING"]})
+    return HttpResponse(page.render({"errors": form.errors}, request), headers={"Cache-Control": os.environ["CACHING"]})
 
 
 urlpatterns = [path("bills", pay)]

@@ -15,11 +15,11 @@ install(app, Idem("memory:"))
 
 
 @app.route("/bills", methods=["GET", "POST"])
-@idempotent(contract="double-submit", ignore=["/csrf_token"], answers=json.loads(os.environ["ANSWERS"]))
+@idempotent(contract="double-submit", user=lambda: 7, ignore=["/csrf_token"], answers=json.loads(os.environ["ANSWERS"]))
 def pay():
     if request.form.get("amount", "").isdigit():
         return redirect(f"/thanks?done={request.form['idempotency_key']}&run={next(runs)}")
-    page = render_template_string(os.environ["TEMPLATE"], key=uuid.uuid4(), errors=request.method == "POST")
+    page = render_template_string(os.environ["TEMPLATE"], token=uuid.uuid4(), errors=request.method == "POST")
     return page, {"Cache-Control": os.environ["CACHING"]}
 
 

@@ -1,4 +1,4 @@
-"""The routes of test_form_keys.py that take a form from both users and guests."""
+"""The route of test_form_keys.py that takes a form from both users and guests."""
 import itertools
 import os
 import types
@@ -40,12 +40,6 @@ def order(request):
     return HttpResponse(str(next(runs)))
 
 
-def deploy(request):
-    """Goes on to the next version of the route, which keeps the store."""
-    versions.pop(0)
-    return HttpResponse()
-
-
-versions = [eval(f"idempotent(contract='double-submit', {options})", {"idempotent": idempotent})(order) for options in os.environ["OPTIONS"].split(";")]
-urlpatterns = [path("sign-in", sign_in), path("expire", expire), path("deploy", deploy), path("orders", lambda request: versions[0](request))]
+guard = idempotent(contract="double-submit", **eval(f"dict({os.environ['OPTIONS']})"))
+urlpatterns = [path("sign-in", sign_in), path("expire", expire), path("orders", guard(order))]
 make_server("127.0.0.1", int(os.environ["PORT"]), get_wsgi_application()).serve_forever()
