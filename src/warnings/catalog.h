@@ -43,13 +43,13 @@ struct idem_warning_row {
 	bool recurs;   /* a gateway logs it each time that it is raised */
 	/* appears in scope_warnings on the status page; do not set this for new warnings */
 	bool is_listed;
-	const char *node_code; /* the code in the Node package, if it was released with a different one */
+	const char *node_code; /* the code in the Node package, if it differs */
 
 	/*
 	 * The cause, the cures and the option can contain placeholders.  {subject}, {location} and {detail}
-	 * come from struct idem_particulars. {detail2} to {detail4} are the detail's further lines, and
-	 * Only the subject appears in the access log.  A directive in braces
-	 * gets the host's spelling, so {idempotency_in_doubt} becomes "in-doubt" for idem.conf.
+	 * come from struct idem_particulars. {detail2} to {detail4} are the detail's further lines.  Only the
+	 * subject appears in the access log.  A directive in braces gets the host's spelling, so
+	 * {idempotency_in_doubt} becomes "in-doubt" for idem.conf.
 	 * {subject_setting} and {detail_setting} do the same for a directive in the subject or the detail.
 	 * {route} and {guarded_route} become "location" and "guarded location", or both "route" for
 	 * idem.conf.
@@ -75,12 +75,6 @@ struct idem_warning_row {
 	struct {
 		const char *cause, *detail, *cure;
 	} file;
-
-	/*
-	 * "prefix" precedes the cause, and "joint" replaces the "; " after the cause.  They keep the log
-	 * lines of released versions unchanged.
-	 */
-	const char *prefix, *joint;
 };
 
 extern const struct idem_warning_row idem_warnings[IDEM_WARN_COUNT];
@@ -109,7 +103,6 @@ struct idem_particulars {
 /* A warning as one host gives it. */
 struct idem_wording {
 	const char *code, *lead;
-	const char *joint; /* between the cause and the cure, in a gateway's log */
 	/*
 	 * True for a warning about the scope, and false for one about executing a request twice.  Meaningful
 	 * only if the warning's row has is_listed set.

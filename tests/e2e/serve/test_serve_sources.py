@@ -121,7 +121,7 @@ def test_a_store_in_the_variable_of_other_commands_is_an_error(serve, tmp_path):
     words = ("--store", "memory:") if os.geteuid() == 0 else ()
     env = {"IDEM_STORE_URI": "redis://:hunter2@h", "XDG_STATE_HOME": str(tmp_path)}
     text = idem("serve", *API, "--print-config", env=env)
-    assert "# error: IDEM_STORE_URI is set" in text and "Set IDEM_SERVE_STORE" in text and "hunter2" not in text
+    assert "# IDEM_STORE_URI is set" in text and "; set IDEM_SERVE_STORE" in text and "hunter2" not in text
     served = serve(*words, own_store=False, env=env).ready()
     assert "IDEM_STORE_URI" in served.said() and "hunter2" not in served.said()
 
@@ -145,12 +145,10 @@ def test_a_bad_variable_is_refused_by_name(env, said):
     assert said in idem.said and next(iter(env)) in idem.said and "hunter" not in idem.said
 
 
-def test_abbreviations_keep_their_meaning():
-    for word in ("--co", "--con"):
-        assert "idempotency_ttl 1h;" in idem("serve", *API, word, "/dev/stdin", "--print-config", input=b"set ttl=1h")
-    for word in ("--n", "--no"):
-        idem("get", word, "-s", "lmdb:/nowhere", "key", code=3)
-    assert "idempotency_ttl 1h;" in idem("serve", *API, "--stor", "memory:", "--se", "ttl=1h", "--print-config")
+@pytest.mark.parametrize("word", ["--stor", "--se", "--m", "--log"])
+def test_an_ambiguous_abbreviation_is_refused(word):
+    idem("serve", *API, word, "x", "--print-config", code=2)
+    assert "ambiguous" in idem.said
 
 
 # Other variables
