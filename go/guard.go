@@ -264,19 +264,11 @@ func (g *guard) pass(
 	if t.exchange != nil {
 		t.passed.id.read(t.exchange.Latest())
 	}
-	setsCookie := g.IsForForms && g.IsOn("visitor_cookie")
-	if !isKeyless && !setsCookie {
+	if !isKeyless {
 		g.next.ServeHTTP(w, r)
 		return
 	}
-	watcher := &headWatcher{ResponseWriter: w, onHead: func(status int) {
-		if setsCookie {
-			g.addVisitorCookie(w.Header(), r, status)
-		}
-		if isKeyless {
-			g.reportKeyless(r, status)
-		}
-	}}
+	watcher := &headWatcher{ResponseWriter: w, onHead: func(status int) { g.reportKeyless(r, status) }}
 	g.next.ServeHTTP(watcher, r)
 	watcher.noteHead(http.StatusOK)
 }
@@ -285,25 +277,6 @@ func (g *guard) reportKeyless(r *http.Request, status int) {
 	if channel := g.store.enter(r.Context()); channel != nil {
 		defer g.store.leave()
 		channel.ReportKeyless(g.Route, status, describeLine(r), listRequestFields(r))
-	}
-}
-
-// addVisitorCookie adds the cookie by which the contract "double-submit" distinguishes browsers. The
-// engine decides whether the response needs the cookie.
-func (g *guard) addVisitorCookie(header http.Header, r *http.Request, status int) {
-	cookies := strings.Join(r.Header["Cookie"], ";")
-	lacksVisitor := cookies != "" && !strings.Contains(cookies, "idem_visitor=")
-	if header["Set-Cookie"] == nil && !lacksVisitor {
-		return // This spares most responses the call to the engine.
-	}
-	request, response := listRequestFields(r), listResponseFields(header)
-	cookie, err := driver.MakeVisitorCookie(status, r.TLS != nil, findTarget(r), request, response)
-	if err != nil {
-		g.logger.Warn("stopped", "Idem cannot make the cookie idem_visitor.", err)
-	} else if cookie != "" {
-		for _, line := range strings.Split(cookie, "\n") {
-			header.Add("Set-Cookie", line)
-		}
 	}
 }
 

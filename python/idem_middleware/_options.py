@@ -72,7 +72,6 @@ class HttpOptions(CommonOptions, total=False):
     trust: Literal["auto", "verified", "unverified", "any"]
     request_ids: Literal["off", "keep"]
     doubt_caller: bool
-    visitor_cookie: bool
     ask_proof: Literal["explicit", "strict"]
     answers: Mapping[str, OwnAnswer]
     outcome: Judge

@@ -4,7 +4,7 @@ import uuid
 from typing import Final, TypeAlias
 
 from ._engine.module import compute
-from ._wire import Fields, Function, Reader, encode_fields, number, sized
+from ._wire import Function, Reader, number, sized
 
 Part: TypeAlias = str | int | uuid.UUID | bytes | None
 Name: TypeAlias = Part | tuple[Part, ...]
@@ -72,16 +72,3 @@ def word_warning(row: str, subject: str = "", detail: str = "") -> tuple[str, st
 def word_report(sentence: bytes) -> str:
     """Turns a log message of the store into a warning's text. Returns "" if it reports no fault."""
     return Reader(ask(Function.REPORT, sized(sentence))).read_text()
-
-
-def make_visitor_cookie(
-    status: int, has_tls: bool, target: bytes, request: Fields, response: Fields
-) -> bytes:
-    return ask(
-        Function.VISITOR_COOKIE,
-        number(status),
-        number(has_tls),
-        sized(target),
-        encode_fields(request),
-        encode_fields(response),
-    )

@@ -32,7 +32,7 @@ def isolate(monkeypatch):
     """Forgets earlier warnings and guards, and hides the signs of replicas that a CI runner can have."""
     records.clear()
     _warnings._recent.clear()
-    Guard.largest_body, Guard.wants_visitor_cookie = 0, False
+    Guard.largest_body = 0
     for name in ("KUBERNETES_SERVICE_HOST", "AWS_LAMBDA_FUNCTION_NAME", "WEB_CONCURRENCY"):
         monkeypatch.delenv(name, raising=False)
 

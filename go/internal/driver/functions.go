@@ -34,17 +34,6 @@ func wordReport(sentence []byte) string {
 	return message
 }
 
-// MakeVisitorCookie returns the Set-Cookie values to add to an unguarded response, separated by
-// newlines. It returns "" if the response needs no cookie.
-func MakeVisitorCookie(
-	status int, hasTLS bool, target string, request, response []wire.Field,
-) (string, error) {
-	arguments := wire.Writer{}.Count(status).Flag(hasTLS).Text(target)
-	arguments = arguments.Fields(request).Fields(response)
-	cookie, err := engine.Compute(wire.FunctionVisitorCookie, arguments)
-	return string(cookie), err
-}
-
 // A schemaTask is the engine.Listener for MakeSchema.
 type schemaTask struct {
 	instance *engine.Instance

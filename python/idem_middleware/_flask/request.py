@@ -53,7 +53,6 @@ class TrackedFlaskRequest(TrackedBlockingRequest):
             encode(target),
             fields,
             encode(environ.get("REMOTE_ADDR") or ""),
-            environ["wsgi.url_scheme"] == "https",
         )
 
     def read_body(self, limit: int) -> bytes:

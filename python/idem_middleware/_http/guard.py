@@ -34,10 +34,9 @@ class Guard:
     A guard has no store of its own. It uses the store of the application that serves each request.
     """
 
-    # The largest max_body of any guard, and whether any guard needs the visitor cookie. Idem's
-    # middleware needs these values before it knows a request's route.
+    # The largest max_body of any guard. Idem's middleware needs it before it knows a request's
+    # route.
     largest_body: ClassVar[int] = 0
-    wants_visitor_cookie: ClassVar[bool] = False
 
     def __init__(
         self,
@@ -102,7 +101,6 @@ class Guard:
         self._blocks = blocks
         self._routes: dict[tuple[Plan, bool, bool], Route] = {}
         Guard.largest_body = max(Guard.largest_body, route.max_body)
-        Guard.wants_visitor_cookie |= is_for_forms and route.values["visitor_cookie"] == "on"
 
     def find_route(self, store: Plan, has_transaction: bool, *, may_wait: bool = True) -> Route:
         """Raises TypeError for options that this store cannot serve."""

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from .._exchange import Exchange
 from .._request_id import RequestId
 from .._route import ANY_TRUST, VERIFIED, Identity, Route
-from .._rules import NO_NAME, encode_name, make_visitor_cookie
+from .._rules import NO_NAME, encode_name
 from .._store import Store
 from .._warnings import warn_by_row
 from .._wire import Command, Fields, Kind, Reply, encode_fields, find_field, frame, number, sized
@@ -36,7 +36,6 @@ class Head(NamedTuple):
     target: bytes
     fields: Fields
     peer: bytes
-    has_tls: bool
 
 
 class TrackedRequest(abc.ABC):
@@ -192,15 +191,11 @@ class TrackedRequest(abc.ABC):
 
     # ---- at the recorder ----
 
-    @property
-    def watches_unguarded(self) -> bool:
-        return self._is_keyless or self._owes_result or Guard.wants_visitor_cookie
-
-    def pass_unguarded(self, status: int, fields: Fields) -> list[bytes]:
-        """Reports a request whose response is not recorded. Returns Set-Cookie values to add."""
+    def pass_unguarded(self, status: int) -> None:
+        """Reports a request whose response is not recorded."""
         self._report_result()
-        head = self.read_head()
         if self._is_keyless and not self.route.methods[self.method].is_optional:
+            head = self.read_head()
             line = b"%s %s" % (self.method.encode(), head.target)
             channel = self.store.connect()
             channel.queue(
@@ -211,18 +206,6 @@ class TrackedRequest(abc.ABC):
                 )
             )
             channel.wake()
-        if not Guard.wants_visitor_cookie or self.store.route.values["visitor_cookie"] != "on":
-            return []
-        # Skip the call to the engine if Idem's cookie certainly needs no change, as in most
-        # responses.
-        cookies = find_field(head.fields, b"cookie")
-        if find_field(fields, b"set-cookie") is None and (
-            cookies is None or b"idem_visitor=" in cookies
-        ):
-            return []
-        return make_visitor_cookie(
-            status, head.has_tls, head.target, head.fields, fields
-        ).splitlines()
 
     def _report_result(self) -> None:
         """Counts the request's result, and calls the callback on_result.

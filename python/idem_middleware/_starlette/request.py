@@ -131,7 +131,6 @@ class TrackedAsgiRequest(TrackedRequest):
             target,
             list(scope["headers"]),
             client[0].encode() if client else b"",
-            scope.get("scheme") == "https",
         )
 
     def describe_response(self, response: Any) -> Answer:

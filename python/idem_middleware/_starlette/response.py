@@ -166,13 +166,8 @@ class Responder:
                 **message,
                 "headers": [field for field in fields if field[0].lower() not in ONLY_FOR_IDEM],
             }
-        elif self._tracked.watches_unguarded and (
-            cookies := self._tracked.pass_unguarded(status, fields)
-        ):
-            message = {
-                **message,
-                "headers": [*fields, *((b"set-cookie", cookie) for cookie in cookies)],
-            }
+        else:
+            self._tracked.pass_unguarded(status)
         await self._send(message)
 
     async def _begin_stream(self, recording: ResponseRecording) -> None:
