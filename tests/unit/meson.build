@@ -34,6 +34,7 @@ unit_tests = {
   ],
   'guard lives': ['test_guard_lives.c'],
   'settings': ['test_settings.c'],
+  'submit': ['test_submit.c'],
   'stored': ['test_stored.c'],
   'target': ['test_target.c'],
   'units': ['test_units.c'],

@@ -31,7 +31,7 @@ static struct world {
 	struct idem_route route;
 	struct idem_settings settings;
 	struct idem_exchange exchange;
-	struct idem_field fields[4];
+	struct idem_field fields[6];
 	unsigned seed;
 } world;
 
@@ -310,6 +310,116 @@ TEST_F(redirects_to_a_result_another_slash_or_another_site_keep_their_marks)
 	prepare("PUT /v2/pay?id=7", "k3");
 	execute(301);
 	assert_cell((struct vector){.id = ALICE "*", .tag = "*3330379cd6ece6d7"});
+}
+
+/* ---- forms ---- */
+
+#define SESSION "sessionid=0123456789abcdef"
+#define VISITOR "idem_visitor=AbCdEfGhIjKlMnO"
+
+/* Starts a browser's request to the gateway, without a scope.  The caller may add fields and a scope. */
+static struct idem_head *
+prepare_form(const char *cookies)
+{
+	idem_exchange_clear(&world.exchange);
+	world.exchange = (struct idem_exchange){
+		.route = &world.route,
+		.head = {.fields.all = world.fields, .line = bytes_of("POST /orders")}};
+	add_field("Host", "shop.example");
+	add_field("User-Agent", "Mozilla/5.0");
+	add_field("Content-Type", "application/x-www-form-urlencoded");
+	add_field("Cookie", cookies);
+	return &world.exchange.head;
+}
+
+/* The response sets a cookie. */
+static void
+submit(const char *body)
+{
+	const struct idem_contract_request request = {.has_default_scope =
+	                                                      world.exchange.head.scope.bytes.len == 0,
+	                                              .body = bytes_of(body),
+	                                              .peer = bytes_of("192.0.2.1")};
+	const struct idem_field cookie = {bytes_of("Set-Cookie"), bytes_of("cart=")};
+	const struct idem_recording response = {
+		.status = 201, .is_whole = true, .fields = {&cookie, 1}, .body = bytes_of("")};
+	struct idem_option_fault fault;
+
+	idem_settings_init(&world.settings, IDEM_HOST_NODE);
+	world.settings.contract = bytes_of("double-submit");
+	assert_ok(idem_terms_read(&world.settings, &fault, &world.route.terms));
+	idem_route_configure(&world.route, &world.settings);
+	idem_terms_apply(&world.route);
+	world.route.settings.sets_visitor_cookie = true;
+	assert_true(idem_exchange_prepare_by_contract(&world.exchange, &request));
+	idem_exchange_begin(&world.exchange);
+	idem_exchange_obey(&world.exchange, IDEM_COMMAND_RESPOND, &response);
+	sim_pass(&world.loop, 10);
+	assert_int_equal(world.exchange.stage, IDEM_STAGE_ENDED);
+	idem_terms_free(world.route.terms);
+}
+
+TEST_F(a_guests_key_keeps_its_id_and_the_cell_of_its_cookies)
+{
+	prepare_form("_ga=GA1.1.1234567890.1700000000; lang=en; " SESSION "; " VISITOR);
+	submit("n=1&idempotency_key=" RANDOM_KEY);
+	assert_cell(
+		(struct vector){.id = "3849d60cdd39c660b4e2469f4ad7b88fc65480bef202c03fb39aea99f13c2e31"});
+	assert_cell((struct vector){
+		.id = "3849d60cdd39c660b4e2469f4ad7b88f09e6a862e2a9cbde26c585caa9d06403",
+		.fingerprint = "edde7a93debce8def83e7f2613907829d468ffdb52dd020f020b20472e3b49a7"});
+}
+
+TEST_F(a_guests_key_keeps_its_id_with_any_other_proof)
+{
+	prepare_form("lang=en; " VISITOR);
+	submit("n=1&idempotency_key=" RANDOM_KEY);
+	assert_cell(
+		(struct vector){.id = "56fc51aa900e760ddd02e41d8c9b9740c934ea5bf61bc09ebd8828be3a44ff1a"});
+
+	prepare_form("cart=0123456789abcdef; AWSALB=0123456789abcdef; _hjSession_1=0123456789abcdef");
+	submit("n=1&idempotency_key=k1");
+	assert_cell(
+		(struct vector){.id = "71466bf29523a25887383877889bd5bf5c01c7e4a3045a4915e311ddc6a8c804"});
+
+	prepare_form(SESSION);
+	add_field("X-Api-Key", "key-of-the-app");
+	submit("n=1&idempotency_key=k2");
+	assert_cell(
+		(struct vector){.id = "222dbfde5f35c94b10f19275f320c7bc7b936b7aebe755bd225d20cf833ee11c"});
+}
+
+TEST_F(a_users_key_keeps_its_id_and_has_a_pin)
+{
+	prepare_form(SESSION)->scope =
+		(struct idem_scope){.bytes = bytes_of("alice"), .trust = IDEM_TRUSTS_VERIFIED};
+	submit("n=1&idempotency_key=" RANDOM_KEY);
+	assert_pin(PIN "c22b8b1ae9400523bc4df14a05a89b2c", ALICE_RANDOM);
+}
+
+/* The second half of the id also depends on the turn's random tag, which the world's seed decides. */
+static void
+assert_keyless(const char *id, const char *turn)
+{
+	assert_cell((struct vector){
+		.id = id, .fingerprint = "6b65796c657373007bd43e8ecb17db01b21fc3e25544a71166e283421b5cb2a3"});
+	assert_cell((struct vector){.id = turn, .fingerprint = id});
+}
+
+TEST_F(a_browsers_request_without_a_key_keeps_its_id_and_turn)
+{
+	prepare_form(SESSION "; " VISITOR);
+	submit("n=1");
+	assert_keyless("b8e7a22c2b75cc7af34c7a53012e05d1c5df683ec30863dc11e0736a5ffef34d",
+	               PIN "33dc8d3465418c5c2f65001bf4c5d3c6");
+}
+
+TEST_F(a_users_request_without_a_key_keeps_its_id_and_turn)
+{
+	prepare_form("lang=en; " SESSION "; " VISITOR)->scope =
+		(struct idem_scope){.bytes = bytes_of("alice"), .trust = IDEM_TRUSTS_VERIFIED};
+	submit("n=1");
+	assert_keyless(ALICE "5ccf7991e817d36343df12cf1b8dd946", PIN "79b502b5596ba7b0f528f50c62c02098");
 }
 
 /* ---- pins ---- */
