@@ -57,7 +57,7 @@ PROMISES = {
     "stale": ("A write needs the current ETag", "stale or blind writes refused"),
     "premature": ("A write spares running and finished keys", "premature or needless writes refused"),
     "click": ("A double submit is executed once", "second clicks replayed"),
-    "alias": ("A renewed session is the same visitor", "clicks replayed to a new session"),
+    "session": ("A renewed session is the same user", "clicks replayed to a new session"),
     "purge": ("A purge leaves double submits guarded", "clicks replayed after a purge"),
     "edit": ("An edit is never swallowed", "requests executed again after an edit"),
     "visitor": ("A visitor gets only its own responses", "responses to visitors compared"),
@@ -521,10 +521,10 @@ class Case(Key):
 
 
 class Form(Key):
-    """One visit of one caller, whose requests have no key. The route of "form-creates-..." has `edits off`.
+    """One visit of one caller, whose requests have no key. The caller of "form-edits-..." is a guest, whose duplicates repeat the session.
+    That of "form-creates-..." is a verified user, whose route has `edits off`.
 
-    A second execution is allowed if a fault can have ended the lease a window earlier, or if the store failed while a response renewed
-    the session. It is also allowed if a rejected request renewed the session, because Idem stores no alias for a request that it releases.
+    A second execution is allowed if a fault can have ended the lease a window earlier.
     """
 
     def judge(self):
@@ -543,15 +543,9 @@ class Form(Key):
         """By when its writes have reached the store. One that was away can apply a write when it returns."""
         return max([self.finished(request), *(fault["end"] + RECOVERY for fault in self.outages_of(request))])
 
-    def first_session(self, request):
-        """The earliest session that Idem must know its session by. The alias of a new session is tried once, so an outage can lose it."""
-        renewal = self.verdict.executions.get(request["session"])
-        if renewal not in self.effects:
-            return request["session"]
-        origin = self.origin(renewal)
-        if self.outages_of(origin) or origin["end"] >= renewal["end"] + TIMEOUT:
-            return request["session"]
-        return self.first_session(origin)
+    def look_alike(self, one, other):
+        """Whether one request can be a duplicate of the other. Only a verified user may change the session."""
+        return one["body"] == other["body"] and (not self.takes_edits(one) or one["session"] == other["session"])
 
     def guarded_until(self, execution):
         """The window begins when the response ends or is lost. A fault can end the lease before that, and the window then follows the lease."""
@@ -563,22 +557,22 @@ class Form(Key):
     def may_follow_edit(self, earlier, later):
         """A request that was refused can still have ended the turn."""
         since = min(self.origin(earlier)["start"], self.origin(later)["start"])
-        return self.takes_edits(later) and any(other["body"] != later["body"] and other["start"] < later["start"] and since < self.last_write(other)
-                                               for other in self.requests)
+        return self.takes_edits(later) and any(not self.look_alike(other, self.origin(later)) and other["start"] < later["start"]
+                                               and since < self.last_write(other) for other in self.requests)
 
     def was_purged(self, execution, request):
         return any(execution["start"] < purge["start"] and purge["end"] < request["start"] for purge in self.verdict.purges)
 
     def promises_between(self, execution, request):
         """Those that make the request a duplicate of the execution."""
-        return ["click"] + ["alias"] * (request["session"] != self.origin(execution)["session"]) + ["purge"] * self.was_purged(execution, request)
+        return ["click"] + ["session"] * (request["session"] != self.origin(execution)["session"]) + ["purge"] * self.was_purged(execution, request)
 
     def clicks_count_once(self):
         for request in self.answered():
             if request["replayed"] and (source := self.source(request)) in self.executions:
                 self.cases.update(self.promises_between(source, request))
         for earlier, later in itertools.combinations(sorted(self.effects, key=lambda execution: execution["start"]), 2):
-            if earlier["body"] != later["body"] or self.first_session(self.origin(earlier)) != self.first_session(self.origin(later)):
+            if not self.look_alike(self.origin(earlier), self.origin(later)):
                 continue
             # A frozen gateway can send its request after that of its successor.
             if later["start"] >= self.guarded_until(earlier) or earlier["start"] >= self.guarded_until(later):
@@ -593,8 +587,8 @@ class Form(Key):
         for request in filter(self.takes_edits, self.answered()):
             source = self.source(request)
             for edit in self.effects if source else []:
-                if (edit["body"] != request["body"] and source["start"] < self.origin(edit)["start"] and edit["start"] < request["start"]
-                        and self.first_session(self.origin(edit)) in map(self.first_session, (request, self.origin(source)))):
+                if (not self.look_alike(self.origin(edit), request) and source["start"] < self.origin(edit)["start"]
+                        and edit["start"] < request["start"]):
                     self.broken("edit", request, f"got {answer(request)}, although execution {edit['id']} had come between")
 
     def responses_are_own(self):
@@ -603,6 +597,8 @@ class Form(Key):
             self.cases["visitor"] += bool(source)
             if source and any(source[name] != request[name] for name in ("caller", "key", "body")):
                 self.broken("visitor", request, f"got the response to {source['body']} in {source['key']} of {source['caller']}")
+            elif source and not self.look_alike(self.origin(source), request):
+                self.broken("visitor", request, f"got the response to session {self.origin(source)['session']}")
             if request["cookie"] and not request["cookie"].startswith(f"sessionid={request['key']}.{request['caller']}."):
                 self.broken("visitor", request, f"got the cookie {request['cookie']}")
 

@@ -27,7 +27,8 @@ from workload import PATIENCE, Backend, Clients, save
 
 HTTP = """
     idempotency_store keys {uri} timeout={timeout}s;
-    log_format chaos '$http_x_request $pid $idempotency_result';
+    log_format chaos '$http_x_request_id $pid $idempotency_result';
+    map $cookie_sessionid $user_of_session {{ ~^(.+)[.][0-9]+$ $1; }}
 """
 SERVER = """
     access_log {{dir}}/results.log chaos;
@@ -52,7 +53,13 @@ FORMS = """
     location /form/ {{
         idempotency_lease 1m;
         location = /form/edits   {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}
-        location = /form/creates {{ idempotency keys; idempotency_contract double-submit; idempotency_edits off; proxy_pass http://127.0.0.1:{port}; }}
+        location = /form/creates {{
+            idempotency keys;
+            idempotency_contract double-submit;
+            idempotency_scope $user_of_session verified;
+            idempotency_edits off;
+            proxy_pass http://127.0.0.1:{port};
+        }}
     }}
 """
 MISTAKES = {"pass": "idempotency_store_error pass;", "scope": "idempotency_scope $host;", "impatient": "idempotency_late 200ms;",

@@ -690,18 +690,18 @@ def test_a_second_order_while_the_first_runs_without_its_store(history, planted)
     history.order(24 if planted else 25)
 
 
-@breaks("click", "alias")
-def test_a_second_order_with_a_renewed_session(history, planted):
-    request, execution = history.order(10)
-    history.fault("lock-out", request, 1 if planted else 0)
-    history.order(14, session=execution["id"])
+@breaks("click", "session")
+def test_a_second_order_of_a_verified_user_with_a_renewed_session(history, planted):
+    key = "form-creates" if planted else "form-edits"
+    _, execution = history.order(10, key=key)
+    history.order(14, key=key, session=execution["id"])
 
 
-@breaks("click", "alias")
-def test_a_second_order_with_the_session_of_a_rejected_click(history, planted):
-    _, rejected = history.order(8, status=429)
-    _, accepted = history.order(10)
-    history.order(14, session=(accepted if planted else rejected)["id"])
+@breaks("click")
+def test_a_second_order_after_a_click_with_another_session_that_had_ended_before_the_first(history, planted):
+    history.order(8 if planted else 9.5, session=7)
+    history.order(10)
+    history.order(12)
 
 
 @breaks("click", "purge")
@@ -719,11 +719,16 @@ def test_a_replay_after_an_edit(history, planted):
 
 
 @breaks("edit")
-def test_a_replay_after_an_edit_to_the_session_of_a_rejected_click(history, planted):
-    _, execution = history.order(10, body="1")
-    history.order(11.5 if planted else 10.2, body="2")
-    _, rejected = history.order(13, body="3", status=429)
-    history.click_again(execution, 14.5, session=rejected["id"])
+def test_a_replay_after_an_equal_request_with_another_session(history, planted):
+    _, execution = history.order(10)
+    history.order(12 if planted else 10.2, session=7)
+    history.click_again(execution, 14)
+
+
+@breaks("visitor")
+def test_a_replay_to_a_guest_with_another_session(history, planted):
+    _, execution = history.order(10, key="form-edits" if planted else "form-creates")
+    history.click_again(execution, 12, session=execution["id"])
 
 
 @breaks("visitor")

@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import random
+import secrets
 import subprocess
 import threading
 import time
@@ -16,7 +17,8 @@ VISITORS = 3  # for each route
 class Visit:
     """One browser with a new session. Its key only names it in the history.
 
-    The callers of one key send equal requests, and on the route without edits they differ only in their cookies.
+    The callers of one key send equal requests, which differ only in their cookies. On the route with edits they are guests who have
+    Idem's own cookie. On the other route their sessions verify them.
     """
 
     def __init__(self, clients, gateways, caller, route, number):
@@ -24,8 +26,7 @@ class Visit:
         script = random.Random(f"{clients.seed} {self.key}")
         self.target = (f"/form/{route}?seconds={script.choice([0, 0.1, 0.4, 2])}&size=200&status={script.choice([201] * 4 + [500])}"
                        f"&mishaps={script.choice([''] * 8 + ['busy', 'lost'])}" + "&renew=1" * (script.random() < 0.5))
-        # With edits, a neighbour who has the same browser can make a request new again.
-        self.browser = f"{self.key} {caller}" if route == "edits" else self.key
+        self.own_cookie = f"; idem_visitor={secrets.token_urlsafe(11)}" if route == "edits" else ""  # 15 letters
         self.dice, self.session = random.Random(f"{clients.seed} {self.key} {caller}"), 0
 
     def run(self):
@@ -48,7 +49,7 @@ class Visit:
         with contextlib.suppress(OSError), Connection(self.clients.gateways[gateway].port, PATIENCE) as connection:
             event["ending"] = "broken"
             connection.send(self.target, None, body.encode(),
-                            headers=[("Cookie", f"{prefix}{event['session']}"), ("User-Agent", self.browser), ("X-Request", event["id"])])
+                            headers=[("Cookie", f"{prefix}{event['session']}{self.own_cookie}"), ("X-Request-Id", event["id"])])
             if hang_up is None:
                 read_response(connection, event)
                 event["cookie"] = dict(connection.head[2]).get("Set-Cookie")

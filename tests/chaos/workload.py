@@ -46,9 +46,9 @@ class Backend(Tally):
         key, caller = header("Idempotency-Key"), header("Authorization")
         cookies = [f"caller={caller}", f"execution={number}"]
         if header("Cookie"):
-            key, caller, _ = header("Cookie").removeprefix("sessionid=").split(".")
+            key, caller, _ = header("Cookie").partition(";")[0].removeprefix("sessionid=").split(".")
             cookies = [f"sessionid={key}.{caller}.{number}"] if request.arg("renew") else []
-        event = {"type": "execution", "id": number, "request": int(header("X-Request")), "caller": caller,
+        event = {"type": "execution", "id": number, "request": int(header("X-Request-Id")), "caller": caller,
                  "key": key, "body": request.body.decode(), "attempt": int(header("Idempotency-Attempt") or 0),
                  "gateway": int(header("X-Gateway")), "worker": int(header("X-Worker")), "start": time.monotonic(), "sent": False, "cut": False}
         with self.lock:
@@ -164,7 +164,7 @@ class Clients:
         with contextlib.suppress(OSError), Connection(self.gateways[gateway].port, PATIENCE) as connection:
             event["ending"] = "broken"
             connection.send("/late" * late + f"/{policy}?{query}", key, body.encode(),
-                            headers=[("Authorization", caller), ("X-Request", event["id"]), *[("X-Revoked", "1")] * revoked])
+                            headers=[("Authorization", caller), ("X-Request-Id", event["id"]), *[("X-Revoked", "1")] * revoked])
             if hang_up is None:
                 read_response(connection, event)
             else:
