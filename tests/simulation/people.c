@@ -62,6 +62,7 @@ struct click {
 static struct site {
 	struct form_route route;
 	bool verifies_users, has_keys, has_htmx, has_sudo, has_cache;
+	bool verifies_one_route;  /* the route of input 1 takes everybody for a guest */
 	const char *app_key_name; /* the field with a credential that all people share, or NULL */
 	enum habit habits[2];     /* for each input */
 
@@ -113,10 +114,13 @@ have_equal_cookies(const struct click *one, const struct click *other)
 	return one->was.cookies.session == other->was.cookies.session && have_one_visitor_cookie(one, other);
 }
 
-/* A turn belongs to a verified user, or else to Idem's cookie. */
+/* A verified user has a turn, and at the gateway so has Idem's cookie. */
 static bool
 have_one_turn(const struct click *one, const struct click *other)
 {
+	if (site.route.is_gateway && one->was.cookies.visitor[0] != '\0' &&
+	    have_one_visitor_cookie(one, other))
+		return true;
 	return one->user == other->user && (one->user != GUEST || have_one_visitor_cookie(one, other));
 }
 
@@ -489,6 +493,8 @@ choose_click(void)
 	                        .was = *browser,
 	                        .user = site.users[browser->cookies.session],
 	                        .sent = now()};
+	if (site.verifies_one_route && browser->form.input == 1)
+		click->user = GUEST;
 	site.count++;
 	return click;
 }
@@ -603,6 +609,7 @@ people_start(void)
 	site.route.takes_edits = draw(3) > 0;
 	site.route.is_gateway = draw(4) > 0;
 	site.verifies_users = draw(2);
+	site.verifies_one_route = draw(4) == 0;
 	site.has_keys = draw(3) == 0;
 	site.has_htmx = site.has_keys && draw(4) == 0;
 	site.has_sudo = draw(4) == 0;

@@ -419,7 +419,9 @@ TEST_F(a_users_request_without_a_key_keeps_its_id_and_turn)
 	prepare_form("lang=en; " SESSION "; " VISITOR)->scope =
 		(struct idem_scope){.bytes = bytes_of("alice"), .trust = IDEM_TRUSTS_VERIFIED};
 	submit("n=1");
-	assert_keyless(ALICE "5ccf7991e817d36343df12cf1b8dd946", PIN "79b502b5596ba7b0f528f50c62c02098");
+	assert_keyless(ALICE "fb3ba0c1c9b27d42c4895619de52bf20", PIN "79b502b5596ba7b0f528f50c62c02098");
+	/* the browser's turn */
+	assert_cell((struct vector){.id = PIN "33dc8d3465418c5c2f65001bf4c5d3c6"});
 }
 
 /* ---- pins ---- */
