@@ -44,13 +44,11 @@ def module_of(given: str) -> str:
     """The module that a build directory would install. A module's own path is accepted, too."""
     path = pathlib.Path(given).resolve()
     build = path if path.is_dir() else path.parent.parent
-    # Up to 0.5.0, a build had only the module in nginx/, with link-time optimization.
-    has_both = (build / PACKAGED_MODULE).parent.is_dir()
     if path == build:
-        path = build / (PACKAGED_MODULE if has_both else TEST_MODULE)
+        path = build / PACKAGED_MODULE
     if not path.is_file():
         sys.exit(f'{path} does not exist; run "make" first')
-    if has_both and path == build / TEST_MODULE:
+    if path == build / TEST_MODULE:
         sys.exit(f"{path} is for tests, and lacks link-time optimization; name {build} instead")
     if path == build / PACKAGED_MODULE and is_stale(build):
         sys.exit(f'{path} is out of date; run "make" first')

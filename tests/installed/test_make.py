@@ -152,9 +152,6 @@ def test_benchmarks_take_only_an_up_to_date_packaged_module(tmp_path):
     source.touch()
     (tmp_path / "build.ninja").write_text(f"rule cp\n command = cp $in $out\nbuild {TEST_MODULE}: cp source\nbuild {PACKAGED_MODULE}: cp source\n")
     read_output("ninja", "-C", tmp_path, TEST_MODULE)
-    assert choose(tmp_path) == f"{quick}\n"  # as in a build of 0.5.0
-
-    packaged.parent.mkdir()
     assert f"{packaged} does not exist" in choose(tmp_path)
     read_output("ninja", "-C", tmp_path)
     assert choose(tmp_path) == choose(packaged) == f"{packaged}\n"
