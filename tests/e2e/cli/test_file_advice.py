@@ -108,7 +108,7 @@ def test_the_log_the_page_and_the_doctor_speak_of_routes_and_the_gateway(user):
     def ask_doctors(*codes):
         return [user.shell(f"idem doctor {what}", code) for what, code in zip(("idem.conf", f"http://127.0.0.1:{user.status_port}/"), codes)]
 
-    user.write_file(CALLER, "route POST /pay observe=off", "route POST /bill retryable=502")
+    user.write_file(CALLER, "route POST /pay observe=off", "route POST /bill retryable=302")
     with user.gateway("idem serve --config idem.conf 2> errors"):
         assert all("the running gateway has no warnings about callers" in said for said in ask_doctors(1, 0))
         key = new_key()
