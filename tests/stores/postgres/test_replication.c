@@ -152,12 +152,11 @@ finish_and_cancel(const struct server_scene *scene, const char *claim)
 /* Sends single steps to the function for batches. */
 static const char swap_one_as_batch[] =
 	"DROP FUNCTION idem.swap_one; "
-	"CREATE FUNCTION idem.swap_one(bytea, bytea, bytea, bytea, text, bigint, bigint, bigint, bytea, "
-	"bytea, "
-	"boolean, timestamptz, integer) RETURNS idem.swapped_one LANGUAGE sql AS "
-	"'SELECT *, true FROM idem.swap_many(ARRAY[$1], ARRAY[$2], ARRAY[$3], ARRAY[$4], ARRAY[$5], "
-	"ARRAY[$6], "
-	"ARRAY[$7], ARRAY[$8], ARRAY[$9], ARRAY[$10], ARRAY[$11], ARRAY[$12], NULL, NULL, $13)'";
+	"CREATE FUNCTION idem.swap_one(bytea, bytea, bytea, bytea, text, bigint, bigint, bigint, "
+	"bytea, bytea, boolean, timestamptz, integer) RETURNS idem.swapped_one LANGUAGE sql AS "
+	"'SELECT *, true FROM idem.swap_many(ARRAY[$1], ARRAY[$2], ARRAY[$3], ARRAY[$4], "
+	"ARRAY[$5], ARRAY[$6], ARRAY[$7], ARRAY[$8], ARRAY[$9], ARRAY[$10], ARRAY[$11], "
+	"ARRAY[$12], NULL, NULL, $13)'";
 
 /* The service itself is told nothing, and its transaction can be seen by all when it is cancelled. */
 static void
