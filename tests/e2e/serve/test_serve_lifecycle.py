@@ -15,6 +15,7 @@ from harness.gateway import MODULE, NGINX, children
 from harness.idem import IDEM, idem
 from harness.load import code
 from harness.ports import free_port
+from harness.postgres import postgres
 from harness.redis import Redis
 from harness.wait import wait_until
 
@@ -47,6 +48,15 @@ def test_it_is_ready_once_the_store_was_reached_and_stays_ready(probed, tally, k
     served.process.send_signal(signal.SIGHUP)
     wait_until(lambda: served.said().count("gracefully shutting down") >= 2)
     assert {served.probe("/readyz") for _ in range(8)} == {200} and served.health(0) == "ready\n"
+
+
+def test_it_is_not_ready_until_its_schema_is_upgraded(probed):
+    postgres().need("outdated", version=2)
+    served = probed("--store", postgres().uri("outdated") + "&timeout=10s")
+    wait_until(lambda: "run idem init --upgrade" in served.said(), what="the cure, without any request")
+    assert served.probe("/readyz") == 503
+    idem("init", "--upgrade", postgres().uri("outdated", "owner"))
+    wait_until(lambda: served.probe("/readyz") == 200)
 
 
 @pytest.mark.parametrize("exception, ready", [((), 200), (("--set", "/b store_error=fail"), 503)], ids=["all routes", "one route"])

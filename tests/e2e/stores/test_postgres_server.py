@@ -60,7 +60,7 @@ def test_a_role_without_rights_is_told_what_it_needs(served, tally, key, server)
 def test_a_schema_of_another_version_is_not_used(served, tally, key, server):
     server.sql("CREATE OR REPLACE FUNCTION idem.gateway_version() RETURNS integer LANGUAGE sql AS 'SELECT 7'")
     gateway = served(uri_of(server), workers=1)
-    refuses(gateway, tally, key, 'the schema "idem" has version 7, but this Idem supports versions 2 and 3: upgrade Idem')
+    refuses(gateway, tally, key, 'the schema "idem" is newer than this Idem: upgrade Idem')
 
 
 def test_a_server_that_may_forget_is_used_and_warned_of(served, tally, key):
