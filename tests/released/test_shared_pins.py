@@ -1,44 +1,39 @@
-"""A released gateway and today's share their pins and redirects at level 0.5."""
+"""The last release and today's build share their pins and redirects."""
 import concurrent.futures
-import contextlib
 import json
-import os
 import subprocess
-import types
 import uuid
 
 import pytest
 
-from gateways import ORIGINAL, STORES, gateway
 from harness.client import request
 from harness.idem import idem
 from harness.outcomes import describe
-from harness.tally import Tally
 from harness.wait import wait_until
+from hosts import run_both
+from releases import LAST
+from storage import KINDS
 
 CHANGED = "409 caller-changed"
-SETTINGS = "idempotency_defaults 0.5; idempotency_fingerprint $uri; idempotency_label $http_idempotency_key;"
+SETTINGS = "idempotency_fingerprint $uri; idempotency_label $http_idempotency_key;"
 
 
-@pytest.fixture(params=["lmdb", "redis", "old_schema_fast_path"])
-def both(request, tmp_path_factory):
-    directory = tmp_path_factory.mktemp("pins")
-    store = STORES[request.param](directory)
-    with contextlib.closing(Tally()) as tally, gateway("old", directory, store, tally, SETTINGS) as old, \
-            gateway("new", directory, store, tally, SETTINGS) as new:
-        yield types.SimpleNamespace(old=old, new=new, store=store, tally=tally)
+@pytest.fixture(params=KINDS)
+def both(request, tmp_path):
+    with run_both(request.param, tmp_path, SETTINGS) as running:
+        yield running
 
 
 def send(host, key, token, target, name="a.example"):
     return describe(request(host, target, key, method="PUT", headers=[("Authorization", token), ("Host", name)]))
 
 
-def test_a_purge_removes_the_orphans_of_the_release(both):
+def test_a_purge_keeps_the_pins_of_the_release(both):
     kept = str(uuid.uuid4())
     assert send(both.old, kept, "a", "/a?status=201") == "201"
     for key in str(uuid.uuid4()), "order-1":
         assert send(both.old, key, "a", "/a?status=401") == "401"
-    assert idem("purge", "--orphans", both.store) == f"{2 if os.environ['IDEM_RELEASE'] == '0.5.0' else 0} pins removed\n", "only 0.5.0 leaves any"
+    assert idem("purge", "--orphans", both.store) == "0 pins removed\n"
     assert [send(host, kept, "b", "/a") for host in (both.old, both.new)] == [CHANGED] * 2
 
 
@@ -71,7 +66,7 @@ def test_the_release_obeys_a_pin_that_today_has_restored(both, key, stranger):
 def test_each_version_reads_the_doubts_of_the_other(both):
     older, newer = str(uuid.uuid4()), str(uuid.uuid4())
     assert send(both.old, older, "a", "/a?status=504") == send(both.new, newer, "a", "/a?status=504") == "504"
-    found = json.loads(subprocess.check_output([ORIGINAL / "idem", "get", "-s", both.store, "--json", "--scope", "a", newer]))
+    found = json.loads(subprocess.check_output([LAST.idem, "get", "-s", both.store, "--json", "--scope", "a", newer]))
     assert (found["cause"], found["client_key"]) == ("status-504", newer)
     idem("resolve", "-s", both.store, "--yes", "--ttl", "7d", "--done", "-", "--scope", "a", older, input=b"HTTP/1.1 201 Created\n\n")
     assert [send(both.old, older, token, "/a") for token in "ab"] == ["201 replayed", CHANGED]

@@ -1,26 +1,21 @@
-"""A released gateway and today's share the aliases of double submits."""
-import contextlib
-import types
+"""The last release and today's build share the aliases of double submits."""
 import uuid
 
 import pytest
 
-from gateways import STORES, gateway
 from harness.client import request
 from harness.outcomes import describe
-from harness.tally import Tally
+from hosts import run_both
+from storage import KINDS
 
-SETTINGS = "idempotency_defaults 0.5; idempotency_contract double-submit; idempotency_window 1m;"
+SETTINGS = "idempotency_contract double-submit; idempotency_window 1m;"
 ALICE, BOB = "sessionid=alice-0123456789abcdef", "sessionid=bob-0123456789abcdef"
 
 
-@pytest.fixture(params=["lmdb", "redis", "old_schema"])
-def both(request, tmp_path_factory):
-    directory = tmp_path_factory.mktemp("people")
-    store = STORES[request.param](directory)
-    with contextlib.closing(Tally()) as tally, gateway("old", directory, store, tally, SETTINGS) as old, \
-            gateway("new", directory, store, tally, SETTINGS) as new:
-        yield types.SimpleNamespace(old=old, new=new)
+@pytest.fixture(params=KINDS)
+def both(request, tmp_path):
+    with run_both(request.param, tmp_path, SETTINGS) as running:
+        yield running
 
 
 def send(host, target, cookie, key=None, credential=None):
@@ -33,10 +28,10 @@ def test_the_release_keeps_apart_two_users_whom_today_has_given_a_first_session(
     assert [send(both.old, "/a", user, credential="app") for user in (ALICE, BOB, BOB)] == ["200", "200", "200 replayed"]
 
 
-def test_the_release_replays_no_key_after_today_has_cleared_its_session(both):
+def test_a_browser_gets_its_replay_after_today_has_cleared_its_session(both):
     key, target = str(uuid.uuid4()), "/a?h=Set-Cookie:sessionid=%3BMax-Age=0"
     assert send(both.new, target, ALICE, key) == "200"
-    assert [send(host, target, None, key) for host in (both.old, both.new)] == ["409 caller-changed", "200 replayed"]
+    assert [send(host, target, None, key) for host in (both.old, both.new)] == ["200 replayed"] * 2
 
 
 def test_a_session_that_is_only_renewed_is_one_caller_in_both_directions(both):
@@ -45,6 +40,6 @@ def test_a_session_that_is_only_renewed_is_one_caller_in_both_directions(both):
         assert [send(first, target, ALICE), send(second, target, f"{ALICE}-renewed")] == ["200", "200 replayed"]
 
 
-def test_after_a_redirect_of_today_only_the_release_runs_a_click_with_the_new_session_again(both):
+def test_after_a_redirect_of_today_a_click_with_the_new_session_is_replayed(both):
     target = f"/a?status=302&h=Location:/b&h=Set-Cookie:{BOB}"
-    assert [send(both.new, target, ALICE), send(both.new, target, BOB), send(both.old, target, BOB)] == ["302", "302 replayed", "302"]
+    assert [send(both.new, target, ALICE), send(both.new, target, BOB), send(both.old, target, BOB)] == ["302", "302 replayed", "302 replayed"]
