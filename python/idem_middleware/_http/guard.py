@@ -9,7 +9,7 @@ from typing import Any, ClassVar, NoReturn, TypeAlias
 
 from .._options import GuardOptions, make_layer
 from .._route import FOR_REQUESTS, Route
-from .._store import RECOMMENDED, Plan
+from .._store import Plan
 
 Option: TypeAlias = Callable[..., Any] | None
 
@@ -84,7 +84,7 @@ class Guard:
             )
             if given
         ]
-        route = Route(FOR_REQUESTS, "", [RECOMMENDED, self._layer])
+        route = Route(FOR_REQUESTS, "", [self._layer])
         needs_scope, is_for_forms = (
             route.values[name] == "on" for name in ("needs_scope", "double_submit")
         )
