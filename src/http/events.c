@@ -9,7 +9,6 @@ idem_http_adapt_to_events(struct idem_settings *settings)
 	settings->refuses_anonymous = false;
 	settings->pins_callers = false;
 	settings->pins_hosts = false;
-	settings->keeps_foreign_errors = false;
 }
 
 bool

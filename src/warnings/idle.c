@@ -19,13 +19,9 @@ is_on(uint64_t given)
 	RULE(window, window_ms, use->final->stops_double_submits, "the contract \"double-submit\"")          \
 	RULE(waiters, waiters, use->final->wait_ms > 0, "a \"wait\" above 0")                                \
 	RULE(ask_proof, ask_proof, use->asks, "\"ask\"")                                                     \
-	RULE(ask_rule, asks_like_gateway, use->asks, "\"ask\"")                                              \
 	RULE(anonymous, refuses_anonymous, use->final->refuses_anonymous, NO_EVENTS)                         \
 	RULE(new_credential, pins_callers, use->final->pins_callers, NO_EVENTS)                              \
-	RULE(other_host, pins_hosts, use->final->pins_hosts, NO_EVENTS)                                      \
-	RULE(foreign_errors, keeps_foreign_errors, use->final->keeps_foreign_errors, NO_EVENTS)              \
-	RULE(not_executed, keeps_results, use->final->host == IDEM_HOST_JOB, "a job")                        \
-	RULE(first_result, returns_record, use->final->host == IDEM_HOST_JOB, "a job")
+	RULE(other_host, pins_hosts, use->final->pins_hosts, NO_EVENTS)
 
 #define NO_EVENTS "a route that is not for webhooks"
 

@@ -46,7 +46,6 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 				"undo the change, or keep an old scope as the option formerScope for one ttl",
 			.separate_jobs = "Give jobs a scope of their own, such as [\"jobs\", queue]",
 			.clean_label = "Leave such data out with the option label",
-			.also_return = "If askRule is \"gateway\", also return",
 		},
 	[IDEM_LANGUAGE_PYTHON] =
 		{
@@ -74,7 +73,6 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 				       "former_scope for one ttl",
 			.separate_jobs = RENAME_JOB,
 			.clean_label = NO_LABEL_OPTION,
-			.also_return = "Also return",
 		},
 	[IDEM_LANGUAGE_GO] =
 		{
@@ -107,7 +105,6 @@ const struct idem_language_row idem_languages[IDEM_LANGUAGE_COUNT] = {
 				       "for one ttl",
 			.separate_jobs = RENAME_JOB,
 			.clean_label = NO_LABEL_OPTION,
-			.also_return = "Also return",
 		},
 };
 
@@ -165,7 +162,6 @@ find_phrase(enum idem_language language, struct idem_bytes name, char buf[IDEM_O
 		{"undo_change", row->undo_change},
 		{"separate_jobs", row->separate_jobs},
 		{"clean_label", row->clean_label},
-		{"also_return", row->also_return},
 	};
 
 	for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++)

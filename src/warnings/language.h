@@ -53,8 +53,6 @@ struct idem_language_row {
 	/* begins the advice to separate the keys of jobs from the keys of requests */
 	const char *separate_jobs;
 	const char *clean_label; /* the advice to keep personal data out of labels, without its full stop */
-	/* begins the advice to return ask()'s response as a 200 with Idempotency-Status */
-	const char *also_return;
 
 	/* These name the package's command, or Go's admin API. */
 	const char *lister;          /* what lists keys */

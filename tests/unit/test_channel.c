@@ -712,8 +712,6 @@ TEST_F(a_warning_advises_only_what_its_language_has)
 		{"SCOPES_COLLIDE", "option scope say", "with the option user", "with the option User"},
 		{"JOB_SCOPE_SHARED", "[\"jobs\", queue]", "another name", "another name"},
 		{"LABEL_SENSITIVE", "the option label", "out of keys and paths", "out of keys and paths"},
-		{"ASK_UNUSABLE", ". If askRule is \"gateway\", also return", ". Also return",
-	         ". Also return"},
 		{"JOB_IN_TRANSACTION", "use idem.requestId(", "use request_id(", "use idem.RequestID("},
 		{"BODY_CHANGED", "using idem.requestId(", "using request_id(", "using idem.RequestID("},
 		{"RECORD_DAMAGED", "with --response or", "with --response or", "of Idem.Admin"},
