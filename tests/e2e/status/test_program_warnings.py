@@ -11,8 +11,7 @@ from program_cases import CASES
 from program_run import Case, Run
 from warning_cases import choose, read_table
 
-pytestmark = [pytest.mark.memory_only("each case chooses its store"),
-              pytest.mark.level("off", reason="the programs select level 0.5 themselves, unless its absence is the subject")]
+pytestmark = [pytest.mark.memory_only("each case chooses its store"), pytest.mark.as_written]
 
 # These come from the small stores of the cases.
 USUAL = {"node": {"store-too-small", "memory-store"}, "adapter": {"store-too-small"}}
