@@ -270,14 +270,14 @@ func OnResult(hook func(context.Context, Result)) Option {
 }
 
 // functionSettings lists settings that the engine knows, but Set refuses, because they stand for
-// functions or are internal. Each name maps to the option to use instead, or to "" if Go has none.
+// functions. Each name maps to the option to use instead, or to "" if Go has none.
 var functionSettings = map[string]string{
 	"scope": "User or Scope", "computed_key": "Key", "key": "Key", "transaction": "Transaction",
 	"answers":      "Answers",
 	"ask":          "Ask",
 	"former_scope": "FormerUser or FormerScope",
 	"outcome":      "Outcome",
-	"fingerprint":  "", "label": "", "sources": "", "store_checks": "",
+	"fingerprint":  "", "label": "", "sources": "",
 }
 
 // Set changes a setting by its name, for settings that have no option function of their own.
