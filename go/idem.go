@@ -19,7 +19,7 @@ import (
 // it at once.
 type Idem struct {
 	store *store
-	// the recommended defaults, then the options of Open, then those of each With call
+	// an empty layer, then the options of Open, then those of each With call
 	layers []*layer
 
 	requests     *route
@@ -64,7 +64,7 @@ func open(uri string, options []Option) (*Idem, error) {
 			"for the routes or jobs that the function can check")
 	}
 	s := newStore(uri, own.hooks)
-	i, err := s.derive([]*layer{recommended, own})
+	i, err := s.derive([]*layer{{}, own})
 	if err != nil {
 		return nil, err
 	}

@@ -315,9 +315,6 @@ type layer struct {
 	logger               *slog.Logger
 }
 
-// recommended is the outermost layer. It is empty, because the engine has the defaults.
-var recommended = &layer{}
-
 func makeLayer(options []Option) (*layer, error) {
 	l := &layer{}
 	for _, apply := range options {

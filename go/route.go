@@ -11,8 +11,8 @@ import (
 	"idem.invalid/middleware/idem/internal/wire"
 )
 
-// In Idem.layers, the options of With calls begin at this index. The first two entries are the
-// recommended defaults and the options of Open.
+// In Idem.layers, the options of With calls begin at this index. The first two entries are an
+// empty layer, which stands for the engine's defaults, and the options of Open.
 const firstLayerOfWith = 2
 
 // jobDefaults has a long timeout, because the caller can set a shorter deadline in the job's context.
