@@ -29,8 +29,7 @@ ngx_http_idempotency_note_claim(ngx_http_idempotency_exec_t *ex)
 
     ex->has_claim = 1;
     ex->schema = idem_postgres_schema_version(ex->conf->store->env.store);
-
-    idem_http_note_claim(ex->schema, &ex->evidence);
+    ex->evidence.claim_sent = 1;
 }
 
 

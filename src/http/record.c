@@ -53,13 +53,6 @@ idem_http_is_kept_redirect(const struct idem_http_rules *rules, const struct ide
 	return !rules->releases_redirects && (evidence->status == 307 || evidence->status == 308);
 }
 
-void
-idem_http_note_claim(unsigned schema, struct idem_evidence *evidence)
-{
-	(void)schema;
-	evidence->claim_sent = true;
-}
-
 /*
  * A 429 counts as a failure, because a handler can pass on a provider's 429 after it has done part of its
  * work.

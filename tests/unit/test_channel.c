@@ -732,7 +732,7 @@ TEST_F(a_store_names_the_command_of_the_language)
 	const char *const reports[][2] = {
 		{"create it with idem init or postgres.sql",
 	         "create it with python -m idem_middleware init or postgres.sql"},
-		{"run idem init STORE --fast-path", "run idem init STORE --fast-path"},
+		{"run idem init --upgrade", "run python -m idem_middleware init --upgrade"},
 		{"keys: there was no store, so a new, empty one was made: this is normal", ""},
 	};
 

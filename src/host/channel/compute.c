@@ -69,10 +69,7 @@ word_warning(enum idem_language language, struct idem_bytes in, struct idem_writ
 	out->failed = true;
 }
 
-/*
- * Replaces "idem" in the store's advice with the package's own command.  Advice that gives options after
- * "idem init STORE" stays as it is, because only the idem command has those options.
- */
+/* Replaces "idem" in the store's advice with the package's own command. */
 static void
 word_report(enum idem_language language, struct idem_bytes in, struct idem_writer *out)
 {
@@ -88,7 +85,7 @@ word_report(enum idem_language language, struct idem_bytes in, struct idem_write
 	if (strstr(text, IDEM_REPORT_NEW_STORE) != NULL)
 		rest = "";
 	command = strstr(rest, "idem init");
-	if (command != NULL && strstr(command, "idem init STORE --") != command) {
+	if (command != NULL) {
 		idem_wire_write_raw(out, rest, (size_t)(command - rest));
 		idem_wire_write_raw(out, idem_languages[language].command,
 		                    strlen(idem_languages[language].command));
