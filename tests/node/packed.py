@@ -17,9 +17,13 @@ INSTALL = ["npm", "install", "--offline", "--no-audit", "--no-update-notifier"]
 IMPORTS = {"commonjs": 'const { createIdem } = require("idem-middleware");', "module": 'import { createIdem } from "idem-middleware";'}
 # For each URI it prints ONCE, or an error.
 PROGRAM = """(async () => {
+  async function start(store) {
+    const idem = createIdem({ store });
+    await idem.start();
+    return idem;
+  }
   for (const uri of process.argv.slice(1)) {
-    const idem = createIdem({ store: uri });
-    await idem.start().then(async () => {
+    await start(uri).then(async (idem) => {
       const key = `order-${Math.random()}`, results = [];
       let count = 0;
       for (const input of [5, 5, 6]) results.push(await idem.once({ scope: "orders", key, input }, () => ++count).catch((error) => error.code));

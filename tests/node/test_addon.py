@@ -30,4 +30,4 @@ def test_unusual_bodies(tests):
 
 @pytest.mark.parametrize("store", ["lmdb", *(pytest.param(store, marks=pytest.mark.release) for store in ("redis", "postgres"))])
 def test_options_jobs_and_threads(tests, uri):
-    assert "# pass 13\n" in run_node("--test-reporter=tap", tests / "api.test.js", STORE=uri)
+    assert "# pass 14\n" in run_node("--test-reporter=tap", tests / "api.test.js", STORE=uri)

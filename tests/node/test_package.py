@@ -225,5 +225,5 @@ def test_the_clients_types_need_no_types_of_a_browser(tmp_path):
 
 
 @pytest.mark.sweep
-def test_an_editor_suggests_codes_and_contracts_but_no_older_option():
+def test_an_editor_suggests_options_codes_and_contracts():
     run_node("editor.test.js")

@@ -226,12 +226,13 @@ def test_close_waits_to_remove_its_heartbeat(address, key, tmp_path):
 
 
 @pytest.mark.parametrize("store", ["redis"])
-def test_the_end_of_its_thread_is_reported_and_refuses_jobs(address):
+def test_the_end_of_its_thread_is_reported_and_the_next_job_opens_the_store_again(address):
     assert run(address, """
       const [[worker], wasm] = await Promise.all([events.once(process, "worker"), open("wasm")]);
-      const results = [await wasm.job("k", () => worker.terminate()), await wasm.job("next", () => "unguarded")];
+      const results = [await wasm.job("k", () => worker.terminate()), await wasm.job("next", () => "first")];
+      results.push(await wasm.job("next", () => "again"));
       await wasm.close();
-      return [...results, messages.some((text) => text.includes("engine has failed"))];""") == ["outcome-unknown", "store-unavailable", True]
+      return [...results, messages.some((text) => text.includes("engine has failed"))];""") == ["outcome-unknown", "first", "first", True]
 
 
 def test_init_upgrades_and_makes_schemas_in_which_jobs_commit(key):

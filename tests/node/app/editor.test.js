@@ -38,7 +38,8 @@ function listAccepted(options, pattern) {
 test("all options", () => {
   const current = listAccepted({ unknown: 1 }, /(?<=are |, )\w+/g);
   for (const line of ["idem.guard({|})", "idem.hono({|})", "idem.koa({|})", "idem.route(() => ({}), {|})", "Idempotent({|})",
-    "idem.fetch(() => new Response(), {|})", "idem.fastify(null, {|})", 'createIdem({ store: "", | })']) assert.deepEqual(suggest(line), current, line);
+    "idem.fetch(() => new Response(), {|})", "idem.fastify(null, {|})"]) assert.deepEqual(suggest(line), current, line);
+  assert.deepEqual(suggest('createIdem({ store: "", | })'), [...current, "onResult", "opentelemetry", "prometheus"].sort());
   for (const line of ["createIdem({|})", "IdemModule.forRoot({|})", "idem.once({|}, () => 1)", 'idem.once({ scope: "a", key: 1, | }, () => 1)'])
     assert.ok(suggest(line).includes("ttl"), line);
 });
