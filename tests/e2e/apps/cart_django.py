@@ -1,7 +1,10 @@
-"""A guest's cart in Django, with its session and its notices in cookies. Its forms and receipts wait at the tally."""
+"""A cart in Django, whose orders, receipts and exports wait at the tally.
+
+SESSION says what an order does with the session: "keeps", "renews" or "clears" it, or "rewrites" a session that is all in its cookie.
+An order that keeps the session sets no other cookie either. Any other also puts its thanks into a cookie.
+"""
 import os
 import urllib.request
-import uuid
 
 from django.conf import settings
 from django.contrib import messages
@@ -10,10 +13,11 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.urls import path
-from django.views.decorators.csrf import csrf_exempt
+
+SESSION = os.environ["SESSION"]
 
 settings.configure(SECRET_KEY="for tests", ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"],
-                   SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
+                   SESSION_ENGINE="django.contrib.sessions.backends." + ("signed_cookies" if SESSION == "rewrites" else "cache"),
                    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware", "django.middleware.csrf.CsrfViewMiddleware",
                                "django.middleware.common.CommonMiddleware", "django.contrib.messages.middleware.MessageMiddleware"])
 
@@ -23,44 +27,49 @@ def visit_tally(name, script=""):
         return answer.read()
 
 
+def render_form(request, action):
+    return HttpResponse(f"<form method=post action={action}><button>Send</button>"
+                        f'<input type=hidden name=csrfmiddlewaretoken value="{get_token(request)}"></form>')
+
+
 def item(request):
-    """Sets no cookie, so a guest has no session until it adds the item."""
-    return HttpResponse("<form method=post action=/items><button>Add</button></form>", headers={"Cache-Control": "private"})
+    return render_form(request, "/items")
 
 
-@csrf_exempt
 def items(request):
-    visit_tally("add")
-    request.session.setdefault("cart", uuid.uuid4().hex)
-    request.session["items"] = request.session.get("items", 0) + 1
-    return HttpResponseRedirect("/added")
-
-
-def added(request):
-    return HttpResponse(f"<h1>{request.session['items']} in the cart</h1><p>{request.session['cart']}</p>")
+    request.session["items"] = 1
+    return HttpResponseRedirect("/cart")
 
 
 def cart(request):
-    request.session["items"] = 2
-    return HttpResponse(f'<form method=post action="/orders?{request.GET.urlencode()}"><button>Order</button>'
-                        f'<input type=hidden name=csrfmiddlewaretoken value="{get_token(request)}"></form>')
+    return render_form(request, "/orders")
 
 
 def orders(request):
     visit_tally("order")
     request.session["items"] = 0
-    messages.success(request, "Thank you")
+    if SESSION == "renews":
+        request.session.cycle_key()
+    elif SESSION == "clears":
+        request.session.flush()
+    if SESSION != "keeps":
+        messages.success(request, "Thank you")
     return HttpResponseRedirect("/receipt")
 
 
 def receipt(request):
     visit_tally("receipt")
-    return HttpResponse(f"<h1>{' '.join(map(str, messages.get_messages(request)))}: {request.session['items']} in the cart</h1>")
+    return HttpResponse(f"<h1>{' '.join(map(str, messages.get_messages(request)))}: {request.session.get('items', 0)} in the cart</h1>")
 
 
 def exports(request):
     return HttpResponse(visit_tally("export", "len=2097152"), headers={"Content-Disposition": "attachment; filename=export.bin"})
 
 
-urlpatterns = [path("", cart), *(path(view.__name__, view) for view in (item, items, added, orders, receipt, exports))]
+def whoami(request):
+    """Whoever has a session counts as signed in."""
+    return HttpResponse(headers={"X-Account": "ann"}) if "items" in request.session else HttpResponse(status=401)
+
+
+urlpatterns = [path(view.__name__, view) for view in (item, items, cart, orders, receipt, exports, whoami)]
 run("127.0.0.1", int(os.environ["PORT"]), get_wsgi_application(), threading=True)

@@ -7,6 +7,7 @@ import uuid
 import pytest
 
 from harness.apps import cookies
+from harness.clicks import VISITOR
 from harness.client import request
 from harness.manual import find_recipe
 from harness.packaged import load_module
@@ -65,7 +66,7 @@ def test_a_poll_between_two_clicks_orders_twice_unless_devise_names_the_user(ser
     gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{app.port}", scope=None).ready()
     alice, bob = (cookies(request(gateway, f"/login?user={user}", method="GET", body=None)) for user in ("alice", "bob"))
     polled = cookies(request(gateway, "/news", method="GET", body=None, headers=alice))
-    first, second, other = (request(gateway, "/charges", headers=session) for session in (alice, polled, bob))
+    first, second, other = (request(gateway, "/charges", headers=[("Cookie", f"{session[0][1]}; {VISITOR}")]) for session in (alice, polled, bob))
     assert polled != alice and [answer.status for answer in (first, second, other)] == [201] * 3
     assert (second.body == first.body, other.body.split()[0]) == (has_caller, b"bob")
 

@@ -7,6 +7,7 @@ import pathlib
 import pytest
 
 from harness.check import ALICE, CALLERS, CHARGE, Report, check, run, shop
+from harness.clicks import VISITOR
 from harness.gateway import ROOT
 
 pytestmark = pytest.mark.memory_only("a client cannot tell the stores apart")
@@ -17,7 +18,7 @@ REQUESTS = {
     "a2a": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{"message":{"messageId":"m","parts":[{"text":"pay"}]}}}'),
     "acp": (*ALICE, *CHARGE),
     "cloudevents": EVENT,
-    "double-submit": (*ALICE, *CHARGE),
+    "double-submit": (*ALICE, *CHARGE, "-H", f"Cookie: {VISITOR}"),
     "draft": (*ALICE, *CHARGE),
     "github-webhooks": (*EVENT, "-H", "X-GitHub-Delivery: 1"),
     "jsonrpc": (*ALICE, "--json", '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"pay","arguments":{"amount":1}}}'),

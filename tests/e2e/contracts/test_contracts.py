@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from harness.clicks import VISITOR
 from harness.client import Http1, request
 from harness.gateway import ROOT
 from harness.idem import Store, idem
@@ -46,7 +47,7 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
     now = email.utils.formatdate(usegmt=True)
 
     def story(directives):
-        # Without a key, the id of a double submit is random.
+        # Without a key, the id of a double submit is random. So is Idem's cookie.
         gateway = guarded(directives + "set $args $http_x_script; if ($http_idempotency_key) { add_header X-Id $idempotency_id always; }",
                           "location = /policy { idempotency_policy /; }", workers=1)
         told = [policy(gateway)]
@@ -57,9 +58,9 @@ def test_the_printed_directives_behave_like_the_name(guarded, tally, name):
             body = {"id": key or None, "data": amount, "jsonrpc": "2.0", "method": "SendMessage" if name == "a2a" else "tools/call",
                     "params": {"message": {"messageId": key}}}
             answer = request(gateway, "/", body=json.dumps(body).encode(),
-                             headers=[("X-Script", script + "&is=same"), ("Repeatability-First-Sent", now), ("Cookie", "sid=alice"),
+                             headers=[("X-Script", script + "&is=same"), ("Repeatability-First-Sent", now), ("Cookie", f"sid=alice; {VISITOR}"),
                                       *((each, f'"{key}"') for each in names if key)])
-            told.append((answer.status, answer.body, sorted(field for field in answer.headers if field[0] != "Date")))
+            told.append((answer.status, answer.body, sorted(field for field in answer.headers if field[0] not in ("Date", "Set-Cookie"))))
         assert any(("Idempotent-Replayed", "true") in fields for _, _, fields in told[1:])
         return told
 

@@ -2,13 +2,14 @@
 import concurrent.futures
 import gzip
 import json
+import uuid
 
 import pytest
 
 from harness import senders, status
-from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
+from harness.clicks import ALICE, BOB, BROWSER, RAN, RENEWED, RENEWING, REPLAYED, VISITOR, make_form, post, send
 from harness.client import request
-from harness.hooks import ENGINES, OPTIONS, OTHER_SENDER, start_application, start_receiver
+from harness.hooks import ENGINES, OPTIONS, OTHER_SENDER, SESSIONS_IN_NGINX, SESSIONS_IN_NODE, VERIFIES, start_application, start_receiver
 from harness.outcomes import describe
 from harness.redis import redis
 from harness.wait import wait_until
@@ -28,7 +29,7 @@ def node(engine, tally, uri):
 
 @pytest.fixture
 def gateway(guarded, uri):
-    return lambda directives: guarded(directives + "proxy_http_version 1.1;", http=f"idempotency_store keys {uri};", workers=1)
+    return lambda directives: guarded(directives + "proxy_http_version 1.1;", SESSIONS_IN_NGINX, http=f"idempotency_store keys {uri};", workers=1)
 
 
 @pytest.fixture
@@ -81,13 +82,14 @@ def test_node_finds_a_shopify_delivery_that_was_recorded_by_its_events_id(node, 
     assert [send(host, X_Shopify_Event_Id="e", X_Shopify_Webhook_Id="w") for host in hosts] == [RAN, REPLAYED]
 
 
-@pytest.mark.parametrize("scope", ["", "idempotency_scope $host;", 'idempotency_scope "shop $cookie_sessionid";', "idempotency_scope $http_x_user verified;"])
-def test_a_gateway_and_node_find_each_others_clicks_and_cookies(node, gateway, scope):
-    hosts = [node({"contract": "double-submit", "trust": "unverified", **OPTIONS[scope]}), gateway("idempotency_contract double-submit;" + scope)]
-    for number, (first, second) in enumerate((hosts, hosts[::-1])):
-        for body in b"n=%d" % number, b"idempotency_key=%d" % number:
-            answers = [post(host, RENEWING, body, cookie, X_User="7") for host, cookie in ((first, ALICE), (second, ALICE), (second, RENEWED))]
-            assert [(describe(each), len(each.all("Set-Cookie"))) for each in answers] == [(RAN, 1), (REPLAYED, 1), (REPLAYED, 0)], body
+def test_a_gateway_and_node_find_each_others_clicks_and_cookies(node, gateway):
+    """Only a gateway compares its own cookie, so the clicks have none."""
+    hosts = [node({"contract": "double-submit", "scope": SESSIONS_IN_NODE}), gateway("idempotency_contract double-submit;" + VERIFIES)]
+    user, guest = "sessionid=alice-0123456789abcdef", "sessionid=0123456789abcdef"
+    for number, order in enumerate((hosts, hosts[::-1])):
+        for body, cookie in (b"n=%d" % number, user), (make_form(str(uuid.uuid4())), user), (make_form(str(uuid.uuid4())), guest):
+            answers = [post(host, RENEWING, body, cookie, **BROWSER) for host in order]
+            assert [(describe(each), len(each.all("Set-Cookie"))) for each in answers] == [(RAN, 1), (REPLAYED, 1)], body
 
 
 def test_a_gateway_and_node_find_each_others_keys_of_the_draft(node, gateway):
@@ -125,9 +127,10 @@ def test_what_a_contract_ignores_by_itself_changes_no_form(node, gateway):
 
 
 def test_two_clicks_may_differ_in_an_ignored_field(node, gateway):
-    hosts = [node({"contract": "double-submit", "fingerprintBody": "json", "ignore": ["/sign"]}), gateway("idempotency_contract double-submit;" + WITHOUT_SIGN)]
+    hosts = [node({"contract": "double-submit", "scope": SESSIONS_IN_NODE, "fingerprintBody": "json", "ignore": ["/sign"]}),
+             gateway("idempotency_contract double-submit;" + VERIFIES + WITHOUT_SIGN)]
     for number, order in enumerate((hosts, hosts[::-1])):
-        assert [send(host, body=b"n=%d&sign=%d" % (number, click)) for click, host in enumerate(order)] == [RAN, REPLAYED]
+        assert [send(host, body=b"n=%d&sign=%d" % (number, click), cookie=RENEWED) for click, host in enumerate(order)] == [RAN, REPLAYED]
 
 
 def test_both_ignore_a_member_in_every_element_of_a_batch(node, gateway):
@@ -209,17 +212,16 @@ def test_a_forms_key_is_found_before_a_large_file(shop):
     assert [send(host, body=body, Content_Type="multipart/form-data; boundary=b") for body in bodies] == [RAN, REPLAYED, "422 key-reused"]
 
 
-def test_a_known_users_other_session_gets_no_cookies_and_guests_stay_apart(node):
+def test_a_name_that_is_not_the_logged_in_users_verifies_nobody(node):
     host = node({"contract": "double-submit"}, shared={"scope": "(req) => (req.user = { id: /alice/.exec(req.headers.cookie)?.[0] }).id ?? 'guest'"})
-    answers = [post(host, RENEWING, cookie=cookie) for cookie in (ALICE, "sessionid=alice-on-her-phone", BOB, BOB + "2", BOB)]
-    assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 0), (False, 1), (False, 1), (True, 1)]
+    answers = [post(host, RENEWING, cookie=cookie) for cookie in (ALICE, RENEWED, BOB, BOB)]
+    assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 0), (False, 1), (False, 1)]
     assert host.warnings() == set()
 
 
-@pytest.mark.parametrize("scope", ["{ verified: 'acme' }", "req.get('X-Account-Id')"])
-def test_two_users_of_one_tenant_share_no_response(node, key, scope):
-    host = node({"contract": "double-submit"}, shared={"scope": f"(req) => (req.user = {{ id: req.headers.cookie.at(-1) }}, {scope})"})
-    assert [send(host, cookie=f"idem_visitor={'1' * 15}; who=0123456789abcdef{user}", X_Account_Id=key) for user in "122"] == [RAN, RAN, REPLAYED]
+def test_two_users_of_one_verified_tenant_share_no_response(node):
+    host = node({"contract": "double-submit"}, shared={"scope": "() => ({ verified: 'acme' })"})
+    assert [send(host, cookie=f"{VISITOR}; who=0123456789abcdef{user}") for user in "122"] == [RAN, RAN, REPLAYED]
 
 
 def join_cookies(answer):
@@ -230,7 +232,7 @@ def join_cookies(answer):
 @pytest.mark.parametrize("session, query", [("cookie-session", ""), ("express-session", ""), ("express-session", "&regenerate")])
 def test_each_click_leaves_the_session_of_the_first(node, tally, session, query, returns, coding):
     """Each request changes its session, and the store of express-session is slow."""
-    host = node({"contract": "double-submit"}, session=session, returns=returns)
+    host = node({"contract": "double-submit", "scope": "() => ({ verified: 'alice' })"}, session=session, returns=returns)
 
     def click(cookie):
         answer = post(host, "/a?gate=1&text=done" + query, cookie=cookie, Accept_Encoding=coding)
@@ -238,11 +240,12 @@ def test_each_click_leaves_the_session_of_the_first(node, tally, session, query,
         assert post(host, "/orders", None, join_cookies(answer), method="GET").body == b"1"
         return answer
 
-    cookies = join_cookies(request(host, "/orders", method="GET", body=None))  # Idem's own comes last
+    cookies = join_cookies(request(host, "/orders", method="GET", body=None))
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         clicks = pool.map(click, [cookies] * 2)
         wait_until(lambda: json.loads(status.get(host).body)["requestsInFlight"] == 2, what="both clicks")
         tally.open("1")
         first, second = clicks
     assert join_cookies(first) == join_cookies(second)
-    assert click(f"{join_cookies(first)}; {cookies.rpartition('; ')[2]}").replayed and tally.count() == 1 and host.warnings() == set()
+    assert post(host, "/a?gate=1&text=done" + query, cookie=join_cookies(first), Accept_Encoding=coding).replayed
+    assert tally.count() == 1 and host.warnings() == set()

@@ -1,4 +1,4 @@
-"""Two requests without a key both run if they differ in a field or a cookie that matters."""
+"""Two requests without a key both run if they differ in a field that matters."""
 import functools
 import gzip
 import uuid
@@ -6,12 +6,11 @@ import uuid
 import pytest
 
 from harness.clicks import ALICE, BOB, RAN, REPLAYED, send
-from harness.hooks import also_in_node, start_shop
+from harness.hooks import start_shop
 from harness.manual import find_recipe
 from harness.recipes import serve_lines
 
 ONLY = "idempotency_fingerprint_body json only=/amount;"
-SIGNED_IN = f"{ALICE}; idem_visitor={'1' * 15}"
 PART = b'--b\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'
 TRANSFERS = {
     "application/x-www-form-urlencoded": b"amount=10&to=%s",
@@ -21,13 +20,8 @@ TRANSFERS = {
 
 
 @pytest.fixture
-def engine():
-    """None stands for a gateway, unless a story is also_in_node."""
-
-
-@pytest.fixture
-def shop(guarded, tally, engine):
-    return functools.partial(start_shop, guarded, tally, engine)
+def shop(guarded, tally):
+    return functools.partial(start_shop, guarded, tally, None)
 
 
 def transfer(gateway, target="/a", kind="application/x-www-form-urlencoded", key=None):
@@ -82,23 +76,6 @@ def test_a_path_of_idem_serve_can_have_its_own_only(serve):
     only = "fingerprint_body=json only=/amount"
     gateway = serve("--contract", "/a double-submit", "--contract", "/own double-submit", "--set", only, "--set", f"/own {only}").ready()
     assert [transfer(gateway), transfer(gateway, "/own")] == [[RAN, RAN, REPLAYED], [RAN, REPLAYED, REPLAYED]]
-
-
-@also_in_node
-def test_a_cookie_that_selects_a_workspace_is_no_scripts(shop):
-    gateway = shop()
-    for name in "workspace", "current_org", "projectId", "team", "company", "store", "basket", "currency":
-        assert [send(gateway, cookie=f"{SIGNED_IN}; {name}={value}") for value in "122"] == [RAN, RAN, REPLAYED], name
-    for name in "AMCV_1%40AdobeOrg", "_shopify_sa_t":
-        assert [send(gateway, cookie=f"{SIGNED_IN}; team={name}; {name}={value}") for value in "12"] == [RAN, REPLAYED], name
-
-
-@pytest.mark.parametrize("lines", ["route POST /a contract=double-submit window=11s\n", find_recipe("text", "form-cookie")],
-                         ids=["window", "fingerprint"])
-def test_a_route_can_compare_a_cookie_of_any_name(serve, tmp_path, key, lines):
-    gateway = serve_lines(serve, tmp_path, lines)
-    assert [send(gateway, cookie=f"{SIGNED_IN}; board={board}") for board in "122"] == [RAN, RAN, REPLAYED]
-    assert [send(gateway, key=key, method=method) for method in ("POST", "DELETE")] == [RAN, "422 key-reused"]
 
 
 def test_a_form_with_a_new_csrf_token_is_replayed_only_to_its_caller(serve, tmp_path):

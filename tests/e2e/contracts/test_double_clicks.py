@@ -1,60 +1,75 @@
-"""Real double clicks in Chromium, whose two requests reach two gateways, or an application with the Node package."""
-import json
-import pathlib
+"""Real double clicks in Chromium, on a checkout in Django behind the manual's lines."""
+import contextlib
+import hashlib
+import os
 import sys
+import types
 
 import pytest
 
-from harness.hooks import RECIPES
-from harness.node import find_modules
+from harness.apps import APPS
+from harness.manual import find_recipe
 from harness.ports import free_port
-from harness.status import get, store
+from harness.status import store
 from harness.tools import Server
 from harness.wait import wait_until
 
-pytestmark = [pytest.mark.extra, pytest.mark.disk_only]
-APPS = pathlib.Path(__file__).parents[1] / "apps"
-COMMANDS = {"django": [sys.executable, f"{APPS}/cart_django.py"], "express": ["node", f"{APPS}/cart_express.js"]}
+pytestmark = [pytest.mark.extra, pytest.mark.as_written, pytest.mark.memory_only("the gateway has its own store")]
+
+ONE_LINE = "route POST /orders contract=double-submit\n"
+WHOAMI = find_recipe("text", "signed-in-clicks")
 BUTTON = 25, 18
+# Like Google Analytics, it changes its cookie at each click.
+ANALYTICS = "addEventListener('click', () => document.cookie = `_ga_X1Y2Z3=GS1.1.1700000000.1.1.${performance.now()}.0.0.0`)"
 
 
-def start_gateways(nginx, port, tmp_path):
-    """Returns the port of a balancer, whose two gateways take orders in turn."""
-    proxy = "proxy_http_version 1.1; proxy_set_header Host $http_host;"
-    gateways = [nginx(f"""{proxy} location /idem/ {{ idempotency_status; }}
-        location / {{ idempotency keys; idempotency_contract double-submit; proxy_pass http://127.0.0.1:{port}; }}""",
-                      http=f"idempotency_store keys lmdb:{tmp_path}/shared?size=8m;") for _ in range(2)]
-    servers = "".join(f"server 127.0.0.1:{gateway.port};" for gateway in gateways)
-    balancer = nginx(f"{proxy} location / {{ proxy_pass http://127.0.0.1:{port}; }} location /orders {{ proxy_pass http://gateways; }}",
-                     http=f"upstream gateways {{ zone gateways 64k; {servers} }}")
-    return balancer.port, lambda: store(gateways[1])["waiting"] == 1
+@pytest.fixture
+def open_cart(serve, browser, tally, tmp_path):
+    """Starts the shop and adds an item, as a customer does before a checkout. Returns the address of the status page."""
+    def start(session, lines):
+        port, status = free_port(), types.SimpleNamespace(port=free_port())
+        environment = {**os.environ, "PORT": str(port), "TALLY": f"http://127.0.0.1:{tally.port}", "SESSION": session}
+        servers.callback(Server([sys.executable, f"{APPS}/cart_django.py"], port, env=environment).stop)
+        (tmp_path / "idem.conf").write_text(f"status 127.0.0.1:{status.port}\n{lines}")
+        gateway = serve("--config", str(tmp_path / "idem.conf"), upstream=f"http://127.0.0.1:{port}", scope=None).ready()
+        browser.open(f"http://127.0.0.1:{gateway.port}/item")
+        browser.click("button")
+        browser.wait("location.pathname === '/cart' && document.readyState === 'complete'")
+        return status
+
+    with contextlib.ExitStack() as servers:
+        yield start
 
 
-@pytest.fixture(params=[*COMMANDS, "cookie-session", "express-session"])
-def shop(request, nginx, tally, tmp_path):
-    """Returns its port, and a function that tells whether the second click waits."""
-    port = free_port()
-    environment = {**find_modules(), "PORT": str(port), "TALLY": f"http://127.0.0.1:{tally.port}"}
-    if request.param in COMMANDS:
-        app = Server(COMMANDS[request.param], port, env=environment)
-        yield start_gateways(nginx, port, tmp_path)
-    else:
-        app = Server(COMMANDS["express"], port, env={**environment, "SESSION": request.param, "IDEM_STORE_URI": "memory:", "RECIPE": RECIPES["double-submit"]})
-        yield port, lambda: json.loads(get(app).body)["requestsInFlight"] == 2
-    app.stop()
-
-
-@pytest.mark.parametrize("query", ["", "idempotency_key=KEY"], ids=["keyless", "with a key"])
-@pytest.mark.parametrize("slow", ["order", "receipt"])
-def test_a_double_click_orders_once_and_shows_the_page_of_a_single_click(shop, browser, tally, key, slow, query):
-    """While the receipt is slow, the browser has already stored the order's cookies, and sends them with the second click."""
-    port, has_waiter = shop
-    tally.open("receipt" if slow == "order" else "order")
-    browser.open(f"http://127.0.0.1:{port}/?{query.replace('KEY', key)}")
+def double_click(browser, tally, status, slow):
+    """Clicks twice while the tally holds the step `slow` of the first click."""
     browser.click_at(*BUTTON, 1)
     wait_until(lambda: tally.count(f"/{slow}") == 1, what="the first click")
     browser.click_at(*BUTTON, 2)
-    wait_until(lambda: has_waiter() or tally.count(f"/{slow}") == 2, what="the second click")
+    wait_until(lambda: store(status)["waiting"] == 1 or tally.count(f"/{slow}") == 2, what="the second click")
     tally.open(slow)
+
+
+@pytest.mark.parametrize("session, lines, slow", [
+    *(pytest.param(session, ONE_LINE, "order", id=f"{session} its session") for session in ("keeps", "renews", "clears", "rewrites")),
+    pytest.param("keeps", ONE_LINE, "receipt", id="keeps its session, and is quick"),
+    pytest.param("renews", WHOAMI, "receipt", id="renews a user's session, and is quick")])
+def test_a_double_click_orders_once_and_shows_the_receipt(open_cart, browser, tally, session, lines, slow):
+    """While the receipt is slow, the browser has already stored the order's cookies, and sends them with the second click."""
+    status = open_cart(session, lines)
+    tally.open("receipt" if slow == "order" else "order")
+    browser.value(ANALYTICS)
+    double_click(browser, tally, status, slow)
     browser.wait("document.querySelector('h1')")
-    assert (browser.text("h1"), tally.count("/order")) == ("Thank you: 0 in the cart", 1)
+    assert (browser.text("h1"), tally.count("/order")) == ("Thank you" * (session != "keeps") + ": 0 in the cart", 1)
+
+
+def test_a_double_click_on_an_export_gives_the_file_of_one_execution(open_cart, browser, tally, tmp_path):
+    status, file = open_cart("keeps", ONE_LINE.replace("/orders", "/exports")), tmp_path / "export.bin"
+    browser.ask("Page.setDownloadBehavior", behavior="allow", downloadPath=str(tmp_path))
+    browser.value("document.forms[0].action = '/exports'")
+    double_click(browser, tally, status, "export")
+    wait_until(file.exists, what="the download")
+    assert tally.count() == 1
+    # The body of the tally's first execution.
+    assert file.read_bytes() == ((hashlib.sha256(b"1").digest() + bytes(range(256))) * 8000)[:2 << 20]

@@ -1,7 +1,7 @@
 """An operator's purge or copy leaves double submits guarded."""
 import pytest
 
-from harness.clicks import RAN, RENEWED, RENEWING, REPLAYED, send
+from harness.clicks import RAN, RENEWING, REPLAYED, post, send
 from harness.idem import idem, uri
 
 pytestmark = pytest.mark.disk_only
@@ -13,15 +13,8 @@ def test_a_purge_of_orphans_between_two_clicks_changes_nothing(guarded, key, wit
     gateway, key = guarded(FORMS), key if with_key else None
     assert send(gateway, RENEWING, key=key) == RAN
     assert idem("purge", "--orphans", uri(gateway)) == "0 pins removed\n"
-    assert [send(gateway, RENEWING, key=key), send(gateway, RENEWING, key=key, cookie=RENEWED)] == [REPLAYED] * 2
-
-
-def test_a_purge_of_orphans_swallows_no_edit_of_a_session_in_a_cookie(guarded):
-    gateway = guarded(FORMS)
-    edits = [(f"/a?h=Set-Cookie:session=quantity-{new}-and-notice", b"n=%d" % new, f"session=quantity-{3 - new}") for new in (1, 2)]
-    assert [send(gateway, *edit) for edit in edits] == [RAN] * 2
-    idem("purge", "--orphans", uri(gateway))
-    assert send(gateway, *edits[0]) == RAN
+    second = post(gateway, RENEWING, key=key)
+    assert second.replayed and len(second.all("Set-Cookie")) == 1
 
 
 def test_a_visitor_who_posts_between_two_copies_is_guarded_by_the_new_store(guarded, tmp_path):

@@ -1,137 +1,171 @@
-"""A response that changes the session leads only its own second click back to it, because the new cookies may be another person's."""
-import functools
+"""Stories in which a guard against double clicks could give one person another's response, or lose a request.
+
+Each runs with default settings, against the manual's lines for the gateway and against each package.
+"""
+import types
+import uuid
 
 import pytest
 
-from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
-from harness.hooks import also_in_node, start_shop
+from harness.clicks import RAN, REPLAYED, VISITOR, Person, answer_whoami, make_form, send
+from harness.languages import LANGUAGES, find_language
+from harness.manual import find_recipe
+from harness.served import Served
+from harness.tally import Tally
 from harness.wait import wait_until
 
-GUEST = "sessionid=guest-0123456789abcdef"
-CLEARS = "h=Set-Cookie:sessionid=%3BMax-Age=0"
-REDIRECTS = "status=302&h=Location:/next"
-# Its work takes a moment, because an earlier edit within the same tick of the store's clock would count as a later one.
-ORDER = "/a?sleep=0.05"
-EACH_EDITS = pytest.mark.parametrize("edits", ["", "idempotency_edits off;"], ids=["edits", "no edits"])
+pytestmark = [pytest.mark.as_written, pytest.mark.memory_only("the rules do not depend on the store")]
+
+LINES = {"gateway": "route POST /a contract=double-submit\n", "whoami": find_recipe("text", "signed-in-clicks").replace("/orders", "/a")}
+# How each package's application takes the value of Authorization as a verified user.
+PACKAGES = {
+    "express5": {"options": {"scope": "(req) => req.user.id && { verified: req.user.id }"},
+                 "routes": dict.fromkeys(("/a", "/b"), {"contract": "double-submit"})},
+    "flask": {"caller": "user", "options": {"contract": "double-submit"}},
+    "go": {"caller": "user", "options": {"contract": "double-submit"}},
+}
+ORDER, OTHER_PATH = "/a?status=200", "/b?status=200"
+NEW_SESSION = f"{ORDER}&h=Set-Cookie:sessionid=has-ordered-0123456789"
 
 
-@pytest.fixture
-def engine():
-    """None stands for a gateway, unless a story is also_in_node."""
+@pytest.fixture(scope="module", params=[*LINES, *(pytest.param(form, marks=pytest.mark.extra) for form in PACKAGES)])
+def site(request, tmp_path_factory):
+    """The gateway guards only /a. A package also guards /b, because it cannot see other writes."""
+    name, directory = request.param, tmp_path_factory.mktemp("people")
+    if name in PACKAGES:
+        host = LANGUAGES[find_language(name)].application(directory, name, "memory:", **PACKAGES[name])
+        request.addfinalizer(host.start().stop)
+    else:
+        tally = Tally()
+        request.addfinalizer(tally.close)
+        answer_whoami(tally)
+        (directory / "idem.conf").write_text(LINES[name])
+        host = Served(directory, "--config", str(directory / "idem.conf"), upstream=f"http://127.0.0.1:{tally.port}", scope=None)
+        request.addfinalizer(host.end)
+        host.ready()
+    return types.SimpleNamespace(port=host.port, verifies_users=name != "gateway", knows_browsers=name in LINES)
 
 
-@pytest.fixture
-def shop(guarded, tally, engine):
-    return functools.partial(start_shop, guarded, tally, engine)
+def sign_in(site):
+    """Returns a user whom each of the sites guards: as a verified user, or else as a browser."""
+    return Person(site, Authorization=f"user-{uuid.uuid4().hex}").fill_cart()
 
 
-@pytest.mark.each_store
-@EACH_EDITS
-@also_in_node
-def test_users_of_one_app_key_are_kept_apart_by_their_first_sessions(shop, edits):
-    gateway = shop(edits)
-    assert [send(gateway, f"/a?h=Set-Cookie:{user}", cookie=None, X_Api_Key="app") for user in (ALICE, BOB)] == [RAN, RAN]
-    assert [send(gateway, ORDER, cookie=user, X_Api_Key="app") for user in (ALICE, BOB, BOB)] == [RAN, RAN, REPLAYED]
+# ---- who is guarded ----
+
+def test_a_users_double_click_runs_once(site):
+    ann = sign_in(site)
+    first, second = ann.post(ORDER), ann.post(ORDER)
+    assert (first.status, first.replayed, second.replayed, second.body) == (200, False, True, first.body)
 
 
-@pytest.mark.parametrize("before, users", [(None, ["uid=1001", "uid=1002"]), ("sid=guest", [f"sid={name * 20}" for name in "ab"])],
-                         ids=["a short cookie", "an id in place of a placeholder"])
-def test_any_first_cookie_keeps_the_users_of_one_app_key_apart(shop, before, users):
-    gateway = shop()
-    assert [send(gateway, f"/a?h=Set-Cookie:{user}", cookie=before, X_Api_Key="app") for user in users] == [RAN, RAN]
-    assert [send(gateway, cookie=user, X_Api_Key="app") for user in users] == [RAN, RAN]
+def test_only_the_gateway_guards_a_guest_without_a_key(site):
+    guest = Person(site).fill_cart()
+    assert [guest.send(ORDER) for _ in range(2)] == [RAN, REPLAYED if site.knows_browsers else RAN]
+    assert ("idem_visitor" in guest.cookies) == site.knows_browsers
 
 
-def test_a_logout_that_removes_a_short_cookie_leaves_no_response_to_the_next_person(shop):
-    gateway, csrf = shop("idempotency_edits off;"), f"csrftoken={'a' * 32}"
-    assert [send(gateway, target, cookie=f"{csrf}; user=alice") for target in ("/a", "/a?h=Set-Cookie:user=")] == [RAN, RAN]
-    assert send(gateway, cookie=csrf) == RAN
+def test_a_package_does_not_trust_a_gateways_cookie(site):
+    cookie = f"sessionid={uuid.uuid4().hex}; {VISITOR}"
+    assert [send(site, ORDER, cookie=cookie) for _ in range(2)] == [RAN, REPLAYED if site.knows_browsers else RAN]
 
 
-def test_a_request_that_sets_a_cookie_again_is_an_edit_of_what_was_sent_with_that_cookie(shop):
-    """Another path removes the cart's cookie between the rounds."""
-    gateway, cart = shop(), f"cart_token={'c' * 20}"
-    steps = [(f"/a?h=Set-Cookie:{cart}", ALICE), ("/a", f"{ALICE}; {cart}")] * 2
-    assert [send(gateway, target, cookie=cookie) for target, cookie in steps] == [RAN] * 4
+def test_an_sdk_is_guarded_only_if_its_token_is_verified(site, key):
+    assert [send(site, ORDER, cookie=None, Authorization=key) for _ in range(2)] == [RAN, REPLAYED if site.verifies_users else RAN]
 
 
-def test_an_equal_request_with_the_new_session_is_no_edit_of_the_earlier_ones(shop):
-    gateway = shop()
-    assert send(gateway, f"/a?{REDIRECTS}&h=Set-Cookie:{GUEST}") == "302"
-    assert [send(gateway, ORDER, cookie=cookie) for cookie in (ALICE, GUEST, ALICE, GUEST)] == [RAN, RAN, REPLAYED, REPLAYED]
+def test_a_guests_form_with_a_key_runs_once(site, key):
+    guest = Person(site)
+    assert [guest.send(ORDER, make_form(key)) for _ in range(2)] == [RAN, REPLAYED]
 
 
-def test_a_neighbours_flash_cookie_is_no_edit(shop):
-    gateway, target = shop(), f"/a?{REDIRECTS}&h=Set-Cookie:messages=thanks"
-    clicks = [(b"n=1", ALICE), (b"n=2", BOB), (b"n=1", ALICE)]
-    assert [send(gateway, target, body, cookie) for body, cookie in clicks] == ["302", "302", "302 replayed"]
+# ---- nobody gets another's response ----
+
+def test_two_guests_in_one_office_have_equal_carts_after_a_restart_of_their_browsers(site):
+    guests = [Person(site, {"session": "a-cart-with-one-book"}).fill_cart() for _ in range(2)]
+    for guest in guests:
+        guest.cookies.pop("idem_visitor", None)
+    assert [guest.send(NEW_SESSION) for guest in guests] == [RAN, RAN]
 
 
-def test_a_second_click_gets_no_later_response_of_a_user_without_a_session(shop):
-    gateway, target = shop("idempotency_window 1m;"), f"/a?h=Set-Cookie:{ALICE}"
-    first = post(gateway, target, cookie=None, X_Api_Key="app")
-    assert send(gateway, "/a?edit", cookie=None, X_Api_Key="app") == RAN
-    other = post(gateway, target.replace("alice", "bob"), cookie=None, X_Api_Key="app")
-    assert other.body != first.body
-    assert send(gateway, target.replace("alice", "bob"), cookie=ALICE, X_Api_Key="app") == RAN
+def test_two_guests_in_one_office_have_just_filled_equal_carts(site):
+    guests = [Person(site, {"session": "a-cart-with-one-book"}).fill_cart() for _ in range(2)]
+    assert [guest.send(NEW_SESSION) for guest in guests] == [RAN, RAN]
 
 
-@pytest.mark.each_store
-@also_in_node
-def test_a_key_whose_response_clears_the_session_replays_only_to_that_browser(shop, key):
-    gateway = shop()
-    senders = [(ALICE, "own"), (None, "own"), (None, "stranger"), (ALICE, "own")]
-    assert [send(gateway, f"/a?{CLEARS}", cookie=cookie, key=key, User_Agent=agent) for cookie, agent in senders] == [
-        RAN, REPLAYED, "409 caller-changed", REPLAYED]
+def test_two_phones_share_an_apps_key_and_an_address(site, key):
+    assert [send(site, NEW_SESSION, cookie=None, X_Api_Key=key, User_Agent="Shop/2.1 (iPhone)") for _ in range(2)] == [RAN, RAN]
 
 
-def test_a_key_whose_response_clears_the_session_replays_only_during_the_window(shop, key, tally):
-    gateway = shop("idempotency_window 2s;")
-    assert send(gateway, f"/a?{CLEARS}", key=key) == RAN
-    wait_until(lambda: send(gateway, f"/a?{CLEARS}", cookie=None, key=key) == "409 caller-changed", what="the end of the window")
-    assert tally.count("/a") == 1
+def test_two_json_logins_start_from_equal_guest_sessions(site):
+    people = {name: Person(site, {"session": "an-empty-guest-session"}) for name in ("ann", "bob")}
+    for name, person in people.items():
+        login = f"{ORDER}&h=Set-Cookie:session=the-session-of-{name}"
+        assert person.send(login, b'{"name": "%s"}' % name.encode(), Content_Type="application/json") == RAN
+    assert [person.send(ORDER) for person in people.values()] == [RAN, RAN]
 
 
-def test_two_keys_of_one_browser_each_find_their_own_response(shop):
-    gateway, keys = shop(), {"6ac50b84-b7cf-4c53-ac49-cac9a01a84ed": ALICE, "0f3c8a52-91de-4b67-8c20-5e7d4a9b1f36": BOB}
-    firsts = [post(gateway, f"/a?{CLEARS}", cookie=cookie, key=key).body for key, cookie in keys.items()]
-    assert [post(gateway, f"/a?{CLEARS}", cookie=None, key=key).body for key in keys] == firsts and len(set(firsts)) == 2
+def test_bob_orders_the_same_after_a_logout_that_keeps_the_cookie(site):
+    browser = Person(site).fill_cart()
+    assert browser.send(ORDER) == RAN
+    browser.post("/logout")
+    assert browser.send(ORDER) == RAN
 
 
-@pytest.mark.parametrize("script, left", [(CLEARS, None), (f"{REDIRECTS}&h=Set-Cookie:{GUEST}", GUEST)], ids=["signs out", "leads to the login"])
-@also_in_node
-def test_the_next_person_in_a_browser_gets_no_earlier_response(shop, script, left):
-    gateway, csrf = shop("idempotency_edits off;"), f"csrftoken={'a' * 32}"
-    assert send(gateway, cookie=f"{csrf}; {ALICE}") == RAN
-    assert not post(gateway, f"/a?{script}", cookie=f"{csrf}; {ALICE}").replayed
-    assert send(gateway, cookie=f"{csrf}; {left}" if left else csrf) == RAN
+@pytest.mark.slow
+def test_bob_resends_anns_form_after_a_logout_that_keeps_the_cookie(site, key):
+    """test_known_clicks.py shows what happens within the window."""
+    browser = Person(site).fill_cart()
+    assert browser.send(ORDER, make_form(key)) == RAN
+    browser.post("/logout")
+    answer = wait_until(lambda: (answer := browser.send(ORDER, make_form(key))) != REPLAYED and answer, 20, "the end of the window")
+    assert answer == "409 response-not-kept"
 
 
-@EACH_EDITS
-@also_in_node
-def test_the_holder_of_a_cookie_from_before_a_redirect_gets_no_later_response(shop, edits):
-    """The login has kept the guest's session, and Bob orders with it."""
-    gateway = shop(edits)
-    assert send(gateway, f"/a?{REDIRECTS}&h=Set-Cookie:{GUEST}") == "302"
-    assert [send(gateway, cookie=cookie) for cookie in (GUEST, ALICE)] == [RAN, RAN]
+@pytest.mark.parametrize("leftover", [{"sessionid": "0123456789abcdef"}, {}], ids=["the cookie stays", "it has expired too"])
+def test_a_form_that_is_resent_after_the_login_has_expired_is_refused(site, key, leftover):
+    assert sign_in(site).send(ORDER, make_form(key)) == RAN
+    assert Person(site, leftover).send(ORDER, make_form(key)) == "409 caller-changed"
 
 
-@pytest.mark.parametrize("script, before, after", [
-    pytest.param(f"{REDIRECTS}&h=Set-Cookie:{RENEWED}", ALICE, RENEWED, id="login"),
-    pytest.param(f"h=Set-Cookie:{ALICE}", None, ALICE, id="first session"),
-    pytest.param(CLEARS, ALICE, None, id="logout")])
-@pytest.mark.parametrize("scope", ["", "idempotency_edits off;", "idempotency_scope $http_x_user;"])
-@also_in_node
-def test_a_double_click_that_changes_the_person_runs_once_and_so_does_the_next(shop, tally, scope, script, before, after):
-    click = functools.partial(post, shop(scope), X_Api_Key="app", X_User="app")
-    assert [click(f"/a?{script}", cookie=cookie).replayed for cookie in (before, after, before, after)] == [False, True, True, True]
-    assert [click(ORDER, cookie=after).replayed for _ in range(2)] == [False, True]
-    assert tally.count("/a") == 2
+def test_a_cached_page_gives_all_guests_with_a_session_one_key(site, key):
+    assert [Person(site).send(NEW_SESSION, make_form(key)) for _ in range(2)] == [RAN, "409 caller-changed"]
 
 
-@pytest.mark.parametrize("edit", [{"body": b"n=2"}, {"method": "DELETE"}, {"key": "k"}], ids=["post", "delete", "key"])
-@pytest.mark.parametrize("cookie", [ALICE, RENEWED], ids=["the session returns", "it stays"])
-@also_in_node
-def test_an_edit_with_the_new_session_makes_the_first_request_new(shop, edit, cookie):
-    gateway, target = shop(), f"{RENEWING}&{REDIRECTS}"
-    assert [send(gateway, target), send(gateway, cookie=RENEWED, **edit), send(gateway, target, cookie=cookie)] == ["302", RAN, "302"]
+@pytest.mark.parametrize("other", [{"X_Forwarded_For": "192.0.2.1"}, {"User_Agent": "Mozilla/5.0 (iPhone)"}], ids=["address", "browser"])
+def test_a_cached_page_gives_all_guests_without_cookies_one_key(site, key, other):
+    assert Person(site, {}).send(NEW_SESSION, make_form(key)) == RAN
+    stranger = Person(site, {}, **other)
+    assert (stranger.send(NEW_SESSION, make_form(key)), stranger.cookies) == ("409 response-not-kept", {})
+
+
+# ---- no request is lost ----
+
+@pytest.mark.parametrize("name", ["Sudo", "Referer", "X_Merge_Request_Id", "X_Forwarded_User"])
+def test_an_admin_sends_one_body_for_two_users(site, name):
+    admin = sign_in(site)
+    assert [admin.send(ORDER, **{name: user}) for user in ("bob", "carol", "carol")] == [RAN, RAN, REPLAYED]
+
+
+def test_add_then_remove_on_another_path_then_add(site):
+    ann = sign_in(site)
+    assert [ann.send(target) for target in (ORDER, OTHER_PATH, ORDER, ORDER)] == [RAN, RAN, RAN, REPLAYED]
+
+
+def test_a_till_scans_and_pays_twice(site):
+    till = sign_in(site)
+    assert [till.send(target) for target in (OTHER_PATH, ORDER) * 2] == [RAN] * 4
+
+
+@pytest.mark.parametrize("library", [{"HX_Request": "true"}, {"X_Up_Version": "3.14.3"}, {"X_Requested_With": "XMLHttpRequest"}],
+                         ids=["htmx", "Unpoly", "jQuery"])
+def test_a_form_that_stays_on_its_page_reuses_its_hidden_key(site, key, library):
+    ann = sign_in(site)
+    assert [ann.send(ORDER, make_form(key, f"row={row}"), **library) for row in (1, 2, 1, 1)] == [RAN, RAN, RAN, REPLAYED]
+
+
+@pytest.mark.parametrize("check", [{"Precognition": "true"}, {"X_Up_Validate": "email"}], ids=["Precognition", "Unpoly"])
+def test_a_library_checks_the_form_first(site, key, check):
+    ann = sign_in(site)
+    for form in b"n=1", make_form(key):
+        assert [ann.send(ORDER, form, **headers) for headers in (check, check, {}, check, {})] == [RAN] * 4 + [REPLAYED]

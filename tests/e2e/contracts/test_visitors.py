@@ -1,247 +1,173 @@
-"""Two people are never one visitor, and Idem's own cookie only tells them apart."""
+"""The gateway's own cookie: whom it guards, and which responses set it."""
 import functools
 import json
 import re
-import subprocess
 
 import pytest
 
-from harness.clicks import ALICE, BOB, RAN, RENEWED, RENEWING, REPLAYED, post, send
+from harness.clicks import ALICE, BOB, BROWSER, RAN, RENEWING, REPLAYED, VISITOR, Person, post, send
 from harness.client import request
-from harness.gateway import ROOT
-from harness.hooks import also_in_node, start_shop
+from harness.hooks import VERIFIES, start_shop
 from harness.idem import idem
+from harness.recipes import serve_lines
 
-BALANCER = "lb=" + "5f" * 32
-ONE, OTHER = "idem_visitor=" + "1" * 15, "idem_visitor=" + "2" * 15
-WORDPRESS = f"wordpress_logged_in_{'c' * 32}=alice%7C1800000000%7Cabcdef"
-NEW_SESSION = "h=Set-Cookie:sessionid=0123456789abcdef"
-PRIVATE = "h=Cache-Control:private"
-
-
-@pytest.fixture
-def engine():
-    """None stands for a gateway, unless a story is also_in_node."""
+SESSION, BALANCER = "sessionid=0123456789abcdef", "lb=" + "5f" * 32
+NEW_SESSION = f"h=Set-Cookie:{SESSION}"
+JWT = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiI3In0.c2lnbmF0dXJl"
 
 
 @pytest.fixture
-def shop(guarded, tally, engine):
-    return functools.partial(start_shop, guarded, tally, engine)
-
-
-def join(*cookies):
-    return "; ".join(cookies)
+def shop(guarded, tally):
+    """Leaves /cart unguarded, and guards /keyed without the contract."""
+    proxy = f"proxy_pass http://127.0.0.1:{tally.port};"
+    others = f"location /cart {{ {proxy} }} location /keyed {{ idempotency keys; idempotency_scope $cookie_sessionid; {proxy} }}"
+    return lambda settings="", server="": start_shop(guarded, tally, None, settings, server + others)
 
 
 def list_own_cookies(response):
     return [line for line in response.all("Set-Cookie") if line.startswith("idem_visitor=")]
 
 
-def visit(gateway, script, cookie=None, **headers):
-    """Returns the cookies that Idem adds to a page."""
-    return list_own_cookies(post(gateway, f"/page?{script}", None, cookie, method="GET", Content_Type=None, **headers))
+def write(gateway, script="", cookie=SESSION, **more):
+    """Returns the cookies that Idem adds to the response to a browser's unguarded request."""
+    return list_own_cookies(post(gateway, f"/cart?{script}", cookie=cookie, **{**BROWSER, **more}))
 
 
-# Who is one visitor
+# ---- whom it guards ----
 
-
-@pytest.mark.parametrize("cookie", [BALANCER, "NSC_shop=ffffffff0941d3b545525d5f4f58455e", "global-session-cookie=MTAuMC4wLjE6ODA4MA==",
-                                    f"lb_session={'5f' * 16}", f"cookiesession1={'5f' * 16}", ONE, join(ONE, "lang=en"), join(BALANCER, "idem_visitor=undefined")])
-@also_in_node
-def test_two_guests_with_equal_cookies_get_two_sessions(shop, cookie):
-    gateway = shop()
-    assert [send(gateway, RENEWING, cookie=cookie) for _ in range(2)] == [RAN] * 2
-
-
-@also_in_node
-def test_idems_cookie_guards_two_guests_behind_one_balancer_apart(shop):
-    gateway = shop()
-    answers = [post(gateway, f"/a?{NEW_SESSION}", body, join(BALANCER, guest)) for body, guest in
-               [(b"1", ONE), (b"1", OTHER), (b"2", OTHER), (b"1", ONE)]]
-    assert [answer.replayed for answer in answers] == [False, False, False, True]
-    assert answers[3].all("Set-Cookie") == answers[0].all("Set-Cookie") != []
-    assert send(gateway, f"/a?{NEW_SESSION}", b"1", join(BALANCER, ONE, "sessionid=0123456789abcdef")) == REPLAYED
-
-
-@pytest.mark.parametrize("scope, headers", [("", {"Authorization": "Basic staging"}), ("idempotency_scope $http_x_user;", {"X_User": "app"})])
-@also_in_node
-def test_a_balancers_cookie_beside_a_shared_credential_gives_nobody_anothers_session(shop, scope, headers):
+@pytest.mark.parametrize("scope", ["", "idempotency_scope shop;", "idempotency_scope $cookie_sessionid;", "idempotency_scope $http_x_api_key;"])
+def test_no_other_cookie_and_no_credential_proves_that_two_requests_are_one_persons(shop, scope):
     gateway = shop(scope)
-    assert [len(post(gateway, RENEWING, cookie=BALANCER, **headers).all("Set-Cookie")) for _ in range(2)] == [1, 0]
+    for cookie in (None, SESSION, BALANCER, f"auth={'a' * 32}", f"access={JWT}", f"wordpress_logged_in_{'c' * 32}={'a' * 32}",
+                   f"{SESSION}; idem_visitor=undefined"):
+        for credential in {}, {"Authorization": f"Bearer {JWT}"}, {"X_Api_Key": "app"}:
+            assert [send(gateway, cookie=cookie, **credential) for _ in range(2)] == [RAN, RAN], (cookie, credential)
+    assert [send(gateway, X_Api_Key="app") for _ in range(2)] == [RAN, REPLAYED]
 
 
-def test_a_cookie_that_is_the_configured_caller_may_have_any_name(shop):
-    gateway = shop("idempotency_scope $cookie_who;")
-    assert [len(post(gateway, RENEWING, cookie=f"who={'a' * 32}").all("Set-Cookie")) for _ in range(2)] == [1, 1]
-
-
-@also_in_node
-def test_two_guests_with_the_same_simple_key_get_no_common_session(shop):
+def test_each_browser_has_its_own_last_write(shop):
     gateway = shop()
-    guests = [BALANCER, BALANCER, join(BALANCER, ONE), join(BALANCER, ONE), join(BALANCER, OTHER)]
-    assert [len(post(gateway, RENEWING, cookie=guest, key=key).all("Set-Cookie")) for guest, key in zip(guests, "11222")] == [1, 0, 1, 1, 0]
+    assert [send(gateway, body=body, cookie=cookie) for body, cookie in ((b"1", ALICE), (b"1", BOB), (b"2", BOB), (b"1", ALICE))] == [
+        RAN, RAN, RAN, REPLAYED]
 
 
-@pytest.mark.parametrize("cookie", [WORDPRESS, f".AspNetCore.Identity.Application={'a' * 40}", f".ASPXAUTH={'a' * 40}", f"_oauth2_proxy={'a' * 40}",
-                                    f"SESS{'c' * 32}={'a' * 26}", f"PHPSESSID={'a' * 26}", f"connect.sid={'a' * 40}", f"csrftoken={'a' * 32}"])
-def test_a_well_known_session_is_guarded_without_idems_cookie(shop, cookie):
+def test_one_value_of_the_cookie_never_makes_two_people_one(shop):
     gateway = shop()
-    first, second = (post(gateway, RENEWING, cookie=cookie) for _ in range(2))
-    assert second.replayed and second.all("Set-Cookie") == first.all("Set-Cookie") != []
+    pairs = [[{"cookie": f"{VISITOR}; {name}={value * 32}"} for value in "12"] for name in ("sessionid", "csrftoken", "who", "board")]
+    pairs += [[{name: value} for value in ("192.0.2.1", "192.0.2.2")] for name in ("Authorization", "User_Agent", "X_Forwarded_For")]
+    for one, other in pairs:
+        assert [send(gateway, **headers) for headers in (one, other, other)] == [RAN, RAN, REPLAYED], other
 
 
-@pytest.mark.parametrize("session", [ALICE, WORDPRESS])
-@also_in_node
-def test_a_scripts_cookie_may_change_between_two_clicks(shop, session):
+def test_a_form_with_a_key_does_not_depend_on_the_cookie(shop):
     gateway = shop()
-    answers = [post(gateway, RENEWING, cookie=join(session, ONE, f"AMP_5f={click * 40}", *more)) for click, more in
-               [("a", []), ("b", []), ("c", ["clicks=3"])]]
-    assert [(answer.replayed, len(answer.all("Set-Cookie"))) for answer in answers] == [(False, 1), (True, 1), (True, 1)]
+    assert [send(gateway, key="k", cookie=cookie) for cookie in (SESSION, f"{SESSION}; {VISITOR}")] == [RAN, REPLAYED]
 
 
-@also_in_node
-def test_a_click_may_have_a_new_session_and_a_new_scripts_cookie_at_once(shop):
-    gateway = shop()
-    assert [send(gateway, RENEWING, cookie=join(session, ONE, f"AMP_5f={click * 40}")) for session, click in
-            [(ALICE, "a"), (RENEWED, "b")]] == [RAN, REPLAYED]
+# ---- which responses set it ----
 
-
-@also_in_node
-def test_one_value_of_idems_cookie_never_makes_two_people_one(shop):
-    gateway, csrf = shop(), f"csrftoken={'a' * 32}"
-    for number, (one, other) in enumerate([
-            ({"cookie": join(ALICE, ONE)}, {"cookie": join(BOB, ONE)}),
-            ({"cookie": join(f"who={'a' * 32}", ONE)}, {"cookie": join(f"who={'b' * 32}", ONE)}),
-            ({"cookie": join(csrf, WORDPRESS, ONE)}, {"cookie": join(csrf, WORDPRESS.replace("alice", "bob"), ONE)}),
-            ({"cookie": join(csrf, "auth=alice", ONE)}, {"cookie": join(csrf, "auth=bob", ONE)}),
-            *(({"cookie": join(ALICE, ONE), name: "1"}, {"cookie": join(ALICE, ONE), name: "2"})
-              for name in ("Authorization", "User_Agent", "X_Forwarded_For"))]):
-        assert [send(gateway, f"/{number}", **headers) for headers in (one, other, other)] == [RAN, RAN, REPLAYED]
-
-
-@pytest.mark.parametrize("window, second", [("10s", REPLAYED), ("11s", RAN)])
-def test_within_a_long_window_every_cookie_counts(shop, window, second):
-    gateway = shop(f"idempotency_window {window};")
-    assert [send(gateway, cookie=join(ALICE, ONE, f"who={user * 32}")) for user in "ab"] == [RAN, second]
-
-
-@pytest.mark.parametrize("scope", ["", "idempotency_scope $cookie_sessionid;"])
-@also_in_node
-def test_a_form_with_a_key_and_a_configured_caller_ignore_idems_cookie(shop, scope):
-    gateway = shop(scope)
-    assert [send(gateway, key="k", cookie=cookie) for cookie in (ALICE, join(ALICE, ONE))] == [RAN, REPLAYED]
-    assert [send(gateway, cookie=cookie) for cookie in (ALICE, join(ALICE, ONE))] == [RAN, REPLAYED if scope else RAN]
-
-
-# Who gets the cookie
-
-
-@also_in_node
 def test_the_cookie_is_random_and_leaves_the_other_headers_alone(shop):
     gateway = shop()
-    page = request(gateway, f"/page?{NEW_SESSION}&{PRIVATE}", method="GET", body=None)
-    assert page.all("Cache-Control") == ["private"] and page.all("Set-Cookie")[0] == "sessionid=0123456789abcdef"
-    cookies = [*list_own_cookies(page), *visit(gateway, NEW_SESSION)]
-    assert len(set(cookies)) == 2
+    answer = post(gateway, f"/cart?{NEW_SESSION}&h=Cache-Control:private", cookie=None, **BROWSER)
+    assert answer.all("Cache-Control") == ["private"] and answer.all("Set-Cookie")[:-1] == [SESSION]
+    cookies = [*list_own_cookies(answer), *write(gateway), *write(gateway, cookie=ALICE)]
+    assert len(set(cookies)) == 3
     assert all(re.fullmatch(r"idem_visitor=[\w-]{15}; Path=/; HttpOnly; SameSite=Lax", cookie) for cookie in cookies)
-    assert visit(gateway, NEW_SESSION, X_Forwarded_Proto="https")[0].endswith("; SameSite=Lax; Secure")
+    assert write(gateway, X_Forwarded_Proto="https")[0].endswith("; SameSite=Lax; Secure")
 
 
-@also_in_node
-def test_only_a_response_that_no_cache_shares_gets_the_cookie(shop):
+def test_only_the_response_to_a_write_gets_the_cookie(shop):
+    gateway, expected = shop(), {"POST": 1, "PUT": 1, "PATCH": 1, "DELETE": 1, "GET": 0, "OPTIONS": 0}
+    for script, cookie in (f"{NEW_SESSION}&h=Cache-Control:private", None), ("", ALICE), ("h=Set-Cookie:sessionid=", ALICE):
+        assert {method: len(write(gateway, script, cookie, method=method)) for method in expected} == expected
+
+
+def test_only_a_browser_with_an_id_gets_its_first_cookie(shop):
     gateway = shop()
     expected = {
-        (NEW_SESSION, None): 1, (f"h=Set-Cookie:{BALANCER}", None): 1, (f"{NEW_SESSION}&status=302&h=Location:/", None): 1,
-        (PRIVATE, BALANCER): 1, (PRIVATE, ALICE): 1, ("h=Cache-Control:max-age=0,%20No-Cache", WORDPRESS): 1, ("h=Cache-Control:no-store", BALANCER): 1,
-        ("", BALANCER): 0, (PRIVATE, None): 0, (PRIVATE, "lang=en"): 0, ("h=Set-Cookie:lang=en", None): 0,
-        ("h=Set-Cookie:sessionid=deleted%3BMax-Age=0", None): 0, (f"{PRIVATE}&nobody=304", BALANCER): 0,
-        ("h=Cache-Control:max-age=60", BALANCER): 0, ("h=Cache-Control:public,no-cache", BALANCER): 0,
-        ("h=Cache-Control:no-cache=Set-Cookie", BALANCER): 0, ("h=Cache-Control:no-cache,s-maxage=60", BALANCER): 0,
-        (f"{PRIVATE}&h=CDN-Cache-Control:max-age=60", BALANCER): 0, (f"{PRIVATE}&h=Surrogate-Control:max-age=60", BALANCER): 0,
-        (NEW_SESSION, ONE): 0, (NEW_SESSION, "idem_visitor=planted"): 0, (f"{NEW_SESSION}&h=Set-Cookie:{ONE}", None): 1}
-    assert {case: len(visit(gateway, *case)) for case in expected} == expected
-    assert visit(gateway, NEW_SESSION, Authorization="one") == visit(gateway, NEW_SESSION, Idempotency_Attempt="1") == []
+        ("", SESSION): 1, ("", BALANCER): 1, (NEW_SESSION, None): 1, (f"{NEW_SESSION}&status=302&h=Location:/", None): 1, ("status=422", SESSION): 1,
+        ("", None): 0, ("", "lang=en; _ga=GA1.1.1234567890.1700000000"): 0, ("h=Set-Cookie:lang=en", None): 0,
+        ("h=Set-Cookie:sessionid=deleted%3BMax-Age=0", SESSION): 0}
+    assert {case: len(write(gateway, *case)) for case in expected} == expected
+    assert write(gateway, NEW_SESSION, Sec_Fetch_Site=None) == [], "a program may read only one Set-Cookie"
+    assert len(write(gateway, Sec_Fetch_Site=None, Upgrade_Insecure_Requests="1")) == 1
+    assert len(write(gateway, cookie=VISITOR, Sec_Fetch_Site=None)) == 1, "whoever has the cookie gets a new value"
 
 
-@also_in_node
-def test_a_program_finds_the_applications_cookies_first_and_last(shop):
+def test_a_response_that_asks_for_caching_gets_no_cookie(shop):
     gateway = shop()
-    for agent in "Java/17", "Mozilla/5.0":
-        for cookies, count in ([ALICE], 1), (["lang=en", ALICE], 1), ([ALICE.ljust(512, "a")], 1), ([ALICE.ljust(513, "a")], 0):
-            target = "/login?" + "&".join(f"h=Set-Cookie:{cookie}" for cookie in cookies)
-            page = post(gateway, target, cookie=None, User_Agent=agent)
-            assert len(list_own_cookies(page)) == count
-            assert page.all("Set-Cookie") == cookies + list_own_cookies(page) + cookies[-1:] * count
-    assert [len(visit(gateway, PRIVATE, ALICE, User_Agent=agent)) for agent in ("Java/17", "Mozilla/5.0")] == [0, 1]
+    expected = {
+        "Cache-Control:private,max-age=60": 1, "Cache-Control:max-age=0,%20No-Cache": 1, "Cache-Control:no-store": 1, "Expires:0": 1,
+        "Expires:Thu,%2019%20Nov%201981%2008:52:00%20GMT": 1,
+        "Cache-Control:max-age=60": 0, "Cache-Control:public,no-cache": 0, "Cache-Control:no-cache,s-maxage=60": 0,
+        "Cache-Control:private&h=CDN-Cache-Control:max-age=60": 0, "Cache-Control:private&h=Surrogate-Control:max-age=60": 0,
+        "Expires:Thu,%2031%20Dec%202037%2023:55:55%20GMT": 0}
+    assert {header: len(write(gateway, f"h={header}", ALICE)) for header in expected} == expected
 
 
-@also_in_node
-def test_a_browser_gets_no_cookie_twice(shop):
+def test_neither_a_check_nor_a_request_of_another_idem_gets_the_cookie(shop):
     gateway = shop()
-    for sign in {"Sec_Fetch_Site": "none"}, {"Upgrade_Insecure_Requests": "1"}:
-        page = post(gateway, f"/login?{NEW_SESSION}", cookie=None, User_Agent="Mozilla/5.0", **sign)
-        assert [line.split("=")[0] for line in page.all("Set-Cookie")] == ["sessionid", "idem_visitor"]
+    assert [write(gateway, cookie=ALICE, **headers) for headers in ({"Precognition": "true"}, {"Idempotency_Attempt": "1"})] == [[], []]
 
 
-@pytest.mark.sweep
-def test_javas_client_keeps_its_session(shop):
+def test_the_cookie_ends_with_the_browsers_last_id(shop):
+    gateway, sign_out = shop(), "h=Set-Cookie:sessionid=%3BMax-Age=0"
+    assert write(gateway, sign_out, f"{ALICE}; lang=en") == ["idem_visitor=; Path=/; Max-Age=0"]
+    assert "Max-Age" not in write(gateway, sign_out, f"{ALICE}; {BALANCER}")[0]
+
+
+def test_the_contracts_own_route_sets_the_cookie_only_for_a_request_that_passes_unguarded(shop, key):
+    click = functools.partial(post, shop(), RENEWING, **BROWSER)
+    assert [list_own_cookies(click(key=each)) for each in (None, None, key, key)] == [[]] * 4
+    assert len(list_own_cookies(click(cookie=SESSION))) == 1
+
+
+@pytest.mark.parametrize("settings", ["", VERIFIES], ids=["browser", "verified user"])
+def test_any_other_write_ends_a_double_click(shop, settings):
+    ann = Person(shop(settings), {"sessionid": "ann-0123456789abcdef"}).fill_cart()
+    assert ann.send() == RAN
+    for target, more in ("/cart", {}), ("/cart?status=500", {"method": "DELETE"}), ("/keyed", {"key": "k"}):
+        ann.post(target, **more)
+        assert [ann.send(), ann.send("/cart", method="GET"), ann.send()] == [RAN, RAN, REPLAYED], target
+
+
+def test_a_record_of_another_route_does_not_keep_the_cookie(shop):
     gateway = shop()
-    urls = [f"http://127.0.0.1:{gateway.port}/page?{script}" for script in (f"h=Set-Cookie:{ALICE}", PRIVATE)]
-    printed = subprocess.check_output(["java", f"{ROOT}/tests/e2e/apps/SignIn.java", *urls], text=True, timeout=120)
-    assert printed.split() == [ALICE] * 2
+    first, retry = (post(gateway, "/keyed", key="k") for _ in range(2))
+    assert retry.replayed and len(list_own_cookies(retry)) == 1 and list_own_cookies(retry) != list_own_cookies(first)
 
 
-@also_in_node
-def test_the_cookie_ends_with_the_visitors_last_id(shop):
-    gateway, sign_out = shop(), f"h=Set-Cookie:sessionid=%3BMax-Age=0&{PRIVATE}"
-    assert visit(gateway, sign_out, join(ALICE, ONE, "lang=en")) == ["idem_visitor=; Path=/; Max-Age=0"]
-    assert [visit(gateway, sign_out, cookie) for cookie in (join(ALICE, ONE, BALANCER), ONE, ALICE)] == [[]] * 3
+@pytest.mark.parametrize("settings, again", [("", RAN), (VERIFIES, REPLAYED)], ids=["browser", "verified user"])
+def test_edits_off_exempts_only_a_verified_user(shop, settings, again):
+    ann = Person(shop(settings + "idempotency_edits off;"), {"sessionid": "ann-0123456789abcdef"}).fill_cart()
+    assert [ann.send(target) for target in ("/a", "/a", "/b", "/a", "/cart", "/a")] == [RAN, REPLAYED, RAN, again, RAN, again]
 
 
-@also_in_node
-def test_a_guarded_response_never_has_the_cookie(shop, key):
-    gateway = shop()
-    assert [list_own_cookies(post(gateway, RENEWING, key=each)) for each in (None, None, key, key)] == [[]] * 4
-    assert len(list_own_cookies(post(gateway, RENEWING, cookie=None))) == 1
+def test_without_the_cookie_only_verified_users_are_guarded(shop):
+    for settings, second in ("", RAN), (VERIFIES, REPLAYED):
+        gateway = shop(settings, "idempotency_visitor_cookie off;")
+        assert write(gateway) == [] and [send(gateway) for _ in range(2)] == [RAN, second]
 
 
-@also_in_node
-def test_the_cookie_can_be_turned_off(shop):
-    gateway = shop("idempotency_visitor_cookie off;")
-    assert visit(gateway, NEW_SESSION) == []
-    assert [send(gateway, cookie=join(BALANCER, ONE)) for _ in range(2)] == [RAN] * 2
+def test_a_server_without_the_contract_sets_no_cookie(guarded):
+    assert write(guarded("idempotency_required off;")) == []
 
 
-def test_a_location_can_go_without_the_cookie_and_other_servers_have_none(shop, guarded, tally):
-    proxy = f"proxy_pass http://127.0.0.1:{tally.port};"
-    for directive, count in ("", 1), ("idempotency_visitor_cookie off;", 0):
-        assert len(visit(shop(server=f"location /page {{ {directive} {proxy} }}"), NEW_SESSION)) == count
-    assert visit(guarded(), NEW_SESSION) == []
+@pytest.mark.parametrize("line, count", [("", 1), ("caller whoami /whoami header=X-Account", 1), ("visitor-cookie off", 0)])
+def test_idem_serve_sets_the_cookie_on_paths_without_a_route(serve, tmp_path, line, count):
+    gateway = serve_lines(serve, tmp_path, f"{line}\nroute POST /a contract=double-submit\n")
+    assert len(write(gateway)) == count and "[warn]" not in gateway.said()
 
 
-@pytest.mark.parametrize("name", ["sid", "connect.sid"])
-def test_idem_serve_gives_the_cookie_only_to_guests_on_any_page(serve, tmp_path, name):
-    (tmp_path / "idem.conf").write_text(f"caller cookie {name}\nroute POST /a contract=double-submit\n")
-    gateway = serve("--config", str(tmp_path / "idem.conf"), scope=None).ready()
-    assert [len(visit(gateway, NEW_SESSION, cookie)) for cookie in (None, f"{name}={'a' * 20}")] == [1, 0]
-
-
-def test_idem_conf_can_turn_the_cookie_off(serve, tmp_path):
-    (tmp_path / "idem.conf").write_text("visitor-cookie off\nroute POST /a contract=double-submit edits=off\n")
-    gateway = serve("--config", str(tmp_path / "idem.conf")).ready()
-    assert visit(gateway, NEW_SESSION) == [] and "[warn]" not in gateway.said()
-
-
-# The report
-
+# ---- the report ----
 
 CLICKS = {
-    "a session": ([{"Cookie": ALICE}] * 2, 1, 0),
-    "a balancer's cookie": ([{"Cookie": BALANCER}] * 2, 0, 1),
+    "Idem's cookie": ([{"Cookie": ALICE}] * 2, 1, 0),
+    "an analytics cookie": ([{"Cookie": f"{ALICE}; _ga_X={click}"} for click in "12"], 1, 0),
+    "only a session": ([{"Cookie": SESSION}] * 2, 0, 1),
     "a script's cookie": ([{"Cookie": f"{ALICE}; AMP_5f={click * 40}"} for click in "ab"], 0, 1),
-    "a script's and Idem's": ([{"Cookie": f"{ALICE}; {ONE}; AMP_5f={click * 40}"} for click in "ab"], 1, 0),
     "another address": ([{"Cookie": ALICE, "X-Forwarded-For": f"192.0.2.{host}"} for host in "12"], 0, 1),
-    "two guests": ([{"Cookie": f"{BALANCER}; {guest}"} for guest in (ONE, OTHER)], 0, 0),
+    "two guests": ([{"Cookie": f"{BALANCER}; idem_visitor={guest * 15}"} for guest in "12"], 0, 0),
 }
 
 

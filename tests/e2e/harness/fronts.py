@@ -1,24 +1,6 @@
 """Real servers that stand before a gateway. Each keeps its files in the given directory."""
-import os
-
 from .ports import free_port
 from .tools import Server
-
-
-def start_caddy(directory, upstream):
-    """A balancer whose cookie "lb" names the chosen server. With one server, all visitors get the same value."""
-    port, path = free_port(), directory / "Caddyfile"
-    path.write_text(f"""{{
-            admin off
-        }}
-        http://127.0.0.1:{port} {{
-            bind 127.0.0.1
-            reverse_proxy 127.0.0.1:{upstream} {{
-                lb_policy cookie
-            }}
-        }}""")
-    return Server(["caddy", "run", "--config", str(path)], port,
-                  env={**os.environ, "XDG_CONFIG_HOME": str(directory), "XDG_DATA_HOME": str(directory)})
 
 
 def start_varnish(directory, upstream, receive=""):

@@ -23,11 +23,16 @@ OF_THE_API = {"scope": "(req) => req.user.id", "formerScope": "(req) => req.user
               "answers": {"in-progress": {"status": 200}}}
 OTHER_SENDER = {"contract": "standard-webhooks", "eventId": "body=/order/id", "ignore": ["/attempt"]}
 
+# In start_shop(), a session such as "alice-01234567" verifies the user "alice". Node always does so, and a gateway with this directive.
+VERIFIES = "idempotency_scope $session_user verified;"
+SESSIONS_IN_NGINX = r'set $session_user ""; if ($cookie_sessionid ~ "^(\w+)-") { set $session_user $1; }'
+SESSIONS_IN_NODE = r"(req) => ((user) => user && { verified: user })(/sessionid=(\w+)-/.exec(req.headers.cookie)?.[1])"
+
 # The options for the directives of the gateway's stories.
 OPTIONS = {
     "": {},
-    "idempotency_edits off;": {"edits": False},
-    "idempotency_visitor_cookie off;": {"visitorCookie": False},
+    VERIFIES: {},
+    VERIFIES + "idempotency_edits off;": {"edits": False},
     "idempotency_window 1m;": {"window": "1m"},
     "idempotency_wait 0;": {"wait": 0},
     "idempotency_wait 100ms;": {"wait": "100ms"},
@@ -37,10 +42,6 @@ OPTIONS = {
     "idempotency_scope shop;": {"scope": "() => 'shop'"},
     "idempotency_scope $host;": {"scope": "(req) => req.hostname.toLowerCase().replace(/[.]$/, '')"},
     "idempotency_scope $http_x_user verified;": {"scope": "(req) => ({ verified: req.get('X-User') })"},
-    'idempotency_scope "shop $cookie_sessionid";': {"scope": "(req) => `shop ${/sessionid=([^;]*)/.exec(req.headers.cookie)[1]}`"},
-    "idempotency_scope $http_x_user;": {"scope": "(req) => ({ unverified: req.get('X-User') })"},
-    "idempotency_scope $cookie_session;": {"scope": "(req) => ({ unverified: /session=([^;]*)/.exec(req.headers.cookie)[1] })"},
-    "idempotency_scope $cookie_sessionid;": {"scope": "(req) => /sessionid=([^;]*)/.exec(req.headers.cookie)[1]"},
     "idempotency_window 2s; idempotency_in_doubt ask=/ask;": {"window": "2s", "ask": "async () => 'not-executed'"},
 }
 
@@ -74,8 +75,8 @@ def start_receiver(engine, tally, sender, directives="", uri="memory:"):
 
 
 def start_shop(guarded, tally, engine, more="", server="", **parts):
-    """Guards all paths against double submits, in a gateway or with one of Node's engines."""
+    """Guards all paths against double submits. A gateway knows ALICE of clicks.py as a browser, and Node's engines as a user."""
     if engine:
-        return start_application(engine, tally, {"contract": "double-submit", **OPTIONS[more]})
+        return start_application(engine, tally, {"contract": "double-submit", "scope": SESSIONS_IN_NODE, **OPTIONS[more]})
     return guarded("idempotency_contract double-submit; proxy_http_version 1.1;" + more,
-                   "location /idem/ { idempotency_status; }" + server, **parts)
+                   SESSIONS_IN_NGINX + "location /idem/ { idempotency_status; }" + server, **parts)

@@ -2,6 +2,7 @@
 import pytest
 
 from harness import status
+from harness.clicks import ALICE
 from harness.client import request
 from harness.idem import idem
 from harness.outcomes import describe
@@ -52,7 +53,7 @@ def test_only_a_route_of_the_gateway_takes_it_and_overrides_the_general_ask(serv
 def test_a_second_click_after_an_error_runs_again(guarded, tally):
     gateway = guarded(ON + "idempotency_contract double-submit;")
     for target in 2 * ["/fails" + FAILS] + 2 * ["/succeeds"]:
-        request(gateway, target, headers=[("Authorization", "me")])
+        request(gateway, target, headers=[("Cookie", ALICE)])
     assert (tally.count("/fails"), tally.count("/succeeds")) == (2, 1)
 
 

@@ -9,6 +9,7 @@ import uuid
 
 import pytest
 
+from harness.clicks import VISITOR
 from harness.client import request
 from harness.idem import idem
 from harness.load import code
@@ -75,7 +76,7 @@ route POST /b fingerprint='"$uri $arg_v"' former-key="header X-Old"
 @pytest.mark.parametrize("caller", ["", "caller header Authorization"])
 def test_a_route_for_double_submits_sees_the_edits_of_its_path(serve, tmp_path, caller):
     with serve(f"{caller}\nroute POST /posts/:id/like contract=double-submit\nroute PUT /posts/*") as gateway:
-        got = [request(gateway, "/posts/1/like", method=method, headers=[("Cookie", "session=alice")])
+        got = [request(gateway, "/posts/1/like", method=method, headers=[("Cookie", f"session=alice; {VISITOR}")])
                for method in ("POST", "POST", "DELETE", "POST", "PUT")]
     assert [(each.status, each.replayed) for each in got] == [(200, False), (200, True), (200, False), (200, False), (400, False)]
 

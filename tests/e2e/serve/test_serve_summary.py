@@ -3,6 +3,7 @@ import uuid
 
 import pytest
 
+from harness.clicks import ALICE
 from harness.client import request
 from harness.wait import wait_until
 
@@ -25,12 +26,12 @@ def test_each_route_does_what_its_line_says(serve):
 def test_the_line_for_double_submits_names_their_condition(serve, tally):
     served = serve("--contract", "double-submit", "--set", "window=1h", scope=None).ready()
     clients = {"/key": [("Idempotency-Key", str(uuid.uuid4()))], "/credential": [("Authorization", "Bearer alice")],
-               "/session": [("Cookie", f"sessionid={uuid.uuid4().hex}")], "/none": []}
+               "/session": [("Cookie", f"sessionid={uuid.uuid4().hex}")], "/browser": [("Cookie", ALICE)], "/none": []}
     for path, headers in [*clients.items()] * 2:
         request(served, path, headers=headers)
     served.end()
-    assert {path: tally.count(path) for path in clients} == {"/key": 1, "/credential": 1, "/session": 1, "/none": 2}
-    assert "stopping double submits, but only if the requests have a key, a credential or a session" in served.said()
+    assert {path: tally.count(path) for path in clients} == {"/key": 1, "/credential": 2, "/session": 2, "/browser": 1, "/none": 2}
+    assert "only if the requests have a key or a verified user, or come from a browser that has sent an earlier write" in served.said()
 
 
 @pytest.mark.parametrize("words", [(), ("--whoami", "/me /id"), ("--scope", "$http_x_key required")])

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from harness.client import Http1, request
-from harness.clicks import RAN, REPLAYED, send
+from harness.clicks import RAN, REPLAYED, answer_whoami, send
 from harness.gateway import ROOT, settle
 from harness.idem import idem
 from harness.manual import find_recipe, find_table, find_text
@@ -34,6 +34,17 @@ def start(serve, tmp_path):
     return lambda lines: serve_lines(serve, tmp_path, lines)
 
 
+@pytest.fixture
+def start_app(start, tally):
+    """Starts a gateway that verifies users, and returns a function that sends an app's message to it."""
+    def start_gateway(lines):
+        gateway = start("caller whoami /whoami header=X-Account\n" + lines)
+        return lambda body: send(gateway, "/messages", body, cookie=None, Authorization="app")
+
+    answer_whoami(tally)
+    return start_gateway
+
+
 def test_the_table_has_the_defaults():
     rows = pathlib.Path(ROOT, "src/http/settings.def").read_text("utf-8")
     actual = dict(re.findall(r'^SETTING\((\w+), \w+, TIME\(.*?\), [^,]+, "(\w+)"', rows, re.M))
@@ -44,19 +55,19 @@ def test_the_table_has_the_defaults():
 
 @pytest.mark.slow
 @with_and_without
-def test_a_mobile_client_without_keys_repeats_a_message(start, is_raised):
-    gateway = start(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s"))
-    assert [send(gateway, "/messages", body) for body in (b"a", b"b")] == [RAN, RAN]
+def test_a_mobile_client_without_keys_repeats_a_message(start_app, is_raised):
+    send_message = start_app(shorten("route POST /messages contract=double-submit edits=off window=2m\n", "window", "30s", None if is_raised else "2s"))
+    assert [send_message(body) for body in (b"a", b"b")] == [RAN, RAN]
     settle(3.1)
-    assert send(gateway, "/messages", b"a") == (REPLAYED if is_raised else RAN)
+    assert send_message(b"a") == (REPLAYED if is_raised else RAN)
 
 
-def test_an_sdk_without_keys_repeats_its_parallel_calls(start):
+def test_an_sdk_without_keys_repeats_its_parallel_calls(start_app):
     lines = find_recipe("text", "parallel-calls")
     for name in "proxy_read_timeout", "wait":
         shorten(lines, name, "75s", None, default="60s")
-    gateway = start(lines)
-    assert [send(gateway, "/messages", body) for body in (b"a", b"b", b"a", b"b")] == [RAN, RAN, REPLAYED, REPLAYED]
+    send_message = start_app(lines)
+    assert [send_message(body) for body in (b"a", b"b", b"a", b"b")] == [RAN, RAN, REPLAYED, REPLAYED]
 
 
 @with_and_without

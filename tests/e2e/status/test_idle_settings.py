@@ -92,7 +92,7 @@ def test_patterns_and_the_fields_of_forms_are_good_pointers(tmp_path):
 def test_a_shared_caller_stops_no_double_submit(tmp_path):
     for caller in "shared", '"shared tenant=host"':
         line, = check_file(tmp_path, f"route POST /a contract=double-submit caller={caller}")
-        assert "pass unguarded" in line and "POST /a" in line
+        assert "only browsers are guarded without a key" in line and "POST /a" in line
     assert check_file(tmp_path, 'route POST /a contract=double-submit caller="header X-Device"', "route POST /b caller=shared") == []
 
 

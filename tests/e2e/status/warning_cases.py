@@ -129,7 +129,7 @@ IN_REQUESTS = [
     Case("set-skipped", '"map"', "<<set $who $http_authorization;>>>> SCOPE $who; limit_except GET { allow all; } | | <<>>map '' $who { default $http_authorization; }>>",
          [call()]),
     Case("key-not-found", "$http_x_event_id", "idempotency_required off; <<>>idempotency_key $http_x_event_id;>>", [call(key=None, X_Event_Id="1")] * 120),
-    Case("caller-not-found", "$http_NAME", "idempotency_contract double-submit; <<>>SCOPE $http_x_user;>>", [call(key=None, who=None, X_User="7")] * 300),
+    Case("caller-not-found", "verify the user", "idempotency_contract double-submit; SCOPE $http_x_user<<>> verified>>;", [call(key=None, who=None, X_User="7")] * 300),
     Case("body-varies", "ignore=POINTER", "idempotency_namespace $uri body; idempotency_fingerprint_body json <<>>ignore=/0>>;",
          [call(key=str(number), body=body) for number in range(12) for body in (b"[1]", b"[2]")]),
     Case("caller-changed", "idempotency_token", "<<>>TOKEN;>>", RENEWED[:2]),

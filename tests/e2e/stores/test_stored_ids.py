@@ -94,28 +94,11 @@ def test_a_pin_in_a_namespace_stays_the_same(guarded, key, pin, content):
     assert read_cells(gateway)[PIN + pin] == content
 
 
-def test_a_visitor_keeps_the_ids_of_a_form(guarded):
-    """With a key: its record, its cookies and its alias. Without: the turn, the alias and the last edit, as the other two are random."""
-    gateway = guarded("idempotency_contract double-submit; idempotency_window 1m;")
-    for key in "k1", None:
-        assert request(gateway, "/pay?h=Set-Cookie:sid=two", key, body=b"{}", headers=[("Cookie", "sid=one; _ga=1; a=1"), HEADERS[1]]).status == 200
-    assert set(read_cells(gateway)) > {
-        PIN + "3dca7edd2055ecf05e750adf9b1807c2",
-        PIN + "84d31303a185384519f6a901fb8cd750",
-        PIN + "c67940de57d53f8d4d70b162d91b77fe",
-        PIN + "f48d1950a87127aa05b721220b47119c",
-        "a55550ce768197b5b7af3f3f3756b4267ef179f5c073b81ee58982fe56ad7f15",
-        "a55550ce768197b5b7af3f3f3756b426cf8817e2826f1edb1d4596563e1f1ecd"}
-
-
-@pytest.mark.parametrize("key, edits, handover, earlier", [
-    pytest.param(RANDOM_KEY, "on", "be8afd80cac3314d290d13c5b8a97ede", "9d9cd34cb5ed918dec2f059b1c1e3e94", id="key"),
-    pytest.param(None, "on", "ca9e8b8e3c2e9316ecd6e3b42bfa31de", "974bb50660543d3b0ee07166d223cba7", id="turn"),
-    pytest.param(None, "off", "f1619359cb40d69cb003ac9d1a8e02fa", "974bb50660543d3b0ee07166d223cba7", id="no turn")])
-def test_a_handover_keeps_its_id_and_leads_to_the_earlier_one(guarded, key, edits, handover, earlier):
-    gateway = guarded(f"idempotency_contract double-submit; idempotency_window 1m; idempotency_edits {edits};")
-    assert request(gateway, "/pay?h=Set-Cookie:sid=", key, body=b"{}", headers=[("Cookie", "sid=one; a=1"), HEADERS[1]]).status == 200
-    assert read_cells(gateway)[PIN + handover] == "a55550ce768197b5b7af3f3f3756b426" + earlier
+def test_a_guests_key_keeps_its_id_under_double_submit(guarded):
+    """The contract's other cells serve only during the window."""
+    gateway = guarded("idempotency_contract double-submit;")
+    assert request(gateway, "/pay", "k1", body=b"{}", headers=[("Cookie", "sid=one; _ga=1; a=1"), HEADERS[1]]).status == 200
+    assert "a55550ce768197b5b7af3f3f3756b426cf8817e2826f1edb1d4596563e1f1ecd" in read_cells(gateway)
 
 
 def test_each_caller_of_idem_conf_keeps_its_scope(tmp_path, tally):

@@ -142,6 +142,7 @@ func main() {
 		mux.HandleFunc("/a", obeyScript)
 	} else {
 		mux.Handle("/a", i.Guard(http.HandlerFunc(obeyScript)))
+		mux.Handle("/b", i.Guard(http.HandlerFunc(obeyScript)))
 	}
 	if config.Agreement {
 		addAgreementRoutes(mux, i)

@@ -31,7 +31,7 @@ def make_app(_server):
     app = Flask(__name__)
     app.secret_key = "secret"
     install(app, Idem(CONFIG["uri"], **OPTIONS))
-    for path in ("/a", "/upload"):
+    for path in ("/a", "/b", "/upload"):
         app.add_url_rule(path, path, idempotent(**GUARD)(lambda: answer()), methods=METHODS)
     app.add_url_rule("/twice", "twice", lambda: [app.view_functions["/a"]() for _ in range(2)][-1], methods=METHODS)
     app.add_url_rule("/open", view_func=answer, methods=METHODS)
