@@ -1,3 +1,3 @@
-from harness.package_fixtures import key, pytest_runtest_setup, uri
+from harness.package_fixtures import key, uri
 
-__all__ = ["key", "pytest_runtest_setup", "uri"]
+__all__ = ["key", "uri"]

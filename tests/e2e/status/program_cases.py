@@ -171,7 +171,7 @@ OF_SETUP = [
          script="app = idem.route(work, { askProof: 'strict', <<>>ask: () => 'not-executed'>> })"),
     Case("WASM", "IDEM_ENGINE=wasm is set", [call()], script="<<process.env.IDEM_ENGINE = 'wasm'>>>>"),
     # This one reports what has happened, so its cure shows only in the next answer.
-    Case("STOPPED", "the next request opens the store again", [DOUBT, call(), call(key="NEW")], "ask() { runOutOfMemoryOnce(); return 'not-executed' }",
+    Case("STOPPED", "The next request opens the store again", [DOUBT, call(), call(key="NEW")], "ask() { runOutOfMemoryOnce(); return 'not-executed' }",
          also="in-doubt <<>>stopped>>"),
     Case("OLD_FRAMEWORK", "Upgrade it to 4.13", script="installHono('<<4.8.12>>4.13.0>>'); idem.hono()"),
     Case("WRONG_FORM", "idem.route(handler)", [call()], script="app = idem.<<fetch>>route>>(work)"),
