@@ -31,34 +31,16 @@ idem_http_read_answer_status(unsigned status, size_t lines, struct idem_bytes va
 	return lines == 0 ? status : parse_status(value);
 }
 
-/*
- * Judges a 404 in answer to a lookup of a key.  It normally means "not executed".  The key stays in doubt if
- * the backend states "executed" or "unknown", or if the configuration says "unknown".  A configured
- * "executed" is ignored, because it is meant for the guarded route and not for the lookup.
- */
-static enum idem_judgement
-judge_not_found(const struct idem_http_rules *rules, const struct idem_evidence *evidence)
-{
-	static const struct idem_evidence bare = {
-		.sent = true, .answered = true, .whole = true, .status = 404};
-	enum idem_judgement outcome =
-		evidence->said != IDEM_JUDGED_NONE ? evidence->said : evidence->configured;
-
-	if (evidence->said == IDEM_JUDGED_EXECUTED)
-		return IDEM_JUDGED_UNKNOWN;
-	if (outcome == IDEM_JUDGED_NONE || outcome == IDEM_JUDGED_EXECUTED)
-		outcome = idem_judge(&rules->outcomes, &bare);
-	return outcome == IDEM_JUDGED_UNKNOWN ? IDEM_JUDGED_UNKNOWN : IDEM_JUDGED_NOT_EXECUTED;
-}
-
 enum idem_http_found
 idem_http_judge_answer(const struct idem_http_rules *rules, unsigned status, struct idem_evidence *evidence)
 {
 	bool is_explicit = evidence->said == IDEM_JUDGED_NOT_EXECUTED;
 	enum idem_judgement outcome;
 
-	if (status == 404)
-		evidence->said = judge_not_found(rules, evidence);
+	/* A 404 is never the attempt's response.  Without a stated outcome, it suggests "not executed". */
+	if (status == 404 && !is_explicit)
+		evidence->said =
+			evidence->said == IDEM_JUDGED_NONE ? IDEM_JUDGED_NOT_EXECUTED : IDEM_JUDGED_UNKNOWN;
 	outcome = idem_judge(&rules->outcomes, evidence);
 	if (outcome == IDEM_JUDGED_NOT_EXECUTED)
 		return is_explicit ? IDEM_HTTP_FOUND_DENIAL : IDEM_HTTP_FOUND_NOTHING;
