@@ -89,8 +89,8 @@ def test_the_window_begins_with_the_answer_and_not_with_the_commit(shop, tally, 
     assert tally.count("/a") == 2
 
 
-def test_a_form_with_a_key_gets_its_cookies_long_after_the_commit(shop, tally, click):
-    target = RENEWING + "&idempotency_key=order-1"
+def test_a_form_with_a_key_gets_its_cookies_long_after_the_commit(shop, tally, click, key):
+    target = f"{RENEWING}&idempotency_key={key}"
     first = click(target)
     commit(shop, tally, 200)
     let_pass(shop, 120)
