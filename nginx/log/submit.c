@@ -7,6 +7,7 @@
 
 
 #include "log.h"
+#include "../../src/http/visitor.h"
 
 
 /* The number of hex digits that are shown of each pseudonym. */
@@ -15,6 +16,8 @@
 
 static ngx_int_t ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
     ngx_http_idempotency_ctx_t *ctx, struct idem_http_submit *submit);
+static ngx_int_t ngx_http_idempotency_imagine_visitor(ngx_http_request_t *r,
+    struct idem_fields *fields);
 
 
 /*
@@ -106,6 +109,12 @@ ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
         return NGX_ERROR;
     }
 
+    if (!conf->settings.stops_double_submits
+        && ngx_http_idempotency_imagine_visitor(r, &submit->fields) != NGX_OK)
+    {
+        return NGX_ERROR;
+    }
+
     submit->method = ngx_http_idempotency_bytes(&r->method_name);
     submit->scope = ngx_http_idempotency_bytes(&scope);
 
@@ -121,4 +130,46 @@ ngx_http_idempotency_imagine_submit(ngx_http_request_t *r,
     }
 
     return (step == IDEM_HTTP_CLAIM) ? NGX_OK : NGX_ERROR;
+}
+
+
+/*
+ * A browser with a session would have Idem's cookie if any route stopped double
+ * submits.  So this adds such a cookie to *fields, made from the session.
+ */
+
+static ngx_int_t
+ngx_http_idempotency_imagine_visitor(ngx_http_request_t *r,
+    struct idem_fields *fields)
+{
+    u_char                   *text, *value;
+    struct idem_jar           jar;
+    struct idem_field        *all;
+    struct idem_fingerprint   session;
+
+    idem_jar_read(&jar, *fields);
+
+    if (idem_jar_has_visitor(&jar) || !idem_http_is_browser(*fields)
+        || !idem_http_digest_sessions(*fields, &session))
+    {
+        return NGX_OK;
+    }
+
+    all = ngx_palloc(r->pool, (fields->count + 1) * sizeof(struct idem_field));
+    text = ngx_pnalloc(r->pool, sizeof(IDEM_VISITOR_NAME) + 2 * sizeof(session));
+
+    if (all == NULL || text == NULL) {
+        return NGX_ERROR;
+    }
+
+    value = ngx_cpymem(text, IDEM_VISITOR_NAME "=", sizeof(IDEM_VISITOR_NAME));
+    (void) ngx_hex_dump(value, session.b, sizeof(session.b));
+
+    ngx_memcpy(all, fields->all, fields->count * sizeof(struct idem_field));
+
+    all[fields->count++] = ngx_http_idempotency_field("Cookie", text,
+                                  sizeof(IDEM_VISITOR_NAME) + IDEM_VISITOR_LEN);
+    fields->all = all;
+
+    return NGX_OK;
 }

@@ -165,16 +165,16 @@ def test_a_route_with_a_secret_path_keeps_it_out_of_the_report(user):
 
 
 def test_double_submit_is_offered_and_stops_as_many_as_were_announced(user):
-    """The callers are browsers that have Idem's cookie, as from another route with the contract."""
-    def click(caller):
-        before = user.api.count()
+    """The callers are browsers with a session. They get Idem's cookie only once the route has the contract."""
+    def click(caller, has_cookie=True):
+        before, cookies = user.api.count(), f"sessionid={caller * 8}" + f"; idem_visitor={caller * 5}" * has_cookie
         for body, status in [(b"1", "201"), (b"1", "201"), (b"2", "201"), (b"1", "201"), (b"3", "409"), (b"3", "409"), (b"4", "502"), (b"4", "502")]:
-            user.post(None, caller, body=body, X_Status=status, **({"Cookie": f"idem_visitor={caller * 5}"} if caller else {}))
+            user.post(None, caller, body=body, X_Status=status, **({"Cookie": cookies, "Sec_Fetch_Site": "same-origin"} if caller else {}))
         return 8 - (user.api.count() - before)
 
     user.write_file(CALLER, "required off", "route POST /pay")
     with user.serve_file():
-        click("ann")
+        click("ann", has_cookie=False)
         click("")
     assert "double-submit below settles this" in user.decide("no-keys")[0]
     offer, = user.report()["offers"]
