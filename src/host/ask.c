@@ -47,12 +47,6 @@ judge_like_handler(struct idem_exchange *exchange, const struct idem_recording *
 	               : IDEM_HTTP_FOUND_DOUBT;
 }
 
-bool
-idem_route_asks_like_gateway(const struct idem_route *route)
-{
-	return route->settings.host == IDEM_HOST_NODE;
-}
-
 enum idem_http_found
 idem_exchange_judge_answer(struct idem_exchange *exchange, struct idem_recording *answer)
 {

@@ -69,7 +69,11 @@ bool idem_job_may_take_over(const struct idem_exchange *exchange);
 /* ---- ask.c ---- */
 
 /* Tells whether the route's ask() answers like a gateway's lookup, which can have IDEM_STATUS_FIELD. */
-bool idem_route_asks_like_gateway(const struct idem_route *route);
+static inline bool
+idem_route_asks_like_gateway(const struct idem_route *route)
+{
+	return route->settings.host == IDEM_HOST_NODE;
+}
 
 /*
  * Judges the answer of ask(), and encodes it as a record.  If the answer names the original status in
