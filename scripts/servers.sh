@@ -6,7 +6,7 @@
 # The directory is outside the clone, because root's tests run PostgreSQL as a user who may not enter root's home.
 # shellcheck disable=SC2034
 unpacked=/var/cache/idem-build
-servers='nginx|nginx-dev|libnginx-mod-.*|lua-resty-.*|libluajit2-.*|redis-(server|tools)|postgresql(-client)?(-[0-9]+)?|apache2-bin|caddy|haproxy|varnish|nutcracker|pgbouncer|pgpool2|prometheus|promtool'
+servers='nginx|nginx-dev|libnginx-mod-.*|lua-resty-.*|libluajit2-.*|redis-(server|tools)|postgresql(-client)?(-[0-9]+)?|apache2-bin|haproxy|varnish|nutcracker|pgbouncer|pgpool2|prometheus|promtool'
 # Has a file for each package that was unpacked completely, on this release of the system.
 stamps=$unpacked/complete-$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2> /dev/null || true)
 

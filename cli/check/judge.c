@@ -452,7 +452,10 @@ judge_missing_key(const struct trial *trial)
 		              pool_printf("the contract %s requires a key", terms->name));
 	both_ran = facts.executions == 2 || (facts.executions == NOT_COUNTED && difference != NULL);
 	if (facts.accepted && terms->stops_double_submits)
-		return both_ran ? FINDING(FAILED, "two equal requests without a key were both executed")
+		return both_ran ? FINDING(FAILED,
+		                          "two equal requests without a key were both executed; the contract "
+		                          "guards only a verified user or a browser, so send such a user's "
+		                          "credential, or a browser's cookies with idem_visitor")
 		                : FINDING(PASSED, "two equal requests without a key counted as one");
 	if (facts.accepted && both_ran)
 		return FINDING(PASSED, "two requests without a key were both executed: keys are optional");
