@@ -99,15 +99,16 @@ class Engine {
     if (this.isClosing) throw new IdemError("store-unavailable", "the store is closed, so nothing was executed", 503);
   }
 
-  /** Returns a channel that is open, or is being opened. */
-  connect() {
+  /** Returns a channel that is open, or is being opened. Unless `isAlone`, other users of the URI share it. */
+  connect(isAlone = false) {
     this.refuseIfClosed();
     if (this.#channel && !this.#channel.hasEnded) return this.#channel;
     const fault = findFault(this.#faults);
-    let channel = fault ? undefined : shared.get(this.#uri);
+    const mayShare = !fault && !isAlone;
+    let channel = mayShare ? shared.get(this.#uri) : undefined;
     if (!channel || channel.hasEnded)
       channel = openChannel(fault ? new TypeError(`idem: ${fault}`) : this.#uri, this.settings);
-    if (!fault) shared.set(this.#uri, channel);
+    if (mayShare) shared.set(this.#uri, channel);
     channel.settings = this.settings;
     channel.users++;
     return (this.#channel = channel);
