@@ -21,14 +21,6 @@ options_add(struct options *options, const char *name, const char *value)
 	return options->last = option;
 }
 
-/* A log can spell the setting "defaults" in two ways.  It selects nothing, so it is no difference. */
-static bool
-has_no_effect(struct idem_bytes name, const char *value)
-{
-	return (idem_bytes_is(name, "defaults") && is(value, "0.5")) ||
-	       (idem_bytes_is(name, "set") && is(value, "defaults=0.5"));
-}
-
 bool
 options_read_logged(struct options *options, const char *text)
 {
@@ -43,7 +35,10 @@ options_read_logged(struct options *options, const char *text)
 		for (size_t i = 0; i < len; i++)
 			if ((uint8_t)value[i] < ' ' || value[i] == 0x7f)
 				return false;
-		if (!has_no_effect(name, value))
+		/* A log can spell this setting in two ways.  A rollback needs it, so it is kept. */
+		if (idem_bytes_is(name, "defaults") && is(value, "0.5"))
+			(void)options_add(options, "set", "defaults=0.5");
+		else
 			(void)options_add(options, pool_copy(name.data, name.len), value);
 	}
 	return true;

@@ -222,11 +222,3 @@ def test_a_setting_that_a_longer_path_overrides_cures_nothing(user):
     with user.serve_file():
         user.post(new_key())
     user.decide("errors-replayed")
-
-
-def test_a_file_without_the_line_defaults_needs_no_reload(user):
-    user.write_file("defaults 0.5", "caller header Authorization", "route POST /pay")
-    with user.serve_file():
-        user.post(new_key())
-    user.rewrite("defaults 0.5", "")
-    assert "differs" not in user.read_ready_report()

@@ -121,10 +121,10 @@ def test_gateways_side_by_side_must_agree(options, members, expected):
     assert decisions(report(first + [under(options, second, **usual | members) for second in (95, 200)])) == ["stores-differ"] * ("gateway" in members)
 
 
-@pytest.mark.parametrize("option", ["defaults=0.5", "set=defaults=0.5"])
-def test_the_setting_defaults_parts_no_gateways_and_is_not_recommended(option):
-    found = report([under("listen=1", second) for second in (0, 100)] + [under(f"listen=2&{option}", second) for second in (1, 101)])
-    assert decisions(found) == [] and "defaults" not in found["recommendation"]["whole_command"]
+def test_the_setting_defaults_is_kept_for_a_rollback_in_either_spelling():
+    spellings = "listen=1&defaults=0.5", "listen=2&set=defaults=0.5"
+    found = report([under(options, second + late) for second in (0, 100) for late, options in enumerate(spellings)])
+    assert decisions(found) == [] and "defaults=0.5" in found["recommendation"]["whole_command"]
 
 
 @pytest.mark.parametrize("until, expected", [(52, []), (99, ["settings-differ"]), (101, ["settings-differ"])])
