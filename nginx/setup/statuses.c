@@ -310,7 +310,7 @@ static ngx_int_t
 ngx_http_idempotency_check_retryable(ngx_conf_t *cf,
     ngx_http_idempotency_loc_conf_t *conf)
 {
-    if (conf->retryable == NULL || conf->unknown
+    if (!conf->enable || conf->retryable == NULL || conf->unknown
         || !(ngx_http_idempotency_listed(conf->retryable, 502)
              || ngx_http_idempotency_listed(conf->retryable, 504)))
     {

@@ -26,7 +26,9 @@ ngx_http_idempotency_set_setting(ngx_conf_t *cf, ngx_command_t *cmd, void *conf)
 
     row = idem_setting_find(IDEM_HOST_MODULE, idem_bytes_of(cmd->post));
 
-    if (idem_setting_is_given(row, &lcf->settings)) {
+    if (idem_setting_is_given(row, &lcf->settings)
+        && row->offset != offsetof(struct idem_settings, has_no_effect))
+    {
         return "is duplicate";
     }
 

@@ -20,7 +20,7 @@ def start_adapter(*words):
 def test_the_line_defaults_changes_nothing_wherever_it_stands(guarded, serve, tmp_path, key):
     line = "idempotency_defaults 0.5;"
     (tmp_path / "idem.conf").write_text("defaults 0.5\nroute PUT /a defaults=0.5\n")
-    gateways = [guarded(line, line, http=store_line() + line), serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5").ready(),
+    gateways = [guarded(line * 2, line, http=store_line() + line), serve("--config", str(tmp_path / "idem.conf"), "--defaults", "0.5").ready(),
                 serve(env={"IDEM_SERVE_DEFAULTS": "0.5"}).ready(), serve("--set", "defaults=0.5").ready()]
     for number, gateway in enumerate(gateways):
         assert [request(gateway, "/a", f"{key}-{number}", method="PUT").replayed for _ in range(2)] == [False, True]
@@ -42,6 +42,11 @@ def test_another_level_is_refused_with_the_step(nginx, serve, tmp_path, level):
 def test_a_setting_of_an_outer_block_overrides_the_default(guarded):
     gateway = guarded(http=store_line() + "idempotency_required off;")
     assert request(gateway, "/a").status == 200
+
+
+def test_an_outer_block_may_list_502_for_locations_that_set_both_lists(guarded, key):
+    gateway = guarded("idempotency_unknown 504;", "idempotency_retryable 502;")
+    assert [request(gateway, "/a?status=502", key).replayed for _ in range(2)] == [False, False]
 
 
 def test_the_policy_tells_clients_of_the_statuses_of_a_timeout_and_a_doubt(guarded):
