@@ -137,12 +137,20 @@ def commit_after(session, view):
 
 
 @pytest.mark.parametrize("library", sorted(SCHEMAS.keys() - {"pydantic"}))
-def test_an_own_decorator_above_a_schema_and_a_transaction_is_refused_before_the_work(app, session, library):
-    view = idempotent(user=lambda: 7, transaction=session)(lambda: pytest.fail("The view has run."))
+def test_an_own_decorator_above_a_schema_cannot_commit_the_transaction(app, session, library):
+    view = idempotent(user=lambda: 7, transaction=session)(lambda: insert(session) or ADA)
     app.post("/users")(commit_after(session, SCHEMAS[library][0](view)))
-    for _ in range(2):
-        with refuses("above the schema's decorator"):
-            post_twice(app)
+    with pytest.raises(Exception, match="instead of commit"):
+        post_twice(app)
+    assert count_committed(session) == 0
+
+
+@pytest.mark.parametrize("library", SCHEMAS)
+def test_an_own_decorator_above_a_schema_may_pass_the_response_on(app, session, library):
+    schema, user = SCHEMAS[library]
+    view = schema(idempotent(user=lambda: 7, transaction=session)(lambda: insert(session) or user))
+    app.post("/users")(lambda: view())
+    assert (post_twice(app), count_committed(session)) == (HIDDEN_TWICE, 1)
 
 
 @pytest.mark.parametrize("library", SCHEMAS)

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 from flask import current_app, make_response, request
 
 from .._http.guard import Guard
-from .._http.wrappers import is_known, read_module, warn_of_wrappers
+from .._http.wrappers import warn_of_wrappers
 from .._route import Route
 from .._transaction._database import refuse_unsupported
 from .dispatch import dispatch
@@ -47,8 +47,6 @@ def make_decorator(guard: Guard, transaction: Any) -> Callable[[View], View]:
                 )
             call_view = functools.partial(current_app.ensure_sync(view), *args, **kwargs)
             is_covered = tracked.is_covered(has_transaction)
-            if has_transaction and tracked.is_dispatching and not tracked.transaction:
-                _refuse_own_decorator_with_schema()
             if tracked.is_open_to(guard, has_transaction):
                 tracked.enter(guard, has_transaction)
                 # WSGI middleware may have replaced environ with a changed copy.
@@ -76,23 +74,6 @@ def _list_callers() -> Iterator[FrameType]:
     return itertools.takewhile(
         lambda frame: frame.f_code not in (dispatch.__code__, record.__code__), frames
     )
-
-
-def _refuse_own_decorator_with_schema() -> None:
-    """Raises if a schema and an unknown decorator both stand above a transaction's guard.
-
-    The transaction must stay open until the schema has made the response for the record. So the
-    other decorator would run inside the transaction, although it may expect committed work.
-    """
-    callers = list(_list_callers())
-    unknown = next((caller for caller in callers if not is_known(caller)), None)
-    # Assume that the result is a dict, because flask-pydantic's decorator may only validate.
-    if unknown and any(applies_schema(caller, {}) for caller in callers):
-        raise TypeError(
-            f"idem: {unknown.f_code.co_name}() of {read_module(unknown)} would run inside the "
-            f"transaction of {request.endpoint}, which stays open for a schema above its guard: "
-            "put @idempotent() above the schema's decorator"
-        )
 
 
 def _run_transaction(
