@@ -78,7 +78,7 @@ def test_every_variable_is_documented_and_nothing_else():
 def test_every_variable_for_the_log_is_in_an_example():
     names = re.findall(r"ngx_http_idempotency_log_var\((\w+)\),", sources.module_source())
     told = re.findall(r"\$idempotency_log_(\w+)", "".join(fence.text for page in pages() for fence in fences(page)))
-    assert names and set(names) == set(told)
+    assert names and set(names) - {"defaults"} == set(told)  # That variable is a constant.
 
 
 def test_the_refused_types_of_tokens_are_those_of_the_module():

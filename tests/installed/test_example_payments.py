@@ -30,7 +30,8 @@ class Service:
     def stop(self):
         self.process.terminate()
         said = self.process.communicate(timeout=40)[1].splitlines()
-        assert self.process.returncode == 0 and [line for line in said if "so a new, empty one was made" not in line] == []
+        expected = "so a new, empty one was made", "without a caller got scope-missing"
+        assert self.process.returncode == 0 and [line for line in said if not any(text in line for text in expected)] == []
 
     def pay(self, key, amount=10, api_key="key-a"):
         with Http1(self.port) as client:

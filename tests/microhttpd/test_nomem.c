@@ -16,7 +16,8 @@ static void
 set_key(struct scene *scene, const char *kind, unsigned long n)
 {
 	(void)snprintf(scene->request, sizeof scene->request,
-	               "POST /a?%s=1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: %s-%lu\r\n"
+	               "POST /a?%s=1 HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
+	               "close\r\nIdempotency-Key: %s-%lu\r\n"
 	               "Content-Length: 5\r\n\r\nhello",
 	               kind, kind, n);
 }
@@ -169,9 +170,9 @@ TEST(a_route_that_finds_no_memory_changes_nothing)
 
 TEST(without_memory_no_event_escapes_its_route)
 {
-	struct scene scene = {.request =
-	                              "POST /b/../a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
-	                              "Content-Encoding: gzip\r\nContent-Length: 10\r\n\r\n{\"id\":\"e\"}"};
+	struct scene scene = {
+		.request = "POST /b/../a HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: close\r\n"
+			   "Content-Encoding: gzip\r\nContent-Length: 10\r\n\r\n{\"id\":\"e\"}"};
 	int before = script_executions(), status;
 
 	daemon_settings[0] = "route";

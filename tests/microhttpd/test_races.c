@@ -25,7 +25,8 @@ ask(void *data)
 	char request[256], answer[2048];
 
 	(void)snprintf(request, sizeof request,
-	               "POST /a HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: round-%d\r\n"
+	               "POST /a HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
+	               "close\r\nIdempotency-Key: round-%d\r\n"
 	               "Content-Length: 5\r\n\r\nhello",
 	               crowd->round);
 	(void)pthread_barrier_wait(&crowd->barrier);
@@ -122,8 +123,8 @@ count_warning(void *count, const char *sentence)
 
 TEST(a_daemon_whose_select_loop_loses_connections_is_warned_of_once)
 {
-	static const char request[] =
-		"POST /a HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: k\r\n\r\n";
+	static const char request[] = "POST /a HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
+	                              "close\r\nIdempotency-Key: k\r\n\r\n";
 	struct idem_mhd_settings settings;
 	struct daemon daemon;
 	struct idem *idem;

@@ -44,7 +44,8 @@ assert_gets_the_record(uint16_t port, const char *url, bool again)
 	char request[256], answer[2048];
 
 	(void)snprintf(request, sizeof request,
-	               "POST %s HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: %s\r\n"
+	               "POST %s HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
+	               "close\r\nIdempotency-Key: %s\r\n"
 	               "Content-Length: 5\r\n\r\nhello",
 	               url, url);
 	assert_true(client_exchange(port, request, answer, sizeof answer));
@@ -56,8 +57,9 @@ assert_gets_the_record(uint16_t port, const char *url, bool again)
 static void
 assert_a_failure_is_not_kept(uint16_t port)
 {
-	static const char request[] = "POST /rolls-back HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
-				      "Idempotency-Key: k\r\nContent-Length: 0\r\n\r\n";
+	static const char request[] =
+		"POST /rolls-back HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: close\r\n"
+		"Idempotency-Key: k\r\nContent-Length: 0\r\n\r\n";
 	char answer[2048];
 
 	assert_true(client_exchange(port, request, answer, sizeof answer));
@@ -118,7 +120,8 @@ retry_gets(uint16_t port, const char *url, const char *key, const char *text)
 	char request[256], answer[2048];
 
 	(void)snprintf(request, sizeof request,
-	               "POST %s HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: %s\r\n"
+	               "POST %s HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
+	               "close\r\nIdempotency-Key: %s\r\n"
 	               "Content-Length: 0\r\n\r\n",
 	               url, key);
 	assert_true(client_exchange(port, request, answer, sizeof answer));

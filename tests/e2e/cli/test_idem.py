@@ -26,7 +26,7 @@ from harness.wait import wait_until
 CLI = os.path.join(ROOT, "cli")
 WITH_A_STORE = pytest.mark.durable_only
 WITHOUT_A_STORE = pytest.mark.memory_only("the command line alone")
-COMMANDS = ("check", "contract", "copy", "defaults", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "reload", "report", "resolve", "serve",
+COMMANDS = ("check", "contract", "copy", "doctor", "fetch-jwks", "forget", "get", "health", "init", "key", "list", "purge", "reload", "report", "resolve", "serve",
             "setup", "stats", "verify")
 
 

@@ -100,7 +100,7 @@ def quoted(text):
 
 
 def test_the_table_has_every_command():
-    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "reload", "fetch-jwks", "contract", "defaults", "check", "report", "setup"}
+    assert set(re.findall(r"^  ([\w-]+) ", idem("--help"), re.M)) == {*COMMANDS, "copy", "serve", "key", "health", "reload", "fetch-jwks", "contract", "check", "report", "setup"}
 
 
 @pytest.mark.parametrize("spelling", WORKING + [pytest.param(each, marks=pytest.mark.slow if number % 7 else ())
