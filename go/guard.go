@@ -59,7 +59,7 @@ func (i *Idem) Guard(next http.Handler) http.Handler {
 	if i.requests.caller == nil && i.requests.IsOn("needs_scope") {
 		panic("idem: give Open the option User, which returns the id that your login has checked. " +
 			"Without it, one caller could get the response of another. " +
-			`For callers without a login, use Scope or Contract("double-submit").`)
+			"For callers without a login, use Scope.")
 	}
 	return &guard{
 		route:             i.requests,

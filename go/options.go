@@ -28,9 +28,8 @@ func User(id func(*http.Request) string, more ...func(*http.Request) string) Opt
 }
 
 // Scope is like [User], for a name that no login has checked, such as an API key in a header. Each name
-// has its own keys, even if one caller sends several names. If the name identifies a guest's cart, and
-// the route has the contract "double-submit", add Set("trust", "unverified"). Otherwise two clicks
-// without cookies can both run.
+// has its own keys, even if one caller sends several names. The contract "double-submit" guards such a
+// caller's request only if it has a key.
 func Scope(name func(*http.Request) string, more ...func(*http.Request) string) Option {
 	return makeCaller(name, more, false).asCurrent
 }
@@ -113,9 +112,9 @@ func Required(isRequired bool) Option {
 // "stripe-webhooks", "github-webhooks" and the like run each event once. They need no [User]. Check
 // the sender's signature before the guard, or answer a wrong signature with 400 before any work.
 //
-// "double-submit" treats equal requests from one user or browser within a [Window] as one, even if
-// both were intended. Put that guard outside your session middleware. Also guard the page that shows
-// the form, so that browsers get Idem's cookie.
+// "double-submit" treats equal requests from one [User] within a [Window] as one, even if both were
+// intended. A guest's form needs a key. Put that guard after your login, but outside the middleware
+// that saves your sessions.
 func Contract(name string) Option { return Set("contract", name) }
 
 // Transaction is the option for a handler that uses [ExactlyOnce] or [Finish]. In new code, use

@@ -490,7 +490,7 @@ func (rec *recorder) release(last *driver.Reply, trailers http.Header) {
 }
 
 func (rec *recorder) warnOfUnseenCookie() {
-	fix := "Put the guard outside the middleware of your sessions."
+	fix := "Find the user before the guard, but save the session in middleware inside it."
 	// GuardTx needs different advice. If it shares a pool with the session middleware, each request
 	// would hold one connection while waiting for a second.
 	if rec.route.hasTransaction {

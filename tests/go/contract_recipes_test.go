@@ -52,17 +52,37 @@ func TestTheRecipeForAWebhook(t *testing.T) {
 func TestTheRecipeForAForm(t *testing.T) {
 	i, _ := open(t, "memory:", idem.Contract("double-submit"), idem.Window(time.Hour)) // A stall must not end the window.
 	mux, runs := http.NewServeMux(), 0
-	sessions := func(next http.Handler) http.Handler { return next }
-	orders := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs++ })
-	forms := i.With(idem.Contract("double-submit"))
-	mux.Handle("/orders", forms.Guard(sessions(orders)))
-
-	for _, person := range []string{"alice", "alice", "bob"} {
-		r := httptest.NewRequest("POST", "/orders", strings.NewReader("item=1"))
-		r.Header.Set("Cookie", fmt.Sprintf("sessionid=%x", sha256.Sum256([]byte(person))))
-		mux.ServeHTTP(httptest.NewRecorder(), r)
+	type userKey struct{}
+	login := func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			user, _ := strings.CutPrefix(r.Header.Get("Cookie"), "sessionid=")
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, user)))
+		})
 	}
-	expect(t, runs, 2)
+	userID := func(r *http.Request) string { return r.Context().Value(userKey{}).(string) }
+	sessions := func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			next.ServeHTTP(w, r)
+			w.Header().Set("Set-Cookie", fmt.Sprint("sessionid=order-", runs))
+			w.WriteHeader(http.StatusCreated)
+		})
+	}
+	orders := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs++ })
+	forms := i.With(idem.Contract("double-submit"), idem.User(userID))
+	mux.Handle("/orders", login(forms.Guard(sessions(orders))))
+
+	clickTwice := func(user string) (cookies []string) {
+		for range 2 {
+			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/orders", strings.NewReader("item=1"))
+			r.Header.Set("Cookie", "sessionid="+user)
+			mux.ServeHTTP(w, r)
+			cookies = append(cookies, w.Result().Header["Set-Cookie"]...)
+		}
+		return cookies
+	}
+	expect(t, clickTwice("alice"), list("sessionid=order-1", "sessionid=order-1"))
+	expect(t, clickTwice("bob"), list("sessionid=order-2", "sessionid=order-2"))
+	expect(t, clickTwice(""), list("sessionid=order-3", "sessionid=order-4")) // A guest needs a key.
 }
 
 type providersPayment struct {

@@ -86,7 +86,8 @@ function captureSession(settings, res, earlier) {
   } else if (Object.hasOwn(res, "writeHead") && "session" in res.req) {
     const message =
       "Idem cannot see the cookies of earlier middleware here, so a second click lacks them. " +
-      "Put the guard before the session's middleware.";
+      "If your login works without the session, put the guard before the session's middleware. " +
+      "Otherwise silence this warning.";
     warn(settings, "cookies-unseen", message);
   }
 }

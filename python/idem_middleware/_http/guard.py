@@ -24,7 +24,7 @@ _LOGINS = (
 NO_CALLER = (
     "idem: give idempotent() the option user, which returns the id that your login has checked. "
     "Without it, one caller could get the response of another. "
-    'For callers without a login, use scope or contract="double-submit".'
+    "For callers without a login, use scope."
 )
 
 

@@ -27,9 +27,8 @@ def post_twice(app):
 def test_a_librarys_route_is_guarded_in_each_application_of_a_factory():
     for app in (make_app(), make_app()):
         app.register_blueprint(contact)
-        run_recipe("flask-library", app=app, idempotent=lambda **options: idempotent(**options, window="1h"))
+        run_recipe("flask-library", app=app, user_id=lambda: 7, idempotent=lambda **options: idempotent(**options, window="1h"))
         client = app.test_client()
-        client.set_cookie("session", "0123456789abcdef0123456789abcdef")
         assert [describe(client.post("/", data={"text": "Hello"})) for _ in range(2)] == ["200", "200 replayed"]
 
 
@@ -37,7 +36,7 @@ def test_a_librarys_route_may_stay_open_in_another_application():
     before, guarded, after = make_app(), make_app(), make_app()
     before.register_blueprint(contact)
     guarded.register_blueprint(contact)
-    run_recipe("flask-library", app=guarded, idempotent=idempotent)
+    run_recipe("flask-library", app=guarded, user_id=lambda: 7, idempotent=idempotent)
     after.register_blueprint(contact)
     assert post_twice(before) + post_twice(after) == ["200"] * 4
 

@@ -1,6 +1,5 @@
 """Flask's guard above and below the schemas of each library."""
 
-import functools
 import json
 import uuid
 
@@ -95,7 +94,7 @@ def test_the_manuals_recipes_work(app, monkeypatch, caplog):
     run_recipe("flask-schema", **run_recipe("flask", app=app), blp=blp, NewUser=Public, PublicUser=Public, create_user=lambda user: ADA)
     app.register_blueprint(blp)
     app.post("/contact", endpoint="contact.send")(lambda: (PUBLIC, 201))
-    run_recipe("flask-library", app=app, idempotent=functools.partial(idempotent, user=lambda: 7))
+    run_recipe("flask-library", app=app, user_id=lambda: 7, idempotent=idempotent)
     for path, fields in (("/charges", ["id"]), ("/users", ["name"]), ("/contact", ["name"])):
         first, retry = [app.test_client().post(path, json=PUBLIC, headers={"Idempotency-Key": path}) for _ in range(2)]
         assert (describe(first), describe(retry), list(first.json), retry.json) == ("201", "201 replayed", fields, first.json)
