@@ -53,70 +53,49 @@ func sessions(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(&sessionWriter{ResponseWriter: w}, r) })
 }
 
-func shop(s *service, w http.ResponseWriter, r *http.Request) {
-	if r.Method == http.MethodGet {
-		io.WriteString(w, "<html>")
-	} else {
-		gated(s, w, r)
-	}
-}
-
-// visit loads a page, and returns the browser's cookies.
-func (s *service) visit() string {
-	var cookies []string
-	for _, cookie := range s.send(must(http.NewRequest("GET", s.URL, nil))).Cookies() {
-		cookies = append(cookies, cookie.Name+"="+cookie.Value)
-	}
-	return strings.Join(cookies, "; ")
-}
-
-func (s *service) click(cookies string, headers ...string) *http.Request {
-	return s.request("item=7", append([]string{"Idempotency-Key", "", "X-User", "", "Content-Type", formType, "Cookie", cookies}, headers...)...)
+func (s *service) click(user string, headers ...string) *http.Request {
+	return s.request("item=7", append([]string{"Idempotency-Key", "", "X-User", user, "Content-Type", formType, "Cookie", "shop=of-" + user}, headers...)...)
 }
 
 func TestASecondClickGetsTheSessionOfTheFirst(t *testing.T) {
-	s := start(t, setup{options: forForms, hasNoUser: true, inner: sessions}, shop)
-	one, other := s.visit(), s.visit()
-	if !strings.Contains(one, "idem_visitor=") {
-		t.Fatal("the page has set only", one)
-	}
-	clicks := []<-chan answer{s.postLater(s.click(one)), s.postLater(s.click(one))}
+	s := start(t, setup{options: forForms, inner: sessions}, gated)
+	clicks := []<-chan answer{s.postLater(s.click("alice")), s.postLater(s.click("alice"))}
 	s.awaitExecution()
 	s.openGate()
 	first, second := receive(t, clicks[0]), receive(t, clicks[1])
 	expect(t, list(s.executions.Load(), len(first.Cookies()), second.Header["Set-Cookie"], second.body), list(1, 1, first.Header["Set-Cookie"], first.body))
-	expect(t, s.send(s.click(other)), 201)
+	expect(t, s.send(s.click("bob")), 201)
 	if s.idem.Close(t.Context()); strings.Contains(s.log.String(), "cookies-unseen") {
 		t.Fatal(s.log)
 	}
 }
 
 func TestSessionsOutsideTheGuardOfAFormAreReported(t *testing.T) {
-	s := start(t, setup{options: forForms, hasNoUser: true, outer: sessions}, created)
-	s.send(s.click("sessionid=" + rand.Text()))
+	s := start(t, setup{options: forForms, outer: sessions}, created)
+	s.send(s.click("alice"))
 	s.log.await(t, "code=cookies-unseen")
-	s = start(t, setup{options: forForms, with: []idem.Option{idem.Transaction()}, hasNoUser: true, outer: sessions}, created)
-	s.send(s.click("sessionid=" + rand.Text()))
+	s = start(t, setup{options: forForms, with: []idem.Option{idem.Transaction()}, outer: sessions}, created)
+	s.send(s.click("alice"))
 	s.log.await(t, "If your session middleware does not use the same pool")
 }
 
 func TestTheOrderOfHeadersDoesNotTellClicksApart(t *testing.T) {
 	s := start(t, setup{options: forForms}, created)
 	for range 20 {
-		s.send(s.click("", "X-User", "alice", "X-User-Id", "1", "X-Tenant-Id", "2", "X-Account-Id", "3", "If-Match", "4", "X-User-Token", "5"))
+		s.send(s.click("alice", "X-User-Id", "1", "X-Tenant-Id", "2", "X-Account-Id", "3", "If-Match", "4", "X-User-Token", "5"))
 	}
 	expect(t, s.executions.Load(), 1)
 }
 
 func TestAnUnguardedRequestKeepsAllThatItsWriterCanDo(t *testing.T) {
-	s := start(t, setup{options: forForms}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
+	s := start(t, setup{options: []idem.Option{idem.Required(false)}}, func(_ *service, w http.ResponseWriter, _ *http.Request) {
 		conn, _, err := w.(http.Hijacker).Hijack()
 		if err == nil {
 			defer conn.Close()
 			io.WriteString(conn, "HTTP/1.1 202 Accepted\r\nConnection: close\r\n\r\n")
 		}
 	})
-	expect(t, s.send(must(http.NewRequest("GET", s.URL, nil))), 202)
+	expect(t, s.send(s.click("")), 202)
 }
 
 func TestARouteWhoseRequestsHaveNoKeysIsReported(t *testing.T) {
@@ -129,9 +108,17 @@ func TestARouteWhoseRequestsHaveNoKeysIsReported(t *testing.T) {
 	})
 }
 
-func TestAGuestWithAnUnverifiedCartNeedsNoCookies(t *testing.T) {
+func TestAGuestWithAnUnverifiedCartNeedsAKey(t *testing.T) {
 	options := append([]idem.Option{idem.Scope(userID), idem.Set("trust", "unverified")}, forForms...)
 	s := start(t, setup{options: options, hasNoUser: true}, created)
-	click := func(cart string) answer { return s.post("Idempotency-Key", "", "X-User", cart) }
-	expect(t, list(click("cart-1"), click("cart-1"), click("cart-2")), list(201, "201 replayed", 201))
+	click := func(cart, key string) answer { return s.post("Idempotency-Key", key, "X-User", cart) }
+	expect(t, list(click("cart-1", ""), click("cart-1", "")), list(201, 201))
+	expect(t, list(click("cart-1", "1"), click("cart-1", "1"), click("cart-2", "1")), list(201, "201 replayed", 201))
+}
+
+func TestTheGatewaysCookieHasNoOption(t *testing.T) {
+	_, err := idem.Open("memory:", idem.Contract("double-submit"), idem.Set("visitor-cookie", "off"))
+	if err == nil || !strings.Contains(err.Error(), "visitor") {
+		t.Fatal(err)
+	}
 }

@@ -52,6 +52,12 @@ test("a job refuses a contract, unless it leaves it", async (t) => {
   assert.equal(await forHooks.once({ ...job, contract: "off" }, () => 1), 1);
 });
 
+test("the gateway's cookie has no option here", (t) => {
+  const options = { scope, contract: "double-submit", visitorCookie: false };
+  assert.throws(() => create(t, options), /visitorCookie/);
+  assert.throws(() => create(t, {}).guard(options), /visitorCookie/);
+});
+
 test("a window needs double-submit, and is inherited only with that", async (t) => {
   const idem = create(t, { scope, contract: "double-submit", window: "1h" });
   assert.throws(() => create(t, { window: "1h" }), /window needs the contract "double-submit"/);

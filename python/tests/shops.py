@@ -100,7 +100,7 @@ class FlaskShop(Shop):
         self.app.route("/charges", methods=METHODS)(guard(lambda: self.handle(flask.request)))
 
     def send(self, method, target, headers, body):
-        response = self.app.test_client().open(target, method=method, headers=headers, data=body, buffered=True)
+        response = self.app.test_client(use_cookies=False).open(target, method=method, headers=headers, data=body, buffered=True)
         return Answer(response.status_code, list(response.headers), response.data)
 
 

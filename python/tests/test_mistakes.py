@@ -119,6 +119,7 @@ FASTAPI_CASES = {
     "idempotent(user=7)": "the option user must be a function",
     "idempotent(user=user, scope=user)": "not both",
     "idempotent(user=user, tll='1h')": 'no option "tll"',
+    "idempotent(contract='double-submit', visitor_cookie=False)": 'no option "visitor_cookie"',
     "idempotent(user=user, ttl=60)": "the option ttl needs a unit",
     "idempotent(contract='stripe-webhook')": "contract",
     "idempotent(user=user, waiters=0)": "write wait=0",

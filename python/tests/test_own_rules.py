@@ -60,10 +60,10 @@ def test_the_option_outcome_judges_a_response(open_shop, word, retry):
     assert ("outcome-invalid" in list_codes()) == (word == "typo")
 
 
-@pytest.mark.parametrize(("trust", "second"), [("unverified", "201 replayed"), ("auto", "201")])
-def test_an_unverified_scope_names_a_guest_without_cookies(open_shop, trust, second):
+@pytest.mark.parametrize(("trust", "second"), [("verified", "201 replayed"), ("unverified", "201"), ("auto", "201")])
+def test_a_scope_guards_clicks_without_a_key_only_if_it_is_verified(open_shop, trust, second):
     shop = open_shop(user=None, scope=lambda: "cart-7", trust=trust, contract="double-submit", window="1m")
-    assert [shop.post(key=None, headers={"User-Agent": agent}) for agent in "ab"] == ["201", second]
+    assert [shop.post(key=None) for _ in range(2)] == ["201", second]
 
 
 def test_the_option_outcome_gets_a_body_without_its_compression(open_shop):

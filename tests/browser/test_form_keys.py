@@ -202,8 +202,8 @@ def test_the_posted_key_stays_text(framework):
 
 @pytest.mark.release
 @pytest.mark.parametrize("library", ["htmx2", "htmx.org"])
-@pytest.mark.parametrize("has_key, saved", [(False, ["a", "b", "a"]), (True, ["a"])], ids=["without a key", "with the hidden key"])
-def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved):
+@pytest.mark.parametrize("has_key", [False, True], ids=["without a key", "with the hidden key"])
+def test_htmx_saves_each_row_once(browser, library, has_key):
     page = f"""{EMPTY_PAGE}<script src="/htmx.js"></script>
         <form hx-post="/rows" hx-target="ul" hx-swap="beforeend">{make_field() * has_key}<input id="row" name="row"><button>Add</button></form>
         <ul></ul>{SHOWN}<script>
@@ -218,14 +218,11 @@ def test_htmx_saves_each_row_only_without_a_key(browser, library, has_key, saved
             browser.fill("#row", row)
             browser.click("button")
             browser.wait(f"answers === {count}", PATIENCE)
-        assert json.loads(request(api, "/rows", method="GET").body) == saved
+        assert json.loads(request(api, "/rows", method="GET").body) == ["a", "b", "a"]
 
 
-NO_USER = "user=lambda request: None"
-
-
-def serve_guests(options):
-    return Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package(), "OPTIONS": options})
+def serve_guests():
+    return Program([find_python("newest"), "guests_in_django.py"], {**os.environ, "PYTHONPATH": find_package()})
 
 
 def sign_in(api):
@@ -237,8 +234,7 @@ def order(api, key, session):
     return describe(request(api, "/orders", headers=headers, body=f"idempotency_key={key}".encode()))
 
 
-@pytest.mark.parametrize("options, resent", [(NO_USER, ["200 replayed", "409 caller-changed"]), pytest.param("", ["200", "200"], marks=pytest.mark.release)])
-def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names_no_user(options, resent):
+def test_a_resend_after_an_expired_login_is_refused():
     """The browser may still send the expired session's cookie, or may have dropped it."""
 
     def resend(keeps_cookie):
@@ -247,5 +243,5 @@ def test_a_resend_after_an_expired_login_runs_as_a_guests_unless_the_route_names
         request(api, "/expire", method="GET", headers=[("Cookie", session)])
         return order(api, key, session if keeps_cookie else "")
 
-    with serve_guests(options) as api:
-        assert [resend(keeps_cookie=True), resend(keeps_cookie=False)] == resent
+    with serve_guests() as api:
+        assert [resend(keeps_cookie=True), resend(keeps_cookie=False)] == ["409 caller-changed"] * 2

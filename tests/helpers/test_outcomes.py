@@ -7,6 +7,7 @@ import uuid
 import pytest
 
 from drivers import ALCHEMY, INSERT
+from harness.clicks import VISITOR
 from harness.client import Http1
 from harness.gateway import Gateway
 from harness.node import NodeService
@@ -112,8 +113,8 @@ def front(shop, tmp_path):
     def start(claim="$idempotency_claim", more="", http=""):
         locations = "".join(f"""location /{name} {{ idempotency keys; {lines} idempotency_in_doubt retry; {more}
             proxy_set_header Idempotency-Claim {claim}; proxy_set_header Content-Type application/octet-stream;
-            proxy_set_body " $http_x_answer\\n"; proxy_http_version 1.1; idempotency_clean_close on;
-            proxy_pass http://127.0.0.1:{shop.port}/echo?schema={OTHER_SCHEMA}&$http_x_query; }}""" for name, lines in ROUTES.items())
+            proxy_set_body " $http_tracestate\\n"; proxy_http_version 1.1; idempotency_clean_close on;
+            proxy_pass http://127.0.0.1:{shop.port}/echo?schema={OTHER_SCHEMA}&$http_baggage; }}""" for name, lines in ROUTES.items())
         (directory := tmp_path / f"gateway-{len(gateways)}").mkdir()
         gateways.append(Gateway(directory, locations, workers=1,
                                 http=f"{http} idempotency_store keys {shop.database.uri(OTHER_SCHEMA)} timeout=10s;").start())
@@ -125,16 +126,17 @@ def front(shop, tmp_path):
 
 
 def send(port, route, name, status, answer="", headers=(), amount=10, **query):
-    """name tells the event, the form or the key apart."""
+    """name tells the event, the form or the key apart. The script travels in trace headers, in which two clicks may differ."""
     fields, body = (answer, "") if isinstance(answer, dict) else ({}, answer) if isinstance(answer, str) else answer
     script = urllib.parse.urlencode({"do": "bytes", "status": status, "headers": json.dumps(fields), **query})
     request = {"id": name, "source": "shop", "amount": amount}
     if route == "mcp":
         request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name}}
+    cookies = [("Cookie", VISITOR)] if route == "form" else []
     with Http1(port, timeout=60) as client:
         client.send(f"/{route}", None if route in ("form", "stripe", "dapr", "text", "lenient") else name, json.dumps(request).encode(),
                     headers=[("Host", "shop.example"), ("Authorization", "alice"), ("Content-Type", "application/json"),
-                             ("X-Query", script), ("X-Answer", body), *headers])
+                             ("Baggage", script), ("Tracestate", body), *cookies, *headers])
         return client.read()
 
 

@@ -60,16 +60,16 @@ def check_start_without_store(home, command):
 
 
 def check_guests(service, path):
-    """On a route with double-submit, each caller sends the same order twice."""
+    """On a route with double-submit, each caller sends the same order twice. A guest needs a key."""
     def click_twice(*headers, key=None):
         return [request(service, path, key, headers=[JSON, *headers]) for _ in range(2)]
 
     guests = [("Cookie", f"session={uuid.uuid4()}") for _ in range(2)]
-    known = [click_twice(caller) for caller in (ALICE, *guests)] + [click_twice(guest, key="order-1") for guest in guests]
-    assert [list(map(describe, clicks)) for clicks in known] == [["201", "201 replayed"]] * 5
-    strangers = click_twice()  # Nothing tells these two apart.
-    assert list(map(describe, strangers)) == ["201"] * 2
-    assert len({click.body for clicks in [*known, strangers] for click in clicks}) == 7
+    guarded = [click_twice(ALICE), *(click_twice(guest, key="order-1") for guest in guests)]
+    assert [list(map(describe, clicks)) for clicks in guarded] == [["201", "201 replayed"]] * 3
+    unguarded = [click_twice(guests[0]), click_twice()]
+    assert [list(map(describe, clicks)) for clicks in unguarded] == [["201", "201"]] * 2
+    assert len({click.body for clicks in guarded + unguarded for click in clicks}) == 7
 
 
 def check_stop(home, command, client_leaves, while_stopping=lambda: None):

@@ -9,6 +9,7 @@ import time
 
 import pytest
 from projects import STANDALONE, build_next, make_project, start_next
+from recipes import ALICE
 
 from harness.client import request
 from harness.hooks import RECIPES
@@ -44,7 +45,7 @@ def check_signed_events(service, directory):
 
 @pytest.mark.parametrize("form", [*FORMS, "koa", "hono", "fetch", *(pytest.param(form, marks=pytest.mark.sweep) for form in SWEEP_FORMS)])
 def test_every_form_takes_contracts(start, form):
-    service = start("memory:", form, routes={"/hook": {"contract": "stripe-webhooks"}, "/order": {"contract": "double-submit"}})
+    service = start("memory:", form, routes={"/hook": {"contract": "stripe-webhooks"}, "/order": {"contract": "double-submit", "trust": "verified"}})
 
     def post(target, body, *fields):
         return request(service, target, body=json.dumps(body).encode(), headers=[("Content-Type", "application/json"), *fields])
@@ -52,7 +53,7 @@ def test_every_form_takes_contracts(start, form):
     for script, answers in ("", ["201", "201 replayed"]), ("throw", ["500"] * 2), ("status=400", ["400"] * 2):
         assert [describe(post(f"/hook?{script}", {"id": "evt_1", "pending_webhooks": left})) for left in (2, 1)] == answers
     assert [describe(post("/hook", {"challenge": 1})) for _ in range(2)] == ["201"] * 2
-    clicks = [post("/order?h=Set-Cookie:session=new", [number], ("Cookie", "session=0123456789abcdef")) for number in (1, 1, 2, 1)]
+    clicks = [post("/order?h=Set-Cookie:session=new", [number], ALICE, ("Cookie", "session=0123456789abcdef")) for number in (1, 1, 2, 1)]
     assert [describe(click) for click in clicks] == ["201", "201 replayed", "201", "201"]
     assert [click.all("Set-Cookie") for click in clicks] == [["session=new"]] * 4
     assert service.count() == 10 and service.warnings() <= {"memory-store"}
@@ -94,7 +95,7 @@ def test_an_events_job_lasts_as_long_as_its_route(start, key, has_ttl, execution
 @pytest.mark.parametrize("store", ["postgres"])
 def test_both_clicks_on_a_form_with_a_transaction_get_its_cookies(start, uri, key):
     service = start(uri, program="hooks.js", secret=SECRET, recipe="", database=postgres().uri("idem", "service"))
-    clicks = [request(service, "/orders", headers=[("Cookie", f"sessionid={key}")]) for _ in range(2)]
+    clicks = [request(service, "/orders", headers=[("X-User", key)]) for _ in range(2)]
     assert [(describe(click), len(click.all("Set-Cookie"))) for click in clicks] == [("303", 2), ("303 replayed", 2)]
 
 

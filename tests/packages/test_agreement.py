@@ -5,6 +5,7 @@ With "foreign", the status comes from an error of a common HTTP client, and with
 
     /plain/NAME  has a guard whose scope is Authorization
     /cart        has the contract double-submit, and X-Cart names a guest: Node says { unverified }, the others set trust
+    /order       has the contract double-submit, and X-User names a verified user
     /twice       has two guards
     /renamed     has X-Api-Key as its former scope
     /own         answers key-reused with 409, and takes a 500 for unknown
@@ -67,25 +68,24 @@ class Row:
     only: tuple = tuple(LANGUAGES)
 
 
-def clicks(cart, *headers):
-    return {"key": None, "headers": [("X-Cart", cart), *headers]}
+def clicks(*headers):
+    return {"key": None, "headers": list(headers)}
 
 
 def calls(name, former):
     return {"headers": [("Authorization", name), ("X-Api-Key", former)]}
 
 
-def orders(body, *cookies):
-    return {**clicks("9", *(("Cookie", cookie) for cookie in cookies)), "body": body}
-
-
 RETRIED = [{}, {}]
 CHANGED = [{}, {"body": b"[]"}]
 ROWS = [
-    Row("a guest with a cart needs no cookies", "/cart", [clicks("7"), clicks("7"), clicks("8")], ["201", "201 replayed", "201"], 2),
-    Row("a first session belongs to one guest", "/cart?h=Set-Cookie:sid=first",
-        [orders(b"1"), orders(b"1", "sid=first"), orders(b"2", "sid=first"), orders(b"2")], ["201", "201 replayed", "201", "201"], 3),
-    Row("a check of the form is no click", "/cart", [clicks("6", ("Precognition", "true")), clicks("6"), clicks("6")], ["201", "201", "201 replayed"], 2),
+    Row("a guest with a cart needs a key", "/cart", [clicks(("X-Cart", "7"))] * 2 + [{"headers": [("X-Cart", "7")]}] * 2,
+        ["201", "201", "201", "201 replayed"], 3),
+    Row("a verified user needs no key", "/order", [clicks(("X-User", user)) for user in "778"], ["201", "201 replayed", "201"], 2),
+    Row("a user's second click may have the session of the first", "/order?h=Set-Cookie:sid=second-0123456789abcdef",
+        [clicks(("X-User", "9"), ("Cookie", f"sid={session}-0123456789abcdef")) for session in ("first", "second")], ["201", "201 replayed"], 1),
+    Row("a check of the form is no click", "/order", [clicks(("X-User", "6"), ("Precognition", "true"))] * 2 + [clicks(("X-User", "6"))] * 2,
+        ["201", "201", "201", "201 replayed"], 3),
     Row("a former scope finds its response", "/renamed", [calls("old", "older"), calls("new", "old")], ["201", "201 replayed"], 1),
     Row("an error has the application's own answer", "/own", CHANGED, ["201", "409 key-reused"], 1),
     Row("outcome overrules a status", "/own?status=500", RETRIED, ["500", "409 outcome-unknown"], 1),

@@ -297,25 +297,15 @@ def test_a_webhook_runs_once_for_its_event(services, form):
     assert service.post("/a", None, body=gzip.compress(bodies[2]), headers=[("Content-Encoding", "gzip")]).replayed
 
 
-def test_a_program_finds_its_session_first_and_last(services, form):
-    service = services(form, {"contract": "double-submit"}, caller="nobody", has_middleware=True)
-    page = request(service, "/open?session=guest&status=200", None, method="GET", body=None, headers=[("User-Agent", "Java/17")])
-    first, own, last = page.all("Set-Cookie")
-    assert own.startswith("idem_visitor=")
-    assert first == last
-
-
 def test_a_second_click_gets_the_session_of_the_first(services, form):
-    service = services(form, {"contract": "double-submit"}, caller="nobody", has_middleware=True)
+    service = services(form, {"contract": "double-submit"}, caller="user", has_middleware=True)
 
-    def visit():
+    def visit(user):
         page = request(service, "/open?session=guest&status=200&h=Content-Type:text/html", None, method="GET", body=None)
-        cookies = [line.split(";")[0] for line in page.all("Set-Cookie")]
-        assert len(cookies) == 2
-        assert any(cookie.startswith("idem_visitor=") for cookie in cookies)
-        return [FORM_TYPE, ("Cookie", "; ".join(cookies))]
+        [session] = page.all("Set-Cookie")
+        return [FORM_TYPE, ("Authorization", user), ("Cookie", session.split(";")[0])]
 
-    one, other = visit(), visit()
+    one, other = visit("alice"), visit("bob")
     with Http1(service.port) as first, Http1(service.port) as second:
         first.send("/a?gate&session=ordered", None, b"item=7", headers=one)
         wait_until(lambda: service.count() == 3)

@@ -40,6 +40,6 @@ def order(request):
     return HttpResponse(str(next(runs)))
 
 
-guard = idempotent(contract="double-submit", **eval(f"dict({os.environ['OPTIONS']})"))
+guard = idempotent(contract="double-submit", window="1h")
 urlpatterns = [path("sign-in", sign_in), path("expire", expire), path("orders", guard(order))]
 make_server("127.0.0.1", int(os.environ["PORT"]), get_wsgi_application()).serve_forever()

@@ -12,8 +12,10 @@ import (
 func addAgreementRoutes(mux *http.ServeMux, i *idem.Idem) {
 	handler := http.HandlerFunc(obeyScript)
 	cart := i.With(idem.Contract("double-submit"), idem.Set("window", "10m"), idem.Scope(readHeader("X-Cart")), idem.Set("trust", "unverified"))
+	order := i.With(idem.Contract("double-submit"), idem.Set("window", "10m"), idem.User(readHeader("X-User")))
 	mux.Handle("/plain/", i.Guard(handler))
 	mux.Handle("/cart", cart.Guard(handler))
+	mux.Handle("/order", order.Guard(handler))
 	mux.Handle("/twice", i.Guard(i.Guard(handler)))
 	mux.Handle("/renamed", i.With(idem.FormerScope(readHeader("X-Api-Key"))).Guard(handler))
 	mux.Handle("/own", i.With(idem.Answers(changeAnswer), idem.Outcome(chooseOutcome)).Guard(handler))

@@ -24,11 +24,13 @@ async function handle({ query }, res) {
 }
 
 const cart = { contract: "double-submit", window: "10m", scope: (req) => ({ unverified: req.get("X-Cart") }) };
+const order = { contract: "double-submit", window: "10m", scope: (req) => ({ verified: req.get("X-User") }) };
 const own = { answers: { "key-reused": { status: 409 } }, outcome: ({ status }) => (status === 500 ? "unknown" : undefined) };
 
 express()
   .post("/plain/:name", idem.guard(), handle)
   .post("/cart", idem.guard(cart), handle)
+  .post("/order", idem.guard(order), handle)
   .post("/twice", idem.guard(), idem.guard(), handle)
   .post("/renamed", idem.guard({ formerScope: (req) => req.get("X-Api-Key") }), handle)
   .post("/own", idem.guard(own), handle)

@@ -44,7 +44,8 @@ app.post("/hooks/svix", idem.guard({ contract: "standard-webhooks" }), express.r
   await fulfil(JSON.parse(req.body));
   res.sendStatus(200);
 });
-app.post("/orders", require("cookie-session")({ secret }), idem.guard({ contract: "double-submit", transaction: true, scope: () => undefined }),
+const form = { contract: "double-submit", transaction: true, scope: (req) => ({ verified: req.get("X-User") }) };
+app.post("/orders", require("cookie-session")({ secret }), idem.guard(form),
   exactlyOnce(pool, (req, res) => {
     req.session.notice = "Thank you";
     res.redirect(303, "/receipt");

@@ -37,6 +37,7 @@ def make_app(_server):
     routes = {
         "/plain/{name}": [idempotent(scope=find_caller)],
         "/cart": [idempotent(contract="double-submit", window="10m", scope=read_header("X-Cart"), trust="unverified")],
+        "/order": [idempotent(contract="double-submit", window="10m", user=read_header("X-User"))],
         "/twice": [idempotent(scope=find_caller), idempotent(scope=find_caller)],
         "/renamed": [idempotent(scope=find_caller, former_scope=read_header("X-Api-Key"))],
         "/own": [idempotent(scope=find_caller, answers={"key-reused": {"status": 409}}, outcome=choose_outcome)],
