@@ -39,6 +39,8 @@ IN_NODE = ("keys", "stripe", "dapr", "form", "text")
 
 RUNS, KEPT = "the next request runs", "committed and replayed"
 IF_UNWRITTEN = "committed and replayed, unless the handler has written nothing"
+# A 4xx would tell the client that nothing was done, so the gateway replaces it if the outcome is unknown.
+RUNS_AFTER_502 = (502, None, 0, 201, False, 1)
 TO_LOGIN = {"Location": "/login?next="}
 # The route, the answer's status, its body or its headers or both, and what follows.
 ANSWERS = [
@@ -100,9 +102,9 @@ ANSWERS = [
 AS_RELEASED = [("keys", status, "no", KEPT) for status in (400, 401, 422, 429)]
 # Without a transaction, these would be in doubt.
 UNKNOWN = [("unsure", 200, '{"pending":1}', KEPT), ("unsure", 200, ({"Idempotency-Outcome": "unknown"}, "{}"), KEPT),
-           ("rules", 429, {"Idempotency-Outcome": "unknown"}, RUNS)]
+           ("rules", 429, {"Idempotency-Outcome": "unknown"}, RUNS_AFTER_502)]
 # Node's package rolls a rejected event back whatever its handler says, as released.
-BY_THE_HANDLERS_WORD = [("stripe", 400, {"Idempotency-Outcome": "executed"}, KEPT), ("stripe", 400, {"Idempotency-Outcome": "unknown"}, RUNS)]
+BY_THE_HANDLERS_WORD = [("stripe", 400, {"Idempotency-Outcome": "executed"}, KEPT), ("stripe", 400, {"Idempotency-Outcome": "unknown"}, RUNS_AFTER_502)]
 
 
 @pytest.fixture
