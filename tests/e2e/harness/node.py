@@ -6,7 +6,6 @@ import pathlib
 import re
 import shutil
 import subprocess
-import zlib
 
 from .application import Application
 from .gateway import BUILD, ROOT
@@ -27,8 +26,7 @@ WASM = {"IDEM_ENGINE": "wasm"}
 def find_modules(for_sweep=False):
     """Installs the frameworks once for all parts, and returns the environment in which programs find them and our packages."""
     lock = (APP / "package-lock.json").read_text()
-    # In the build of a release, its own copy of this function installs other packages, too.
-    home = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep + f"-{zlib.crc32(lock.encode())}" * ("IDEM_RELEASE" in os.environ))
+    home = pathlib.Path(BUILD, "node-tests" + "-sweep" * for_sweep)
     assert pathlib.Path(BUILD, "node/package/index.js").exists(), 'run "make npm" first'
     version = subprocess.check_output(["node", "-p", "process.versions.node"], text=True).strip()
     assert int(version.split(".")[0]) >= 20, f'these tests need Node 20 or later, not {version}: "scripts/server node-20 DIRECTORY" fetches it'
