@@ -55,13 +55,14 @@ RECORDS = {
     "webhook": Story("", "idempotency_contract shopify-webhooks;", "0.3.0", None, SHOPIFY),
     "pin_of_a_caller": Story("", "idempotency_defaults 0.5;", "0.5.0"),
     "pin_of_a_host": Story("", "idempotency_defaults 0.5;", "0.5.0", "order-1", [ALICE, ("Host", "shop.example")]),
-    "double_click": Story(f"h=Set-Cookie:{RENEWED_SESSION}", "idempotency_defaults 0.5; idempotency_contract double-submit; idempotency_window 10m;",
-                          "0.6.0", None, [("Cookie", SESSION)]),
 }
+# A click without a key has another id today. Its record and its aliases must still be listed and verified.
+CLICKS = {"double_click": Story(f"h=Set-Cookie:{RENEWED_SESSION}", "idempotency_defaults 0.5; idempotency_contract double-submit; idempotency_window 10m;",
+                                "0.6.0", None, [("Cookie", SESSION)])}
 DOUBTS = {"lost": Story("drop=1"), "to_resolve": Story("drop=1")}
 # These still run when the release is killed.
 LOCKS = {"lapsed": Story("gate=never", "idempotency_lease 1s;"), "held": Story("gate=never", "idempotency_lease 30m; idempotency_wait 0;")}
-STORIES = RECORDS | DOUBTS | LOCKS
+STORIES = RECORDS | CLICKS | DOUBTS | LOCKS
 
 
 @dataclasses.dataclass
@@ -163,6 +164,4 @@ def test_all_that_a_release_has_stored_is_listed_and_obeyed(upgraded: Upgraded) 
     check_unfinished_keys(upgraded)
     if "pin_of_a_caller" in upgraded.first:
         check_pins(upgraded)
-    if "double_click" in upgraded.first:
-        assert describe(upgraded.retry("double_click", headers=[("Cookie", RENEWED_SESSION)])) == "200 replayed"
     assert upgraded.tally.count() == len(upgraded.first) + len(LOCKS)
