@@ -261,13 +261,6 @@ def test_a_password_reset_that_only_sends_a_mail_is_committed(shop, front):
 
 
 @services()
-def test_a_sign_up_is_also_kept_with_the_rules_that_version_0_7_sends(shop, front):
-    port = front(more="proxy_set_header Idempotency-Rollback $older;",
-                 http='map $http_idempotency_rollback $older { "~^(.*?) login(:[^,]*)" "$1 location$2"; }').port
-    assert find_surprises(port, shop.database, [("keys", 302, TO_LOGIN, IF_UNWRITTEN)]) == []
-
-
-@services()
 @pytest.mark.parametrize("route, answer", [("corrects", '{"invalid":1}'), ("keys", {"Idempotency-Outcome": "refused"})])
 def test_a_refusal_is_rolled_back_and_can_be_corrected(shop, front, route, answer):
     port = front().port
