@@ -141,6 +141,15 @@ def test_a_cached_page_gives_all_guests_without_cookies_one_key(site, key, other
 
 # ---- no request is lost ----
 
+def test_a_guest_who_was_sent_to_the_login_resends_the_form_as_a_user(site, key):
+    assert Person(site).send("/a?status=302&h=Location:/account", make_form(key)) == "302"
+    assert sign_in(site).send("/a?status=302&h=Location:/account", make_form(key)) == ("302" if site.verifies_users else "409 caller-changed")
+
+
+def test_two_verified_users_send_one_key(site, key):
+    assert [sign_in(site).send(ORDER, make_form(key)) for _ in range(2)] == [RAN, RAN if site.verifies_users else "409 caller-changed"]
+
+
 @pytest.mark.parametrize("name", ["Sudo", "Referer", "X_Merge_Request_Id", "X_Forwarded_User"])
 def test_an_admin_sends_one_body_for_two_users(site, name):
     admin = sign_in(site)
