@@ -141,6 +141,13 @@ def test_a_cached_page_gives_all_guests_without_cookies_one_key(site, key, other
 
 # ---- no request is lost ----
 
+@pytest.mark.parametrize("name", ["X_Member_Id", "Lock_Token"])
+def test_a_write_with_another_header_ends_the_double_click(site, key, name):
+    sdk = {"cookie": None, "Authorization": key}
+    answers = send(site, ORDER, **sdk), send(site, ORDER, b"n=2", **sdk, **{name: "7"}), send(site, ORDER, **sdk)
+    assert answers == (RAN, RAN, RAN)
+
+
 def test_a_guest_who_was_sent_to_the_login_resends_the_form_as_a_user(site, key):
     assert Person(site).send("/a?status=302&h=Location:/account", make_form(key)) == "302"
     assert sign_in(site).send("/a?status=302&h=Location:/account", make_form(key)) == ("302" if site.verifies_users else "409 caller-changed")
