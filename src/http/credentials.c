@@ -34,8 +34,12 @@ idem_http_has_credential(struct idem_fields fields)
 	return find_secret(fields).len > 0;
 }
 
-bool
-idem_http_may_name_user(struct idem_bytes name)
+/*
+ * Tells whether a field with this name may identify a user.  For example, X-User-Token may do so although all
+ * users share one API key.
+ */
+static bool
+may_name_user(struct idem_bytes name)
 {
 	static const char *const words[] = {
 		"token",     "auth",    "user",   "session",   "key",   "jwt",   "device", "-uid",
@@ -56,8 +60,7 @@ may_be_secret(struct idem_bytes name)
 {
 	static const char *const words[] = {"token", "jwt", "session", "key", "authorization", NULL};
 
-	return (contains_any(name, words) && idem_http_may_name_user(name)) ||
-	       idem_ascii_contains(name, "secret");
+	return (contains_any(name, words) && may_name_user(name)) || idem_ascii_contains(name, "secret");
 }
 
 struct idem_bytes
@@ -65,8 +68,11 @@ idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie)
 {
 	struct idem_bytes proof = {0};
 
-	if (has_id_cookie && !idem_http_has_credential(fields))
+	if (!idem_http_has_credential(fields))
 		return proof;
+	/* The cookie or the credential may have verified the caller, so a duplicate must repeat both. */
+	if (has_id_cookie)
+		return idem_bytes_of("");
 	for (size_t i = 0; i < fields.count; i++) {
 		struct idem_bytes value = fields.all[i].value;
 

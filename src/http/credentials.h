@@ -14,15 +14,9 @@ extern const char *const idem_http_credentials[];
 bool idem_http_has_credential(struct idem_fields fields);
 
 /*
- * Tells whether a field with this name may identify a user.  For example, X-User-Token may do so although all
- * users share one API key.
- */
-bool idem_http_may_name_user(struct idem_bytes name);
-
-/*
- * Guesses which secret in the request's fields has authenticated the caller.  The result is empty if there
- * are several candidates, because each may identify a user.  Set has_id_cookie if a cookie looks like an id.
- * The result is then also empty unless the request has a field from idem_http_credentials.
+ * Guesses which secret in the request's fields has verified the caller.  Set has_id_cookie if a cookie looks
+ * like an id.  The result is empty unless a field from idem_http_credentials is the only candidate.  Its data
+ * is NULL if no such field is sent, or if there are several secrets.
  */
 struct idem_bytes idem_http_guess_proof(struct idem_fields fields, bool has_id_cookie);
 

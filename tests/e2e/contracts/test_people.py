@@ -141,6 +141,11 @@ def test_a_cached_page_gives_all_guests_without_cookies_one_key(site, key, other
 
 # ---- no request is lost ----
 
+def test_a_user_with_a_session_sends_one_body_with_two_api_keys(site):
+    ann = sign_in(site)
+    assert [ann.send(ORDER, X_Api_Key=letter * 32) for letter in "abb"] == [RAN, RAN, REPLAYED]
+
+
 @pytest.mark.parametrize("name", ["X_Member_Id", "Lock_Token"])
 def test_a_write_with_another_header_ends_the_double_click(site, key, name):
     sdk = {"cookie": None, "Authorization": key}
