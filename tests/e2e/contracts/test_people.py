@@ -79,6 +79,13 @@ def test_a_guests_form_with_a_key_runs_once(site, key):
     assert [guest.send(ORDER, make_form(key)) for _ in range(2)] == [RAN, REPLAYED]
 
 
+def test_the_second_click_of_a_guest_gets_the_cookies_although_the_key_is_no_uuid(site):
+    session, form = {"sessionid": uuid.uuid4().hex}, make_form(f"order-{uuid.uuid4().int % 10**6}")
+    first, second = Person(site, session), Person(site, session)
+    assert [click.send(NEW_SESSION, form) for click in (first, second)] == [RAN, REPLAYED]
+    assert second.cookies["sessionid"] == "has-ordered-0123456789"
+
+
 # ---- nobody gets another's response ----
 
 def test_two_guests_in_one_office_have_equal_carts_after_a_restart_of_their_browsers(site):
@@ -190,3 +197,10 @@ def test_a_library_checks_the_form_first(site, key, check):
     ann = sign_in(site)
     for form in b"n=1", make_form(key):
         assert [ann.send(ORDER, form, **headers) for headers in (check, check, {}, check, {})] == [RAN] * 4 + [REPLAYED]
+
+
+# ---- routes with settings of their own ----
+
+def test_a_browsers_key_in_a_header_of_the_sites_own_is_replayed_at_another_address(guarded, key):
+    browser = Person(guarded("idempotency_contract double-submit; idempotency_key $http_x_order_key;"))
+    assert [browser.send(ORDER, X_Order_Key=key, X_Forwarded_For=address) for address in ("192.0.2.1", "192.0.2.2")] == [RAN, REPLAYED]
