@@ -45,6 +45,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     ctx->repeated = 0;
     ctx->body_searched = 0;
     ctx->body_parsed = 0;
+    ctx->key_ignored = 0;
 
     if (ctx->conf->jsonrpc) {
         rc = ngx_http_idempotency_read_call(r, ctx, found);
@@ -63,7 +64,7 @@ ngx_http_idempotency_find_key(ngx_http_request_t *r,
     } while (rc == NGX_DONE && i < ctx->conf->key->nparts);
 
     if (rc == NGX_DONE && ctx->conf->settings.stops_double_submits
-        && !ngx_http_idempotency_needs_key(r, ctx->conf))
+        && (ctx->key_ignored || !ngx_http_idempotency_needs_key(r, ctx->conf)))
     {
         return NGX_DONE;
     }
