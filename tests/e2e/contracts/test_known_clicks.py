@@ -113,6 +113,21 @@ def test_a_post_is_dropped_after_a_get_that_undid_it_unless_that_is_a_post(shop)
         assert [ann.send("/orders"), ann.send("/cancel", method=method), ann.send("/orders")] == [RAN, RAN, again]
 
 
+def test_a_post_is_dropped_after_a_write_that_brought_no_new_cookie_unless_that_has_the_contract(shop):
+    for line, again in ("", REPLAYED), ("route POST /cancel contract=double-submit\n", RAN):
+        gateway = shop(ONE_LINE + line)
+        ann, bob = (Person(gateway).fill_cart() for _ in range(2))
+        assert [ann.send("/orders"), ann.send("/cancel?h=Cache-Control:max-age=60"), ann.send("/orders")] == [RAN, RAN, again]
+        abandoned = Person(gateway, bob.cookies)
+        assert [bob.send("/orders"), abandoned.send("/cancel"), bob.send("/orders")] == [RAN, RAN, again]
+
+
+def test_a_users_post_is_dropped_if_only_a_cookie_that_is_named_like_a_session_differs(shop):
+    gateway = shop(WHOAMI)
+    for name, again in ("cart_token", REPLAYED), ("cart", RAN):
+        assert [send(gateway, "/orders", cookie=f"login={name}; {name}={letter * 32}") for letter in "ab"] == [RAN, again]
+
+
 def test_a_post_of_a_client_without_cookies_is_dropped_after_an_unguarded_write_unless_that_has_the_contract(shop):
     for line, again in ("", REPLAYED), ("route POST /cancel contract=double-submit\n", RAN):
         gateway = shop(WHOAMI + line)

@@ -98,7 +98,8 @@ def test_a_response_that_asks_for_caching_gets_no_cookie(shop):
     gateway = shop()
     expected = {
         "Cache-Control:private,max-age=60": 1, "Cache-Control:max-age=0,%20No-Cache": 1, "Cache-Control:no-store": 1, "Expires:0": 1,
-        "Expires:Thu,%2019%20Nov%201981%2008:52:00%20GMT": 1,
+        "Expires:Thu,%2019%20Nov%201981%2008:52:00%20GMT": 1, "Cache-Control:public,max-age=0,must-revalidate": 1,
+        "Cache-Control:public,max-age=0,s-maxage=60": 0,
         "Cache-Control:max-age=60": 0, "Cache-Control:public,no-cache": 0, "Cache-Control:no-cache,s-maxage=60": 0,
         "Cache-Control:private&h=CDN-Cache-Control:max-age=60": 0, "Cache-Control:private&h=Surrogate-Control:max-age=60": 0,
         "Expires:Thu,%2031%20Dec%202037%2023:55:55%20GMT": 0}
