@@ -8,7 +8,6 @@ import uuid
 import pytest
 
 from harness.clicks import RAN, REPLAYED, VISITOR, Person, answer_whoami, make_form, send
-from harness.hooks import ENGINES, start_shop
 from harness.languages import LANGUAGES, find_language
 from harness.manual import find_recipe
 from harness.served import Served
@@ -205,9 +204,3 @@ def test_a_library_checks_the_form_first(site, key, check):
 def test_a_browsers_key_in_a_header_of_the_sites_own_is_replayed_at_another_address(guarded, key):
     browser = Person(guarded("idempotency_contract double-submit; idempotency_key $http_x_order_key;"))
     assert [browser.send(ORDER, X_Order_Key=key, X_Forwarded_For=address) for address in ("192.0.2.1", "192.0.2.2")] == [RAN, REPLAYED]
-
-
-@pytest.mark.parametrize("engine", ENGINES)
-def test_a_route_that_requires_a_key_takes_a_form_whose_key_is_ignored(guarded, tally, engine, key):
-    ann = Person(start_shop(guarded, tally, engine, "idempotency_contract double-submit; idempotency_required on;"), X_Requested_With="XMLHttpRequest")
-    assert [ann.send(ORDER, form) for form in (make_form(key), b"n=1")] == [RAN, "400 key-missing"]

@@ -31,6 +31,7 @@ SESSIONS_IN_NODE = r"(req) => ((user) => user && { verified: user })(/sessionid=
 # The options for the directives of the gateway's stories.
 OPTIONS = {
     "": {},
+    "idempotency_required on;": {"required": True},
     VERIFIES: {},
     VERIFIES + "idempotency_edits off;": {"edits": False},
     "idempotency_window 1m;": {"window": "1m"},
