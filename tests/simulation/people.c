@@ -232,6 +232,9 @@ check_execution_of(const struct click *second)
 	for (const struct click *first = site.clicks; first < site.clicks + site.count; first++) {
 		if (!has_worked(first) || !have_one_form(first, second))
 			continue;
+		/* Each verified user has keys of their own. */
+		if (has_key(second) && second->user != GUEST && second->user != first->user)
+			continue;
 		require(!has_key(second), "a form with a key is executed twice");
 		require(!is_plain_double_click(first, second), "a double click is executed twice");
 		if (!is_guarded(first) || first->user != second->user || is_after_window(first, second))

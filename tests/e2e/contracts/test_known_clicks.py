@@ -37,6 +37,13 @@ def test_both_clicks_run_without_an_earlier_write_unless_there_is_a_key_or_a_use
     assert [send(gateway, "/orders", cookie=session) for _ in range(2)] == [RAN, REPLAYED]
 
 
+def test_a_guests_form_runs_again_after_signing_in(shop, key):
+    browser = Person(shop(WHOAMI))
+    assert browser.send("/orders", make_form(key)) == RAN
+    browser.cookies["login"] = "ann"
+    assert [browser.send("/orders", make_form(key)) for _ in range(2)] == [RAN, REPLAYED]
+
+
 def test_both_clicks_run_with_a_changed_session_or_address_unless_there_is_a_user(shop):
     for lines, second in (ONE_LINE, RAN), (WHOAMI, REPLAYED):
         ann = Person(shop(lines), {"sessionid": "0123456789abcdef", "login": "ann"}).fill_cart()
