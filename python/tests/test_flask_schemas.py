@@ -14,7 +14,7 @@ import sqlalchemy
 from sqlalchemy import orm
 
 from idem_middleware.flask import idempotent, install
-from tools import list_codes, refuses
+from tools import list_codes
 
 ADA = {"name": "Ada", "secret": "1"}
 HIDDEN_TWICE = [({"name": "Ada"}, False), ({"name": "Ada"}, True)]

@@ -124,7 +124,7 @@ count_warning(void *count, const char *sentence)
 TEST(a_daemon_whose_select_loop_loses_connections_is_warned_of_once)
 {
 	static const char request[] = "POST /a HTTP/1.1\r\nHost: a\r\nAuthorization: a\r\nConnection: "
-	                              "close\r\nIdempotency-Key: k\r\n\r\n";
+				      "close\r\nIdempotency-Key: k\r\n\r\n";
 	struct idem_mhd_settings settings;
 	struct daemon daemon;
 	struct idem *idem;
